@@ -90,6 +90,14 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
             "the limit on open files ({files}) caps the number of connections"
         );
     }
+    if config.file_needs().fixed() > config.file_shares().fixed {
+        tracing::warn!(
+            "the limit on open files ({files}) is too low for the write-ahead logs of {} cores, and writes may stall: \
+             raise it to {} with `ulimit -n` or LimitNOFILE=",
+            config.cores,
+            2 * config.file_needs().fixed()
+        );
+    }
     allocator::choose_page_size(config.budgets_bytes(), config.cores);
     drives::leave_dead_ones(&mut config);
     let identity = preflight::claim_directories(&config)?;

@@ -21,9 +21,6 @@ const TAIL_CACHE_SHARE: usize = 4;
 
 /// The pause after every few logs of a checkpoint, in which the drive serves the write-ahead log alone.
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(3);
-/// Bounds on the limit of open segment files per core.
-const SEGMENT_FILES_LEAST: usize = 16;
-const SEGMENT_FILES_MOST: usize = 4096;
 
 fn milliseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
@@ -50,7 +47,8 @@ pub fn store_config(config: &Config, core: usize, cores: usize, cache_share: Cac
         tail_cache_bytes: config.memory_bytes / TAIL_CACHE_SHARE / cores.max(1),
         read_cache_bytes: config.read_cache_bytes / cores.max(1),
         cache_share,
-        open_files_max: (config.segment_files_max() / cores.max(1)).clamp(SEGMENT_FILES_LEAST, SEGMENT_FILES_MOST),
+        open_files_max: config.file_shares().segments / cores.max(1),
+        shipped_files_max: config.file_shares().shipments / cores.max(1),
         log_config: log_config_unattached(config),
         flush_bytes: config.segment_flush_bytes,
         unflushed_bytes: config.unwritten_bytes_max_per_core(),

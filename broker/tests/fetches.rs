@@ -1,5 +1,6 @@
-//! Fetch sessions, and the memory of fetches.
+//! Fetch sessions, the memory of fetches, and slow clients.
 
 pub(crate) mod consumer;
 mod memory;
 mod sessions;
+mod slow_clients;

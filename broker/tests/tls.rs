@@ -12,10 +12,10 @@ use thalweg_testkit::{Broker, Options, Signal, StartError, Stopwatch, free_ports
 use crate::tls_client::{Client, answer, request, tcp};
 
 /// A broker that listens plainly and with TLS, and all who vouch for somebody.
-struct Served {
-    broker: Broker,
-    address: String,
-    authority: Authority,
+pub(crate) struct Served {
+    pub(crate) broker: Broker,
+    pub(crate) address: String,
+    pub(crate) authority: Authority,
     dir: tempfile::TempDir,
 }
 
@@ -40,7 +40,7 @@ fn prepare(settings: &[(&str, &str)]) -> Served {
     Served { broker, address, authority, dir }
 }
 
-fn serve(settings: &[(&str, &str)]) -> Served {
+pub(crate) fn serve(settings: &[(&str, &str)]) -> Served {
     let mut served = prepare(settings);
     served.broker.restart();
     served

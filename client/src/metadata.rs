@@ -123,7 +123,7 @@ pub fn join(host: &str, port: i32) -> String {
 }
 
 /// The addresses of a bootstrap list, each with a port.
-pub(crate) fn addresses(list: &str) -> Vec<String> {
+pub fn addresses(list: &str) -> Vec<String> {
     list.split(',')
         .map(str::trim)
         .filter(|address| !address.is_empty())

@@ -34,7 +34,9 @@ impl Clients {
         let (mut kept, key) = (self.0.borrow_mut(), (caller.principal.clone(), caller.address.ip(), purpose));
         let known = kept.remove(&key).map(|known| known.client);
         let client = known.unwrap_or_else(|| broker.client_with(crate::NAME, caller.clone(), READ_TIMEOUT));
-        if kept.len() < CLIENTS_KEPT_MAX {
+        // A client may connect to every node. Idle ones get a quarter of the connections of services.
+        let connections = broker.host().config().file_shares().service_connections() / 4;
+        if kept.len() < CLIENTS_KEPT_MAX.min(connections.div_ceil(broker.host().image().brokers.len().max(1))) {
             kept.insert(key, Kept { client: client.clone(), used: Instant::now() });
         }
         client

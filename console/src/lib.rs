@@ -95,7 +95,7 @@ fn run(
     let runtime = workers::runtime(NAME)?;
     socket.set_nonblocking(true)?;
     let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(socket) })?;
-    let listener = Listener::new(NAME, socket, &broker, limits::CONNECTIONS_MAX);
+    let listener = Listener::new(NAME, socket, &broker.host().sockets().console);
     workers::start_thread(NAME, move || {
         LocalSet::new().block_on(&runtime, async {
             let console = Rc::new(console(broker));

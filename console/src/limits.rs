@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thalweg_schema::limits::Room;
+use thalweg_service::BodyMemory;
 use tokio::sync::Semaphore;
 
-pub(crate) const CONNECTIONS_MAX: usize = 512;
 /// A connection is closed after between one and two of these without a request or progress.
 pub(crate) const CONNECTION_IDLE: Duration = Duration::from_secs(30);
 /// A request's line and headers. An address holds up to six bytes for each partition.
@@ -42,7 +42,7 @@ pub(crate) const UPLOADED_RECORDS_MAX: usize = 200_000;
 /// Work beyond these waits for its turn, unless a comment says that it is refused.
 pub(crate) struct Budgets {
     /// Bytes of request bodies. Refused.
-    pub(crate) bodies: Arc<Semaphore>,
+    pub(crate) bodies: Arc<BodyMemory>,
     /// Pages that are being made.
     pub(crate) pages: Semaphore,
     /// Steps of searches and live views. They have places of their own, so that they cannot hold up other pages.
@@ -60,7 +60,7 @@ pub(crate) const FETCH_PLACE_BYTES: usize = 8 << 20;
 impl Budgets {
     pub(crate) fn new() -> Self {
         Self {
-            bodies: Arc::new(Semaphore::new(2 * BODY_BYTES_MAX)),
+            bodies: BodyMemory::new(2 * BODY_BYTES_MAX),
             pages: Semaphore::new(16),
             steps: Semaphore::new(32),
             fetches: Arc::new(Semaphore::new(FETCH_PLACES as usize)),

@@ -44,9 +44,10 @@ pub(crate) fn open_files(host: &Host) -> Finding {
             format!("the limit on open files is {open_files}, and at least {FILES_MIN} are needed"),
             HOW,
         ),
-        FILES_MIN..FILES_AMPLE => {
-            Finding::warning(format!("{open_files} for {owner}, which allows {} connections", open_files / 2), HOW)
-        }
+        FILES_MIN..FILES_AMPLE => Finding::warning(
+            format!("{open_files} for {owner}, which allows up to {} connections", open_files / 2),
+            HOW,
+        ),
         _ => Finding::ok(format!("{open_files} for {owner}")),
     }
 }

@@ -29,7 +29,6 @@ pub(crate) const RESPONSES_BYTES_MAX: usize = 128 << 20;
 pub(crate) const SMALL_BYTES: usize = 16 << 10;
 /// A request's line and headers.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 << 10;
-pub(crate) const CONNECTIONS_MAX: usize = 8192;
 /// A connection is closed after between one and two of these without a new request.
 pub(crate) const CONNECTION_IDLE: Duration = Duration::from_secs(30);
 pub(crate) const LOGINS_CACHED_MAX: usize = 4096;

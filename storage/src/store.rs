@@ -84,6 +84,7 @@ pub struct StoreConfig {
     /// The part of both caches that may be used.
     pub cache_share: CacheShare,
     pub open_files_max: usize,
+    pub shipped_files_max: usize,
     /// The settings of recovered logs until `PartitionLog::set_config` is called.
     pub log_config: LogConfig,
     /// A log is flushed once it has this many committed, unflushed bytes.
@@ -123,6 +124,7 @@ impl Default for StoreConfig {
             read_cache_bytes: CoreLimits::default().read_cache_bytes,
             cache_share: CacheShare::default(),
             open_files_max: CoreLimits::default().open_files_max,
+            shipped_files_max: CoreLimits::default().shipped_files_max,
             log_config: LogConfig::default(),
             flush_bytes: CoreLimits::default().flush_bytes,
             unflushed_bytes: CoreLimits::default().unflushed_bytes,
@@ -144,6 +146,7 @@ impl StoreConfig {
     fn limits(&self) -> CoreLimits {
         self.limits.unwrap_or(CoreLimits {
             open_files_max: self.open_files_max,
+            shipped_files_max: self.shipped_files_max,
             flush_bytes: self.flush_bytes,
             unflushed_bytes: self.unflushed_bytes,
             read_ahead_bytes: self.read_ahead_bytes,

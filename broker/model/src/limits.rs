@@ -3,7 +3,11 @@
 //! Anything that grows with network input needs a fixed or a configured limit. The coordinators (`group/limits.rs`,
 //! `transaction/limits.rs`), the storage crate and the protocol crate define their own.
 
+mod open_files;
+
 use std::time::Duration;
+
+pub use self::open_files::{FileNeeds, FileShares};
 
 /// In-flight requests per connection. At the limit, the socket is not read.
 pub const CONNECTION_REQUESTS_IN_FLIGHT_MAX: usize = 64;

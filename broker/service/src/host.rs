@@ -11,8 +11,8 @@ use thalweg_model::security::Principal;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::ErrorCode;
 
-use crate::Caller;
 use crate::schemas::Schemas;
+use crate::{Caller, Sockets};
 
 /// A `listener` is an index into `listeners`. A `service` is the name for the audit log.
 pub trait Host: Send + Sync {
@@ -20,6 +20,8 @@ pub trait Host: Send + Sync {
     fn config(&self) -> Arc<Config>;
 
     fn image(&self) -> Arc<ClusterImage>;
+
+    fn sockets(&self) -> &Sockets;
 
     fn cluster_id(&self) -> &str;
 

@@ -5,10 +5,12 @@
 //!
 //! **Invariant:** the broker links its services, so none of them can name its types.
 
+mod body_memory;
 mod host;
 pub mod http_client;
 pub mod jwt;
 mod listener;
+mod places;
 pub mod schemas;
 pub mod workers;
 
@@ -26,8 +28,10 @@ use thalweg_model::security::acl::Rights;
 use thalweg_protocol::KafkaOffset;
 use tokio::sync::{mpsc, oneshot};
 
+pub use self::body_memory::{BodyMemory, Transfer};
 pub use self::host::{Credentials, Denial, Event, Host, Login};
 pub use self::listener::{Accepted, Connected, Listener};
+pub use self::places::{Occupant, Patience, Place, Placed, Places, Sockets};
 
 /// The limit on opening a connection, and on each response.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -8,19 +8,19 @@ use thalweg_client::driver::Stream;
 use thalweg_model::security::Principal;
 use thalweg_protocol::ErrorCode;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::{Broker, Caller, Event};
+use crate::{Broker, Caller, Event, Occupant, Patience, Place, Places};
 
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(30);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+const PATIENCE: Patience = Patience { idle: Duration::from_millis(500), asking: Duration::from_secs(5) };
 
 pub struct Listener {
     service: &'static str,
     socket: TcpListener,
-    places: Arc<Semaphore>,
+    places: Arc<Places>,
 }
 
 /// A connection before its TLS handshake.
@@ -28,30 +28,29 @@ pub struct Accepted {
     service: &'static str,
     stream: TcpStream,
     pub address: SocketAddr,
-    place: OwnedSemaphorePermit,
+    place: Place,
 }
 
 pub struct Connected {
     pub stream: Box<dyn Stream>,
     /// With the principal of its certificate, or anonymous.
     pub peer: Caller,
-    /// Counts the connection until it is dropped.
-    pub place: OwnedSemaphorePermit,
+    pub occupant: Arc<Occupant>,
 }
 
 impl Listener {
-    pub fn new(service: &'static str, socket: TcpListener, broker: &Broker, connections_max: usize) -> Self {
-        // Clients and segments may use three quarters of the file descriptors.
-        let places = connections_max.min(broker.host().config().connections_max() / 4).max(16);
-        Self { service, socket, places: Arc::new(Semaphore::new(places)) }
+    pub fn new(service: &'static str, socket: TcpListener, places: &Arc<Places>) -> Self {
+        Self { service, socket, places: Arc::clone(places) }
     }
 
-    /// At the limit, further connections wait in the kernel's queue.
+    /// At the limit, further connections wait in the kernel's queue until a silent one gives way.
     pub async fn accept(&self) -> Accepted {
-        let place = Arc::clone(&self.places).acquire_owned().await.expect("the semaphore is never closed");
         loop {
             match self.socket.accept().await {
-                Ok((stream, address)) => return Accepted { service: self.service, stream, address, place },
+                Ok((stream, address)) => {
+                    let place = self.places.take(PATIENCE).await;
+                    return Accepted { service: self.service, stream, address, place };
+                }
                 Err(error) => {
                     tracing::warn!(%error, "the {} cannot accept a connection", self.service);
                     sleep(RETRY_BACKOFF).await;
@@ -66,9 +65,11 @@ impl Accepted {
     pub async fn connect(self, broker: &Broker, security: usize) -> Result<Connected, String> {
         let (Self { service, stream, address, place }, host) = (self, broker.host());
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
+        let occupant = place.occupant();
+        let stream = place.with(stream);
         let anonymous = Caller { principal: Principal::anonymous(), address };
         let Some(tls) = host.tls(security) else {
-            return Ok(Connected { stream: Box::new(stream), peer: anonymous, place });
+            return Ok(Connected { stream: Box::new(stream), peer: anonymous, occupant });
         };
         let handshake = async {
             let secured = timeout(HANDSHAKE_TIME_MAX, TlsAcceptor::from(tls).accept(stream)).await;
@@ -82,6 +83,6 @@ impl Accepted {
             let event = Event { action: "login.tls", resource_type: "user", resource: String::new(), result, details };
             host.audit(service, &anonymous, event);
         })?;
-        Ok(Connected { stream: Box::new(secured), peer: Caller { principal, address }, place })
+        Ok(Connected { stream: Box::new(secured), peer: Caller { principal, address }, occupant })
     }
 }

@@ -8,24 +8,25 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::serve::Listener;
+use thalweg_service::{Patience, Placed, Places};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
-const CONNECTIONS_MAX: usize = 64;
+/// Short, because a probe waits a second or two, and may be queued after many idle connections.
+const PATIENCE: Patience = Patience { idle: Duration::from_millis(50), asking: Duration::from_millis(500) };
 /// Longer than a usual scrape interval.
 const IDLE_MAX: Duration = Duration::from_secs(180);
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
 
 pub(super) struct Limited {
     listener: TcpListener,
-    places: Arc<Semaphore>,
+    places: Arc<Places>,
 }
 
 impl Limited {
-    pub(super) fn new(listener: TcpListener) -> Self {
-        Self { listener, places: Arc::new(Semaphore::new(CONNECTIONS_MAX)) }
+    pub(super) fn new(listener: TcpListener, places: Arc<Places>) -> Self {
+        Self { listener, places }
     }
 }
 
@@ -35,11 +36,9 @@ impl Listener for Limited {
 
     async fn accept(&mut self) -> (Guest, SocketAddr) {
         loop {
-            // At the limit, new connections wait in the backlog. The semaphore is never closed.
-            if let Ok(place) = Arc::clone(&self.places).acquire_owned().await
-                && let Ok((stream, address)) = self.listener.accept().await
-            {
-                return (Guest { stream, leaves: Box::pin(sleep(IDLE_MAX)), _place: place }, address);
+            if let Ok((stream, address)) = self.listener.accept().await {
+                let stream = self.places.take(PATIENCE).await.with(stream);
+                return (Guest { stream, leaves: Box::pin(sleep(IDLE_MAX)) }, address);
             }
             sleep(ACCEPT_AGAIN).await;
         }
@@ -52,9 +51,8 @@ impl Listener for Limited {
 
 /// A connection with an idle timeout.
 pub(super) struct Guest {
-    stream: TcpStream,
+    stream: Placed<TcpStream>,
     leaves: Pin<Box<Sleep>>,
-    _place: OwnedSemaphorePermit,
 }
 
 impl Guest {

@@ -21,13 +21,14 @@ use crate::metrics::{Query, scrape};
 pub fn start(shared: Arc<Shared>, listener: TcpListener) -> std::io::Result<()> {
     listener.set_nonblocking(true)?;
     thalweg_service::spawn("admin", async move {
+        let places = Arc::clone(&shared.services.sockets.admin);
         let routes = Router::new()
             .route("/ready", get(ready))
             .route("/in-sync", get(in_sync))
             .route("/metrics", get(metrics))
             .with_state(shared);
         let served = match tokio::net::TcpListener::from_std(listener) {
-            Ok(listener) => axum::serve(Limited::new(listener), routes).await,
+            Ok(listener) => axum::serve(Limited::new(listener, places), routes).await,
             Err(error) => Err(error),
         };
         if let Err(error) = served {

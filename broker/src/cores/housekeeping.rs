@@ -9,6 +9,7 @@ use thalweg_model::limits::HOUSEKEEPING_INTERVAL;
 use thalweg_model::state_memory::StateMemory;
 
 use super::Core;
+use super::open_files::FileShortage;
 use crate::replication;
 
 /// The minimum interval between warnings about exhausted state memory.
@@ -40,6 +41,7 @@ impl Refusals {
 pub(super) async fn run_housekeeping(core: Rc<Core>) {
     core.watch_deadlines();
     let mut refusals = Refusals::default();
+    let mut file_shortage = FileShortage::default();
     loop {
         thalweg_reactor::sleep(HOUSEKEEPING_INTERVAL).await;
         let idle_max = core.shared.config.connections_max_idle;
@@ -54,6 +56,7 @@ pub(super) async fn run_housekeeping(core: Rc<Core>) {
         }
         core.budgets.counted.borrow_mut().recount(&core);
         if core.id == CoreId::FIRST {
+            file_shortage.review(&core.shared, Instant::now());
             refusals.tell(&core.shared.state_memory, Instant::now());
         }
         core.tell_groups_the_date();

@@ -7,6 +7,7 @@ mod concerns;
 mod core;
 mod housekeeping;
 mod mesh;
+mod open_files;
 mod read_memory;
 mod shared;
 mod start;

@@ -69,6 +69,7 @@ fn report_store(series: &mut Series, store: &Store, id: &[Label]) {
     series.add(Metric::checkpoints_total, id, upkeep.checkpoints);
     series.add(Metric::checkpoint_seconds_total, id, upkeep.checkpoint_time);
     series.add(Metric::retention_deleted_bytes_total, id, upkeep.deleted_bytes);
+    series.add(Metric::open_files, &["segments".into()], store.open_files());
     series.add(Metric::scrub_read_bytes_total, id, store.scrubbed_bytes());
     series.add(Metric::compaction_passes_total, id, compaction.passes);
     series.add(Metric::compaction_read_bytes_total, id, compaction.read_bytes);

@@ -31,6 +31,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     series.add(Metric::connections_limit, &[], config.connections_max());
     series.add(Metric::process_start_time_seconds, &[], shared.metrics.started.0);
     report_resources(series);
+    report_open_files(series, shared);
     report_state_memory(series, &shared.state_memory);
     report_settings(series, config);
     report_security(series, shared, config);
@@ -60,6 +61,22 @@ fn report_resources(series: &mut Series) {
     }
     if let Some(limit) = getrlimit(Resource::Nofile).current {
         series.add(Metric::process_max_fds, &[], limit);
+    }
+}
+
+fn report_open_files(series: &mut Series, shared: &Shared) {
+    for (share, files) in shared.config.file_shares().by_name() {
+        series.add(Metric::open_files_limit, &[share.into()], files);
+    }
+    series.add(Metric::open_files_retries_total, &[], thalweg_storage::io::descriptors::retries());
+    series.add(Metric::service_connections, &[], shared.services.connections());
+
+    let sockets = &shared.services.sockets;
+    series.add(Metric::open_files, &["clients".into()], shared.admission.connections());
+    series.add(Metric::open_files, &["links".into()], sockets.links.used());
+    for (share, places) in [("admin", &sockets.admin), ("registry", &sockets.registry), ("console", &sockets.console)] {
+        series.add(Metric::open_files, &[share.into()], places.used());
+        series.add(Metric::http_connections_evicted_total, &[share.into()], places.evictions());
     }
 }
 

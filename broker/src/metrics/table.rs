@@ -237,6 +237,11 @@ metrics! {
         process_resident_memory_bytes: Gauge[], "Resident memory";
         process_open_fds: Gauge[], "Open file descriptors";
         process_max_fds: Gauge[], "Limit on open file descriptors";
+        open_files: Gauge[share], "File descriptors of clients, segments, links and the HTTP listeners";
+        open_files_limit: Gauge[share], "Each share of the limit on open file descriptors";
+        open_files_retries_total: Counter[], "Calls that storage repeated for lack of a file descriptor";
+        service_connections: Gauge[], "Connections of the registry, the console, links and the remote store to the cluster";
+        http_connections_evicted_total: Counter[listener], "Silent connections closed to make room for new ones";
         log_lines_total: Counter[level], "Log lines written: error, warn, info, debug, trace";
         log_lines_suppressed_total: Counter[], "Log lines dropped by the flood limit";
         log_lines_lost_total: Counter[], "Log lines lost because stderr was blocked or failed";

@@ -1,11 +1,11 @@
 //! Accepts connections. One core listens and hands each connection to the core with the fewest connections.
 
 use std::net::{TcpListener, TcpStream};
+use std::os::fd::AsRawFd as _;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::CoreId;
-use thalweg_model::limits::QUOTA_CONNECTIONS_HELD_MAX;
 use thalweg_model::quota::connections::Verdict;
 use thalweg_reactor::{Listener, sleep, spawn};
 
@@ -81,7 +81,7 @@ async fn admit(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
 /// Delays the close, because a client that is rejected immediately would reconnect immediately.
 fn close_after(core: &Rc<Core>, accepted: TcpStream, wait: Duration) {
     let connections = &core.clients.quotas.connections;
-    if connections.borrow().held >= QUOTA_CONNECTIONS_HELD_MAX {
+    if connections.borrow().held >= core.shared.config.file_shares().throttled {
         return;
     }
     connections.borrow_mut().held += 1;
@@ -100,6 +100,11 @@ fn place(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
         return; // the client has already disconnected
     };
     let config = core.config();
+    if config.file_shares().is_reserved(accepted.as_raw_fd().unsigned_abs() as usize) {
+        core.shared.metrics.connections_refused.add(1);
+        tracing::warn!(client = %address, "connection refused: the last file descriptors are kept for storage; raise `ulimit -n` or LimitNOFILE=");
+        return;
+    }
     match core.shared.admission.admit(address.ip(), config.connections_max(), config.max_connections_from(address.ip()))
     {
         Err(refusal) => {

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use futures::future::{AbortHandle, abortable};
 use thalweg_model::CoreId;
-use thalweg_model::limits::{PEER_HANDSHAKE_TIME_MAX, PEER_HANDSHAKES_MAX};
+use thalweg_model::limits::PEER_HANDSHAKE_TIME_MAX;
 use thalweg_model::security::Principal;
 use thalweg_reactor::{Listener, Stream, sleep, spawn, within};
 use thalweg_service::Caller;
@@ -39,9 +39,9 @@ pub(super) struct Greetings {
 
 impl Greetings {
     /// Registers a handshake. Returns its id and whether it evicted another.
-    fn begin(&self, abort: AbortHandle) -> (u64, bool) {
+    fn begin(&self, abort: AbortHandle, limit: usize) -> (u64, bool) {
         let mut under_way = self.under_way.borrow_mut();
-        let oldest = if under_way.len() >= PEER_HANDSHAKES_MAX { under_way.pop_front() } else { None };
+        let oldest = if under_way.len() >= limit { under_way.pop_front() } else { None };
         let id = self.next.get();
         self.next.set(id + 1);
         under_way.push_back((id, abort));
@@ -79,7 +79,7 @@ fn begin(core: &Rc<Core>, accepted: TcpStream, address: SocketAddr) {
     let this = Rc::clone(core);
     let greeting = within(PEER_HANDSHAKE_TIME_MAX, async move { greet(&this, accepted, address).await });
     let (greeting, abort) = abortable(greeting);
-    let (id, another_went) = core.peers.inner.greetings.begin(abort);
+    let (id, another_went) = core.peers.inner.greetings.begin(abort, core.shared.config.file_shares().peer_handshakes);
     if another_went {
         core.shared.metrics.peer_refused.add(1);
     }
@@ -161,7 +161,7 @@ fn admit_service(core: &Core, purpose: &Purpose) -> Result<Option<(Origin, Calle
     }
     let principal =
         Principal::parse(principal).ok_or_else(|| Refusal::Wrong("a service's principal has no type".to_owned()))?;
-    let place = core.shared.services.admit().map_err(Refusal::Later)?;
+    let place = core.shared.services.admit(&principal).map_err(Refusal::Later)?;
     Ok(Some((Origin::service(name, place), Caller { principal, address: *address })))
 }
 
@@ -200,19 +200,22 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
+    use thalweg_model::limits::PEER_HANDSHAKES_MAX;
+
     use super::*;
 
     #[test]
     fn the_oldest_introduction_makes_room() {
         let greetings = Greetings::default();
         let handles: Vec<AbortHandle> = (0..=PEER_HANDSHAKES_MAX).map(|_| AbortHandle::new_pair().0).collect();
-        let begun: Vec<(u64, bool)> = handles.iter().map(|handle| greetings.begin(handle.clone())).collect();
+        let begun: Vec<(u64, bool)> =
+            handles.iter().map(|handle| greetings.begin(handle.clone(), PEER_HANDSHAKES_MAX)).collect();
         assert!(begun.iter().take(PEER_HANDSHAKES_MAX).all(|(_, another_went)| !another_went));
         assert_eq!(begun.last(), Some(&(PEER_HANDSHAKES_MAX as u64, true)));
         let aborted: Vec<bool> = handles.iter().map(AbortHandle::is_aborted).collect();
         assert_eq!(aborted.iter().filter(|aborted| **aborted).count(), 1);
         assert_eq!(aborted.first(), Some(&true));
         greetings.end(5);
-        assert!(!greetings.begin(AbortHandle::new_pair().0).1, "there is room");
+        assert!(!greetings.begin(AbortHandle::new_pair().0, PEER_HANDSHAKES_MAX).1, "there is room");
     }
 }

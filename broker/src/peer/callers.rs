@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::future::AbortHandle;
 use thalweg_model::limits::{
     PEER_CALLERS_MAX, PEER_FRAME_TIME_MAX, PEER_IDLE_TIME_MAX, PEER_QUESTION_IDLE_TIME_MAX, PEER_REPLIES_MAX_BYTES,
-    PEER_STRANGERS_MAX, PEER_WRITE_TIME_MAX,
+    PEER_WRITE_TIME_MAX,
 };
 use thalweg_protocol::NodeId;
 use thalweg_reactor::Signal;
@@ -58,13 +58,18 @@ pub(super) struct Opening {
 }
 
 /// All inbound connections of one core.
-#[derive(Default)]
 pub(super) struct Callers {
+    /// The limit on connections that carry only requests.
+    strangers_max: usize,
     open: RefCell<BTreeMap<u64, Rc<Caller>>>,
     next: Cell<u64>,
 }
 
 impl Callers {
+    pub(super) fn new(strangers_max: usize) -> Self {
+        Self { strangers_max, open: RefCell::default(), next: Cell::new(0) }
+    }
+
     /// Registers a connection, and closes those that it replaces or evicts.
     pub(super) fn open(&self, opening: Opening) -> Rc<Caller> {
         let Opening { facts, lane, is_kin, address, traffic, abort } = opening;
@@ -97,7 +102,7 @@ impl Callers {
         // Evict the oldest, so that a flood cannot lock out new connections.
         let (room, alike): (usize, fn(&&Rc<Caller>) -> bool) = match lane {
             Some(_) => (PEER_CALLERS_MAX, |caller| caller.lane.is_some()),
-            None => (PEER_STRANGERS_MAX, |caller| caller.lane.is_none()),
+            None => (self.strangers_max, |caller| caller.lane.is_none()),
         };
         let surplus = (open.values().filter(alike).count() + 1).saturating_sub(room);
         open.values().filter(alike).take(surplus).for_each(|caller| caller.abort.abort());
@@ -213,6 +218,8 @@ mod tests {
     use thalweg_model::metadata::{ClusterLevel, Generation, KnownLevels};
     use uuid::Uuid;
 
+    use thalweg_model::limits::PEER_STRANGERS_MAX;
+
     use super::*;
 
     fn open(callers: &Callers, node: i32, incarnation: u64, lane: Option<LaneEnds>) -> Rc<Caller> {
@@ -239,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_lane_replaces_the_one_between_the_same_cores() {
-        let callers = Callers::default();
+        let callers = Callers::new(PEER_STRANGERS_MAX);
         let first = open(&callers, 2, 7, Some((0, 0)));
         let others = [(3, Some((0, 0))), (2, Some((1, 0))), (2, Some((0, 1))), (2, None)];
         let others = others.map(|(node, lane)| open(&callers, node, 7, lane));
@@ -252,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_flood_closes_the_oldest_of_its_kind() {
-        let callers = Callers::default();
+        let callers = Callers::new(PEER_STRANGERS_MAX);
         let lane = open(&callers, 2, 7, Some((0, 0)));
         let all: Vec<_> = (0..PEER_STRANGERS_MAX * 2).map(|_| open(&callers, 3, 7, None)).collect();
         // Each that is closed goes only when its task ends.
@@ -261,7 +268,7 @@ mod tests {
 
     #[test]
     fn what_gets_on_stays_and_what_is_stuck_goes() {
-        let callers = Callers::default();
+        let callers = Callers::new(PEER_STRANGERS_MAX);
         let now = Instant::now();
         let (slow, idle, held) =
             (open(&callers, 2, 7, Some((0, 0))), open(&callers, 3, 7, None), open(&callers, 4, 7, Some((0, 0))));
@@ -276,7 +283,7 @@ mod tests {
 
     #[test]
     fn answers_that_nobody_reads_end_the_connection() {
-        let callers = Callers::default();
+        let callers = Callers::new(PEER_STRANGERS_MAX);
         let caller = open(&callers, 2, 7, Some((0, 0)));
         let answer = Bytes::from(vec![0; 1 << 20]);
         let taken = (0..1000).take_while(|_| is_open(&caller)).inspect(|_| caller.reply(vec![answer.clone()])).count();

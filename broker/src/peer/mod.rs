@@ -42,7 +42,7 @@ use std::time::Instant;
 
 use futures::future::AbortHandle;
 use thalweg_model::CoreId;
-use thalweg_model::limits::{PEER_LANES_MAX, PEER_RECEIVE_MEMORY_BYTES};
+use thalweg_model::limits::{PEER_LANES_MAX, PEER_RECEIVE_MEMORY_BYTES, PEER_STRANGERS_MAX};
 use thalweg_model::metadata::{Generation, KnownLevels};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
@@ -118,6 +118,9 @@ enum Event {
 
 impl Peers {
     pub(crate) fn new(me: CoreId, shared: Arc<Shared>) -> Self {
+        // Nodes send such requests to the first core.
+        let strangers = shared.config.file_shares().peer_requests;
+        let strangers_max = if me == CoreId::FIRST { strangers / 2 } else { strangers / 2 / shared.cores };
         Self {
             inner: Rc::new(Inner {
                 shared,
@@ -131,7 +134,7 @@ impl Peers {
                 broken: RefCell::default(),
                 events: RefCell::default(),
                 raised: Signal::default(),
-                callers: Callers::default(),
+                callers: Callers::new(strangers_max.clamp(1, PEER_STRANGERS_MAX)),
                 memory: Budget::new(PEER_RECEIVE_MEMORY_BYTES),
                 recent_lines: RecentLines::default(),
                 liveness: RefCell::default(),

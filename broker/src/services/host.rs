@@ -12,7 +12,7 @@ use thalweg_model::security::Principal;
 use thalweg_protocol::audit::Actor;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_service::schemas::Schemas;
-use thalweg_service::{Caller, Credentials, Denial, Event, Host, Login};
+use thalweg_service::{Caller, Credentials, Denial, Event, Host, Login, Sockets};
 
 use super::login;
 use crate::audit::{Entry, clip};
@@ -25,6 +25,10 @@ impl Host for Shared {
 
     fn image(&self) -> Arc<ClusterImage> {
         self.services.image.load_full()
+    }
+
+    fn sockets(&self) -> &Sockets {
+        &self.services.sockets
     }
 
     fn cluster_id(&self) -> &str {

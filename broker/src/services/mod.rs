@@ -23,13 +23,14 @@ use futures::future::select;
 use thalweg_link::service::{Job, Links};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_model::limits::{IDLE_READ_BYTES, SERVICE_CONNECTIONS_MAX};
+use thalweg_model::limits::IDLE_READ_BYTES;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel};
+use thalweg_model::security::Principal;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::{Stream, spawn};
 use thalweg_registry::Registry;
 use thalweg_remote::service::Remote;
-use thalweg_service::{Broker, Caller, Opening};
+use thalweg_service::{Broker, Caller, Opening, Sockets};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::cores::{Core, Shared};
@@ -56,13 +57,16 @@ pub(crate) struct Services {
     requests: mpsc::Sender<Opening>,
     /// The first core takes it when the node is ready.
     openings: Mutex<Option<mpsc::Receiver<Opening>>>,
+    pub(crate) sockets: Sockets,
     places: Arc<Semaphore>,
+    places_total: usize,
     opened: AtomicUsize,
 }
 
 impl Services {
     pub(crate) fn new(config: &Config) -> Self {
         let (requests, openings) = mpsc::channel(OPENINGS_QUEUED_MAX);
+        let shares = config.file_shares();
         Self {
             image: ArcSwap::default(),
             config: ArcSwap::from_pointee(config.clone()),
@@ -73,7 +77,9 @@ impl Services {
             remote_jobs: Mutex::default(),
             requests,
             openings: Mutex::new(Some(openings)),
-            places: Arc::new(Semaphore::new(SERVICE_CONNECTIONS_MAX)),
+            sockets: Sockets::new(&shares),
+            places: Arc::new(Semaphore::new(shares.service_connections())),
+            places_total: shares.service_connections(),
             opened: AtomicUsize::new(0),
         }
     }
@@ -109,10 +115,18 @@ impl Services {
         self.links.get().into_iter().for_each(Links::note_image);
     }
 
-    /// Counts a connection until the permit is dropped.
-    pub(crate) fn admit(&self) -> Result<OwnedSemaphorePermit, String> {
-        let place = Arc::clone(&self.places).try_acquire_owned();
-        place.map_err(|_| format!("the node has {SERVICE_CONNECTIONS_MAX} connections of services, which is the limit"))
+    /// Counts a connection until the permit is dropped. The last quarter is for services that act for themselves, so
+    /// the console's visitors cannot stop the registry or a link.
+    pub(crate) fn admit(&self, principal: &Principal) -> Result<OwnedSemaphorePermit, String> {
+        let refusal = || format!("the node has {} connections of services, which is the limit", self.connections());
+        if !principal.is_service() && self.places.available_permits() <= self.places_total / 4 {
+            return Err(refusal());
+        }
+        Arc::clone(&self.places).try_acquire_owned().map_err(|_| refusal())
+    }
+
+    pub(crate) fn connections(&self) -> usize {
+        self.places_total - self.places.available_permits()
     }
 
     /// The cores take turns.
@@ -138,7 +152,7 @@ pub(crate) async fn run_openings(core: Rc<Core>) {
 
 /// Returns the service's end.
 async fn open(core: Rc<Core>, service: &str, caller: Caller, node: NodeId) -> io::Result<UnixStream> {
-    let place = core.shared.services.admit().map_err(io::Error::other)?;
+    let place = core.shared.services.admit(&caller.principal).map_err(io::Error::other)?;
     let (theirs, ours) = UnixStream::pair()?;
     // The reactor uses only calls that every stream socket has.
     let ours = TcpStream::from(OwnedFd::from(ours));

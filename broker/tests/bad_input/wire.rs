@@ -15,7 +15,7 @@ use thalweg_protocol::{Encodable, Request, StrBytes};
 pub const PATIENCE: Duration = Duration::from_secs(60);
 const ANSWER_SIZE_MAX_BYTES: usize = 16 << 20;
 const CLIENT_ID: &str = "bad-input";
-const CORRELATION: i32 = 0x0102_0304;
+pub const CORRELATION: i32 = 0x0102_0304;
 
 pub struct Client {
     connection: Connection,

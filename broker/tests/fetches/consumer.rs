@@ -36,14 +36,18 @@ pub(crate) fn fetch_request(topic: &str, positions: impl Iterator<Item = (i32, i
 
 /// Writes a batch of one record.
 pub(crate) fn write(client: &mut Client, topic: &str, partition: i32, value_bytes: usize) {
+    let request = produce_request(topic, partition, &vec![7; value_bytes]);
+    assert_eq!(client.ask(9, &request).responses[0].partition_responses[0].error_code, 0);
+}
+
+pub(crate) fn produce_request(topic: &str, partition: i32, value: &[u8]) -> ProduceRequest {
     let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let mut batch = BatchBuilder::new();
-    batch.push(TimestampMs(now_ms.try_into().unwrap()), None, Some(&vec![7; value_bytes]), &[]).unwrap();
+    batch.push(TimestampMs(now_ms.try_into().unwrap()), None, Some(value), &[]).unwrap();
     let data =
         PartitionProduceData::default().with_index(partition).with_records(Some(batch.build().unwrap().freeze()));
     let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
-    let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![data]);
-    assert_eq!(client.ask(9, &request).responses[0].partition_responses[0].error_code, 0);
+    ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![data])
 }
 
 pub(crate) fn records_bytes(response: &FetchResponse) -> usize {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::FetchRequest;
-use thalweg_testkit::{Broker, Options, eventually};
+use thalweg_testkit::{Broker, Options, eventually, soon};
 use uuid::Uuid;
 
 use super::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, records_bytes, write};
@@ -101,16 +101,14 @@ fn batches_above_every_limit_are_admitted_one_by_one() {
     backlog.finish_fetches(backlog.begin_fetches(48, 1));
 }
 
-/// The batches exceed the sockets' buffers, so each response stays in the broker until its client reads.
+/// The batches exceed the sockets' buffers, so each response waits for its client.
 #[test]
 fn slow_readers_stay_within_the_budgets_and_hold_up_no_small_fetch() {
     const FETCHES: &str = "thalweg_memory_used_bytes{core=\"0\",budget=\"fetches\"}";
     let backlog = Backlog::of(Options::default().cores(1).property("message.max.bytes", 8 << 20), 1, 7 << 20);
     let slow = backlog.begin_fetches(48, 1);
-    let (broker, deadline) = (&backlog.broker, Instant::now() + PATIENCE);
-    while broker.metric(FETCHES) < 7 << 20 {
-        assert!(Instant::now() < deadline, "the slow readers hold no memory");
-    }
+    let broker = &backlog.broker;
+    soon(|| (broker.metric("thalweg_slow_responses_recalled_total") > 0).then_some(()));
     create_topic(broker.bootstrap(), "small", 1);
     write(&mut Client::connect(broker.bootstrap()), "small", 0, 1000);
     Consumer::new(broker.bootstrap(), "small", 1).read_up_to(&[1]);

@@ -8,7 +8,7 @@ use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use hyper::header::{ALLOW, RETRY_AFTER};
 use hyper::{Method, Request, StatusCode};
-use thalweg_service::Caller;
+use thalweg_service::{Caller, Occupant, Transfer};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::cookies::Cookie;
@@ -21,7 +21,12 @@ use crate::ui::Page;
 use crate::visit::Visit;
 use crate::{Console, login};
 
-pub(super) async fn answer(console: &Rc<Console>, request: Request<Incoming>, peer: &Caller) -> Reply {
+pub(super) async fn answer(
+    console: &Rc<Console>,
+    request: Request<Incoming>,
+    peer: &Caller,
+    connection: &Arc<Occupant>,
+) -> Reply {
     let (head, body) = request.into_parts();
     if !guards::is_own_host(&console.settings, &head.headers) {
         let why = "Without a login, the console answers only as localhost, or at the address in thalweg.console.url.";
@@ -58,7 +63,7 @@ pub(super) async fn answer(console: &Rc<Console>, request: Request<Incoming>, pe
         identity,
     };
     let has_outcome = Cookie::Outcome.get(console, &visit.headers).is_some();
-    let mut reply = admit(visit, route, body).await;
+    let mut reply = admit(visit, route, body, console.budgets.bodies.transfer(connection)).await;
     if reply.is_html() && has_outcome {
         reply = Cookie::Outcome.clear(console, reply);
     }
@@ -74,12 +79,12 @@ fn without_base<'a>(path: &'a str, base: &str) -> &'a str {
     rest.unwrap_or(path).trim_start_matches('/')
 }
 
-async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming) -> Reply {
+async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming, transfer: Transfer) -> Reply {
     if !visit.identity.is_admitted() && route.is_none_or(|route| route.class != Class::Login) {
         return login::ask(&visit);
     }
     let Some(route) = route else { return Page::problem(&visit, &Problem::missing("There is no such page.")) };
-    let memory = match prepare(&mut visit, route.class, body).await {
+    let memory = match prepare(&mut visit, route.class, body, transfer).await {
         Ok(memory) => memory,
         Err(problem) => return Page::problem(&visit, &problem),
     };
@@ -92,7 +97,12 @@ async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming) 
 }
 
 /// Reads and checks a POST.
-async fn prepare(visit: &mut Visit, class: Class, body: Incoming) -> Result<Option<OwnedSemaphorePermit>> {
+async fn prepare(
+    visit: &mut Visit,
+    class: Class,
+    body: Incoming,
+    transfer: Transfer,
+) -> Result<Option<OwnedSemaphorePermit>> {
     if matches!(class, Class::Change | Class::Upload) && visit.console.settings.is_read_only {
         return Err(Problem::forbidden("This console is read-only.").hint("`thalweg.console.read.only` is set."));
     }
@@ -104,7 +114,7 @@ async fn prepare(visit: &mut Visit, class: Class, body: Incoming) -> Result<Opti
     }
     let bytes_max = if class == Class::Login { SMALL_BODY_BYTES } else { BODY_BYTES_MAX };
     let too_slow = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "The request did not arrive within a minute.");
-    let received = tokio::time::timeout(BODY_TIME_MAX, receive(&visit.console, body, bytes_max)).await;
+    let received = tokio::time::timeout(BODY_TIME_MAX, receive(transfer, body, bytes_max)).await;
     let (bytes, memory) = received.map_err(too_slow)??;
     if class == Class::Upload && visit.query.raw("step").is_some() {
         (visit.form, visit.file) = (std::mem::take(&mut visit.query), bytes.into());
@@ -116,27 +126,22 @@ async fn prepare(visit: &mut Visit, class: Class, body: Incoming) -> Result<Opti
 
 /// Only bytes that have arrived are counted, so a slow sender holds little.
 async fn receive(
-    console: &Console,
+    mut transfer: Transfer,
     mut body: Incoming,
     bytes_max: usize,
 ) -> Result<(Vec<u8>, Option<OwnedSemaphorePermit>)> {
-    let (mut received, mut memory) = (Vec::new(), None::<OwnedSemaphorePermit>);
+    let mut received = Vec::new();
     loop {
         if received.len() as u64 + body.size_hint().lower() > bytes_max as u64 {
             let message = format!("The request is larger than {}.", thalweg_text::units::bytes(bytes_max as u64));
             return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, message).hint("`thalweg produce` reads any size."));
         }
-        let Some(frame) = body.frame().await else { return Ok((received, memory)) };
+        let Some(frame) = body.frame().await else { return Ok((received, transfer.finish())) };
         let frame = frame.map_err(|error| Problem::invalid(format!("The request broke off: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
         received.extend_from_slice(&data);
-        if received.len() > SMALL_BODY_BYTES {
-            let more = Arc::clone(&console.budgets.bodies).try_acquire_many_owned(data.len() as u32);
-            let more = more.map_err(|_| Problem::busy("The console holds too many large requests. Try again."))?;
-            match &mut memory {
-                Some(held) => held.merge(more),
-                None => memory = Some(more),
-            }
+        if received.len() > SMALL_BODY_BYTES && !transfer.grow(data.len()).await {
+            return Err(Problem::busy("The console holds too many large requests. Try again."));
         }
     }
 }

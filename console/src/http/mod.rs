@@ -34,11 +34,11 @@ pub(crate) async fn serve(console: Rc<Console>, listener: Listener) {
 /// One timer ends connections that are idle, and those that send or read too slowly.
 async fn converse(console: &Rc<Console>, accepted: Accepted) -> Result<(), String> {
     let connected = accepted.connect(&console.broker, console.settings.security_listener).await?;
-    let Connected { stream, peer, place: _place } = connected;
+    let Connected { stream, peer, occupant } = connected;
     let (is_working, has_progressed) = (Cell::new(false), Rc::new(Cell::new(false)));
     let exchange = service_fn(|request| async {
         is_working.set(true);
-        let reply = exchange::answer(console, request, &peer).await;
+        let reply = exchange::answer(console, request, &peer, &occupant).await;
         is_working.set(false);
         has_progressed.set(true);
         Ok::<_, Infallible>(reply.into_response(Rc::clone(&has_progressed)))

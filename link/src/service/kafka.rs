@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_admin::groups;
-use thalweg_client::driver::Client;
+use thalweg_client::driver::{Client, Peer, Sockets};
 use thalweg_client::fetch::FetchedTopic;
-use thalweg_client::metadata::Topic;
+use thalweg_client::metadata::{Topic, addresses};
 use thalweg_client::offsets::{self, Moment};
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Brokers as _, Connector, To, check_with_message, error_name, text, topic_name};
@@ -23,6 +24,7 @@ use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicPro
 use thalweg_protocol::messages::{DescribeConfigsRequest, ProduceRequest};
 use tokio::sync::OnceCell;
 
+use super::dial::CountedSockets;
 use super::keys;
 use super::lane::KafkaLane;
 use super::local::Local;
@@ -47,10 +49,14 @@ struct Inner {
 }
 
 /// A client that has not connected yet.
-pub(super) fn client(from: &str, login: Login) -> Result<Client> {
+pub(super) fn client(site: &Local, from: &str, login: Login) -> Result<Client> {
     let properties = Properties::import("the source's client properties".to_owned(), login);
     let security = Security::read(&properties).map_err(|error| Error::Invalid(error.to_string()))?;
-    Ok(Client::new(Connector::new("thalweg-link", security), from, TIMEOUT))
+
+    let places = Arc::clone(&site.broker.host().sockets().links);
+    let dial = CountedSockets { sockets: Sockets(security.tls().cloned()), places };
+    let bootstrap = addresses(from).into_iter().map(|address| Peer { node: None, address }).collect();
+    Ok(Client::over(Box::new(dial), Connector::new("thalweg-link", security), bootstrap, TIMEOUT))
 }
 
 impl Kafka {
@@ -65,7 +71,7 @@ impl Kafka {
     pub(super) async fn client(&self) -> Result<Client> {
         let open = async || {
             let (site, link) = self.0.link.as_ref().ok_or_else(Error::unexpected_reply)?;
-            client(&link.spec.from, Box::pin(keys::unseal(site, link)).await?)
+            client(site, &link.spec.from, Box::pin(keys::unseal(site, link)).await?)
         };
         self.0.client.get_or_try_init(open).await.cloned()
     }

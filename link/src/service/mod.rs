@@ -1,6 +1,7 @@
 //! The links of a node in `thalwegd`, on a thread of their own.
 
 mod access;
+mod dial;
 mod drill;
 mod fenced;
 mod kafka;

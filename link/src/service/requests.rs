@@ -70,7 +70,7 @@ pub(super) async fn answer(site: &Local, request: LinkRequest) -> Result<LinkRep
 /// Connects to a source, and describes a link to it. The login is not sealed yet.
 async fn probe(site: &Local, spec: LinkSpec, login: &Login) -> Result<(Link, Kafka)> {
     operate::check(&spec)?;
-    let mut client = kafka::client(&spec.from, login.clone())?;
+    let mut client = kafka::client(site, &spec.from, login.clone())?;
     let source = Kafka::over(client.clone());
     let look = async {
         let cluster = client.metadata(Some(&[])).await?.cluster_id.as_deref().unwrap_or_default().to_owned();

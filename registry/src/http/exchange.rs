@@ -8,8 +8,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
-use thalweg_service::Caller;
-use tokio::sync::OwnedSemaphorePermit;
+use thalweg_service::{Caller, Occupant, Transfer};
 
 use super::Server;
 use crate::api::{Request, Response};
@@ -27,7 +26,7 @@ const DISCARDED_BYTES_MAX: usize = 64 << 20;
 /// A response's body, which counts against the budget until it is sent.
 struct Counted {
     body: Vec<u8>,
-    _memory: OwnedSemaphorePermit,
+    _memory: Transfer,
 }
 
 impl AsRef<[u8]> for Counted {
@@ -41,6 +40,7 @@ impl Server {
         &self,
         request: hyper::Request<Incoming>,
         peer: &Caller,
+        connection: &Arc<Occupant>,
     ) -> Result<hyper::Response<Full<Bytes>>, Infallible> {
         let (head, mut body) = request.into_parts();
         let media_type = accepted(&head.headers);
@@ -54,15 +54,21 @@ impl Server {
             let mut memory = None;
             if matches!(head.method, Method::POST | Method::PUT) {
                 check_body_type(&head.headers)?;
-                request.body = self.receive(&mut body, &mut memory).await?;
+                let mut transfer = self.bodies.transfer(connection);
+                request.body = self.receive(&mut body, &mut transfer).await?;
+                memory = transfer.finish();
             }
             let response = self.service.answer(Asked { request, caller, _memory: memory }).await?;
-            Ok((response.status, self.counted(response.body)?))
+            Ok((response.status, self.counted(response.body, connection).await?))
         };
-        let (status, content) = answered.await.unwrap_or_else(|error| {
-            let Response { status, body } = Response::from(&error);
-            (status, self.counted(body).unwrap_or_else(|busy| Response::from(&busy).body.into()))
-        });
+        let answered: Result<_> = answered.await;
+        let (status, content) = match answered {
+            Ok(answer) => answer,
+            Err(error) => {
+                let Response { status, body } = Response::from(&error);
+                (status, self.counted(body, connection).await.unwrap_or_else(|busy| Response::from(&busy).body.into()))
+            }
+        };
         discard(body).await;
         let [fine, refused, failed] = &self.service.requests;
         match status {
@@ -83,7 +89,7 @@ impl Server {
     }
 
     /// Only bytes that have arrived are counted, so a slow sender holds little.
-    async fn receive(&self, body: &mut Incoming, memory: &mut Option<OwnedSemaphorePermit>) -> Result<Bytes> {
+    async fn receive(&self, body: &mut Incoming, transfer: &mut Transfer) -> Result<Bytes> {
         let mut received = Vec::new();
         loop {
             if received.len() as u64 + body.size_hint().lower() > BODY_BYTES_MAX as u64 {
@@ -93,27 +99,27 @@ impl Server {
             let frame = frame.map_err(|error| Code::BadRequest.because(format_args!("Broken body: {error}")))?;
             let Ok(data) = frame.into_data() else { continue };
             if received.len() + data.len() > SMALL_BYTES {
-                let more = take(&self.bodies, data.len())?;
-                match memory {
-                    Some(held) => held.merge(more),
-                    None => *memory = Some(more),
-                }
+                grow(transfer, data.len()).await?;
             }
             received.extend_from_slice(&data);
         }
     }
 
-    fn counted(&self, body: Vec<u8>) -> Result<Bytes> {
+    async fn counted(&self, body: Vec<u8>, connection: &Arc<Occupant>) -> Result<Bytes> {
         if body.len() <= SMALL_BYTES {
             return Ok(body.into());
         }
-        Ok(Bytes::from_owner(Counted { _memory: take(&self.responses, body.len())?, body }))
+        let mut transfer = self.responses.transfer(connection);
+        grow(&mut transfer, body.len()).await?;
+        Ok(Bytes::from_owner(Counted { _memory: transfer, body }))
     }
 }
 
-fn take(budget: &Arc<tokio::sync::Semaphore>, bytes: usize) -> Result<OwnedSemaphorePermit> {
-    let taken = Arc::clone(budget).try_acquire_many_owned(u32::try_from(bytes).unwrap_or(u32::MAX));
-    taken.map_err(|_| Code::Busy.because("The registry holds too many large requests or responses. Try again."))
+async fn grow(transfer: &mut Transfer, bytes: usize) -> Result<()> {
+    if !transfer.grow(bytes).await {
+        refuse!(Busy, "The registry holds too many large requests or responses. Try again.");
+    }
+    Ok(())
 }
 
 async fn discard(mut body: Incoming) {

@@ -9,13 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use thalweg_service::{Accepted, Connected, Listener};
+use thalweg_service::{Accepted, BodyMemory, Connected, Listener};
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use self::login::Logins;
-use crate::limits::{BODIES_BYTES_MAX, CONNECTION_IDLE, CONNECTIONS_MAX, HEAD_BYTES_MAX, RESPONSES_BYTES_MAX};
+use crate::limits::{BODIES_BYTES_MAX, CONNECTION_IDLE, HEAD_BYTES_MAX, RESPONSES_BYTES_MAX};
 use crate::service::Service;
 
 struct Server {
@@ -23,18 +22,18 @@ struct Server {
     /// The Kafka listener whose TLS and users apply.
     security: usize,
     logins: Logins,
-    bodies: Arc<Semaphore>,
-    responses: Arc<Semaphore>,
+    bodies: Arc<BodyMemory>,
+    responses: Arc<BodyMemory>,
 }
 
 pub(crate) async fn serve(service: Arc<Service>, listener: TcpListener) {
     let config = service.broker.host().config();
-    let listener = Listener::new(crate::NAME, listener, &service.broker, CONNECTIONS_MAX);
+    let listener = Listener::new(crate::NAME, listener, &service.broker.host().sockets().registry);
     let server = Arc::new(Server {
         security: config.registry.security_listener,
         logins: Logins::new(),
-        bodies: Arc::new(Semaphore::new(BODIES_BYTES_MAX)),
-        responses: Arc::new(Semaphore::new(RESPONSES_BYTES_MAX)),
+        bodies: BodyMemory::new(BODIES_BYTES_MAX),
+        responses: BodyMemory::new(RESPONSES_BYTES_MAX),
         service,
     });
     loop {
@@ -51,11 +50,11 @@ pub(crate) async fn serve(service: Arc<Service>, listener: TcpListener) {
 impl Server {
     /// One timer ends connections that are idle, and those that send or read too slowly.
     async fn converse(self: &Arc<Self>, accepted: Accepted) -> Result<(), String> {
-        let Connected { stream, peer, place: _place } = accepted.connect(&self.service.broker, self.security).await?;
+        let Connected { stream, peer, occupant } = accepted.connect(&self.service.broker, self.security).await?;
         let is_active = AtomicBool::new(false);
         let exchange = service_fn(|request| {
             is_active.store(true, Ordering::Relaxed);
-            self.exchange(request, &peer)
+            self.exchange(request, &peer, &occupant)
         });
         let idle = async {
             sleep(CONNECTION_IDLE).await;

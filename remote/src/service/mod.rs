@@ -90,7 +90,8 @@ impl Remote {
         io.worker_threads(IO_THREADS).max_blocking_threads(BLOCKING_THREADS_MAX).thread_name("remote-io");
         let io = io.on_thread_start(be_nice).enable_io().enable_time().build().map_err(no_thread)?;
         let settings = broker.host().config().remote.clone();
-        let (store, keys) = (Objects::open(&settings, io.handle().clone())?, read_keys(&settings)?);
+        let connections = broker.host().config().file_shares().store;
+        let (store, keys) = (Objects::open(&settings, connections, io.handle().clone())?, read_keys(&settings)?);
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build().map_err(no_thread)?;
         let ((messages, queued), figures) = (mpsc::unbounded_channel(), Arc::default());

@@ -16,6 +16,7 @@ use object_store::{
 };
 use thalweg_model::config::{RemoteSettings, StoreUrl};
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 
 use crate::{Error, Listing, Parts, Result, Store};
 
@@ -30,6 +31,8 @@ pub(super) struct Objects {
     settings: RemoteSettings,
     current: RwLock<(Option<Credentials>, Arc<dyn ObjectStore>)>,
     runtime: Handle,
+    /// Each request in flight has a connection or a file.
+    requests: Arc<Semaphore>,
 }
 
 fn read(path: &FilePath, setting: &str) -> Result<String, String> {
@@ -123,10 +126,10 @@ fn open(settings: &RemoteSettings, credentials: Option<Credentials>) -> Result<A
 }
 
 impl Objects {
-    pub(super) fn open(settings: &RemoteSettings, runtime: Handle) -> Result<Self, String> {
+    pub(super) fn open(settings: &RemoteSettings, connections: usize, runtime: Handle) -> Result<Self, String> {
         let credentials = credentials(settings)?;
         let current = RwLock::new((credentials.clone(), open(settings, credentials)?));
-        Ok(Self { settings: settings.clone(), current, runtime })
+        Ok(Self { settings: settings.clone(), current, runtime, requests: Arc::new(Semaphore::new(connections)) })
     }
 
     /// Takes up credentials that have been replaced in their file.
@@ -150,7 +153,13 @@ impl Objects {
         F: Future<Output = object_store::Result<T>> + Send + 'static,
     {
         let store = Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner).1);
-        let (task, outcome) = request(store, Path::from(path)).remote_handle();
+        let request = request(store, Path::from(path));
+        let requests = Arc::clone(&self.requests);
+        let in_turn = async move {
+            let _turn = requests.acquire().await;
+            request.await
+        };
+        let (task, outcome) = in_turn.remote_handle();
         self.runtime.spawn(task);
         outcome.await.map_err(|error| match error {
             // S3 answers so for a missing bucket too.

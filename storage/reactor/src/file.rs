@@ -3,23 +3,23 @@
 use std::fs;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use crate::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
 use crate::executor::Local;
-use crate::ops::SharedFd;
+use crate::ops::FileFd;
 use crate::unblock;
 
 /// An open file of this core; clones are the same file.
 #[derive(Clone)]
 pub struct File {
-    fd: SharedFd,
+    fd: FileFd,
     writes_at_once: bool,
 }
 
 impl File {
     pub fn new(file: fs::File) -> Self {
-        Self { fd: Rc::new(OwnedFd::from(file)), writes_at_once: false }
+        Self { fd: Arc::new(OwnedFd::from(file)), writes_at_once: false }
     }
 
     /// Submits each write immediately, instead of after the ready tasks have run.
@@ -72,7 +72,7 @@ impl File {
     /// # Errors
     /// The kernel's.
     pub async fn truncate(&self, len: u64) -> io::Result<()> {
-        let file = self.fd.try_clone()?;
+        let file = Arc::clone(&self.fd);
         unblock(move || Ok(rustix::fs::ftruncate(&file, len)?)).await
     }
 
@@ -81,7 +81,7 @@ impl File {
     /// # Errors
     /// The kernel's, such as EOPNOTSUPP.
     pub async fn allocate(&self, len: u64) -> io::Result<()> {
-        let (file, from) = (self.fd.try_clone()?, self.len()?);
+        let (file, from) = (Arc::clone(&self.fd), self.len()?);
         if from >= len {
             return Ok(());
         }

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use io_uring::{opcode, types};
@@ -13,6 +14,8 @@ use crate::ring::{Op, ResultKind, Ring};
 
 /// A descriptor that stays open while an operation uses it.
 pub(crate) type SharedFd = Rc<OwnedFd>;
+/// The same for a file. Worker threads share it, because a duplicate could fail for lack of descriptors.
+pub(crate) type FileFd = Arc<OwnedFd>;
 
 /// How long a transfer on a socket waits.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,7 +42,7 @@ pub(crate) const PIECES_MAX: usize = 1024;
 /// The limit on one transfer, because the kernel's counts have 32 bits. Longer transfers take several operations.
 const TRANSFER_MAX_BYTES: usize = 1 << 30;
 
-fn fd(descriptor: &SharedFd) -> types::Fd {
+fn fd(descriptor: &OwnedFd) -> types::Fd {
     types::Fd(descriptor.as_raw_fd())
 }
 
@@ -48,36 +51,36 @@ impl Ring {
     /// Writes the buffer from `skip` on to `position + skip`.
     pub(crate) fn write(
         self: &Rc<Self>,
-        file: &SharedFd,
+        file: &FileFd,
         position: u64,
         buffer: AlignedBuffer,
         skip: usize,
-    ) -> Op<(SharedFd, AlignedBuffer)> {
+    ) -> Op<(FileFd, AlignedBuffer)> {
         let rest = buffer.as_slice().get(skip..).unwrap_or_default();
         let len = rest.len().min(TRANSFER_MAX_BYTES) as u32;
         let entry = opcode::Write::new(fd(file), rest.as_ptr(), len).offset(position + skip as u64).build();
         // SAFETY: the memory is the buffer's own allocation, which does not move with it.
-        unsafe { self.submit(entry, (Rc::clone(file), buffer), ResultKind::Count) }
+        unsafe { self.submit(entry, (Arc::clone(file), buffer), ResultKind::Count) }
     }
 
     /// Reads up to `len` bytes at `position`, or as many as the buffer has room for.
     pub(crate) fn read(
         self: &Rc<Self>,
-        file: &SharedFd,
+        file: &FileFd,
         position: u64,
         mut buffer: AlignedBuffer,
         len: usize,
-    ) -> Op<(SharedFd, AlignedBuffer)> {
+    ) -> Op<(FileFd, AlignedBuffer)> {
         let len = buffer.capacity().min(len).min(TRANSFER_MAX_BYTES) as u32;
         let entry = opcode::Read::new(fd(file), buffer.as_mut_ptr(), len).offset(position).build();
         // SAFETY: the memory is the buffer's own allocation, which does not move with it.
-        unsafe { self.submit(entry, (Rc::clone(file), buffer), ResultKind::Count) }
+        unsafe { self.submit(entry, (Arc::clone(file), buffer), ResultKind::Count) }
     }
 
-    pub(crate) fn fdatasync(self: &Rc<Self>, file: &SharedFd) -> Op<SharedFd> {
+    pub(crate) fn fdatasync(self: &Rc<Self>, file: &FileFd) -> Op<FileFd> {
         let entry = opcode::Fsync::new(fd(file)).flags(types::FsyncFlags::DATASYNC).build();
         // SAFETY: it has no pointers.
-        unsafe { self.submit(entry, Rc::clone(file), ResultKind::Count) }
+        unsafe { self.submit(entry, Arc::clone(file), ResultKind::Count) }
     }
 
     /// Appends up to `room` received bytes to the buffer, in its spare capacity.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::DiskSpace;
+use super::descriptors::with_retries;
 
 /// Smaller parts of a file are gathered into writes of this size.
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
@@ -37,7 +38,7 @@ pub(super) fn replace_file(path: &Path, parts: Vec<Bytes>) -> io::Result<()> {
         let _ = fs::remove_file(&temporary);
         return Err(error);
     }
-    sync_dir(directory)
+    with_retries(|| sync_dir(directory))
 }
 
 /// Overwrites in place: emptying a file first makes ext4 write it out at once.
@@ -49,7 +50,7 @@ pub(super) fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
 
 /// Each part is dropped as soon as it is written.
 fn write_synced(path: &Path, parts: Vec<Bytes>) -> io::Result<()> {
-    let mut file = BufWriter::with_capacity(WRITE_BUFFER_BYTES, File::create(path)?);
+    let mut file = BufWriter::with_capacity(WRITE_BUFFER_BYTES, with_retries(|| File::create(path))?);
     parts.into_iter().try_for_each(|part| file.write_all(&part))?;
     file.into_inner()?.sync_all()
 }

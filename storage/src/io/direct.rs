@@ -17,6 +17,7 @@ use futures::future::LocalBoxFuture;
 use thalweg_protocol::TimestampMs;
 use thalweg_reactor::{AlignedBuffer, File, sleep, unblock};
 
+use super::descriptors::{on_worker, with_retries};
 use super::meter::{DriveMeter, Operation};
 use super::{BLOCK_SIZE_BYTES, Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len};
 
@@ -50,7 +51,7 @@ impl Disk for DirectDisk {
     fn open<'a>(&'a self, path: &'a Path, mode: OpenMode) -> LocalBoxFuture<'a, io::Result<Rc<dyn DiskFile>>> {
         async move {
             let (meter, path) = (Rc::clone(self.meter(path)), path.to_path_buf());
-            let file = File::new(unblock(move || open(&path, mode)).await?);
+            let file = File::new(on_worker(move || open(&path, mode)).await?);
             // Durable writes delay acknowledgements, so they are submitted at once.
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
             let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
@@ -94,7 +95,8 @@ impl Disk for DirectDisk {
 
     fn replace_file_with_parts<'a>(&'a self, path: &'a Path, parts: Vec<Bytes>) -> LocalBoxFuture<'a, io::Result<()>> {
         self.meter(path).note_written(parts.iter().map(Bytes::len).sum());
-        on_path(path, move |path| blocking::replace_file(&path, parts))
+        let path = path.to_path_buf();
+        unblock(move || blocking::replace_file(&path, parts)).boxed_local()
     }
 
     fn write_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
@@ -126,10 +128,10 @@ fn aligned(len: usize) -> DmaBuffer {
 
 fn on_path<T: Send + 'static>(
     path: &Path,
-    action: impl FnOnce(PathBuf) -> io::Result<T> + Send + 'static,
+    action: impl FnOnce(PathBuf) -> io::Result<T> + Clone + Send + 'static,
 ) -> LocalBoxFuture<'_, io::Result<T>> {
     let path = path.to_path_buf();
-    unblock(move || action(path)).boxed_local()
+    on_worker(move || action(path)).boxed_local()
 }
 
 /// May block.
@@ -141,7 +143,7 @@ fn open(path: &Path, mode: OpenMode) -> io::Result<fs::File> {
     // The failed attempt may have created the file already.
     let created = mode.create_new && path.exists();
     let mode = OpenMode { create_new: mode.create_new && !created, ..mode };
-    let file = options(mode, 0).open(path).map_err(|_| refused)?;
+    let file = with_retries(|| options(mode, 0).open(path)).map_err(|_| refused)?;
     static WARNED: Once = Once::new();
     WARNED.call_once(|| {
         tracing::warn!(path = %path.display(), "this file system has no O_DIRECT; files there go through the page cache");

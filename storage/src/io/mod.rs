@@ -16,6 +16,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_reactor::AlignedBuffer;
 
 mod blocking;
+pub mod descriptors;
 mod direct;
 mod meter;
 mod queue;

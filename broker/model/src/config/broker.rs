@@ -22,7 +22,7 @@ use super::machine::Machine;
 use super::monitoring::MonitoringSettings;
 use super::services::{ConsoleSettings, RegistrySettings, RemoteSettings};
 use super::transactions::TransactionSettings;
-use crate::limits::PEER_FRAME_EXTRA_BYTES;
+use crate::limits::{FileNeeds, FileShares, PEER_FRAME_EXTRA_BYTES};
 use crate::security::acl::Authorizer;
 use crate::security::sasl::SaslSettings;
 use crate::security::secrets::SecretKeys;
@@ -306,15 +306,26 @@ impl Config {
         self.bootstrap_servers.iter().all(|server| server.to_string() == own)
     }
 
-    /// The connection limit. Clients get at most half of the open file limit.
+    /// The connection limit of all Kafka listeners together.
     pub fn connections_max(&self) -> usize {
-        self.max_connections.min(self.machine.open_files.map_or(usize::MAX, |files| files / 2))
+        self.max_connections.min(self.file_shares().clients)
     }
 
-    /// The limit on open segment files. It leaves file descriptors for the write-ahead log even with the maximum number
-    /// of clients.
-    pub fn segment_files_max(&self) -> usize {
-        self.machine.open_files.map_or(usize::MAX, |files| files / 4)
+    pub fn file_needs(&self) -> FileNeeds {
+        FileNeeds {
+            cores: self.cores,
+            wal_files_per_core: self.wal_files_max,
+            listeners_and_locks: self.listeners.len() + self.log_dirs.len(),
+            has_peers: self.rpc_listener.is_some(),
+            has_registry: self.registry.listener.is_some(),
+            has_console: self.console.listener.is_some(),
+            has_store: self.remote.url.is_some(),
+        }
+    }
+
+    /// The budget of file descriptors.
+    pub fn file_shares(&self) -> FileShares {
+        FileShares::new(self.machine.open_files.unwrap_or(usize::MAX), &self.file_needs())
     }
 
     /// The connection limit for `address`.

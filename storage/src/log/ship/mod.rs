@@ -1,7 +1,7 @@
 //! Ships segment files to a replica that needs entries which Raft cannot read after compaction.
 //!
-//! The leader keeps the files open, so a transfer survives retention, compaction, a move or a removal. Compaction skips
-//! the log during a transfer, so the entries after the shipment stay readable for Raft.
+//! The leader keeps the files open up to a limit ([`handle`]), so a transfer survives retention, a move or a removal.
+//! Compaction skips the log during a transfer, so the entries after the shipment stay readable for Raft.
 //!
 //! | the replica crashes | state at its next start |
 //! |---|---|
@@ -30,12 +30,14 @@ use crate::types::RaftIndex;
 
 mod contents;
 mod delivery;
+mod handle;
 mod resume;
 
 pub use self::contents::ShippedFile;
 use self::contents::encode_contents;
 pub(crate) use self::delivery::encode_installed;
 pub use self::delivery::{Delivery, FileReceiver};
+use self::handle::Handle;
 pub(super) use self::resume::Delivered;
 pub(crate) use self::resume::drop_stale_delivery;
 
@@ -47,7 +49,7 @@ pub struct Shipment {
     pub members: Option<(RaftIndex, Bytes)>,
     /// The table of contents, which [`Delivery`] decodes before the replica requests files.
     pub contents: Bytes,
-    files: Vec<(ShippedFile, Rc<dyn DiskFile>)>,
+    files: Vec<(ShippedFile, Handle)>,
     verifier: Verifier,
     _hold: Rc<()>,
 }
@@ -118,7 +120,7 @@ impl Shipment {
         if !is_within {
             return Ok(None);
         }
-        let read = file.read_at(position, len).await;
+        let read = file.open(shipped).await?.read_at(position, len).await;
         if let Some(view) = self.verifier.views.get(&shipped.base_offset).filter(|_| shipped.kind == FileKind::Log) {
             return self.verifier.check(view, position, len, read).map(Some);
         }
@@ -171,7 +173,7 @@ async fn try_pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
 }
 
 /// The caller holds the log's gate, and all segments are sealed.
-async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Rc<dyn DiskFile>)>, StorageError> {
+async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Handle)>, StorageError> {
     let segments: Vec<Segment> = log.borrow().segments.iter().cloned().collect();
     let mut files = Vec::with_capacity(segments.len() * 3);
     for segment in &segments {
@@ -195,7 +197,7 @@ async fn open_files(log: &LogRef) -> Result<Vec<(ShippedFile, Rc<dyn DiskFile>)>
                 return Err(StorageError::SegmentDamaged { file, position: size_bytes, problem });
             }
             let size_bytes = if kind == FileKind::Log { segment.content.size_bytes } else { size_bytes };
-            files.push((ShippedFile { base_offset, kind, size_bytes }, file));
+            files.push((ShippedFile { base_offset, kind, size_bytes }, Handle::new(log, segment, file)));
         }
     }
     Ok(files)

@@ -32,7 +32,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "connections.max.idle.ms": Long = Is("600000"), Any, Medium, ReadOnly, Used;
         "Idle time after which a connection is closed; -1 disables the timeout."
     "max.connections": Int = Is("2147483647"), AtLeast(0), Medium, ClusterWide, Used;
-        "Maximum number of client connections across all listeners, capped at half the open file limit. Further \
+        "Maximum number of client connections across all listeners, capped at their share of open files. Further \
          connections are closed."
     "max.connections.per.ip": Int = Is("2147483647"), AtLeast(0), Medium, ClusterWide, Used;
         "Maximum number of connections from one address. Further connections are closed."

@@ -94,6 +94,22 @@ fn an_intact_shipment_is_accepted_after_a_damaged_one() {
 }
 
 #[test]
+fn a_shipment_has_more_files_than_it_may_keep_open() {
+    let limits = Some(CoreLimits { shipped_files_max: 2, ..CoreLimits::test_min() });
+    let mut sender = Replica::with(1, StoreConfig { log_config: compacted(), limits, ..two_dirs() }, true);
+    let mut history = History::new(0);
+    sender.write(&mut history, &mut SimRandom::new(5), 200);
+
+    let shipment = ship(&mut sender);
+    assert_eq!(std::rc::Rc::strong_count(&sender.store().inner.shared.shipped_files) - 1, 2);
+
+    let mut receiver = Replica::new(2, &compacted());
+    let (delivery, segments) = transfer(&mut receiver, &shipment, |_, _| {});
+    assert!(segments.len() > 1);
+    install(&mut receiver, delivery, &history);
+}
+
+#[test]
 fn damaged_indexes_are_rebuilt_by_the_receiver() {
     for writes_checksums in [false, true] {
         let (mut sender, history) = sender(writes_checksums);

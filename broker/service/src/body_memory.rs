@@ -1,0 +1,94 @@
+//! A budget for the bodies of HTTP requests or responses. When it is full, slow transfers lose their connections.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use thalweg_model::limits::SLOW_CLIENT_GRACE;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+use crate::places::{Occupant, lock};
+
+/// The time for an evicted connection's task to drop its body.
+const RELEASE_TIME: Duration = Duration::from_millis(10);
+
+pub struct BodyMemory {
+    free: Arc<Semaphore>,
+    /// The transfers that hold memory, oldest first.
+    holders: Mutex<BTreeMap<u64, Holder>>,
+    next_id: AtomicU64,
+}
+
+struct Holder {
+    began: Instant,
+    connection: Arc<Occupant>,
+}
+
+/// A body on its way from or to a client, with its memory.
+pub struct Transfer {
+    memory: Arc<BodyMemory>,
+    connection: Arc<Occupant>,
+    id: u64,
+    held: Option<OwnedSemaphorePermit>,
+}
+
+impl BodyMemory {
+    pub fn new(bytes: usize) -> Arc<Self> {
+        Arc::new(Self { free: Arc::new(Semaphore::new(bytes)), holders: Mutex::default(), next_id: 0.into() })
+    }
+
+    pub fn transfer(self: &Arc<Self>, connection: &Arc<Occupant>) -> Transfer {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        Transfer { memory: Arc::clone(self), connection: Arc::clone(connection), id, held: None }
+    }
+
+    async fn take(&self, bytes: u32, taker: u64) -> Option<OwnedSemaphorePermit> {
+        if let Ok(permit) = Arc::clone(&self.free).try_acquire_many_owned(bytes) {
+            return Some(permit);
+        }
+        loop {
+            self.remove_slow_holder(taker)?.connection.evict();
+            if let Ok(permit) = timeout(RELEASE_TIME, Arc::clone(&self.free).acquire_many_owned(bytes)).await {
+                return permit.ok();
+            }
+        }
+    }
+
+    /// Chooses the youngest, so that the oldest can finish.
+    fn remove_slow_holder(&self, taker: u64) -> Option<Holder> {
+        let mut holders = lock(&self.holders);
+        let (&id, _) =
+            holders.iter().rfind(|(id, holder)| **id != taker && holder.began.elapsed() > SLOW_CLIENT_GRACE)?;
+        holders.remove(&id)
+    }
+}
+
+impl Transfer {
+    /// Returns false if the budget is full of bodies that are not slow.
+    pub async fn grow(&mut self, bytes: usize) -> bool {
+        let Some(more) = self.memory.take(u32::try_from(bytes).unwrap_or(u32::MAX), self.id).await else {
+            return false;
+        };
+        if let Some(held) = &mut self.held {
+            held.merge(more);
+        } else {
+            self.held = Some(more);
+            let holder = Holder { began: Instant::now(), connection: Arc::clone(&self.connection) };
+            lock(&self.memory.holders).insert(self.id, holder);
+        }
+        true
+    }
+
+    /// The memory of a body that has arrived. Its client no longer decides how long it is held.
+    pub fn finish(mut self) -> Option<OwnedSemaphorePermit> {
+        self.held.take()
+    }
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        lock(&self.memory.holders).remove(&self.id);
+    }
+}

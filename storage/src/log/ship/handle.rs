@@ -1,0 +1,44 @@
+//! A shipment's access to one file. A log can have more files than the process may open.
+
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
+
+use super::{ShippedFile, find_file};
+use crate::error::StorageError;
+use crate::io::DiskFile;
+use crate::log::segment::Identity;
+use crate::log::{LogRef, PartitionLog, Segment};
+
+pub(super) enum Handle {
+    /// Survives the deletion of its segment.
+    Open { file: Rc<dyn DiskFile>, _counted: Rc<()> },
+    /// Opened for each read.
+    Closed { log: Weak<RefCell<PartitionLog>>, identity: Identity },
+}
+
+impl Handle {
+    /// Keeps the file open if the core's limit allows. The oldest segments come first, as they do for retention.
+    pub(super) fn new(log: &LogRef, segment: &Segment, file: Rc<dyn DiskFile>) -> Self {
+        let shared = Rc::clone(&log.borrow().shared);
+        let open_files = Rc::strong_count(&shared.shipped_files) - 1;
+        if open_files < shared.limits.shipped_files_max {
+            return Self::Open { file, _counted: Rc::clone(&shared.shipped_files) };
+        }
+        Self::Closed { log: Rc::downgrade(log), identity: segment.identity.clone() }
+    }
+
+    /// A segment that was deleted or replaced ends the shipment, and is no damage.
+    pub(super) async fn open(&self, shipped: &ShippedFile) -> Result<Rc<dyn DiskFile>, StorageError> {
+        let (log, identity) = match self {
+            Self::Open { file, .. } => return Ok(Rc::clone(file)),
+            Self::Closed { log, identity } => (log, identity),
+        };
+        let gone = || StorageError::LogReplaced { dir: shipped.name().into() };
+        let log = log.upgrade().ok_or_else(gone)?;
+        let segment = log.borrow().segment_at(shipped.base_offset).cloned().ok_or_else(gone)?;
+
+        let file = find_file(&log, &segment, shipped.kind).await?.ok_or_else(gone)?;
+        // Another file may have taken the name.
+        if identity.is_retired() || log.borrow().disk_state.removed { Err(gone()) } else { Ok(file) }
+    }
+}
