@@ -149,6 +149,7 @@ impl StoreConfig {
             shipped_files_max: self.shipped_files_max,
             flush_bytes: self.flush_bytes,
             unflushed_bytes: self.unflushed_bytes,
+            replay_bytes: self.unflushed_bytes / 2,
             read_ahead_bytes: self.read_ahead_bytes,
             tail_cache_bytes: self.tail_cache_bytes,
             read_cache_bytes: self.read_cache_bytes,

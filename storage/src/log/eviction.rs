@@ -14,7 +14,6 @@ const BUDGET_BYTES_PER_ENTRY: usize = 256;
 
 impl PartitionLog {
     /// Evicts all flushed entries.
-    #[cfg(test)]
     pub(crate) fn evict_all(&mut self) {
         self.evict_up_to(self.flushed.index);
     }

@@ -61,10 +61,10 @@ pub(crate) use self::copy::{LogCopy, remove_dir};
 pub(crate) use self::damage::{check_files, contain};
 pub use self::descriptor::{LogDescriptor, LogPoint};
 pub use self::direct::DirectAppends;
-pub(crate) use self::direct::{Direct, Unlogged, Waiter, load_referenced, write_direct};
+pub(crate) use self::direct::{Direct, ReferencedSegments, Unlogged, Waiter, load_referenced, write_direct};
 pub(crate) use self::disk_state::{DiskState, Unsynced};
+pub(crate) use self::flush::{EarlyFlush, flush_early, sync_files, write_committed_so_far};
 pub use self::flush::{FlushMode, flush};
-pub(crate) use self::flush::{sync_files, write_committed_so_far};
 // Public only for the microbenchmarks. Readers use `read` and `lookup_timestamp`, which also access the disk.
 #[doc(hidden)]
 pub use self::index::lookup::offset_before as index_lookup_by_timestamp;

@@ -9,7 +9,7 @@ use thalweg_protocol::KafkaOffset;
 
 use super::PartitionLog;
 use crate::io::PlantedBug;
-use crate::types::HardState;
+use crate::types::{HardState, RaftIndex};
 
 impl PartitionLog {
     /// Applies a recorded hard state. The checkpoint may be newer than the record, so a term or a vote is never undone.
@@ -40,17 +40,27 @@ impl PartitionLog {
         {
             self.commit(index);
         }
+        self.start_at_least_at(offset);
+    }
+
+    /// Advances the log start towards `offset`, as far as entries are committed.
+    pub(super) fn start_at_least_at(&mut self, offset: KafkaOffset) {
         self.log_start = self.log_start.max(offset.min(self.high_watermark));
         self.drop_segments_below_start();
+    }
+
+    /// Applies the commit hint, up to the entry `last`.
+    pub(super) fn commit_hinted(&mut self, last: RaftIndex) {
+        let hint = self.hard_state.commit.min(self.last_index()).min(last);
+        if hint > self.commit {
+            self.commit(hint);
+        }
     }
 
     /// Applies the last commit hint, after all records.
     pub(crate) fn finish_replay(&mut self) {
         self.adopt_last_term();
-        let hint = self.hard_state.commit.min(self.last_index());
-        if hint > self.commit {
-            self.commit(hint);
-        }
+        self.commit_hinted(self.last_index());
         // The checkpoint may list segments below the log start that were deleted afterwards.
         self.drop_segments_below_start();
     }

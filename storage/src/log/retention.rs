@@ -122,11 +122,13 @@ impl PartitionLog {
     }
 
     /// Drops the segments entirely below the log start, during recovery. This includes the checkpoint's active segment,
-    /// which may have been sealed and deleted after the checkpoint.
+    /// which may have been sealed and deleted after the checkpoint. An active segment that replay has written stays, so
+    /// that every replay puts later batches into the same files.
     pub(super) fn drop_segments_below_start(&mut self) {
+        let is_of_checkpoint = self.direct.foreseen.is_none();
         let is_gone = |segment: &&Segment| {
             let has_records = segment.content.next_offset > segment.base_offset;
-            self.is_below_start(segment) && (segment.active.is_none() || has_records)
+            self.is_below_start(segment) && (segment.active.is_none() || has_records && is_of_checkpoint)
         };
         let count = self.segments.iter().take_while(is_gone).count();
         self.drop_segments(count);

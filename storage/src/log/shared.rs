@@ -29,6 +29,8 @@ pub struct CoreLimits {
     pub flush_bytes: usize,
     /// Memory for the entries that are not in segments yet.
     pub unflushed_bytes: usize,
+    /// Replay flushes whenever it has added this many bytes of entries.
+    pub replay_bytes: usize,
     /// Memory for flushed entries that stay in the tail to serve readers.
     pub tail_cache_bytes: usize,
     /// Memory for data read from segments. Tails borrow the unused part.
@@ -46,6 +48,7 @@ impl Default for CoreLimits {
             shipped_files_max: 1024,
             flush_bytes: 1 << 20,
             unflushed_bytes: 64 << 20,
+            replay_bytes: 32 << 20,
             tail_cache_bytes: 128 << 20,
             read_cache_bytes: 64 << 20,
             index_cache_bytes: 16 << 20,
@@ -62,6 +65,7 @@ impl CoreLimits {
             shipped_files_max: 1024,
             flush_bytes: 16 << 10,
             unflushed_bytes: 4 << 20,
+            replay_bytes: 16 << 10,
             tail_cache_bytes: 32 << 10,
             read_cache_bytes: 64 << 10,
             index_cache_bytes: 1 << 10,

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use thalweg_protocol::TimestampMs;
 
+pub(super) use self::passes::FirstPass;
 use super::checkpoint_file::{self, CheckpointHead};
 use super::compaction::Compactor;
 use super::deleter::Deleter;
@@ -28,6 +29,9 @@ use crate::io::Disk;
 use crate::log::{AppendError, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog, load_referenced};
 use crate::types::{GroupId, GroupMap, HardState, LogEntry, RaftIndex, WalSequence};
 use crate::wal::{Wal, WalRecord};
+
+mod outlook;
+mod passes;
 
 /// A replica found at start.
 #[derive(Clone)]
@@ -47,9 +51,11 @@ impl Store {
         let shared = CoreShared::new(disk, config.limits(), config.cache_share.clone());
         let mut replay = Replay::new(Rc::new(config.log_config.clone()), Rc::clone(&shared));
         let from = replay.load_checkpoint(&config).await?;
-        let wal =
-            Wal::open(Rc::clone(&shared.disk), config.wal.clone(), from, &mut |_, record| replay.apply(record)).await?;
+        let mut records = FirstPass::new(from, &config);
+        let mut take = |sequence, record| records.take(sequence, record);
+        let wal = Wal::open(Rc::clone(&shared.disk), config.wal.clone(), from, &mut take).await?;
         let owners = Owners::read(shared.disk.as_ref(), &config.log_dirs).await?;
+        records.apply_to(&mut replay, &wal, &config, &owners).await?;
         replay.forget_migrated(&owners, config.core);
         let replayed = replay.finish(&config)?;
         check_owned(&replayed, &owners, &config)?;
@@ -354,10 +360,7 @@ impl Replay {
         let mut logs = GroupMap::with_capacity_and_hasher(self.logs.len(), Default::default());
         for (group, mut log) in self.logs {
             log.finish_replay();
-            log.disk_state.lost = is_lost(&log.descriptor.dir);
-            if !log.disk_state.lost {
-                log.relocate(&config.log_dirs);
-            }
+            find_directory(&mut log, config);
             logs.insert(group, Rc::new(RefCell::new(log)));
         }
         // A partition that was removed and created again in the same place keeps its directory.
@@ -367,13 +370,23 @@ impl Replay {
     }
 }
 
+fn find_directory(log: &mut PartitionLog, config: &StoreConfig) {
+    log.disk_state.lost = config.lost_dirs.iter().any(|lost| log.descriptor.dir.starts_with(lost));
+    if !log.disk_state.lost {
+        log.relocate(&config.log_dirs);
+    }
+}
+
 /// Without the list of owners another core would create a migrated replica again, in the same directory.
 fn check_owned(replayed: &Replayed, owners: &Owners, config: &StoreConfig) -> Result<(), StorageError> {
-    let is_foreign = |group: &&GroupId| config.cores > 1 && owners.of(**group, config.cores) != config.core;
-    let Some(group) = replayed.logs.keys().find(is_foreign) else { return Ok(()) };
+    let Some(group) = replayed.logs.keys().find(|group| is_foreign(**group, owners, config)) else { return Ok(()) };
     let file = config.log_dirs.first().map(|log_dir| owners::path_in(log_dir)).unwrap_or_default();
     let problem = format!("it is missing or out of date, as core {} has group {group}; {REBUILD_ADVICE}", config.core);
     Err(StorageError::io("use", &file)(io::Error::other(problem)))
+}
+
+fn is_foreign(group: GroupId, owners: &Owners, config: &StoreConfig) -> bool {
+    config.cores > 1 && owners.of(group, config.cores) != config.core
 }
 
 fn check_core(head: &CheckpointHead, config: &StoreConfig, path: &Path) -> Result<(), StorageError> {

@@ -14,17 +14,21 @@ use super::checkpoint_file::CheckpointWriter;
 use super::cores::{
     LostCores, REBUILD_ADVICE, core_dir, find_cores, find_missing, note_count, parse_count, write_count,
 };
-use super::open::{Replay, Replayed};
+use super::open::{FirstPass, Replay, Replayed};
 use super::returned::{forget_taken, take_wanted};
 use super::space::reserve_bytes;
 use super::{Owners, StoreConfig};
 use crate::error::StorageError;
 use crate::io::Disk;
-use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogRef, remove_dir};
+use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogRef, remove_dir, sync_files};
 use crate::types::WalSequence;
 use crate::wal::{Wal, WalConfig};
 
 const MARKER: &str = "complete";
+/// The entries that one core's replay keeps in memory. Those of all cores are held at the same time.
+const REPLAY_BYTES: usize = 4 << 20;
+/// Files that one core's replay keeps open.
+const OPEN_FILES_MAX: usize = 32;
 
 /// The directories and cores that were lost with dead drives.
 #[derive(Clone, Default, Debug)]
@@ -97,7 +101,7 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     tracing::info!(from = old.len(), to = cores, "the cores or log.dirs changed: moving every group to its new core");
     let (mut logs, mut removed) = (Vec::new(), Vec::new());
     for (core, dir) in &old {
-        let replayed = recover(&disk, *core, dir, log_dirs, lost, &owners).await?;
+        let replayed = recover(&disk, *core, dir, log_dirs, lost, &owners, REPLAY_BYTES).await?;
         logs.extend(replayed.logs.into_values());
         removed.extend(replayed.removed);
     }
@@ -154,21 +158,31 @@ pub(super) async fn recover(
     log_dirs: &[PathBuf],
     lost: &Lost,
     owners: &Owners,
+    replay_bytes: usize,
 ) -> Result<Replayed, StorageError> {
     let config = StoreConfig {
         core,
         log_dirs: log_dirs.to_vec(),
         lost_dirs: lost.dirs.clone(),
         wal: WalConfig::new(dir.join("wal")),
+        limits: Some(CoreLimits { replay_bytes, open_files_max: OPEN_FILES_MAX, ..CoreLimits::default() }),
         ..StoreConfig::default()
     };
-    let shared = CoreShared::new(Rc::clone(disk), CoreLimits::default(), CacheShare::default());
-    let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
+    let shared = CoreShared::new(Rc::clone(disk), config.limits(), CacheShare::default());
+    let mut replay = Replay::new(Rc::new(LogConfig::default()), Rc::clone(&shared));
     let from = replay.load_checkpoint(&config).await?;
-    Wal::open(Rc::clone(disk), config.wal.clone(), from, &mut |_, record| replay.apply(record)).await?;
+    let mut records = FirstPass::new(from, &config);
+    let mut take = |sequence, record| records.take(sequence, record);
+    let wal = Wal::open(Rc::clone(disk), config.wal.clone(), from, &mut take).await?;
+    records.apply_to(&mut replay, &wal, &config, owners).await?;
     replay.forget_migrated(owners, core);
     let replayed = replay.finish(&config)?;
     replayed.load_referenced().await?;
+    // The staged checkpoints rely on the flushes of the replay.
+    for log in replayed.logs.values() {
+        sync_files(log).await?;
+    }
+    shared.files.close_matching(|_| true);
     Ok(replayed)
 }
 

@@ -125,7 +125,8 @@ pub(super) async fn take_wanted(
         let owners = Owners::read_file(disk.as_ref(), &aside.join(owners::FILE_NAME)).await?;
         for name in names {
             let Some(core) = core_named(&name) else { continue };
-            let replayed = recover(disk, core, &aside.join(&name), log_dirs, lost, &owners).await?;
+            // This replay must not flush: the directories may belong to rebuilt replicas.
+            let replayed = recover(disk, core, &aside.join(&name), log_dirs, lost, &owners, usize::MAX).await?;
             logs.extend(replayed.logs.into_values().filter(|log| wanted.contains(&log.borrow().group().0)));
         }
     }

@@ -33,6 +33,7 @@ pub mod record;
 pub mod recovery;
 mod reference;
 mod replay;
+mod reread;
 mod scan;
 mod state;
 #[cfg(test)]

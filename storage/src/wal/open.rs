@@ -268,7 +268,7 @@ impl Walk<'_> {
             }
         };
         if last_sequence > self.from {
-            self.needed.push(Sealed { file: Rc::clone(file), last_sequence });
+            self.needed.push(Sealed { file: Rc::clone(file), size_bytes: position, last_sequence });
         }
         Ok(next_file)
     }

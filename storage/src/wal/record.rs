@@ -90,6 +90,15 @@ impl WalRecord {
         }
     }
 
+    /// The index of the entry that this record appends.
+    pub(crate) fn entry_index(&self) -> Option<RaftIndex> {
+        match self {
+            Self::Entry { entry, .. } | Self::Incarnation { entry, .. } => Some(entry.index),
+            Self::Reference { reference, .. } | Self::Unconfirmed { reference, .. } => Some(reference.index),
+            _ => None,
+        }
+    }
+
     /// Encodes the fixed fields and the shared last field separately, so that a batch is copied only into its block.
     pub(crate) fn encode_parts(&self) -> (BytesMut, Bytes) {
         let mut head = BytesMut::with_capacity(34);

@@ -65,7 +65,8 @@ impl BatchReference {
 
     /// The entry, with zeros for the records that are in the file.
     pub(crate) fn placeholder(&self) -> LogEntry {
-        let mut data = vec![0; self.size_bytes() - self.fragment.len()];
+        let mut data = Vec::with_capacity(self.size_bytes());
+        data.resize(self.size_bytes() - self.fragment.len(), 0);
         data.extend_from_slice(&self.fragment);
         LogEntry { index: self.index, term: self.term, kind: EntryKind::Batch, data: self.with_head(data) }
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
 use super::frame::{Frame, frames};
 use super::gather::RECORD_LEN_MAX;
@@ -19,7 +19,7 @@ pub(crate) struct Place<'a> {
 }
 
 impl Place<'_> {
-    fn malformed(&self, problem: impl Into<String>) -> StorageError {
+    pub(super) fn malformed(&self, problem: impl Into<String>) -> StorageError {
         StorageError::WalMalformed { file: self.file.to_path_buf(), position: self.position, problem: problem.into() }
     }
 }
@@ -109,7 +109,7 @@ impl<'a> Replay<'a> {
     }
 
     fn finish(&mut self, sequence: WalSequence, place: Place<'_>) -> Result<(), StorageError> {
-        let bytes = self.partial.take().map(|(_, bytes)| bytes.freeze()).unwrap_or_default();
+        let bytes = self.partial.take().map(|(_, bytes)| without_spare_capacity(bytes)).unwrap_or_default();
         self.last = Some(sequence);
         if sequence <= self.from {
             return Ok(());
@@ -119,4 +119,9 @@ impl<'a> Replay<'a> {
         (self.sink)(sequence, record);
         Ok(())
     }
+}
+
+/// A record of several frames has doubled its buffer, and budgets count only its length.
+fn without_spare_capacity(bytes: BytesMut) -> Bytes {
+    if bytes.capacity() > bytes.len() { Bytes::copy_from_slice(&bytes) } else { bytes.freeze() }
 }

@@ -39,7 +39,7 @@ pub(crate) struct State {
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     /// Earlier files that hold needed records, oldest first.
-    sealed: VecDeque<Sealed>,
+    pub(crate) sealed: VecDeque<Sealed>,
     pub(crate) current: Current,
     /// Files that can follow the current one, by rising number.
     pub(crate) spares: VecDeque<Rc<WalFile>>,
@@ -56,8 +56,11 @@ pub(crate) struct Current {
     last_sequence: WalSequence,
 }
 
+#[derive(Clone)]
 pub(crate) struct Sealed {
     pub(crate) file: Rc<WalFile>,
+    /// The end of its blocks that are part of the log.
+    pub(crate) size_bytes: u64,
     /// The last record that has a part in this file.
     pub(crate) last_sequence: WalSequence,
 }
@@ -229,7 +232,7 @@ impl State {
         let last_sequence = self.current.last_sequence;
         let next = Current { file, position: 0, first_block: self.next_block, last_sequence };
         let left = std::mem::replace(&mut self.current, next);
-        self.sealed.push_back(Sealed { file: left.file, last_sequence });
+        self.sealed.push_back(Sealed { file: left.file, size_bytes: left.position, last_sequence });
         Some(())
     }
 

@@ -24,6 +24,7 @@ mod space;
 mod unlogged;
 mod write;
 
+pub(super) use self::recover::load_committed;
 pub(crate) use self::recover::load_referenced;
 pub(super) use self::space::allocate_for_flush;
 pub(crate) use self::unlogged::{Unlogged, Waiter};
@@ -39,6 +40,9 @@ pub enum DirectAppends {
     OnAnyDrive,
 }
 
+/// Segments by base offset, each with the last entry that references place in it.
+pub(crate) type ReferencedSegments = BTreeMap<KafkaOffset, RaftIndex>;
+
 /// The direct appends of one log.
 #[derive(Default)]
 pub(crate) struct Direct {
@@ -47,6 +51,11 @@ pub(crate) struct Direct {
     allocated: (KafkaOffset, u64),
     /// During replay: the first entry whose reference is not confirmed.
     unconfirmed: Option<RaftIndex>,
+    /// During replay, from the log's first flush on: the references of the whole write-ahead log.
+    pub(super) foreseen: Option<ReferencedSegments>,
+    /// During replay: the references up to this entry were read, and their batches have this size.
+    loaded_up_to: RaftIndex,
+    loaded_bytes: u64,
     /// The last entry that recovery dropped with a torn run.
     last_torn: RaftIndex,
     /// Unflushed entries that are in a segment's file, in order.
@@ -82,6 +91,12 @@ impl Direct {
         self.ahead.get(after.checked_sub(1)?).filter(|ahead| ahead.segment == segment)
     }
 
+    /// The last entry whose place in a segment is decided.
+    fn last_placed_in(&self, segment: KafkaOffset) -> Option<RaftIndex> {
+        let foreseen = self.foreseen.as_ref().and_then(|foreseen| foreseen.get(&segment).copied());
+        foreseen.max(self.last_in(segment).map(|ahead| ahead.index))
+    }
+
     /// Bytes at the start of a segment's file that a flush must not write again.
     pub(super) fn file_bytes(&self, segment: KafkaOffset) -> u64 {
         self.last_in(segment).map_or(0, |ahead| ahead.file_bytes)
@@ -90,15 +105,15 @@ impl Direct {
     /// Whether a batch rolls the active segment, if direct appends have already decided that. The decision overrides
     /// the current settings and clock.
     pub(super) fn rolls(&self, active: KafkaOffset, index: RaftIndex, base_offset: KafkaOffset) -> Option<bool> {
-        if base_offset != active && self.last_in(base_offset).is_some() {
+        if base_offset != active && self.last_placed_in(base_offset).is_some() {
             return Some(true);
         }
-        self.last_in(active).is_some_and(|last| index <= last.index).then_some(false)
+        self.last_placed_in(active).is_some_and(|last| index <= last).then_some(false)
     }
 
     /// Whether a segment's file must be neither truncated nor deleted.
     pub(crate) fn pins(&self, segment: KafkaOffset) -> bool {
-        self.referenced.contains_key(&segment) || self.last_in(segment).is_some()
+        self.referenced.contains_key(&segment) || self.last_placed_in(segment).is_some()
     }
 
     /// Entries from `index` on are replaced.

@@ -28,8 +28,27 @@ const SPAN_BYTES: u64 = 1 << 20;
 /// # Errors
 /// When an I/O error does not indicate damage to this log.
 pub(crate) async fn load_referenced(log: &LogRef) -> Result<u64, StorageError> {
-    let references: Vec<_> = log.borrow().direct.unread.values().cloned().collect();
-    let first_unconfirmed = log.borrow_mut().direct.unconfirmed.take().unwrap_or(RaftIndex(u64::MAX));
+    let last = log.borrow().last_index();
+    load_up_to(log, last).await?;
+
+    let direct = &mut log.borrow_mut().direct;
+    direct.unconfirmed = None;
+    direct.foreseen = None;
+    Ok(direct.loaded_bytes)
+}
+
+/// Like [`load_referenced`], for the committed entries of a log whose replay goes on.
+///
+/// # Errors
+/// As [`load_referenced`].
+pub(in crate::log) async fn load_committed(log: &LogRef) -> Result<(), StorageError> {
+    let commit = log.borrow().commit;
+    load_up_to(log, commit).await
+}
+
+async fn load_up_to(log: &LogRef, last: RaftIndex) -> Result<(), StorageError> {
+    let references = log.borrow_mut().take_unloaded(last);
+    let first_unconfirmed = log.borrow().direct.unconfirmed.unwrap_or(RaftIndex(u64::MAX));
     let (confirmed, unconfirmed) = references.split_at(references.partition_point(|it| it.index < first_unconfirmed));
     for references in unconfirmed.chunk_by(|one, next| one.segment == next.segment) {
         // The reads report a file that cannot be opened.
@@ -74,7 +93,9 @@ pub(crate) async fn load_referenced(log: &LogRef) -> Result<u64, StorageError> {
     for span in spans(&intact) {
         write_back(log, span).await?;
     }
-    Ok(confirmed.iter().chain(&intact).map(|reference| reference.size_bytes() as u64).sum())
+    let sizes = confirmed.iter().chain(&intact).map(|reference| reference.size_bytes() as u64);
+    log.borrow_mut().direct.loaded_bytes += sizes.sum::<u64>();
+    Ok(())
 }
 
 fn spans(references: &[BatchReference]) -> impl Iterator<Item = &[BatchReference]> {
@@ -153,6 +174,17 @@ impl PartitionLog {
             self.direct.unconfirmed.get_or_insert(reference.index);
         }
         self.note_unread(reference);
+    }
+
+    /// The references up to `last` that no earlier call has returned.
+    fn take_unloaded(&mut self, last: RaftIndex) -> Vec<BatchReference> {
+        let first = std::mem::replace(&mut self.direct.loaded_up_to, last).next();
+        let unloaded = self.direct.unread.range(first..).map(|(_, reference)| reference);
+        unloaded.take_while(|reference| reference.index <= last).cloned().collect()
+    }
+
+    pub(in crate::log) fn has_committed_placeholder(&self) -> bool {
+        self.direct.unread.range(..=self.commit).next().is_some()
     }
 
     /// Whether an unconfirmed batch failed to load because its write did not finish. A commit hint proves that it did.

@@ -8,6 +8,7 @@ use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
 
 use self::complete::complete_files;
+pub(crate) use self::early::{EarlyFlush, flush_early};
 use self::layout::Layout;
 use self::prepare::prepare_indexes;
 pub(super) use self::prepare::{file_for_writing, tidy_directory, write_staged};
@@ -23,6 +24,7 @@ use crate::types::{LogEntry, RaftIndex};
 
 mod auxiliary;
 mod complete;
+mod early;
 mod layout;
 mod prepare;
 mod roll;

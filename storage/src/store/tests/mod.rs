@@ -33,6 +33,7 @@ mod reader;
 mod reading;
 mod removal;
 mod repair;
+mod replay_memory;
 mod snapshot;
 mod transactions;
 mod unreadable;

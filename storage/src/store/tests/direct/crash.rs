@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::FutureExt as _;
 use thalweg_protocol::records::BatchHeader;
 
 use super::*;
@@ -68,6 +69,10 @@ impl Model {
             25..45 => {
                 let reach = (self.durable(&store) as u64).saturating_sub(self.random.below(3));
                 log.borrow_mut().commit(RaftIndex(reach));
+                let hint = HardState { commit: log.borrow().commit_index(), ..log.borrow().hard_state() };
+                if self.random.one_in(2) {
+                    store.note_commit(GROUP, hint);
+                }
             }
             45..49 => {
                 self.next_term(&store, commit);
@@ -108,6 +113,16 @@ impl Model {
     }
 }
 
+/// Cuts the power during a start, which may be flushing.
+fn interrupt_start(sim: &SimDisk, config: StoreConfig, polls: u64) {
+    let mut start = Box::pin(Store::open(sim.disk(), config));
+    if let Some(opened) = (0..polls).find_map(|_| (&mut start).now_or_never()) {
+        opened.unwrap();
+    }
+    drop(start);
+    sim.power_cut();
+}
+
 /// Returns the bytes of direct appends that recoveries read back.
 fn simulate(seed: u64) -> u64 {
     let sim = SimDisk::new(seed);
@@ -123,8 +138,13 @@ fn simulate(seed: u64) -> u64 {
     for _ in 0..8 {
         let write_delay_polls_max = model.random.below(12);
         sim.set_faults(SimFaults { write_delay_polls_max, one_at_a_time: true, ..SimFaults::default() });
-        let mut running =
-            Running::try_open(&sim, StoreConfig { log_config: model.log_config(), ..direct_config() }).unwrap();
+        let replay_bytes = [1, 20_000, 60_000, usize::MAX][model.random.below(4) as usize];
+        let limits = Some(CoreLimits { replay_bytes, ..CoreLimits::test_min() });
+        let config = StoreConfig { log_config: model.log_config(), limits, ..direct_config() };
+        if model.random.one_in(3) {
+            interrupt_start(&sim, config.clone(), model.random.below(400));
+        }
+        let mut running = Running::try_open(&sim, config).unwrap();
         let log = running.store.log(GROUP).unwrap_or_else(|| running.create(1));
         log.borrow_mut().allow_direct_appends(DirectAppends::OnAnyDrive);
         recovered_bytes += running.store.direct_bytes();
