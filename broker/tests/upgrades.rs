@@ -6,6 +6,7 @@
 mod data;
 mod rolling;
 mod scripts;
+mod services;
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
@@ -83,6 +84,29 @@ impl Release {
         release
     }
 
+    fn is_at_least(&self, version: &str) -> bool {
+        let numbers = |version: &str| version.split('.').map(|part| part.parse::<u32>().unwrap()).collect::<Vec<_>>();
+        numbers(&self.version) >= numbers(version)
+    }
+
+    /// Whether it has links, the remote store and the schema registry.
+    fn has_services(&self) -> bool {
+        self.is_at_least("0.3.0")
+    }
+
+    /// With a schema registry, and a remote store in the directory `store`.
+    fn options_with_services(&self, store: &Path) -> Options {
+        let url = format!("file://{}", store.display());
+        self.options().with_registry().property("thalweg.remote.url", url).settings(&[
+            "remote.log.storage.system.enable=true",
+            "remote.log.manager.task.interval.ms=500",
+            "log.initial.task.delay.ms=0",
+            "log.retention.check.interval.ms=500",
+            "log.segment.delete.delay.ms=0",
+            "transaction.state.log.num.partitions=2",
+        ])
+    }
+
     fn options(&self) -> Options {
         let options = Options { program: Some(self.folder.join("thalwegd")), ..Options::default() };
         options.property("group.initial.rebalance.delay.ms", 0).property("offsets.topic.num.partitions", 2)
@@ -98,9 +122,15 @@ impl Release {
         Ran { code: ended.status.and_then(|status| status.code()), stdout, stderr: ended.stderr }
     }
 
+    /// Runs a line of shell against a broker. `$REGISTRY` is the option that names its registry.
+    fn run_at(&self, broker: &Broker, line: &str) -> Ran {
+        let line = format!("REGISTRY=--registry=http://{}; {line}", broker.registry());
+        self.run(broker.dir(), broker.bootstrap(), &line)
+    }
+
     /// The output of a line that must succeed.
     fn ok(&self, broker: &Broker, line: &str) -> String {
-        let ran = self.run(broker.dir(), broker.bootstrap(), line);
+        let ran = self.run_at(broker, line);
         assert_eq!(ran.code, Some(0), "{} `{line}`: {}", self.version, ran.stderr);
         ran.stdout
     }

@@ -39,8 +39,10 @@ fn a_rolling_upgrade_loses_no_record_and_shows_its_progress() {
             let health = await_health(&cluster);
             assert_eq!(health.contains("versions differ"), node < 3 && old != new, "{health}");
             if node == 1 {
-                // The older nodes do not know this setting. They must pass it on, and it takes effect after the upgrade.
+                // Nodes before 0.3.0 do not know this setting. They must pass it on.
                 Release::current().ok(cluster.get(1), "thalweg topic alter verified --set thalweg.write.caching=true");
+            }
+            if node == 1 && !release.has_services() {
                 let create = format!("link create early --from {} --topics .*", cluster.get(2).bootstrap());
                 let refusal = thalweg_testkit::try_operate(cluster.get(1).bootstrap(), &create).unwrap_err();
                 assert!(refusal.contains("older release"), "{refusal}");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use thalweg_testkit::Broker;
+use thalweg_testkit::{Broker, scratch_dir};
 
 use super::{Ran, Release, for_each_release};
 
@@ -16,10 +16,8 @@ struct Step {
 
 /// The steps that a release has the commands for.
 fn steps(release: &Release) -> Vec<Step> {
-    let numbers = |version: &str| version.split('.').map(|number| number.parse::<u32>().unwrap()).collect::<Vec<_>>();
     let lines = include_str!("script.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let is_later =
-        |line: &str| line.strip_prefix("from ").is_some_and(|from| numbers(from) > numbers(&release.version));
+    let is_later = |line: &str| line.strip_prefix("from ").is_some_and(|from| !release.is_at_least(from));
     let steps = lines.take_while(|line| !is_later(line)).filter(|line| !line.starts_with("from ")).map(|line| {
         let [code, comparison, line] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
         Step { code: code.parse().unwrap(), comparison, line }
@@ -27,17 +25,30 @@ fn steps(release: &Release) -> Vec<Step> {
     steps.collect()
 }
 
-/// Runs the steps with one release's command line against a fresh broker of another.
-fn play(steps: &[Step], commands: &Release, server: &Release) -> (Vec<Ran>, Broker) {
-    let options = server.options().property("super.users", "User:ANONYMOUS");
+/// The outputs of a script's steps, and the names that its broker has afterwards.
+struct Played {
+    results: Vec<Ran>,
+    metrics: BTreeSet<String>,
+    settings: BTreeSet<String>,
+}
+
+/// Runs the steps of `script` with one release's command line against a fresh broker of another.
+fn play(script: &Release, commands: &Release, server: &Release) -> Played {
+    let store = scratch_dir();
+    let options = if script.has_services() { server.options_with_services(store.path()) } else { server.options() };
+    let options = options.property("super.users", "User:ANONYMOUS");
     let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let broker = Broker::start(options.property("authorizer.class.name", authorizer));
-    let results = steps.iter().map(|Step { code, line, .. }| {
-        let ran = commands.run(broker.dir(), broker.bootstrap(), line);
-        assert_eq!(ran.code, Some(*code), "thalweg {}, thalwegd {}: {line}: {ran:?}", commands.version, server.version);
-        ran
-    });
-    (results.collect(), broker)
+    let source = script.has_services().then(|| Broker::start(script.options().cores(1)));
+
+    let mut results = Vec::new();
+    for Step { code, line, .. } in steps(script) {
+        let line = line.replace("SOURCE", source.as_ref().map_or("", Broker::bootstrap));
+        let ran = commands.run_at(&broker, &line);
+        assert_eq!(ran.code, Some(code), "thalweg {}, thalwegd {}: {line}: {ran:?}", commands.version, server.version);
+        results.push(ran);
+    }
+    Played { results, metrics: metric_names(&broker), settings: setting_names(&broker) }
 }
 
 /// Each field's path and type, over all JSON documents of an output.
@@ -84,10 +95,10 @@ fn setting_names(broker: &Broker) -> BTreeSet<String> {
 fn an_old_script_gets_the_same_results() {
     for_each_release(|release| {
         let (steps, current) = (steps(release), Release::current());
-        let (expected, old_broker) = play(&steps, release, release);
+        let before = play(release, release, release);
         for (commands, server) in [(&current, &current), (release, &current), (&current, release)] {
-            let (results, broker) = play(&steps, commands, server);
-            for ((step, expected), found) in steps.iter().zip(&expected).zip(results) {
+            let now = play(release, commands, server);
+            for ((step, expected), found) in steps.iter().zip(&before.results).zip(now.results) {
                 let what = format!("thalweg {}, thalwegd {}: {}", commands.version, server.version, step.line);
                 match step.comparison {
                     "text" => assert_eq!(found.stdout, expected.stdout, "{what}"),
@@ -95,8 +106,8 @@ fn an_old_script_gets_the_same_results() {
                     other => assert_eq!(other, "code", "{what}"),
                 }
             }
-            assert_kept("metrics", &metric_names(&old_broker), &metric_names(&broker));
-            assert_kept("settings", &setting_names(&old_broker), &setting_names(&broker));
+            assert_kept("metrics", &before.metrics, &now.metrics);
+            assert_kept("settings", &before.settings, &now.settings);
         }
     });
 }

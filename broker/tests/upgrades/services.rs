@@ -1,0 +1,107 @@
+//! A release's schemas, remote store, backups and links go on after an upgrade.
+
+use thalweg_testkit::{Broker, eventually, scratch_dir};
+
+use super::{Release, for_each_release, upgrade};
+
+const SET_UP: [&str; 7] = [
+    r#"echo '{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}' > order.avsc"#,
+    "thalweg schema register $REGISTRY orders-value order.avsc",
+    "thalweg schema level $REGISTRY orders-value --set FULL",
+    "thalweg topic create orders",
+    r#"seq 50 | sed 's/.*/{"id":&}/' | thalweg produce orders --schema orders-value $REGISTRY"#,
+    "thalweg consume orders -g billing -n 20",
+    "thalweg topic create tiered -c remote.storage.enable=true -c local.retention.bytes=1 -c segment.bytes=1048576",
+];
+const FILL_TIERED: &str = "head -c 2400000 /dev/urandom | base64 -w 200000 | thalweg produce tiered";
+
+const READS: [&str; 5] = [
+    "thalweg schema show $REGISTRY orders-value --json",
+    "thalweg schema level $REGISTRY orders-value",
+    "thalweg consume orders -e --decode $REGISTRY --json",
+    "thalweg consume tiered -n 16 --json | sha256sum",
+    "thalweg group reset-offsets billing --all-topics --to-current --export",
+];
+
+fn for_each_release_with_services(test: impl Fn(&Release)) {
+    for_each_release(|release| {
+        if release.has_services() {
+            test(release);
+        }
+    });
+}
+
+fn read(broker: &Broker) -> [String; READS.len()] {
+    READS.map(|line| Release::current().ok(broker, line))
+}
+
+/// Waits until the first records of `tiered` are only in the store.
+fn await_tiering(broker: &Broker) {
+    let first = broker.data_dir().join("tiered-0/00000000000000000000.log");
+    assert!(first.parent().unwrap().exists());
+    eventually(|| if first.exists() { Err(format!("{} is still there", first.display())) } else { Ok(()) });
+}
+
+#[test]
+fn schemas_tiered_records_and_backups_open_whole() {
+    for_each_release_with_services(|release| {
+        let store = scratch_dir();
+        let mut broker = Broker::start(release.options_with_services(store.path()));
+        for line in SET_UP.iter().chain(&[FILL_TIERED, "thalweg backup create before"]) {
+            release.ok(&broker, line);
+        }
+        await_tiering(&broker);
+        let before = read(&broker);
+        broker.kill9();
+
+        let current = Release::current();
+        upgrade(&mut broker);
+        assert_eq!(read(&broker), before);
+        current
+            .ok(&broker, r#"echo '"string"' > text.avsc && thalweg schema register $REGISTRY texts-value text.avsc"#);
+        assert_eq!(current.ok(&broker, "thalweg schema show $REGISTRY --id 2").trim(), r#""string""#);
+        current.ok(&broker, FILL_TIERED);
+        current.ok(&broker, "thalweg backup create after && thalweg backup verify after");
+        current.ok(&broker, "thalweg backup verify before");
+        broker.stop();
+
+        let restored = Broker::start(current.options_with_services(store.path()));
+        current.ok(&restored, "thalweg cluster restore --backup before");
+        assert_eq!(read(&restored), before);
+    });
+}
+
+/// Writes the numbers up to `last` at the source, and waits until the standby has exactly those.
+fn assert_mirrors(source: &Broker, standby: &Broker, last: usize) {
+    let current = Release::current();
+    current.ok(source, &format!("seq {} {last} | thalweg produce clicks", last - 9));
+    let expected = current.ok(source, &format!("seq {last}"));
+    eventually(|| {
+        let ran = current.run_at(standby, "thalweg consume clicks -e");
+        if ran.stdout == expected { Ok(()) } else { Err(format!("{ran:?}")) }
+    });
+}
+
+#[test]
+fn a_link_goes_on_whichever_site_is_upgraded_first() {
+    for_each_release_with_services(|release| {
+        for order in [[0, 1], [1, 0]] {
+            let mut sites = [(); 2].map(|()| Broker::start(release.options().cores(1)));
+            let [source, standby] = &sites;
+            release.ok(source, "thalweg topic create clicks");
+            release.ok(standby, &format!("thalweg link create east --from {} --topics clicks", source.bootstrap()));
+            assert_mirrors(source, standby, 10);
+
+            for (site, last) in order.into_iter().zip([20, 30]) {
+                sites[site].stop();
+                upgrade(&mut sites[site]);
+                let [source, standby] = &sites;
+                assert_mirrors(source, standby, last);
+            }
+
+            let [_, standby] = &sites;
+            Release::current().ok(standby, "thalweg link promote east");
+            assert_mirrors(standby, standby, 40);
+        }
+    });
+}
