@@ -2,5 +2,6 @@
 
 mod encryption;
 mod open_files;
+mod recovery_memory;
 mod resources;
 mod service;

@@ -332,8 +332,8 @@ impl Process {
             let core = SimCore(Rc::new(CoreState {
                 node: Rc::clone(&node),
                 id,
+                replicas: ReplicaSet::new(birth.node, raft, &store),
                 store,
-                replicas: ReplicaSet::new(birth.node, raft),
                 shards: Shards::default(),
                 dropped_version: Cell::default(),
                 settled: RefCell::default(),

@@ -91,6 +91,8 @@ fn report_memory(series: &mut Series, core: &Core, id: &[Label; 1]) {
         ("fetches", budgets.fetches.held_bytes(), budgets.fetches.total_bytes()),
         ("lookups", budgets.reads.used_bytes(), budgets.reads.total_bytes()),
         ("unwritten", store.unflushed_bytes(), core.shared.config.unwritten_bytes_max_per_core()),
+        ("peer_reads", core.replicas.peer_reads.used_bytes(), core.replicas.peer_reads.total_bytes()),
+        ("peer_sends", core.peers.send_memory().used_bytes(), core.peers.send_memory().total_bytes()),
         ("tail_cache", store.cached_bytes() - lent_bytes, store.limits().tail_cache_bytes),
         ("read_cache", store.read_cache_bytes() + lent_bytes, store.limits().read_cache_bytes),
     ];

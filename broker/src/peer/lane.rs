@@ -20,6 +20,7 @@ use super::frame::{self, Frame, Kind};
 use super::handshake::{Facts, Purpose};
 use super::outbox::{Dropped, Outbox};
 use super::questions::Questions;
+use super::send_memory::LaneShare;
 use super::traffic::NodeTraffic;
 use super::wire::{Ended, Progress, Wire};
 use super::{Event, Inner};
@@ -47,11 +48,11 @@ pub(super) struct Lane {
 }
 
 impl Lane {
-    pub(super) fn new(node: NodeId, core: usize, traffic: Arc<NodeTraffic>) -> Self {
+    pub(super) fn new(node: NodeId, core: usize, traffic: Arc<NodeTraffic>, share: LaneShare) -> Self {
         Self {
             node,
             core,
-            outbox: RefCell::new(Outbox::new()),
+            outbox: RefCell::new(Outbox::new(share)),
             filled: Signal::default(),
             questions: Questions::default(),
             traffic,

@@ -28,6 +28,7 @@ mod recent_lines;
 mod request;
 mod secret;
 mod secure;
+mod send_memory;
 mod serve;
 #[cfg(test)]
 mod tests;
@@ -60,6 +61,7 @@ pub use self::questions::AskError;
 use self::recent_lines::RecentLines;
 pub use self::request::{PIECE_MAX_BYTES, PeerRequest, PeerResponse};
 pub use self::secret::NodeSecrets;
+use self::send_memory::{LaneShare, SendMemory};
 pub use self::traffic::Traffic;
 use crate::cores::Shared;
 
@@ -90,6 +92,7 @@ struct Inner {
     callers: Callers,
     /// The budget for receiving large frames.
     memory: Budget,
+    send_memory: Rc<SendMemory>,
     recent_lines: RecentLines,
     /// On the first core.
     liveness: RefCell<Liveness>,
@@ -121,6 +124,7 @@ impl Peers {
         // Nodes send such requests to the first core.
         let strangers = shared.config.file_shares().peer_requests;
         let strangers_max = if me == CoreId::FIRST { strangers / 2 } else { strangers / 2 / shared.cores };
+        let unwritten_bytes = shared.config.unwritten_bytes_max_per_core();
         Self {
             inner: Rc::new(Inner {
                 shared,
@@ -135,7 +139,8 @@ impl Peers {
                 events: RefCell::default(),
                 raised: Signal::default(),
                 callers: Callers::new(strangers_max.clamp(1, PEER_STRANGERS_MAX)),
-                memory: Budget::new(PEER_RECEIVE_MEMORY_BYTES),
+                memory: Budget::new(PEER_RECEIVE_MEMORY_BYTES.min(unwritten_bytes)),
+                send_memory: SendMemory::new(unwritten_bytes),
                 recent_lines: RecentLines::default(),
                 liveness: RefCell::default(),
                 levels: RefCell::default(),
@@ -176,6 +181,10 @@ impl Peers {
 
     pub(crate) fn forget_group(&self, group: GroupId) {
         self.inner.migrated.borrow_mut().retain(|(of, _), _| *of != group);
+    }
+
+    pub(crate) fn send_memory(&self) -> &SendMemory {
+        &self.inner.send_memory
     }
 
     /// Flushes all lanes at the end of a turn.
@@ -234,7 +243,8 @@ impl Peers {
         if full || self.inner.stopped.get() || node == self.inner.shared.config.node_id {
             return None;
         }
-        let lane = Rc::new(Lane::new(node, core, self.inner.shared.metrics.peers.of(node)));
+        let share = LaneShare::new(&self.inner.send_memory);
+        let lane = Rc::new(Lane::new(node, core, self.inner.shared.metrics.peers.of(node), share));
         let (running, task) = futures::future::abortable(lane::run(Rc::downgrade(&self.inner), Rc::clone(&lane)));
         self.inner.lanes.borrow_mut().insert((node, core), Running { lane: Rc::clone(&lane), task });
         // Hold no borrow here: `spawn` polls the task at once.

@@ -12,6 +12,7 @@ use thalweg_raft::PeerMessage;
 use thalweg_raft_types::GroupId;
 
 use super::frame;
+use super::send_memory::LaneShare;
 
 /// The size at which a frame is sealed before the turn ends.
 const FRAME_BYTES: usize = 4 << 20;
@@ -58,10 +59,11 @@ pub(super) struct Outbox {
     writing_bytes: usize,
     /// The frames sealed since the last `take_frames`.
     frames: u64,
+    share: LaneShare,
 }
 
 impl Outbox {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(share: LaneShare) -> Self {
         Self {
             link: Link::Idle,
             backoff: BACKOFF_MIN,
@@ -71,12 +73,17 @@ impl Outbox {
             sealed_bytes: 0,
             writing_bytes: 0,
             frames: 0,
+            share,
         }
     }
 
     /// Queues a Raft message for this turn's frame.
     pub(super) fn push(&mut self, group: GroupId, message: PeerMessage, now: Instant) -> Result<(), Dropped> {
         self.admit(now)?;
+        // Votes and heartbeats are small, and keep the groups' leaders in office.
+        if !message.entries.is_empty() && !self.share.may_grow() {
+            return Err(Dropped);
+        }
         let data: usize = message.entries.iter().map(|entry| ENTRY_BYTES + entry.data.len()).sum();
         let offer = message.snapshot.as_ref().map_or(0, |snapshot| snapshot.data.len());
         self.gathered.push((group, message));
@@ -84,6 +91,7 @@ impl Outbox {
         if self.link == Link::Up && self.gathered_bytes > FRAME_BYTES {
             self.seal();
         }
+        self.share.set(self.waiting_bytes());
         Ok(())
     }
 
@@ -91,6 +99,7 @@ impl Outbox {
     pub(super) fn post(&mut self, pieces: Vec<Bytes>, now: Instant) -> Result<(), Dropped> {
         self.admit(now)?;
         self.append(pieces);
+        self.share.set(self.waiting_bytes());
         Ok(())
     }
 
@@ -159,7 +168,9 @@ impl Outbox {
 
     /// Completes the write in flight and returns its size.
     pub(super) fn written(&mut self) -> usize {
-        std::mem::take(&mut self.writing_bytes)
+        let written_bytes = std::mem::take(&mut self.writing_bytes);
+        self.share.set(self.waiting_bytes());
+        written_bytes
     }
 
     /// The number of frames sealed since the last call.
@@ -201,6 +212,7 @@ impl Outbox {
     fn drop_all(&mut self) -> Vec<GroupId> {
         self.sealed.clear();
         (self.sealed_bytes, self.gathered_bytes, self.writing_bytes) = (0, 0, 0);
+        self.share.set(0);
         std::mem::take(&mut self.gathered).into_iter().map(|(group, _)| group).collect()
     }
 }
@@ -221,6 +233,7 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     use super::super::frame::tests::{append, batch};
+    use super::super::send_memory::SendMemory;
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -229,8 +242,12 @@ mod tests {
         append(1, &[batch(bytes)])
     }
 
+    fn unconnected() -> Outbox {
+        Outbox::new(LaneShare::new(&SendMemory::new(usize::MAX)))
+    }
+
     fn connected() -> Outbox {
-        let mut outbox = Outbox::new();
+        let mut outbox = unconnected();
         outbox.connecting();
         outbox.connected();
         outbox
@@ -272,8 +289,30 @@ mod tests {
     }
 
     #[test]
+    fn stalled_lanes_share_one_budget_and_leave_room_for_others() {
+        let memory = SendMemory::new(16 << 20);
+        let now = Instant::now();
+        let mut lanes = [(); 7].map(|()| Outbox::new(LaneShare::new(&memory)));
+        lanes.iter_mut().for_each(Outbox::connected);
+
+        let taken = lanes.each_mut().map(|lane| fill(lane, 1 << 20, now));
+        assert_eq!(taken, [16, 8, 4, 2, 1, 1, 1]);
+        for lane in &mut lanes {
+            assert_eq!(lane.push(GroupId(1), append(1, &[]), now), Ok(()), "a message without entries");
+        }
+
+        let [mut first, mut second, ..] = { lanes };
+        first.broke();
+        second.seal();
+        while !second.take().is_empty() {
+            second.written();
+        }
+        assert_eq!(memory.used_bytes(), 0);
+    }
+
+    #[test]
     fn without_a_connection_little_is_kept_and_it_leaves_when_there_is_one() {
-        let (mut outbox, now) = (Outbox::new(), Instant::now());
+        let (mut outbox, now) = (unconnected(), Instant::now());
         let taken = fill(&mut outbox, 1000, now);
         assert!(taken * 1000 <= PEER_LANE_UNCONNECTED_MAX_BYTES + 2000, "{taken}");
         assert!(outbox.seal(), "there is something to connect for");
@@ -285,7 +324,7 @@ mod tests {
 
     #[test]
     fn what_a_failure_drops_is_told_and_nothing_is_taken_for_a_while() {
-        let (mut outbox, now) = (Outbox::new(), Instant::now());
+        let (mut outbox, now) = (unconnected(), Instant::now());
         outbox.push(GroupId(3), message(10), now).unwrap();
         outbox.push(GroupId(4), message(10), now).unwrap();
         outbox.connecting();
@@ -309,7 +348,7 @@ mod tests {
 
     #[test]
     fn what_gathered_while_connecting_leaves_in_frames_of_a_bounded_size() {
-        let (mut outbox, now) = (Outbox::new(), Instant::now());
+        let (mut outbox, now) = (unconnected(), Instant::now());
         let large = message(3 << 20);
         outbox.push(GroupId(1), large.clone(), now).unwrap();
         assert!(outbox.push(GroupId(1), large.clone(), now).is_err());

@@ -31,7 +31,7 @@ pub(crate) struct Replicas {
 impl Replicas {
     pub(crate) fn new(node: NodeId, raft: MultiRaft, store: &Store) -> Self {
         Self {
-            set: ReplicaSet::new(node, raft),
+            set: ReplicaSet::new(node, raft, store),
             timed_writes: RefCell::default(),
             admission: Admission::default(),
             held_appends: HeldAppends::default(),

@@ -5,7 +5,7 @@
 //! `follower.replication.throttled.rate`. A follower enforces the latter by deferring appends whose entries are already
 //! committed. In-sync replicas are not throttled.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -17,6 +17,9 @@ use thalweg_raft_types::{GroupId, RaftIndex};
 use super::byte_rate::ByteRate;
 use crate::cores::Core;
 use crate::replication::messages;
+
+/// The deferred appends of a core get the budget of its unwritten records, divided by this.
+const HELD_SHARE: usize = 2;
 
 /// The rate limiters that all cores of a node share.
 pub struct Recovery {
@@ -43,6 +46,8 @@ impl Default for Recovery {
 #[derive(Default)]
 pub(crate) struct HeldAppends {
     by_group: RefCell<HashMap<GroupId, Held>>,
+    /// Of all groups.
+    size_bytes: Cell<usize>,
 }
 
 #[derive(Default)]
@@ -76,10 +81,14 @@ impl Core {
         pause(wait.max(self.follower_throttle(group, bytes))).await;
     }
 
-    fn follower_throttle(&self, group: GroupId, bytes: usize) -> Duration {
+    fn is_throttled_follower(&self, group: GroupId) -> bool {
         // A restarted node would otherwise catch up at full speed until it learns which replicas are listed.
         let is_unknown = group != GroupId::CONTROLLER && !self.replicas.is_reconciled();
-        if !is_unknown && self.with_partition(group, |partition| partition.is_follower_throttled()) != Some(true) {
+        is_unknown || self.with_partition(group, |partition| partition.is_follower_throttled()) == Some(true)
+    }
+
+    fn follower_throttle(&self, group: GroupId, bytes: usize) -> Duration {
+        if !self.is_throttled_follower(group) {
             return Duration::ZERO;
         }
         let (rate, recovery) = (self.config().follower_throttled_bytes_per_second, &self.shared.recovery);
@@ -90,10 +99,13 @@ impl Core {
     pub(super) fn hold_append(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
         let last = message.entries.last().filter(|_| message.kind == PeerMessageKind::Append).map(|entry| entry.index);
         let Some(last) = last else { return Some(message) };
+        let all_bytes = &self.replicas.held_appends.size_bytes;
+        let has_room = || all_bytes.get() < self.store.limits().unflushed_bytes / HELD_SHARE;
         if let Some(held) = self.replicas.held_appends.by_group.borrow_mut().get_mut(&group) {
             let bytes = data_bytes(&message);
             // Drop retransmissions, and appends above the limit. Raft resends the latter.
-            if last > held.last && held.bytes + bytes <= HELD_APPENDS_MAX_BYTES {
+            if last > held.last && held.bytes + bytes <= HELD_APPENDS_MAX_BYTES && has_room() {
+                all_bytes.update(|all| all + bytes);
                 held.bytes += bytes;
                 held.last = last;
                 held.waiting.push_back(message);
@@ -104,10 +116,14 @@ impl Core {
         if last > message.commit {
             return Some(message);
         }
+        if !has_room() && self.is_throttled_follower(group) {
+            return None;
+        }
         let wait = self.follower_throttle(group, data_bytes(&message));
         if wait.is_zero() {
             return Some(message);
         }
+        all_bytes.update(|all| all + data_bytes(&message));
         let held = Held { waiting: VecDeque::new(), bytes: 0, last };
         self.replicas.held_appends.by_group.borrow_mut().insert(group, held);
         let core = Rc::clone(self);
@@ -121,6 +137,7 @@ impl Core {
             if self.shared.is_stopping() {
                 return;
             }
+            self.replicas.held_appends.size_bytes.update(|all| all - data_bytes(&message));
             if let Err(error) = messages::receive(self, group, message) {
                 tracing::debug!(%group, %error, "Raft rejected a deferred append");
             }

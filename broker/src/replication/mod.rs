@@ -28,6 +28,7 @@ pub mod migration;
 pub mod mirror;
 pub mod notices;
 mod pace;
+mod peer_reads;
 pub mod ready;
 pub mod reconcile;
 pub mod recovery;
@@ -45,6 +46,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::MultiRaft;
 use thalweg_raft_types::{GroupId, GroupMap};
 use thalweg_reactor::Signal;
+use thalweg_storage::store::Store;
 
 pub use self::host::{Event, ReplicaHost, Request, Transfer, Unanswered};
 use crate::partition::{Partition, PartitionRef};
@@ -62,6 +64,7 @@ pub struct ReplicaSet {
     /// Raft messages for groups that this core has not created yet.
     pub early: RefCell<messages::EarlyMessages>,
     pub pace: pace::Pace,
+    pub peer_reads: peer_reads::PeerReads,
     /// The cluster level in the last reconciled image, if there was one.
     level: Cell<Option<ClusterLevel>>,
     /// Closed replicas that the next reconciliation opens again.
@@ -74,7 +77,7 @@ pub struct ReplicaSet {
 }
 
 impl ReplicaSet {
-    pub fn new(node: NodeId, raft: MultiRaft) -> Self {
+    pub fn new(node: NodeId, raft: MultiRaft, store: &Store) -> Self {
         Self {
             node,
             raft: RefCell::new(raft),
@@ -83,6 +86,7 @@ impl ReplicaSet {
             progress: Signal::default(),
             early: RefCell::default(),
             pace: pace::Pace::default(),
+            peer_reads: peer_reads::PeerReads::new(store.limits().unflushed_bytes),
             level: Cell::default(),
             restarts: RefCell::default(),
             reconciler: RefCell::default(),

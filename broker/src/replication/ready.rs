@@ -9,6 +9,7 @@ use thalweg_storage::log::{AppendError, read_entries};
 use thalweg_storage::store::{Store, Urgency};
 use thalweg_storage::types::WalSequence;
 
+use super::peer_reads::{self, Receiver};
 use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, log_start, members, messages, rewind, snapshots};
 use crate::partition::PartitionRef;
 
@@ -182,11 +183,16 @@ fn read_for_follower(host: &impl ReplicaHost, group: GroupId, low: RaftIndex, hi
     let task_host = host.clone();
     host.spawn(async move {
         let (host, replicas) = (&task_host, task_host.replicas());
-        let entries = read_entries(&log, low, high, FOLLOWER_READ_BYTES).await.unwrap_or_else(|error| {
+        let receiver = if is_needed_out_of_sync(host, group, low) { Receiver::Lagging } else { Receiver::InSync };
+        // A read returns at least one batch.
+        let size_bytes = FOLLOWER_READ_BYTES.max(partition.borrow().config.max_message_bytes);
+        let read = read_entries(&log, low, high, FOLLOWER_READ_BYTES);
+        let (entries, _permit) = peer_reads::reserved(host, group, receiver, size_bytes, read).await;
+        let entries = entries.unwrap_or_else(|error| {
             tracing::error!(%group, %error, "entries for a follower cannot be read");
             Vec::new()
         });
-        if is_needed_out_of_sync(host, group, low) {
+        if receiver == Receiver::Lagging {
             host.throttle(Transfer::Sending, group, entries.iter().map(|entry| entry.data.len()).sum()).await;
         }
         // The replica may have been replaced by one of another incarnation, whose indexes mean other entries.

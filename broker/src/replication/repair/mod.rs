@@ -22,6 +22,7 @@ pub use self::rebuild::discard_log;
 pub(super) use self::schedule::Schedule;
 use self::schedule::{Action, Damaged, Files};
 use self::search::{Search, Step};
+use super::peer_reads::{self, Receiver};
 use super::{ReplicaHost, Request, Transfer, in_sync};
 
 /// The interval between checks for damaged logs.
@@ -228,7 +229,9 @@ pub(super) async fn read_range(host: &impl ReplicaHost, request: RangeRequest) -
     };
     let range = RepairRequest::decode(range).map_err(|error| error.to_string())?;
     check_incarnation()?;
-    let answer = host.store().read_for_repair(group, &range, ANSWER_BYTES).await.map_err(|error| error.to_string())?;
+    let read = host.store().read_for_repair(group, &range, ANSWER_BYTES);
+    let (answer, _permit) = peer_reads::reserved(host, group, Receiver::Lagging, ANSWER_BYTES, read).await;
+    let answer = answer.map_err(|error| error.to_string())?;
     check_incarnation()?;
     host.throttle(Transfer::Sending, group, answer.size_bytes()).await;
     Ok(answer.encode())

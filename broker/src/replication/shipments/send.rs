@@ -9,6 +9,7 @@ use thalweg_storage::log::Shipment;
 
 use super::outgoing::Next;
 use super::{CONTENTS, PieceRequest};
+use crate::replication::peer_reads::{self, Receiver};
 use crate::replication::snapshots::{self, Offer, ShipmentOffer};
 use crate::replication::{ReplicaHost, Transfer};
 
@@ -68,7 +69,9 @@ pub(in crate::replication) async fn read_piece(
     let read = if is_contents {
         Ok(part_of_contents(&shipment, piece.position, len))
     } else {
-        shipment.read(&piece.file, piece.position, len).await
+        let read = shipment.read(&piece.file, piece.position, len);
+        let (read, _permit) = peer_reads::reserved(host, piece.group, Receiver::Lagging, len, read).await;
+        read
     };
     note_read();
     let read = read.map_err(|error| {
