@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use thalweg_model::config::Config;
+use thalweg_storage::io::descriptors::with_retries;
 use uuid::Uuid;
 
 use crate::cluster::ClusterIdentity;
@@ -46,7 +47,7 @@ impl Meta {
     /// `None` where the directory has none.
     pub(super) fn read(dir: &Path) -> Result<Option<Self>, String> {
         let path = dir.join("meta.properties");
-        let text = match fs::read_to_string(&path) {
+        let text = match with_retries(|| fs::read_to_string(&path)) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(format!("cannot read {}: {error}", path.display())),
@@ -83,10 +84,10 @@ impl Meta {
         let mut text = "# Written at the first start; do not edit.\n".to_owned();
         text.extend(self.0.iter().map(|(key, value)| format!("{key}={value}\n")));
         let (temporary, path) = (dir.join("meta.properties.tmp"), dir.join("meta.properties"));
-        let written = fs::write(&temporary, text)
-            .and_then(|()| File::open(&temporary)?.sync_all())
+        let written = with_retries(|| fs::write(&temporary, &text))
+            .and_then(|()| with_retries(|| File::open(&temporary))?.sync_all())
             .and_then(|()| fs::rename(&temporary, &path))
-            .and_then(|()| File::open(dir)?.sync_all());
+            .and_then(|()| with_retries(|| File::open(dir))?.sync_all());
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 

@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::messages::FetchRequest;
+use thalweg_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use thalweg_protocol::messages::{FetchRequest, ListOffsetsRequest};
 use thalweg_testkit::{Broker, Options, eventually, soon};
 use uuid::Uuid;
 
 use super::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, records_bytes, write};
+use crate::asker::topic_name;
 use crate::share_member::{Member, create_group, create_topic};
 use crate::wire::{Client, PATIENCE};
 
@@ -115,6 +117,22 @@ fn slow_readers_stay_within_the_budgets_and_hold_up_no_small_fetch() {
     std::thread::sleep(Duration::from_millis(300));
     assert!(broker.metric(FETCHES) <= 15 << 20, "the budget of 8 MiB, and one batch");
     backlog.finish_fetches(slow);
+}
+
+#[test]
+fn lookups_by_time_stay_within_the_budgets() {
+    let backlog = Backlog::of(Options::default().cores(1), 1, 1_000_000);
+    let partitions = (0..PARTITIONS).map(|index| ListOffsetsPartition::default().with_partition_index(index));
+    let topic = ListOffsetsTopic::default().with_name(topic_name(TOPIC)).with_partitions(partitions.collect());
+    let request = ListOffsetsRequest::default().with_topics(vec![topic]);
+
+    let mut clients: Vec<Client> = (0..24).map(|_| Client::connect(backlog.broker.bootstrap())).collect();
+    assert!(clients.iter_mut().all(|client| client.request(6, &request)));
+    for client in &mut clients {
+        let response = client.response::<ListOffsetsRequest>(6, PATIENCE).unwrap();
+        assert!(response.topics[0].partitions.iter().all(|partition| partition.offset == 0), "{response:?}");
+    }
+    backlog.assert_within_budgets();
 }
 
 #[test]

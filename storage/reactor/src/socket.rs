@@ -19,7 +19,7 @@ use crate::outgoing::Outgoing;
 const SEND_MAX_BYTES: usize = 256 << 10;
 /// The limit while no other task runs. It sends a quarter more bytes per second.
 const SEND_ALONE_MAX_BYTES: usize = 1 << 20;
-/// The pause between sends to a full socket whose peer has closed its sending side.
+/// The pause between polls of a full socket whose peer has closed its sending side.
 const HALF_CLOSED_PAUSE: Duration = Duration::from_millis(10);
 
 /// A listening socket of this core.
@@ -114,18 +114,23 @@ impl Stream {
         op.await.0.map(drop)
     }
 
-    /// Waits until the socket takes bytes again, or has failed.
+    /// Waits until the socket takes bytes again.
     ///
     /// # Errors
-    /// The kernel's.
+    /// When the connection has ended.
     pub async fn writable(&self) -> io::Result<()> {
-        let op = Local::current().ring.poll(&self.fd, libc::POLLOUT);
-        // The ring also reports a peer that has closed only its sending side, and would do so again at once.
-        let awaited = (libc::POLLOUT | libc::POLLERR | libc::POLLHUP) as u32;
-        if op.await.0? & awaited == 0 {
+        loop {
+            let op = Local::current().ring.poll(&self.fd, libc::POLLOUT);
+            let events = op.await.0?;
+            if events & (libc::POLLERR | libc::POLLHUP) as u32 != 0 {
+                return Err(io::ErrorKind::BrokenPipe.into());
+            }
+            if events & libc::POLLOUT as u32 != 0 {
+                return Ok(());
+            }
+            // The ring also reports a peer that has closed only its sending side, and would do so again at once.
             crate::sleep(HALF_CLOSED_PAUSE).await;
         }
-        Ok(())
     }
 
     /// Sends as much as the socket takes without waiting for the peer.

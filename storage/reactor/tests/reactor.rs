@@ -200,6 +200,25 @@ fn a_send_takes_larger_portions_while_no_other_task_runs() {
 }
 
 #[test]
+fn a_full_socket_is_not_writable_because_its_peer_has_finished_sending() {
+    let (client, server) = pair();
+    client.shutdown(std::net::Shutdown::Write).unwrap();
+    run(async move {
+        let stream = Stream::new(server);
+        let mut outgoing = thalweg_reactor::Outgoing::new(vec![pattern(1 << 20); 256]);
+        while thalweg_reactor::within(Duration::from_millis(100), stream.writable()).await.is_some() {
+            let sent_before = outgoing.sent_bytes();
+            stream.offer(&mut outgoing).await.unwrap();
+            assert!(outgoing.sent_bytes() > sent_before);
+        }
+
+        drop(client);
+        assert!(stream.writable().await.is_err());
+    })
+    .unwrap();
+}
+
+#[test]
 fn a_dropped_receive_is_cancelled_and_consumes_no_data() {
     let (mut client, server) = pair();
     run(async move {
