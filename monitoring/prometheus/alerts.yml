@@ -193,6 +193,14 @@ groups:
           summary: Node {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its connection limit.
           runbook: monitoring/runbooks.md#thalwegconnectionsnearlimit
 
+      - alert: ThalwegOpenFilesLow
+        expr: thalweg_process_open_fds / thalweg_process_max_fds > 0.8 or increase(thalweg_open_files_retries_total[5m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} is running out of file descriptors.
+          runbook: monitoring/runbooks.md#thalwegopenfileslow
+
       - alert: ThalwegMetricsDropped
         expr: thalweg_metrics_dropped_series > 0
         for: 5m

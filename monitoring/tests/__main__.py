@@ -30,6 +30,7 @@ ROUNDS: list[list[Scenario]] = [
     [drives.slow_drive],
     [drives.filling_drive, groups.abandoned_groups, security.full_audit_drive],
     [exposition.partition_detail, exposition.missing_target, registry.second_registry, links.troubled_link],
+    [clients.few_open_files],
     [nodes.crash_loop],
     [nodes.blocked_peer_port],
     [drives.rotten_byte],
