@@ -11,7 +11,7 @@ pub(crate) const EXPRESSION_BYTES_MAX: usize = 64 << 10;
 pub(crate) const LOGIN_BYTES_MAX: usize = 512 << 10;
 
 /// The connections of a node to one broker of a source, each with one fetch in flight.
-pub(crate) const LANES_PER_BROKER: u64 = 8;
+pub(crate) const LANES_PER_BROKER: usize = 8;
 pub(crate) const FETCH_WAIT: Duration = Duration::from_millis(250);
 pub(crate) const FETCH_BYTES: usize = 1 << 20;
 /// For a lane that is behind. A lane holds up to three responses: in flight, queued and uncommitted.

@@ -2,7 +2,7 @@
 
 use raft::Config;
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::{HardState, Incarnation, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{HardState, Incarnation, Limit, LogEntry, RaftIndex, Term};
 
 /// The Raft id of a node: its node id plus 1. Kafka's node ids start at 0, which Raft reserves for "no node".
 ///
@@ -48,8 +48,8 @@ impl RaftConfig {
             election_ticks: 10,
             heartbeat_ticks: 2,
             quiesce_ticks: 10,
-            message_size_max_bytes: 1 << 20,
-            inflight_messages_max: 64,
+            message_size_max_bytes: Limit::AppendBytes.of(1 << 20),
+            inflight_messages_max: Limit::AppendsInFlight.of(64),
             uncommitted_size_max_bytes: 64 << 20,
         }
     }

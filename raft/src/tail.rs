@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use raft::{GetEntriesContext, RaftState, Storage, StorageError, eraftpb};
-use thalweg_raft_types::{LogEntry, RaftIndex};
+use thalweg_raft_types::{Limit, LogEntry, RaftIndex};
 
 use crate::convert;
 use crate::message::PeerSnapshot;
@@ -164,7 +164,7 @@ impl Tail {
                 read.contexts.remove(0);
             }
             read.contexts.push(context);
-        } else if requests.reads.len() < READS_MAX {
+        } else if !Limit::FollowerReads.is_reached(requests.reads.len(), READS_MAX) {
             requests.reads.push_back(PendingRead { low, high, reported: false, contexts: vec![context] });
         }
     }
@@ -177,6 +177,7 @@ fn limit_size<'a>(entries: impl Iterator<Item = &'a LogEntry>, size_max: u64) ->
     for entry in entries {
         size += entry.data.len() as u64 + 24;
         if size > size_max && !made.is_empty() {
+            Limit::AppendBytes.count_if(|| true);
             break;
         }
         made.push(convert::library_entry(entry));

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_link::{Site as _, unless};
+use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
 use thalweg_storage::object::{Index, ObjectWriter};
 
@@ -247,7 +248,12 @@ impl<S: Site> Bucket<S> {
     pub(crate) async fn delete(&self, paths: impl IntoIterator<Item = impl ToString>) -> Result<()> {
         let mut paths = paths.into_iter().peekable();
         while paths.peek().is_some() {
-            let some = paths.by_ref().take(DELETIONS_PER_REQUEST_MAX).map(|path| path.to_string()).collect();
+            let some = paths
+                .by_ref()
+                .take(Limit::Deletions.of(DELETIONS_PER_REQUEST_MAX))
+                .map(|path| path.to_string())
+                .collect();
+            Limit::Deletions.count_if(|| paths.peek().is_some());
             self.request(Operation::Delete, 0, self.site.store().delete(some)).await?;
         }
         Ok(())

@@ -8,6 +8,7 @@ mod open_files;
 use std::time::Duration;
 
 pub use self::open_files::{FileNeeds, FileShares};
+pub use thalweg_raft_types::Limit;
 
 /// In-flight requests per connection. At the limit, the socket is not read.
 pub const CONNECTION_REQUESTS_IN_FLIGHT_MAX: usize = 64;

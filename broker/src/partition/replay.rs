@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchView, batches};
-use thalweg_raft_types::GroupId;
+use thalweg_raft_types::{GroupId, Limit};
 use thalweg_reactor::Budget;
 use thalweg_storage::StorageError;
 use thalweg_storage::log::LogRef;
@@ -54,8 +54,9 @@ pub(crate) async fn replay_within<E: Display>(
             Some(budget) => Some(budget.take(READ_SIZE_BYTES).await),
             None => None,
         };
-        let read = thalweg_storage::log::read(log, position, end, READ_SIZE_BYTES).await;
+        let read = thalweg_storage::log::read(log, position, end, Limit::BulkReadBytes.of(READ_SIZE_BYTES)).await;
         let read = read.map_err(|source| ReplayError::Storage { dir: dir.clone(), offset: position, source })?;
+        Limit::BulkReadBytes.count_if(|| read.size_bytes() >= Limit::BulkReadBytes.of(READ_SIZE_BYTES));
         let before = position;
         for piece in &read.batches {
             replay_piece(piece, &mut position, &mut apply).map_err(|problem| ReplayError::Batch {

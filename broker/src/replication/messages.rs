@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use thalweg_model::limits::{EARLY_MESSAGE_MAX_BYTES, EARLY_MESSAGES_MAX};
 use thalweg_raft::{PeerMessage, PeerMessageKind, RaftError};
-use thalweg_raft_types::{EntryKind, GroupId, Incarnation};
+use thalweg_raft_types::{EntryKind, GroupId, Incarnation, Limit};
 use thalweg_storage::store::Store;
 
 use super::{ReplicaHost, in_sync, lifecycle, shipments, snapshots};
@@ -24,13 +24,13 @@ impl EarlyMessages {
         if message.entries.iter().map(|entry| entry.data.len()).sum::<usize>() > EARLY_MESSAGE_MAX_BYTES {
             return;
         }
-        if self.count >= EARLY_MESSAGES_MAX {
+        if Limit::EarlyMessages.is_reached(self.count, EARLY_MESSAGES_MAX) {
             // These messages are for groups that were never created. Raft resends any that matter.
             self.by_group.clear();
             self.count = 0;
         }
         let kept = self.by_group.entry(group).or_default();
-        if kept.len() < EARLY_PER_GROUP_MAX {
+        if !Limit::EarlyMessagesPerGroup.is_reached(kept.len(), EARLY_PER_GROUP_MAX) {
             kept.push(message);
             self.count += 1;
         }

@@ -7,7 +7,7 @@ use thalweg_link::{Append, Done, Error, Order, Position, Result};
 use thalweg_protocol::link::{End, Stage, Stop};
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
-use thalweg_raft_types::{EntryKind, GroupId, LogEntry, Rewind, Term};
+use thalweg_raft_types::{EntryKind, GroupId, Limit, LogEntry, Rewind, Term};
 use thalweg_storage::log::{LogRef, read};
 use thalweg_storage::wal::RECORD_LEN_MAX;
 
@@ -40,7 +40,9 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, epoch: LeaderEpoch
         Order::Follow { source_epoch } => leading.follow(LeaderEpoch(source_epoch)).await.map(Done::Position),
         Order::Rest(stage) => leading.rest(stage).await.map(Done::Position),
         Order::Append(append) => leading.append(append).await.map(Done::Appended),
-        Order::Read { from } => leading.read(KafkaOffset(from), READ_BYTES).await.map(Done::Batches),
+        Order::Read { from } => {
+            leading.read(KafkaOffset(from), Limit::BulkReadBytes.of(READ_BYTES)).await.map(Done::Batches)
+        }
         Order::Rewind { stage, end, rewind } => leading.rewind(stage, end, &rewind).map(Done::Position),
     }
 }
@@ -152,7 +154,9 @@ impl<H: ReplicaHost> Leading<'_, H> {
                 }
                 partition.check_appendable(self.host)?;
                 let mut slice_bytes = 0;
-                while let Some(batch) = batches.as_slice().first().filter(|_| slice_bytes < slice_max_bytes).cloned() {
+                while let Some(batch) = batches.as_slice().first().cloned()
+                    && !Limit::MirrorSliceBytes.is_reached(slice_bytes, slice_max_bytes)
+                {
                     let header = BatchHeader::parse(&batch).map_err(|_| Error::Moved)?;
                     if batch.len() > size_max_bytes {
                         let problem = format!("its {} bytes exceed socket.request.max.bytes", batch.len());

@@ -5,7 +5,7 @@ use std::time::Duration;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::remote::RemoteChange;
-use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, GroupId, Limit, LogEntry, RaftIndex, Term};
 use thalweg_remote::{Done, Error, Holding, Inventory, Order, Result, Standing, may_be_uploaded};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogRef, aborted_transactions, read};
@@ -71,7 +71,7 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
             if log.borrow().config().compact_enabled && log.borrow().rewritten_up_to() > Some(from) {
                 log.borrow_mut().hold_compaction();
             }
-            let found = read(&log, from, up_to, READ_BYTES).await.map_err(failed)?;
+            let found = read(&log, from, up_to, Limit::BulkReadBytes.of(READ_BYTES)).await.map_err(failed)?;
             let rate = host.settings().bulk_bytes_per_second;
             if let Some(wait) = host.replicas().pace.take_upload_turn(found.size_bytes(), rate, host.instant()) {
                 host.sleep(wait).await;

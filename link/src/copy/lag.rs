@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use thalweg_raft_types::Limit;
+
 /// A copy that had everything this recently counts as current. A fetch waits at the source for less.
 const CURRENT_WITHIN: Duration = Duration::from_secs(2);
 const SIGHTINGS_MAX: usize = 32;
@@ -32,7 +34,7 @@ impl Lag {
         self.source_end = end.or(self.source_end);
         let Some(end) = self.source_end else { return };
         self.ahead.truncate(self.ahead.partition_point(|(earlier, _)| *earlier < end));
-        if self.ahead.len() == SIGHTINGS_MAX {
+        if Limit::Sightings.is_reached(self.ahead.len(), SIGHTINGS_MAX) {
             self.ahead = self.ahead.iter().copied().step_by(2).collect();
         }
         self.ahead.push_back((end, now));

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures::future::join;
+use thalweg_raft_types::Limit;
 use tokio::sync::Notify;
 
 use super::Copier;
@@ -87,7 +88,9 @@ impl Budget {
 impl<S: Site> Copier<S> {
     pub(super) fn join_lane(self: &Rc<Self>, broker: i32, stream: &Rc<Stream>) {
         let mut lanes = self.lanes.borrow_mut();
-        let (riders, _) = lanes.entry((broker, stream.group() % LANES_PER_BROKER)).or_insert_with(|| {
+        let lane = stream.group() % Limit::Lanes.of(LANES_PER_BROKER) as u64;
+        Limit::Lanes.count_if(|| lanes.contains_key(&(broker, lane)));
+        let (riders, _) = lanes.entry((broker, lane)).or_insert_with(|| {
             let (riders, copier) = (Rc::<Riders>::default(), Rc::clone(self));
             let own = Rc::clone(&riders);
             let run = async move {

@@ -5,7 +5,7 @@ use thalweg_model::metadata::Command;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage};
 use thalweg_protocol::records::{BatchBuilder, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
-use thalweg_raft_types::Rewind;
+use thalweg_raft_types::{Limit, Rewind};
 
 use super::Replica;
 use super::scan::Scan;
@@ -103,7 +103,7 @@ fn copies(read: &[Bytes], scan: &Scan, partition: i32) -> Result<Vec<Bytes>, Rec
             let headers = record.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref()));
             let headers: Vec<_> = headers.chain(own.map(|(name, it)| (name.as_bytes(), Some(it.as_bytes())))).collect();
             builder.push(record.timestamp, record.key.as_deref(), record.value.as_deref(), &headers)?;
-            if builder.size_bytes() > BATCH_BYTES {
+            if Limit::SetAsideBytes.is_reached(builder.size_bytes(), BATCH_BYTES) {
                 built.push(std::mem::take(&mut builder).build()?.freeze());
             }
         }

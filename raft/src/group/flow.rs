@@ -3,7 +3,7 @@
 use std::mem;
 
 use raft::Ready;
-use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
+use thalweg_raft_types::{EntryKind, Limit, LogEntry, RaftIndex, Term};
 
 use super::receipts::is_acceptance;
 use super::{Applying, Group, Unpersisted};
@@ -34,6 +34,7 @@ impl Group {
     }
 
     fn take_library_ready(&mut self, out: &mut GroupReady) {
+        Limit::AppendsInFlight.count_if(|| self.node.raft.prs().iter().any(|(_, progress)| progress.ins.full()));
         let mut ready = self.node.ready();
         out.number = ReadyNumber(ready.number());
         out.must_persist = ready.must_sync();

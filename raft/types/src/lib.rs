@@ -1,10 +1,12 @@
 //! The types of a Raft log. `thalweg-raft` and `thalweg-storage` share them, so that neither depends on the other.
 
+mod limit;
 pub mod remote;
 mod rewind;
 
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
+pub use self::limit::Limit;
 pub use self::rewind::Rewind;
 
 /// Declares a newtype over a `u64` counter.

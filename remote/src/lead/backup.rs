@@ -4,6 +4,7 @@ use futures::{StreamExt as _, stream};
 use thalweg_link::Site as _;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::remote::{Report, Source};
+use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::RemoteSegment;
 
 use super::collect::Collector;
@@ -110,8 +111,11 @@ impl<S: Site> Lead<S> {
                 format!("{topic}-{index}, offsets {} to {}: {error}", segment.base_offset, segment.next_offset)
             })
         });
-        let (mut checks, mut faults, count) =
-            (checks.buffer_unordered(CONCURRENCY).enumerate(), Vec::new(), point.segments().count());
+        let (mut checks, mut faults, count) = (
+            checks.buffer_unordered(Limit::StoreRequests.of(CONCURRENCY)).enumerate(),
+            Vec::new(),
+            point.segments().count(),
+        );
         while let Some((done, checked)) = checks.next().await.filter(|_| faults.len() < FAULTS_MAX) {
             self.show(format!("{} of {count} segments are checked", done + 1));
             faults.extend(checked.err());

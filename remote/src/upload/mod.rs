@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use thalweg_link::Site as _;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
-use thalweg_raft_types::GroupId;
 use thalweg_raft_types::remote::{ObjectId, RemoteChange};
+use thalweg_raft_types::{GroupId, Limit};
 use tokio::sync::{Mutex, Semaphore};
 
 use self::plan::{Step, next_step};
@@ -163,7 +163,8 @@ impl<S: Site> Uploader<S> {
         let topic = point.topics.iter().find(|topic| topic.name == **name);
         let lacks = || Error::Invalid(format!("the seed lacks {name}-{index}"));
         let saved = topic.and_then(|topic| topic.partitions.get(index.0 as usize)).ok_or_else(lacks)?;
-        for segments in saved.segments.chunks(SEGMENTS_PER_ENTRY_MAX) {
+        let per_entry = Limit::SegmentsPerEntry.for_demand(saved.segments.len(), SEGMENTS_PER_ENTRY_MAX);
+        for segments in saved.segments.chunks(per_entry) {
             self.record(standing, RemoteChange::Add(segments.to_vec())).await?;
         }
         let epochs = saved.epochs.iter().map(|(epoch, offset)| (LeaderEpoch(*epoch), KafkaOffset(*offset))).collect();

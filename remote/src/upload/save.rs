@@ -15,7 +15,7 @@ use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::remote::{SavedEnd, StoreReply};
 use thalweg_raft_types::remote::RemoteSegment;
-use thalweg_raft_types::{GroupId, Term};
+use thalweg_raft_types::{GroupId, Limit, Term};
 use thalweg_storage::object::Part;
 
 use super::Uploader;
@@ -71,11 +71,13 @@ impl Saves {
 
 /// The pieces that stay beside the next one, and its level. A partition so has a logarithmic number of them.
 fn absorb(mut pieces: Vec<Piece>) -> (Vec<Piece>, u8) {
+    let per_level = Limit::PiecesPerLevel.of(PIECES_PER_LEVEL);
     let mut level = 0;
-    while pieces.iter().rev().take_while(|piece| piece.level == level).count() + 1 >= PIECES_PER_LEVEL {
-        pieces.truncate(pieces.len() + 1 - PIECES_PER_LEVEL);
+    while pieces.iter().rev().take_while(|piece| piece.level == level).count() + 1 >= per_level {
+        pieces.truncate(pieces.len() + 1 - per_level);
         level += 1;
     }
+    Limit::PiecesPerLevel.count_if(|| level > 0);
     (pieces, level)
 }
 
@@ -101,12 +103,10 @@ impl<S: Site> Uploader<S> {
         };
         let catalog = catalog?;
         let rest = catalog.get(position..).unwrap_or_default();
-        let is_last = rest.len() <= CATALOG_PIECE_BYTES;
+        let piece_bytes = Limit::CatalogPieceBytes.for_demand(rest.len(), CATALOG_PIECE_BYTES);
+        let is_last = rest.len() <= piece_bytes;
         current.take_if(|_| is_last);
-        Ok(StoreReply::Catalog {
-            piece: BASE64_STANDARD.encode(rest.get(..CATALOG_PIECE_BYTES).unwrap_or(rest)),
-            is_last,
-        })
+        Ok(StoreReply::Catalog { piece: BASE64_STANDARD.encode(rest.get(..piece_bytes).unwrap_or(rest)), is_last })
     }
 
     async fn save(&self, ends: &[SavedEnd]) -> Result<Catalog> {
@@ -116,7 +116,7 @@ impl<S: Site> Uploader<S> {
         let led = site.scan().await?.into_iter();
         let led = led.filter_map(|it| Some((KafkaOffset(ends.get(&(it.group, it.term))?.offset), it)));
         let covering = stream::iter(led).map(|(end, leader)| self.cover(leader, end, owner));
-        let wanted: Vec<_> = covering.buffer_unordered(CONCURRENCY).try_collect().await?;
+        let wanted: Vec<_> = covering.buffer_unordered(Limit::StoreRequests.of(CONCURRENCY)).try_collect().await?;
         self.pack(wanted.into_iter().flatten().collect()).await?;
 
         // In this order, because an object leaves the flight only once its partition lists it.
@@ -187,7 +187,8 @@ impl<S: Site> Uploader<S> {
     }
 
     async fn pack(&self, wanted: Vec<Wanted>) -> Result<()> {
-        let mut pieces = stream::iter(wanted).map(|it| self.read_piece(it)).buffer_unordered(CONCURRENCY);
+        let at_once = Limit::StoreRequests.for_demand(wanted.len(), CONCURRENCY);
+        let mut pieces = stream::iter(wanted).map(|it| self.read_piece(it)).buffer_unordered(at_once);
         let mut next = pieces.try_next().await?;
         while next.is_some() {
             let (mut draft, mut packed) = (self.draft().await?, Vec::new());

@@ -7,6 +7,7 @@ use futures::{TryStreamExt as _, stream};
 use thalweg_link::Site as _;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{ObjectId, RemoteChange, RemoteSegment};
 use thalweg_storage::object::{ObjectWriter, Part};
 use tokio::sync::SemaphorePermit;
@@ -109,15 +110,17 @@ impl<S: Site> Uploader<S> {
         Error = Error,
         Item = Result<(RemoteSegment, Member<'a, ObjectId>)>,
     > {
+        let at_once = Limit::Uploads.of(UPLOADS_PER_PARTITION_MAX);
         let drafts = stream::try_unfold((from, objects), move |(from, left)| async move {
             if from >= up_to || left == 0 {
                 return Ok(None);
             }
+            Limit::Uploads.count_if(|| objects - left >= at_once);
             let (draft, segment) = self.fill(leader, from, up_to).await?;
             Ok(Some(((draft, segment), (segment.next_offset, left - 1))))
         });
         let puts = drafts.map_ok(move |(draft, segment)| async move { Ok((segment, self.put(draft).await?)) });
-        puts.try_buffered(UPLOADS_PER_PARTITION_MAX)
+        puts.try_buffered(at_once)
     }
 
     /// The caller holds the partition's lock.

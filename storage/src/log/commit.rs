@@ -1,6 +1,7 @@
 //! Commits entries. A committed entry is visible to consumers, may be flushed, and is never truncated.
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::RemoteChange;
 
 use super::PartitionLog;
@@ -44,7 +45,7 @@ impl PartitionLog {
                 self.commit_remote(self.commit, change);
             }
         }
-        if self.flushable_bytes >= self.shared.limits.flush_bytes {
+        if Limit::FlushBytes.is_reached(self.flushable_bytes, self.shared.limits.flush_bytes) {
             self.shared.want_flush(self.group);
         }
         if self.flushed.index < self.commit && !std::mem::replace(&mut self.disk_state.awaits_flush, true) {

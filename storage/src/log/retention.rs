@@ -7,6 +7,7 @@
 //! steps leaves only unreferenced files.
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::Limit;
 
 use super::flush::{roll, write_committed};
 use super::segment::Files;
@@ -91,7 +92,8 @@ impl PartitionLog {
 
     fn has_too_many_log_start_entries(&self) -> bool {
         let starts = self.offset_map.entries().filter(|held| held.entry.log_start().is_some());
-        starts.count() > LOG_START_ENTRIES_MAX + self.segments.len() && !self.is_being_shipped()
+        let count = starts.count().saturating_sub(self.segments.len());
+        count > Limit::LogStartEntries.for_demand(count, LOG_START_ENTRIES_MAX) && !self.is_being_shipped()
     }
 
     fn must_seal_for_log_start_entries(&self) -> bool {

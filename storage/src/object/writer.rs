@@ -6,6 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, PartitionIndex, TimestampMs};
+use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
 
 use super::{BLOCK_BYTES, Block, Cipher, Index, Keys, Trailer};
@@ -71,9 +72,11 @@ impl ObjectWriter {
     }
 
     pub fn push(&mut self, header: &BatchHeader, batch: &[u8]) {
-        if self.batches.len() + batch.len() > BLOCK_BYTES && !self.batches.is_empty() {
+        let joined_bytes = self.batches.len() + batch.len();
+        let block_bytes = Limit::ObjectBlockBytes.for_demand(joined_bytes, BLOCK_BYTES);
+        if joined_bytes > block_bytes && !self.batches.is_empty() {
             self.end_block();
-            self.batches.reserve_exact(BLOCK_BYTES.max(batch.len()) + TAG_BYTES);
+            self.batches.reserve_exact(block_bytes.max(batch.len()) + TAG_BYTES);
         }
         self.batches.extend_from_slice(batch);
         (self.part_bytes, self.next_offset) = (self.part_bytes + batch.len(), header.next_offset());

@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
+use thalweg_raft_types::Limit;
 
 use super::checkpoint_file::CheckpointWriter;
 use super::{Inner, Store};
@@ -112,7 +113,8 @@ impl Inner {
         while let Some(rest) = logs.get(done..).filter(|rest| !rest.is_empty()) {
             let is_paced = speed == Speed::Paced && self.is_on_schedule(done, logs.len());
             let mut dirty = 0;
-            let step = rest.iter().take(LOGS_PER_TURN).take_while(|log| {
+            let logs_max = Limit::CheckpointLogs.for_demand(rest.len(), LOGS_PER_TURN);
+            let step = rest.iter().take(logs_max).take_while(|log| {
                 let has_room = !is_paced || dirty < IN_FLIGHT_MAX;
                 dirty += usize::from(is_dirty(log));
                 has_room

@@ -8,6 +8,7 @@ use std::pin::pin;
 use futures::StreamExt as _;
 use futures::future::{Either, select};
 use futures::stream::FuturesUnordered;
+use thalweg_raft_types::Limit;
 
 use super::Inner;
 use crate::error::StorageError;
@@ -34,7 +35,9 @@ impl Inner {
         let (in_flight, mut flushes) = (InFlight::default(), FuturesUnordered::new());
         loop {
             let next = std::iter::from_fn(|| self.next_to_flush(&in_flight));
-            flushes.extend(next.take(IN_FLIGHT_MAX - flushes.len()).map(|log| self.flush_one(log, &in_flight)));
+            let room = Limit::Flushes.of(IN_FLIGHT_MAX) - flushes.len();
+            flushes.extend(next.take(room).map(|log| self.flush_one(log, &in_flight)));
+            Limit::Flushes.count_if(|| flushes.len() == Limit::Flushes.of(IN_FLIGHT_MAX));
             let flushed = match until {
                 _ if flushes.is_empty() && (until == Until::Idle || self.closing.get()) => return Ok(()),
                 Until::Idle => flushes.next().await,

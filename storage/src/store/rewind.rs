@@ -1,6 +1,7 @@
 //! Carries out the rewinds of several logs, with one checkpoint for all.
 
 use futures::{StreamExt as _, stream};
+use thalweg_raft_types::Limit;
 
 use super::Store;
 use crate::error::StorageError;
@@ -14,7 +15,8 @@ impl Store {
     /// # Errors
     /// When the checkpoint fails.
     pub async fn rewind(&self, logs: &[LogRef]) -> Result<Vec<Result<Rewound, StorageError>>, StorageError> {
-        let cut: Vec<_> = stream::iter(logs).map(rewind).buffered(IN_FLIGHT_MAX).collect().await;
+        let at_once = Limit::Rewinds.for_demand(logs.len(), IN_FLIGHT_MAX);
+        let cut: Vec<_> = stream::iter(logs).map(rewind).buffered(at_once).collect().await;
         self.inner.wait_durable(self.inner.wal.last_appended()).await?;
         self.inner.checkpoint().await?;
         let finish = async |(log, cut): (&LogRef, Result<Rewound, StorageError>)| {
@@ -23,6 +25,6 @@ impl Store {
             }
             cut
         };
-        Ok(stream::iter(logs.iter().zip(cut)).map(finish).buffered(IN_FLIGHT_MAX).collect().await)
+        Ok(stream::iter(logs.iter().zip(cut)).map(finish).buffered(at_once).collect().await)
     }
 }

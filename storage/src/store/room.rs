@@ -6,6 +6,8 @@
 
 use std::cell::{Cell, RefCell};
 
+use thalweg_raft_types::Limit;
+
 use super::{Inner, Store};
 use crate::log::PartitionLog;
 use crate::types::{GroupMap, RaftIndex};
@@ -41,6 +43,7 @@ impl Store {
 impl Inner {
     fn has_room(&self, limit: usize) -> bool {
         let used = self.shared.memory.unflushed_bytes.get();
+        Limit::UnflushedBytes.count_if(|| used >= limit);
         used < limit || used.saturating_sub(self.stalls.bytes.get()) < limit / WORKING_SHARE && used < 2 * limit
     }
 

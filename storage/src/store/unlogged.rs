@@ -18,6 +18,7 @@ use futures::future::{Either, pending, select};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use thalweg_protocol::TimestampMs;
+use thalweg_raft_types::Limit;
 
 use super::open::after;
 use super::{Inner, Store};
@@ -159,7 +160,9 @@ impl Inner {
         while !self.closing.get() || !writes.is_empty() {
             let next_deadline = [self.schedule_overdue(), self.confirm_if_overdue()].into_iter().flatten().min();
             let due = std::iter::from_fn(|| self.writer.due.borrow_mut().pop_front());
-            writes.extend(due.take(IN_FLIGHT_MAX - writes.len()).map(|log| self.write_unlogged(log)));
+            let room = Limit::DirectWrites.of(IN_FLIGHT_MAX) - writes.len();
+            writes.extend(due.take(room).map(|log| self.write_unlogged(log)));
+            Limit::DirectWrites.count_if(|| !self.writer.due.borrow().is_empty());
             let timer = next_deadline.map_or_else(|| pending().boxed_local(), |time| self.shared.disk.sleep(time));
             let wanted = pin!(self.writer.wanted.wait());
             let woken = select(wanted, timer);

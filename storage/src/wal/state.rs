@@ -6,6 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Waker;
 
+use thalweg_raft_types::Limit;
+
 use super::WalConfig;
 use super::block::{BlockHeader, HEADER_LEN, size_bytes};
 use super::file::WalFile;
@@ -180,7 +182,10 @@ impl State {
 
     /// The next block to write, if there are records and space for it.
     pub(crate) fn next_write(&mut self, disk: &dyn Disk, config: &WalConfig) -> Option<BlockWrite> {
-        if !self.flush_wanted || self.gather.is_empty() || self.in_flight.len() >= config.writes_in_flight_max {
+        if !self.flush_wanted
+            || self.gather.is_empty()
+            || Limit::WalWrites.is_reached(self.in_flight.len(), config.writes_in_flight_max)
+        {
             return None;
         }
         let wanted = size_bytes(self.gather.payload_len()).min(config.block_size_max_bytes) as u64;
@@ -277,8 +282,8 @@ impl State {
         if self.durable > before { self.waiters.satisfied(self.durable) } else { Vec::new() }
     }
 
-    const fn may_grow(&self, config: &WalConfig) -> bool {
-        self.files_total < self.files_allowed(config)
+    fn may_grow(&self, config: &WalConfig) -> bool {
+        !Limit::WalFiles.is_reached(self.files_total, self.files_allowed(config))
     }
 
     /// The limit on files. It is at least two, because only a sealed file can be freed.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_model::limits::Limit;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::codec::Record;
@@ -83,7 +84,8 @@ impl ShareStateShard {
         let mut cold: Vec<(&StateKey, &State)> = self.current.iter().filter(is_cold).collect();
         // The oldest snapshots block pruning, so they go first.
         cold.sort_by_key(|(_, state)| state.written_at);
-        let snapshots = cold.into_iter().take(COLD_PER_ROUND_MAX).map(|(key, state)| {
+        cold.truncate(Limit::ColdSnapshots.for_demand(cold.len(), COLD_PER_ROUND_MAX));
+        let snapshots = cold.into_iter().map(|(key, state)| {
             let snapshot_epoch = state.snapshot_epoch.saturating_add(1);
             let state = State { snapshot_epoch, updates: 0, written_at: now, ..state.clone() };
             Record::Snapshot(key.clone(), Some(state))

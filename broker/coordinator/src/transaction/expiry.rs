@@ -1,5 +1,6 @@
 //! Transactional ids expire `transactional.id.expiration.ms` after their last use.
 
+use thalweg_model::limits::Limit;
 use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::append::{Change, Completion};
@@ -18,7 +19,7 @@ impl TransactionShard {
     /// removal moves the last id into the gap, and that id has then been checked already.
     pub(super) fn expire(&mut self) {
         let end = self.transactions.len().min(self.expiry_left.unwrap_or(usize::MAX));
-        let begin = end.saturating_sub(EXPIRY_IDS_PER_TICK_MAX);
+        let begin = end.saturating_sub(Limit::ExpiryChecks.for_demand(end, EXPIRY_IDS_PER_TICK_MAX));
         let since = TimestampMs(self.now.0.saturating_sub(self.config.expiration_ms));
         let mut gone = Vec::new();
         for index in (begin..end).rev() {

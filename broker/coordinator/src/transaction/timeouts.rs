@@ -1,5 +1,6 @@
 //! Transaction timeouts.
 
+use thalweg_model::limits::Limit;
 use thalweg_protocol::StrBytes;
 
 use super::append::DecidedBy;
@@ -10,8 +11,9 @@ impl TransactionShard {
     /// Aborts timed-out transactions, and schedules the next check.
     pub(super) fn abort_timed_out(&mut self) {
         let due = self.ongoing.iter().take_while(|(at, _)| *at < self.now);
-        let due: Vec<StrBytes> = due.take(TIMEOUTS_PER_TICK_MAX).map(|(_, id)| id.clone()).collect();
-        let all_seen = due.len() < TIMEOUTS_PER_TICK_MAX;
+        let due: Vec<StrBytes> =
+            due.take(Limit::Timeouts.of(TIMEOUTS_PER_TICK_MAX)).map(|(_, id)| id.clone()).collect();
+        let all_seen = !Limit::Timeouts.is_reached(due.len(), TIMEOUTS_PER_TICK_MAX);
         for id in due {
             let idle = self.transactions.get(&id).is_some_and(|transaction| transaction.pending.is_none());
             // Fencing fails if it needs a new producer id and none is left. The next round retries.

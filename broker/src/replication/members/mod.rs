@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use thalweg_model::limits::{MEMBER_COMMANDS_MAX, MEMBER_LOOK_INTERVAL_MAX, MEMBER_LOOK_INTERVAL_MIN};
-use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_raft_types::{GroupId, Limit, RaftIndex};
 use thalweg_reactor::Signal;
 
 use self::steps::{Step, next_step};
@@ -59,7 +59,7 @@ async fn advance(host: &impl ReplicaHost) -> bool {
         replicas.member_work.groups.borrow_mut().insert(group, committed);
         moved |= step != Step::Wait;
         let command = step.carry_out(&mut raft, host.store(), &image, group);
-        commands.extend(command.filter(|_| commands.len() < MEMBER_COMMANDS_MAX));
+        commands.extend(command.filter(|_| !Limit::MemberCommands.is_reached(commands.len(), MEMBER_COMMANDS_MAX)));
         replicas.turn.raise();
     }
     // The outcome arrives with the image. The next round repeats any command that had no effect.

@@ -15,7 +15,7 @@ use futures::future::join_all;
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, MEMBER_COMMANDS_MAX};
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_raft_types::{GroupId, Incarnation, Limit};
 
 use self::choice::UncleanElections;
 pub use self::choice::{Holding, LogEnd, Refusal};
@@ -125,7 +125,7 @@ pub async fn run(host: impl ReplicaHost) {
             }
             commands.extend(next_command(&host, &restoration, &image, info));
         }
-        commands.truncate(MEMBER_COMMANDS_MAX);
+        commands.truncate(Limit::MemberCommands.for_demand(commands.len(), MEMBER_COMMANDS_MAX));
         if !commands.is_empty()
             && let Err(error) = host.submit(commands).await
         {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use thalweg_raft_types::GroupId;
+use thalweg_raft_types::{GroupId, Limit};
 
 /// The searches that one core runs at a time.
 const SEARCHES_MAX: usize = 4;
@@ -79,7 +79,7 @@ impl Schedule {
             if replica.leads && replica.has_intact_peer {
                 actions.push((replica.group, Action::HandOver));
             }
-            if running < SEARCHES_MAX
+            if !Limit::RepairSearches.is_reached(running, SEARCHES_MAX)
                 && let Some(action) = repair.start(replica, now)
             {
                 running += 1;

@@ -7,7 +7,7 @@ use thalweg_model::limits::{
     SHIPMENT_DECLINED_PAUSE, SHIPMENT_IDLE_TIME_MAX, SHIPMENT_PAUSE_MAX, SHIPMENTS_PER_CORE_MAX,
 };
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_raft_types::{GroupId, Incarnation, Limit};
 
 /// The pause after a shipment could not be packed or read. Raft would otherwise ask again at once.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
@@ -62,7 +62,7 @@ impl<S: Clone> Outgoing<S> {
         if let Some((id, packed)) = self.packed.iter().find(|(_, packed)| packed.group == group) {
             return Next::Offer(*id, packed.files.clone());
         }
-        let is_full = self.packed.len() + self.packing.len() >= SHIPMENTS_PER_CORE_MAX;
+        let is_full = Limit::Shipments.is_reached(self.packed.len() + self.packing.len(), SHIPMENTS_PER_CORE_MAX);
         let is_paused = self.paused.get(&group).is_some_and(|until| now < *until);
         if !is_full && !is_paused && self.packing.insert(group) { Next::Pack } else { Next::Wait }
     }

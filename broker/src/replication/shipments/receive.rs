@@ -11,7 +11,7 @@ use thalweg_model::limits::{
 };
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
-use thalweg_raft_types::{GroupId, Term};
+use thalweg_raft_types::{GroupId, Limit, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::Delivery;
 
@@ -59,7 +59,7 @@ pub(in crate::replication) fn receive(
     }
     let (source, downloading) = (node_id(message.from)?, &replicas.shipments.downloading);
     // The leader repeats an offer that is ignored here.
-    let has_room = downloading.borrow().len() < DELIVERIES_PER_CORE_MAX;
+    let has_room = !Limit::Deliveries.is_reached(downloading.borrow().len(), DELIVERIES_PER_CORE_MAX);
     if has_room && downloading.borrow_mut().insert(group) {
         let download = Download { host: host.clone(), group, source, offer };
         host.spawn(async move {
@@ -142,9 +142,11 @@ impl<H: ReplicaHost> Download<H> {
 
     /// Streams a file's pieces in order, with up to `PIECES_AT_ONCE_MAX` requests in flight.
     fn pieces(&self, file: String, size_bytes: u64) -> impl Stream<Item = Result<Bytes, Unanswered>> {
+        let piece_bytes = Limit::PieceBytes.for_demand(size_bytes as usize, PIECE_BYTES as usize) as u64;
+        let count = size_bytes.div_ceil(piece_bytes);
         let ask = move |number: u64| {
-            let position = number * u64::from(PIECE_BYTES);
-            let length = (size_bytes - position).min(u64::from(PIECE_BYTES)) as u32;
+            let position = number * piece_bytes;
+            let length = (size_bytes - position).min(piece_bytes) as u32;
             self.piece(PieceRequest {
                 group: self.group,
                 shipment: self.offer.id,
@@ -153,7 +155,7 @@ impl<H: ReplicaHost> Download<H> {
                 length,
             })
         };
-        stream::iter(0..size_bytes.div_ceil(u64::from(PIECE_BYTES))).map(ask).buffered(PIECES_AT_ONCE_MAX)
+        stream::iter(0..count).map(ask).buffered(Limit::Pieces.for_demand(count as usize, PIECES_AT_ONCE_MAX))
     }
 
     /// Requests one piece. Retries after a connection failure, or while the peer is busy.

@@ -8,6 +8,7 @@ use std::time::Instant;
 use futures::{StreamExt as _, stream};
 use thalweg_model::metadata::LinkChange;
 use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, LinkStatus, Stage};
+use thalweg_raft_types::Limit;
 
 use self::decide::{Mirrors, Rule};
 use super::plan;
@@ -153,7 +154,7 @@ impl Offsets {
         let mirrors = run.site.image().mirrors(run.name()).map(|(topic, _)| topic.name.to_string()).collect();
         let cut = run.source.cut(&plan::expression(&run.link), spec.follows.offsets.then_some(&spec.groups)).await;
         let cut = cut.inspect_err(|_| self.cut.0 = Some(run.site.now() + CUT_RETRY))?;
-        if self.pending.len() == PENDING_CUTS_MAX {
+        if Limit::PendingCuts.is_reached(self.pending.len(), PENDING_CUTS_MAX) {
             self.pending = std::mem::take(&mut self.pending).into_iter().step_by(2).collect();
         }
         self.pending.push_back((Cut { taken_ms, ..cut }, mirrors));
@@ -193,7 +194,8 @@ impl Offsets {
             let is_stored = changes.is_empty() || run.site.commit(group, &changes).await?;
             Ok((group.clone(), is_stored.then_some(wanted)))
         };
-        let (mut outcomes, mut failure) = (stream::iter(due).map(commit).buffer_unordered(GROUPS_IN_FLIGHT_MAX), None);
+        let at_once = Limit::GroupCommits.for_demand(due.len(), GROUPS_IN_FLIGHT_MAX);
+        let (mut outcomes, mut failure) = (stream::iter(due).map(commit).buffer_unordered(at_once), None);
         self.active.clear();
         while let Some(outcome) = outcomes.next().await {
             match outcome {

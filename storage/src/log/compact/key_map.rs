@@ -6,6 +6,7 @@
 use std::hash::{BuildHasher as _, RandomState};
 
 use thalweg_protocol::KafkaOffset;
+use thalweg_raft_types::Limit;
 
 /// The map uses linear probing, whose probe sequences grow long above this load factor.
 const LOAD_FACTOR_MAX: f64 = 0.9;
@@ -51,10 +52,9 @@ impl KeyMap {
     pub(super) fn put(&mut self, key: &[u8], offset: KafkaOffset) -> Result<(), Full> {
         let hash = self.hash(key);
         let at = self.find(hash);
-        let full = self.used >= self.used_max;
         let Some(slot) = self.slots.get_mut(at) else { return Err(Full) };
         if slot.offset_plus_one == 0 {
-            if full {
+            if Limit::CompactionKeys.is_reached(self.used, self.used_max) {
                 return Err(Full);
             }
             slot.hash = hash;

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use thalweg_protocol::records::BatchHeader;
+use thalweg_raft_types::Limit;
 
 use crate::error::StorageError;
 use crate::io::{DiskFile, OpenMode};
@@ -75,7 +76,11 @@ impl Output {
         content.add(self.segment.base_offset, header, self.index_interval_bytes, &mut self.indexes);
         self.parts_bytes += batch.len();
         self.parts.push(batch);
-        if self.parts_bytes >= self.write_size_bytes { self.write().await } else { Ok(()) }
+        if Limit::RewriteBytes.is_reached(self.parts_bytes, self.write_size_bytes) {
+            self.write().await
+        } else {
+            Ok(())
+        }
     }
 
     /// Indexes the transaction that the batch just added has aborted.

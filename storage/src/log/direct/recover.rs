@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, BatchView};
+use thalweg_raft_types::Limit;
 
 use super::{Ahead, whole_blocks};
 use crate::error::StorageError;
@@ -56,7 +57,9 @@ async fn load_up_to(log: &LogRef, last: RaftIndex) -> Result<(), StorageError> {
             file.await_earlier_writes().await.map_err(StorageError::io("take over", &path))?;
         }
     }
-    let mut reads = stream::iter(spans(&references)).map(|span| read_span(log, span)).buffered(READS_IN_FLIGHT_MAX);
+    let reads_max = Limit::RecoveryReads.of(READS_IN_FLIGHT_MAX);
+    Limit::RecoveryReads.count_if(|| spans(&references).count() > reads_max);
+    let mut reads = stream::iter(spans(&references)).map(|span| read_span(log, span)).buffered(reads_max);
     let mut is_file_missing = false;
     'reads: while let Some(batches) = reads.next().await {
         let mut log = log.borrow_mut();

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
+use thalweg_raft_types::Limit;
 
 use self::complete::complete_files;
 pub(crate) use self::early::{EarlyFlush, flush_early};
@@ -228,7 +229,7 @@ impl PartitionLog {
                     let segment = Segment::new(entry.base_offset, entry.entry.index, self.shared.now());
                     Layout::new(fresh.insert(segment).clone())
                 });
-                if into.bytes >= PIECE_SIZE_MAX_BYTES || !into.add(&entry.entry, self) {
+                if Limit::FlushStepBytes.is_reached(into.bytes, PIECE_SIZE_MAX_BYTES) || !into.add(&entry.entry, self) {
                     break;
                 }
             } else {

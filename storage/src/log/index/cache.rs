@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
+use thalweg_raft_types::Limit;
 
 use crate::log::segment::FileKind;
 use crate::types::GroupId;
@@ -43,7 +44,8 @@ impl IndexCache {
         held.retain(|(other, _)| *other != key);
         held.push_back((key, bytes));
         let mut total: usize = held.iter().map(|(_, bytes)| bytes.len()).sum();
-        while total > self.budget_bytes && held.len() > 1 {
+        let budget_bytes = Limit::IndexCacheBytes.for_demand(total, self.budget_bytes);
+        while total > budget_bytes && held.len() > 1 {
             total -= held.pop_front().map_or(0, |(_, bytes)| bytes.len());
         }
     }

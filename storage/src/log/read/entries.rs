@@ -1,5 +1,7 @@
 //! Reads evicted Raft entries from segments, for a lagging follower.
 
+use thalweg_raft_types::Limit;
+
 use super::piece::Scan;
 use crate::error::StorageError;
 use crate::log::{LogRef, PartitionLog};
@@ -32,7 +34,7 @@ pub async fn read_entries(
         let Some(found) = found else { break };
         for entry in found {
             size_bytes += entry.data.len();
-            if !entries.is_empty() && size_bytes > size_max_bytes {
+            if !entries.is_empty() && size_bytes > Limit::FollowerReadBytes.for_demand(size_bytes, size_max_bytes) {
                 return Ok(entries);
             }
             next = entry.index.next();

@@ -18,6 +18,7 @@ pub(super) mod timestamp;
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
+use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::RemoteSegment;
 
 use self::cache::{Window, read_memory_bytes};
@@ -281,6 +282,7 @@ async fn try_load_window(
     let previous = shared.windows.ending_at(wanted.group, wanted.from);
     let previous = previous.filter(|window| window.segment == segment.base_offset);
     let read_ahead = shared.limits.read_ahead_bytes;
+    Limit::ReadAheadBlocks.count_if(|| segment.size_bytes > read_ahead as u64);
     let len = window_len(&shared.limits, wanted.size_max_bytes, previous.is_some());
     let len = len.min(allowance.memory_bytes.saturating_sub(BLOCK_SIZE_BYTES).max(BLOCK_SIZE_BYTES));
     let (cursor, gaps_up_to) = match previous.filter(|window| window.next_position + len as u64 <= window.gaps_up_to) {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use bytes::{Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
+use thalweg_raft_types::Limit;
 
 use super::rules::{Cursor, Rules, check_crc};
 use crate::error::StorageError;
@@ -176,6 +177,7 @@ impl Scan {
     }
 
     pub(in crate::log) fn at(view: SegmentView, cursor: Cursor, chunk_size: usize) -> Self {
+        let chunk_size = Limit::ScanBytes.for_demand(view.size_bytes as usize, chunk_size);
         let (headers, chunk_size) = ((cursor.position == 0).then_some(0), chunk_size.max(BatchHeader::LEN));
         Self { view, cursor, headers, chunk: Bytes::new(), chunk_at: cursor.position, chunk_size }
     }

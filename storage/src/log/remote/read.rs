@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::RemoteSegment;
 
 use crate::error::StorageError;
@@ -89,7 +90,9 @@ pub(super) async fn block(
         let log = log.borrow();
         let local = log.first_local_offset();
         let following = log.remote.from(segment.next_offset).take_while(|it| it.base_offset < local);
-        let following = is_sequential.then(|| following.take(FOLLOWING_MAX).copied().collect());
+        let following =
+            following.enumerate().take_while(|(taken, _)| !Limit::SegmentsAhead.is_reached(*taken, FOLLOWING_MAX));
+        let following = is_sequential.then(|| following.map(|(_, segment)| *segment).collect());
         log.remote_reader()?.block(WantedBlock { group: log.group, segment, from, at, following })
     };
     let read = reading.await;

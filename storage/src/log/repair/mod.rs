@@ -14,6 +14,7 @@
 //! therefore continues after a restart.
 
 use thalweg_protocol::KafkaOffset;
+use thalweg_raft_types::Limit;
 
 use self::message::Batch;
 use self::splice::Advanced;
@@ -286,7 +287,9 @@ impl PartitionLog {
     /// The segment for which this answer can start a splice, unless a running splice can use it.
     fn splice_target(&self, answer: &RepairAnswer) -> Option<KafkaOffset> {
         let splices = &self.damage.splices;
-        if splices.len() >= SPLICES_MAX || splices.iter().any(|splice| splice.is_waiting_for(answer)) {
+        if Limit::Splices.is_reached(splices.len(), SPLICES_MAX)
+            || splices.iter().any(|splice| splice.is_waiting_for(answer))
+        {
             return None;
         }
         let mut bases = self.extents().into_iter().map(|(base, _)| base);

@@ -5,6 +5,7 @@ use std::ops::Range;
 use bytes::{BufMut as _, Bytes};
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_raft_types::Limit;
 
 use super::message::{Origin, RepairAnswer, RepairRequest};
 use crate::error::StorageError;
@@ -24,13 +25,15 @@ pub(crate) async fn read_for_repair(
     request: RepairRequest,
     size_max_bytes: usize,
 ) -> Result<RepairAnswer, StorageError> {
+    let size_max_bytes = size_max_bytes.min(Limit::RepairAnswerBytes.of(ANSWER_SIZE_MAX_BYTES));
     loop {
         let origin = log.borrow().origin();
-        let mut answer = match first_intact(log, request, size_max_bytes.min(ANSWER_SIZE_MAX_BYTES)).await {
+        let mut answer = match first_intact(log, request, size_max_bytes).await {
             Err(StorageError::SegmentReplaced { .. }) => continue,
             Err(StorageError::LogReplaced { .. }) => return Ok(RepairAnswer::nothing(request)),
             found => found?,
         };
+        Limit::RepairAnswerBytes.count_if(|| answer.batches.len() >= size_max_bytes);
         let first = BatchHeader::parse(&answer.batches).map(|header| header.base_offset);
         if let Some(first) = first.ok().filter(|first| *first > request.from) {
             answer.bytes_before = original_bytes(log, request.from..first).await;

@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::join_all;
+use thalweg_raft_types::Limit;
 
 use crate::io::{BLOCK_SIZE_BYTES, DiskFile, Priority};
 
@@ -97,8 +98,10 @@ impl Source {
     /// Removes the next `len` bytes, as writes from `position` on.
     fn split_writes(&mut self, position: u64, len: usize) -> Vec<(u64, Vec<Bytes>)> {
         debug_assert!(position.is_multiple_of(BLOCK), "blocks begin at multiples of their size");
-        let starts = (0..len).step_by(WRITE_SIZE_MAX_BYTES);
-        starts.map(|start| (position + start as u64, self.split_to(WRITE_SIZE_MAX_BYTES.min(len - start)))).collect()
+        let blocks_max = WRITE_SIZE_MAX_BYTES / BLOCK_SIZE_BYTES;
+        let write_bytes = Limit::SegmentWriteBlocks.for_demand(len / BLOCK_SIZE_BYTES, blocks_max) * BLOCK_SIZE_BYTES;
+        let starts = (0..len).step_by(write_bytes);
+        starts.map(|start| (position + start as u64, self.split_to(write_bytes.min(len - start)))).collect()
     }
 
     fn split_to(&mut self, mut len: usize) -> Vec<Bytes> {

@@ -6,6 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use thalweg_raft_types::Limit;
+
 use crate::io::{Disk, DiskFile, OpenMode};
 
 /// Files opened for reading and writing. An evicted file stays open until its last user drops it.
@@ -106,6 +108,7 @@ impl State {
             self.order.remove(&used);
         }
         self.order.insert(self.clock, path.to_path_buf());
+        let limit = Limit::OpenFiles.for_demand(self.files.len(), limit);
         while self.files.len() > limit {
             let Some((_, oldest)) = self.order.pop_first() else { break };
             self.files.remove(&oldest);

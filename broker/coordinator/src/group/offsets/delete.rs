@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_model::limits::Limit;
 use thalweg_protocol::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
@@ -133,7 +134,7 @@ impl Group {
 
     /// Writes tombstones in as many batches as needed, without a response.
     pub(crate) fn write_tombstones(&mut self, offsets: Vec<(StrBytes, i32)>, cx: &mut Context) {
-        for offsets in offsets.chunks(TOMBSTONES_PER_BATCH_MAX) {
+        for offsets in offsets.chunks(Limit::Tombstones.for_demand(offsets.len(), TOMBSTONES_PER_BATCH_MAX)) {
             let changes = offsets.iter().map(|(topic, index)| self.tombstone(topic.clone(), *index)).collect();
             self.write(changes, Completion::Nothing, cx);
         }

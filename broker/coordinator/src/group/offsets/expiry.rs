@@ -1,6 +1,7 @@
 //! Offsets expire `offsets.retention.minutes` after their group was last used (KIP-211). An empty group is deleted with
 //! its last offset.
 
+use thalweg_model::limits::Limit;
 use thalweg_protocol::TimestampMs;
 
 use crate::group::append::{Change, Completion};
@@ -30,7 +31,7 @@ impl GroupShard {
     pub(crate) fn expire(&mut self) {
         let (now, date) = (self.cx.now, self.cx.date());
         let end = self.groups.len().min(self.expiry_left.unwrap_or(usize::MAX));
-        let begin = end.saturating_sub(EXPIRY_GROUPS_PER_TICK_MAX);
+        let begin = end.saturating_sub(Limit::ExpiryChecks.for_demand(end, EXPIRY_GROUPS_PER_TICK_MAX));
         for index in (begin..end).rev() {
             let Some((id, group)) = self.groups.get_index_mut(index) else { break };
             group.expire(&mut self.cx, date);
