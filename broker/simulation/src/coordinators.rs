@@ -21,6 +21,7 @@ use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{NodeId, PartitionIndex, ProducerId, TimestampMs};
 use thalweg_raft_types::GroupId;
 
+use super::draw::crowd::CHECK_INTERVAL_MS;
 use super::network::Payload;
 use super::peers::PERIOD_TICKS;
 use super::process::SimCore;
@@ -51,6 +52,18 @@ fn share_config() -> ShareStateConfig {
         cold_snapshot_interval_ms: 2_000,
         prune_interval_ms: 3_000,
         ..ShareStateConfig::default()
+    }
+}
+
+fn group_config() -> GroupConfig {
+    GroupConfig { offsets_retention_check_interval_ms: CHECK_INTERVAL_MS, ..GroupConfig::default() }
+}
+
+fn transaction_config() -> TransactionConfig {
+    TransactionConfig {
+        abort_interval_ms: CHECK_INTERVAL_MS,
+        expiry_interval_ms: CHECK_INTERVAL_MS,
+        ..TransactionConfig::default()
     }
 }
 
@@ -183,15 +196,11 @@ impl SimCore {
     /// Loads the shards of the partitions that this core serves, and runs their timers.
     pub(super) fn tick_shards(&self) {
         if let Some(group) = self.internal(OFFSETS_TOPIC).filter(|group| self.serves(*group)) {
-            self.host(|shards| &shards.groups, group, || GroupShard::new(GroupConfig::default(), self.next_id()));
+            self.host(|shards| &shards.groups, group, || GroupShard::new(group_config(), self.next_id()));
         }
         if let Some(group) = self.internal(STATE_TOPIC).filter(|group| self.serves(*group)) {
             let epoch = || self.partition(group).unwrap().borrow().leader_epoch().0;
-            self.host(
-                |shards| &shards.transactions,
-                group,
-                || TransactionShard::new(TransactionConfig::default(), epoch()),
-            );
+            self.host(|shards| &shards.transactions, group, || TransactionShard::new(transaction_config(), epoch()));
         }
         if let Some(group) = self.internal(SHARE_TOPIC).filter(|group| self.serves(*group)) {
             self.host(|shards| &shards.shares, group, || ShareStateShard::new(share_config()));

@@ -2,8 +2,8 @@
 
 use thalweg_storage::io::PlantedBug;
 
-use super::run::run;
-use super::seeds::{again, text_of};
+use super::draw::Draw;
+use super::seeds::{self, again};
 
 /// A bug of every host. All else is the broker's own code.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -121,18 +121,6 @@ impl Fault {
         }
     }
 
-    /// The start of the search. Rare faults start at a seed that is known to find them, which saves minutes.
-    const fn first_seed(self) -> u64 {
-        match self {
-            Self::Storage(PlantedBug::UncheckedIndexes) => 40,
-            Self::Storage(PlantedBug::UncheckedShipments) => 55,
-            Self::UnstagedOwners => 69,
-            Self::TrustedSeats => 91,
-            Self::LateWrites => 361,
-            _ => 0,
-        }
-    }
-
     pub(super) const fn in_storage(self) -> Option<PlantedBug> {
         if let Self::Storage(bug) = self { Some(bug) } else { None }
     }
@@ -143,10 +131,17 @@ impl Fault {
 
     /// `SIMULATION_FAULT=SkippedFsync`, for a run by hand.
     pub(super) fn asked_for() -> Self {
-        let Ok(name) = std::env::var("SIMULATION_FAULT") else { return Self::None };
+        std::env::var("SIMULATION_FAULT").map_or(Self::None, |name| Self::named(&name))
+    }
+
+    fn named(name: &str) -> Self {
         let found = ALL.into_iter().find(|fault| fault.name() == name);
         found.unwrap_or_else(|| panic!("SIMULATION_FAULT is one of {:?}", ALL.map(Self::name)))
     }
+}
+
+pub(super) fn all() -> impl Iterator<Item = Fault> {
+    ALL.into_iter()
 }
 
 /// A forgotten vote needs split votes, which the order of succession makes rare here. `raft/tests/cluster` finds it.
@@ -154,20 +149,35 @@ fn shows_soon(fault: &Fault) -> bool {
     *fault != Fault::ForgottenVote
 }
 
-/// Each bug makes some seed fail with one of its signs, and that failure repeats.
+/// The failure of this seed, if it has one of the bug's signs.
+fn finding(fault: Fault, seed: u64) -> Option<String> {
+    let failure = Draw::new(seed, fault).run().verdict.err()?;
+    fault.signs().iter().any(|sign| failure.contains(sign)).then_some(failure)
+}
+
+/// Each bug makes some seed fail with one of its signs, and that failure repeats. `SIMULATION_FAULT=One,Other` selects
+/// bugs. With `SIMULATION_SEEDS` it tries all of those, and tells how many find each bug.
 #[test]
 fn every_fault_is_found() {
-    // Most faults show within 20 seeds.
-    const SEEDS_MAX: u64 = 1300;
-    for fault in ALL.into_iter().filter(shows_soon) {
-        let outcome = |seed| match std::panic::catch_unwind(|| run(seed, fault)) {
-            Ok(ended) => ended.err(),
-            Err(panic) => Some(text_of(panic)),
-        };
-        let tells = |text: &String| fault.signs().iter().any(|sign| text.contains(sign));
-        let found = (fault.first_seed()..SEEDS_MAX).find_map(|seed| Some((seed, outcome(seed).filter(tells)?)));
-        let Some((seed, text)) = found else { panic!("{fault:?} passes {SEEDS_MAX} seeds") };
-        println!("{fault:?}: seed {seed}: {text}\n  again: {}", again(seed, fault));
-        assert_eq!(outcome(seed), Some(text), "seed {seed} of {fault:?} does not repeat");
+    // A bug that fewer than one seed in ten finds needs a row in `draw/needs.rs`.
+    const SEEDS_MAX: u64 = 200;
+    let faults: Vec<Fault> = match std::env::var("SIMULATION_FAULT") {
+        Ok(names) => names.split(',').map(Fault::named).collect(),
+        Err(_) => all().filter(shows_soon).collect(),
+    };
+
+    let mut missed = Vec::new();
+    for fault in faults {
+        if let Some(seeds) = seeds::asked_for() {
+            let count = seeds.clone().filter_map(|seed| finding(fault, seed)).count();
+            println!("{fault:?}: found by {count} of the seeds {seeds:?}");
+            missed.extend((count == 0).then_some(fault));
+        } else if let Some((seed, text)) = (0..SEEDS_MAX).find_map(|seed| Some((seed, finding(fault, seed)?))) {
+            println!("{fault:?}: seed {seed}: {text}\n  again: {}", again(seed, fault));
+            assert_eq!(finding(fault, seed), Some(text), "seed {seed} of {fault:?} does not repeat");
+        } else {
+            missed.push(fault);
+        }
     }
+    assert!(missed.is_empty(), "no seed finds {missed:?}");
 }

@@ -9,6 +9,7 @@ use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::RaftIndex;
 
 use super::client::Client;
+use super::links::Services;
 use super::machine::Room;
 use super::model::{History, Verdict, View};
 use super::process::{SimCore, Tear};
@@ -50,6 +51,8 @@ impl Run {
         self.write_everywhere()?;
         self.until("the replicas do not converge", |run| Ok(run.is_healthy()))?;
         self.check_logs()?;
+        // Each cut for a backup is a command of the controller.
+        self.services.iter().for_each(Services::stop_cuts);
         self.until("idle groups do not quiesce", |run| {
             Ok(run.cores().all(|core| core.replicas.raft.borrow().ticking_count() == 0))
         })
@@ -74,7 +77,11 @@ impl Run {
     }
 
     /// Runs calm rounds until `is_done`.
-    fn until(&mut self, failure: &str, mut is_done: impl FnMut(&mut Self) -> Result<bool, String>) -> Verdict {
+    pub(super) fn until(
+        &mut self,
+        failure: &str,
+        mut is_done: impl FnMut(&mut Self) -> Result<bool, String>,
+    ) -> Verdict {
         for round in 1..=ROUNDS_MAX {
             self.calm_round()?;
             if is_done(self)? {
@@ -113,6 +120,9 @@ impl Run {
             self.tick(at)?;
             self.work(at)?;
             self.write(at, None)?;
+        }
+        if let Some(services) = self.services.clone() {
+            services.connect(self);
         }
         for _ in 0..self.network.len() {
             if let Some(envelope) = self.network.take_first() {

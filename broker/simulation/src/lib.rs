@@ -8,8 +8,8 @@
 //! | workloads | `client` produces, `reader` fetches, `transactor` and `staged` write transactions, `committer` commits offsets, `sharer` keeps a share group's state, `operator` changes topics |
 //! | faults | `disturbances`: crashes, failing drives, corruption and lost majorities |
 //! | checks | `model` after every step, with `caching` for write caching, `healing` at the end; `faults` has the planted bugs that the checks must find |
-//! | two clusters | `links` joins two runs with the links' own code, and takes them through a failover and back |
-//! | runs | `run` is one run, `seeds` chooses the seeds, `seen` counts the rare events |
+//! | two clusters | `links` joins two runs with a link and a store, and takes them through a backup, a restore, a failover and back |
+//! | runs | `seeds` chooses the seeds, `draw` gives each its features and limits, `run` is one cluster's run, `seen` counts the rare events |
 //!
 //! ```text
 //! SIMULATION_SECONDS=3600 cargo test --profile ci -p thalweg-simulation many   # as many as there is time for
@@ -24,6 +24,7 @@ mod clock;
 mod committer;
 mod coordinators;
 mod disturbances;
+mod draw;
 mod elected;
 mod faults;
 mod healing;

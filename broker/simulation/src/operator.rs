@@ -10,6 +10,7 @@ use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 
 use super::disturbances::Hazards;
+use super::draw::{Feature, Features};
 use super::links::is_unlinked;
 
 const TOPICS_MAX: usize = 4;
@@ -39,6 +40,11 @@ impl Cleanup {
         }
     }
 
+    /// Replaces compaction where it is off.
+    pub(super) fn within(self, features: Features) -> Self {
+        if self == Self::Compaction && !features.has(Feature::Compaction) { Self::Never } else { self }
+    }
+
     pub(super) fn configs(self, segment_bytes: u64) -> BTreeMap<String, String> {
         let own = match self {
             Self::Never => None,
@@ -59,9 +65,19 @@ impl Cleanup {
     }
 }
 
+pub(super) fn cached() -> [(String, String); 1] {
+    [("thalweg.write.caching".to_owned(), "true".to_owned())]
+}
+
+pub(super) fn tiered() -> [(String, String); 2] {
+    [("remote.storage.enable", "true"), ("local.retention.bytes", "1")]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+}
+
 #[derive(Default)]
 pub(super) struct Operator {
     made: u128,
+    pub(super) features: Features,
 }
 
 impl Operator {
@@ -135,11 +151,15 @@ impl Operator {
         let choices = if image.level < ClusterLevel::INCARNATIONS { 2 } else { 4 };
         // Direct appends need segments of several blocks.
         let segment_bytes = if random.one_in(2) { 1000 } else { 30_000 };
-        let mut configs = cleanups[usize::try_from(random.below(choices)).unwrap()].configs(segment_bytes);
+        let cleanup = cleanups[usize::try_from(random.below(choices)).unwrap()].within(self.features);
+        let mut configs = cleanup.configs(segment_bytes);
+        if self.features.has(Feature::Tiering) && cleanup != Cleanup::Compaction && random.one_in(2) {
+            configs.extend(tiered());
+        }
         let replicas_min = if hazards.loses_disks { replicas.len() as u64 } else { 1 };
         configs.insert("min.insync.replicas".to_owned(), (1 + random.below(replicas_min)).to_string());
-        if random.one_in(3) {
-            configs.insert("thalweg.write.caching".to_owned(), "true".to_owned());
+        if self.features.has(Feature::Caching) && random.one_in(2) {
+            configs.extend(cached());
             configs.extend(random.one_in(4).then(|| ("flush.messages".to_owned(), "5".to_owned())));
         }
         if hazards.loses_majorities && !hazards.loses_controller && random.one_in(2) {

@@ -22,7 +22,7 @@ use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::{GroupReady, MultiRaft, RaftConfig};
-use thalweg_raft_types::{GroupId, HardState, Term};
+use thalweg_raft_types::{GroupId, HardState, Limit, Term};
 use thalweg_reactor::Signal;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::{SimDisk, polls};
@@ -479,13 +479,16 @@ fn store_config(birth: Birth, core: usize) -> StoreConfig {
         lost_dirs,
         wal: WalConfig {
             file_size_bytes: (512 << 10) / birth.cores as u64,
-            files_max: 8,
+            files_max: Limit::WalFiles.of(8),
             writes_in_flight_max: 4,
             // Small blocks often separate records that were appended together.
             block_size_max_bytes: if birth.seed.is_multiple_of(2) { 64 << 10 } else { 4 << 10 },
             ..WalConfig::new(PathBuf::from(format!("{DATA_DIR}/thalweg/core-{core}/wal")))
         },
         direct_min_bytes: Some(1000),
+        flush_bytes: Limit::FlushBytes.of(1 << 20),
+        unflushed_bytes: Limit::UnflushedBytes.of(64 << 20),
+        read_ahead_bytes: Limit::ReadAheadBlocks.of(256) * thalweg_storage::io::BLOCK_SIZE_BYTES,
         tail_cache_bytes: cache_bytes,
         read_cache_bytes: cache_bytes,
         ..StoreConfig::default()

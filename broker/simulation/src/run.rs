@@ -15,9 +15,10 @@ use thalweg_storage::io::sim::SimRandom;
 use super::client::Client;
 use super::committer::Committer;
 use super::disturbances::{Corruption, Hazards};
+use super::draw::{Draw, Feature};
 use super::faults::Fault;
 use super::joining::{Asked, restore_voters, take_in};
-use super::links::is_unlinked;
+use super::links::{Services, is_unlinked};
 use super::machine::Machine;
 use super::model::{History, Model, Verdict};
 use super::network::{Envelope, Network, Payload, Question};
@@ -43,8 +44,10 @@ pub(super) struct Run {
     pub(super) next_producer: i64,
     committer: Committer,
     transactors: Vec<Transactor>,
-    sharer: Sharer,
+    pub(super) sharer: Sharer,
     pub(super) operator: Operator,
+    /// Set while one of two sites heals on its own.
+    pub(super) services: Option<Services>,
     pub(super) network: Network,
     pub(super) model: Model,
     pub(super) random: SimRandom,
@@ -75,6 +78,7 @@ impl Run {
             transactors: (0..TRANSACTORS).map(|it| Transactor::new(format!("transactor-{it}"), false)).collect(),
             sharer: Sharer::default(),
             operator: Operator::default(),
+            services: None,
             network: Network::default(),
             model: Model::default(),
             hazards: Hazards::choose(&mut random),
@@ -291,7 +295,7 @@ impl Run {
     }
 
     /// Starts retention and compaction.
-    fn clean_up(&mut self, at: usize) -> Verdict {
+    pub(super) fn clean_up(&mut self, at: usize) -> Verdict {
         self.on_cores(at, async |core| {
             core.survive(core.store.tick(core.timestamp()).await);
             core.survive(core.store.check_retention(core.timestamp()).await);
@@ -302,7 +306,7 @@ impl Run {
         self.turn(at)
     }
 
-    fn delete_records(&mut self) -> Verdict {
+    pub(super) fn delete_records(&mut self) -> Verdict {
         let mut groups = unlinked_groups(&self.model.image());
         groups.retain(|group| matches!(self.model.cleanup(*group), Cleanup::OnRequest | Cleanup::Retention));
         let percent = self.random.below(101).cast_signed();
@@ -321,7 +325,7 @@ impl Run {
         Ok(())
     }
 
-    fn migrate(&mut self, at: usize) -> Verdict {
+    pub(super) fn migrate(&mut self, at: usize) -> Verdict {
         let groups = self.machines[at].live.as_ref().map(Process::migratable).unwrap_or_default();
         if let Some((group, process)) = self.any(&groups).zip(self.machines[at].live.as_ref()) {
             process.migrate(group);
@@ -382,6 +386,8 @@ impl Run {
             |topic| cores.iter().find(|core| core.internal(topic).is_some_and(|group| core.serves(group)));
         match self.below(TRANSACTORS + 2) {
             TRANSACTORS => self.committer.step(coordinator(OFFSETS_TOPIC), &mut self.random, &mut self.model)?,
+            number if number < TRANSACTORS && !self.has(Feature::Transactions) => {}
+            number if number > TRANSACTORS && !self.has(Feature::ShareGroups) => {}
             number if number > TRANSACTORS => self.sharer.step(coordinator(SHARE_TOPIC), &mut self.random)?,
             number => {
                 let image = self.model.image();
@@ -410,6 +416,10 @@ impl Run {
 
     pub(super) fn new_client(&mut self, history: History) -> Client {
         self.next_producer += 1;
+        if !self.has(Feature::Transactions) {
+            // Clients with odd ids write no transactions.
+            self.next_producer |= 1;
+        }
         Client::new(history, self.next_producer, self.fault)
     }
 
@@ -465,13 +475,18 @@ pub(super) fn current_history(image: &ClusterImage, group: GroupId) -> Option<Hi
     image.partition_of_group(group).map(|info| History { group, incarnation: info.recovery.incarnation })
 }
 
-/// Runs one seed, and returns its counts.
-pub(super) fn run(seed: u64, fault: Fault) -> Result<Seen, String> {
-    let mut run = Run::new(seed, fault);
+/// Runs one cluster, and returns its counts.
+pub(super) fn run(draw: &Draw) -> Result<Seen, String> {
+    let Draw { seed, fault, .. } = *draw;
+    let mut run = draw.cluster(seed);
+    let needs = fault.needs();
+    needs.force_hazards(&mut run);
     for _ in 0..STEPS {
+        needs.provoke(&mut run)?;
         run.step().inspect_err(|_| tracing::debug!("failed{}", run.standing()))?;
     }
     run.heal()?;
+    run.outlast_crowd()?;
     run.model.seen.add(Count::ShareReads, run.sharer.reads);
     Ok(run.model.seen)
 }

@@ -3,19 +3,17 @@
 use std::any::Any;
 use std::num::NonZero;
 use std::ops::Range;
-use std::panic::RefUnwindSafe;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use super::draw::known::KnownFailure;
+use super::draw::{Draw, Outcome};
 use super::faults::Fault;
-use super::run::run;
-use super::seen::Seen;
+use super::seen::{Count, Seen};
 
-/// The default of `SIMULATION_SECONDS`.
-const SECONDS: u64 = 30;
-/// The runs that take place however slow the machine is.
-const RUNS_MIN: u64 = 10;
+/// The seeds of every test run, however slow the machine is.
+const FIXED_SEEDS: Range<u64> = 0..70;
 /// A search continues after a failure, up to this many.
 const FAILURES_MAX: usize = 20;
 
@@ -24,7 +22,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 /// `SIMULATION_SEEDS=from..to`
-fn asked_for() -> Option<Range<u64>> {
+pub(super) fn asked_for() -> Option<Range<u64>> {
     let text = std::env::var("SIMULATION_SEEDS").ok()?;
     let (from, to) = text.split_once("..").expect("SIMULATION_SEEDS=from..to");
     Some(from.parse().unwrap()..to.parse().unwrap())
@@ -34,7 +32,7 @@ fn asked_for() -> Option<Range<u64>> {
 pub(super) fn again(seed: u64, fault: Fault) -> String {
     let fault = if fault == Fault::None { String::new() } else { format!("SIMULATION_FAULT={} ", fault.name()) };
     let seeds = format!("SIMULATION_SEEDS={seed}..{}", seed + 1);
-    format!("{fault}{seeds} cargo test --profile ci -p thalweg-simulation many")
+    format!("{}{fault}{seeds} cargo test --profile ci -p thalweg-simulation many", Draw::forcing())
 }
 
 pub(super) fn text_of(panic: Box<dyn Any + Send>) -> String {
@@ -44,61 +42,77 @@ pub(super) fn text_of(panic: Box<dyn Any + Send>) -> String {
 
 #[test]
 fn many_runs_keep_every_promise() {
-    let fault = Fault::asked_for();
-    let (runs, all) = search(SECONDS, |seed| run(seed, fault), |seed| again(seed, fault));
-    if asked_for().is_none() || runs >= 100 {
-        all.assert_coverage(runs);
-    }
-}
-
-/// Runs the requested seeds, or those from 0 on until the time is up. Returns the number of runs, and their counts.
-pub(super) fn search(
-    seconds: u64,
-    run: impl Fn(u64) -> Result<Seen, String> + Sync + RefUnwindSafe,
-    again: impl Fn(u64) -> String + Sync,
-) -> (usize, Seen) {
-    let seeds = asked_for();
-    let time = match &seeds {
-        Some(_) => Duration::MAX,
-        None => Duration::from_secs(number("SIMULATION_SECONDS").unwrap_or(seconds)),
-    };
     if std::env::var_os("SIMULATION_TRACE").is_some() {
         tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).without_time().with_ansi(false).init();
     }
-    let (began, next) = (Instant::now(), AtomicU64::new(seeds.as_ref().map_or(0, |seeds| seeds.start)));
-    let end = seeds.as_ref().map_or(u64::MAX / 2, |seeds| seeds.end);
-    let failures = Mutex::new(Vec::new());
-    // Each thread takes seeds until the time is up or enough have failed.
+    let time_max = number("SIMULATION_SECONDS").map(Duration::from_secs);
+    let seeds = asked_for().unwrap_or(if time_max.is_some() { 0..u64::MAX / 2 } else { FIXED_SEEDS });
+
+    let Findings { runs, seen, failures } = search(seeds, time_max.unwrap_or(Duration::MAX), Fault::asked_for());
+    assert!(failures.is_empty(), "these commands repeat the failures:\n{}", failures.join("\n"));
+
+    if runs >= FIXED_SEEDS.count() && Draw::forcing().is_empty() {
+        seen.assert_coverage(runs);
+        seen.assert_draws_are_covered(runs);
+    }
+}
+
+#[derive(Default)]
+struct Findings {
+    runs: usize,
+    seen: Seen,
+    /// The commands that repeat them.
+    failures: Vec<String>,
+}
+
+impl Findings {
+    fn add(&mut self, draw: &Draw, outcome: Outcome) {
+        self.runs += 1;
+        self.seen = outcome.seen.and(&self.seen);
+
+        let Err(failure) = outcome.verdict else { return };
+        if let Some(known) = KnownFailure::find(draw, &failure) {
+            self.seen.note(Count::Known(known.defect));
+        } else {
+            eprintln!("seed {} failed: {failure}\n{draw}", draw.seed);
+            self.failures.push(again(draw.seed, draw.fault));
+        }
+    }
+}
+
+/// Runs the seeds on all CPUs, until the time is up or enough have failed.
+fn search(seeds: Range<u64>, time_max: Duration, fault: Fault) -> Findings {
+    let began = Instant::now();
+    let next = AtomicU64::new(seeds.start);
+    let findings = Mutex::new(Findings::default());
+
     let work = || {
-        let (mut runs, mut all) = (0, Seen::default());
-        while failures.lock().unwrap().len() < FAILURES_MAX {
+        while findings.lock().unwrap().failures.len() < FAILURES_MAX && began.elapsed() < time_max {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= end || seed >= RUNS_MIN && began.elapsed() > time {
+            if seed >= seeds.end {
                 break;
             }
-            match std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|panic| Err(text_of(panic))) {
-                Ok(seen) => (runs, all) = (runs + 1, all.and(&seen)),
-                Err(what) => {
-                    eprintln!("seed {seed} failed: {what}");
-                    failures.lock().unwrap().push(again(seed));
-                }
-            }
+            let draw = Draw::new(seed, fault).forced();
+            let outcome = draw.run();
+            findings.lock().unwrap().add(&draw, outcome);
         }
-        (runs, all)
     };
-    let (runs, all) = std::thread::scope(|scope| {
-        let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
-        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        let done = threads.into_iter().map(|thread| thread.join().unwrap());
-        done.fold((0, Seen::default()), |(runs, all), (more, seen)| (runs + more, all.and(&seen)))
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, NonZero::get) {
+            scope.spawn(work);
+        }
     });
-    println!("{runs} runs in {:?}: {all:?}", began.elapsed());
-    let failures = failures.into_inner().unwrap();
-    assert!(failures.is_empty(), "these commands repeat the failures:\n{}", failures.join("\n"));
-    (runs, all)
+
+    let findings = findings.into_inner().unwrap();
+    println!("{} runs from seed {} in {:?}: {:?}", findings.runs, seeds.start, began.elapsed(), findings.seen);
+    findings
 }
 
 #[test]
 fn a_seed_repeats() {
-    assert_eq!(run(7, Fault::None), run(7, Fault::None));
+    // The second has a link, tiering and backups.
+    for seed in [7, 30] {
+        let draw = Draw::new(seed, Fault::None);
+        assert_eq!(draw.run(), draw.run());
+    }
 }

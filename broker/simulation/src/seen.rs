@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_raft_types::Limit;
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Count {
     Acknowledged,
@@ -46,6 +48,12 @@ pub(super) enum Count {
     OffsetFetches,
     StagedOffsetFetches,
     ShareReads,
+    /// Runs in which this limit was lowered and reached.
+    Overflowed(Limit),
+    /// Runs that ended with this known defect.
+    Known(&'static str),
+    /// Backups that were restored and compared.
+    Restores,
     Failovers,
     /// Of a failover or a failback, in one partition.
     Rewinds,

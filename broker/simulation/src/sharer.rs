@@ -8,6 +8,7 @@ use thalweg_protocol::StrBytes;
 use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 
+use super::links::READ_TOPIC_ID;
 use super::model::Verdict;
 use super::process::SimCore;
 
@@ -16,13 +17,15 @@ const STATE_EPOCH: i32 = 0;
 
 #[derive(Default)]
 pub(super) struct Sharer {
+    /// Each site has its own group.
+    pub(super) site: usize,
     has_begun: bool,
     /// The current leader's epoch. Its read fences all earlier leaders.
     leader_epoch: i32,
     has_read: bool,
     /// The highest offset that was sent, and the highest that was acknowledged.
     sent: i64,
-    kept: i64,
+    pub(super) kept: i64,
     waits: Option<(Waits, Receiver<Response>)>,
     /// Reads that were answered.
     pub(super) reads: usize,
@@ -36,6 +39,10 @@ enum Waits {
     Write(i64),
     /// A write of a former leader.
     Late,
+}
+
+pub(super) fn key(site: usize, topic: Uuid) -> StateKey {
+    StateKey { group: StrBytes::from_string(format!("sharer-{site}")), topic, partition: 0 }
 }
 
 impl Sharer {
@@ -97,7 +104,7 @@ impl Sharer {
         } else {
             (Waits::Write(self.sent + 1), write(self.leader_epoch, self.sent + 1))
         };
-        let key = StateKey { group: StrBytes::from_static_str("sharer"), topic: Uuid::from_u128(1), partition: 0 };
+        let key = key(self.site, READ_TOPIC_ID);
         let asked =
             core.ask(&core.shards.shares, group, move |shard, token, now| shard.handle(&key, &ask, token, now))?;
         if let Waits::Write(offset) = waits {

@@ -125,6 +125,15 @@ impl Run {
         Ok(())
     }
 
+    /// Flips a bit within these bytes of a replica's first file of this kind, if it has one.
+    pub(crate) fn corrupt_first(&mut self, at: usize, group: GroupId, extension: &str, bytes: Range<usize>) {
+        let dir = self.machines[at].intact_log(group).unwrap().borrow().descriptor().dir.clone();
+        let mut paths = files(&self.machines[at].disk, &dir).into_iter().map(|(path, _)| path);
+        if let Some(path) = paths.find(|path| path.extension().is_some_and(|own| own == extension)) {
+            self.flip_bit(at, &path, bytes);
+        }
+    }
+
     fn flip_bit(&mut self, at: usize, path: &Path, bytes: Range<usize>) {
         let (position, bit) = (bytes.start + self.below(bytes.len()), self.below(8));
         tracing::info!(node = %self.machines[at].node, path = %path.display(), position, bit, ?bytes, "a bit flips");

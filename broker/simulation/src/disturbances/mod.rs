@@ -25,8 +25,8 @@ const TEAR_POLLS: u64 = 20;
 pub(super) struct Hazards {
     /// Hosts lose all their data. Partitions then have three replicas.
     pub(super) loses_disks: bool,
-    loses_drives: bool,
-    corrupts: bool,
+    pub(super) loses_drives: bool,
+    pub(super) corrupts: bool,
     /// Partitions are recovered from a single replica.
     pub(super) loses_majorities: bool,
     /// The metadata is recovered too, before any partition.
@@ -38,14 +38,18 @@ pub(super) struct Hazards {
 impl Hazards {
     pub(super) fn choose(random: &mut SimRandom) -> Self {
         let (loses_majorities, corrupts) = (random.one_in(3), !random.one_in(3));
-        let is_older = !loses_majorities && random.one_in(4);
+        let first_level = match random.below(5) {
+            0 if !loses_majorities => ClusterLevel::FULL_NODES,
+            1 => ClusterLevel::INCARNATIONS,
+            _ => ClusterLevel::IDENTITIES,
+        };
         Self {
             loses_disks: !loses_majorities,
             loses_drives: !loses_majorities && !corrupts,
             corrupts: !loses_majorities && corrupts,
             loses_majorities,
             loses_controller: loses_majorities && random.one_in(2),
-            first_level: if is_older { ClusterLevel::FULL_NODES } else { ClusterLevel::IDENTITIES },
+            first_level,
         }
     }
 }
@@ -65,7 +69,7 @@ impl Run {
         self.end_process(at, power_cut)
     }
 
-    fn end_process(&mut self, at: usize, power_cut: bool) -> Verdict {
+    pub(super) fn end_process(&mut self, at: usize, power_cut: bool) -> Verdict {
         self.machines[at].live.iter().flat_map(|process| &process.cores).for_each(SimCore::observe_dropped);
         self.machines[at].live.iter().try_for_each(|process| process.report(&mut self.model))?;
         tracing::info!(node = %self.machines[at].node, power_cut, "a process ends");

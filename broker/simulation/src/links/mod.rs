@@ -1,6 +1,7 @@
-//! Two clusters with a link. A run copies, fails over, fails back and promotes, with all faults at both sites between
-//! its steps. The links' own code runs on every process.
+//! Two clusters with a link, a store or both. `plot` has the course of a run, this file its steps with the link, and
+//! `restores` those with the store. The links' and the store's own code runs on every process.
 
+mod plot;
 mod restores;
 mod site;
 mod sites;
@@ -18,16 +19,20 @@ use thalweg_protocol::ErrorCode;
 use thalweg_protocol::link::{Follows, LinkSpec, LinkState, SET_ASIDE_SUFFIX, Stage};
 use uuid::Uuid;
 
-use self::site::{leader_of, offsets_on};
+pub(super) use self::plot::{Plot, Twist, run};
+pub(super) use self::site::{leader_of, offsets_on};
+pub(super) use self::sites::Services;
 use self::sites::Sites;
+use crate::draw::Feature;
 use crate::model::{Records, Verdict};
-use crate::operator::{Cleanup, INTERNAL};
-use crate::seeds::search;
-use crate::seen::{Count, Seen};
+use crate::operator::{Cleanup, INTERNAL, cached, tiered};
+use crate::seen::Count;
 
 const LINK: &str = "link";
-/// Groups commit offsets of the first. The second is compacted.
+/// Groups commit offsets of the first. The second is compacted, if that feature is on.
 const TOPICS: [&str; 2] = ["read", "table"];
+const RESTORED: [&str; 2] = ["restored-read", "restored-table"];
+pub(super) const READ_TOPIC_ID: Uuid = Uuid::from_u64_pair(1, 0);
 const EAST: usize = 0;
 const WEST: usize = 1;
 const STORM_STEPS_MAX: usize = 1500;
@@ -35,8 +40,9 @@ const STORM_STEPS_MAX: usize = 1500;
 pub(super) const REFUSALS: [ErrorCode; 2] = [ErrorCode::LeaderNotAvailable, ErrorCode::PolicyViolation];
 
 /// A planted bug, which the checks must find.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum LinkFault {
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum LinkFault {
+    #[default]
     None,
     /// Fetches begin after the mirror's end.
     SkippedOffsets,
@@ -51,7 +57,7 @@ pub(super) fn is_linked(topic: &Topic) -> bool {
 
 /// Whether the usual workloads and the operator may use the topic.
 pub(super) fn is_unlinked(topic: &Topic) -> bool {
-    !topic.internal && !is_linked(topic) && !topic.name.ends_with(SET_ASIDE_SUFFIX)
+    !topic.internal && !is_linked(topic) && !RESTORED.contains(&&*topic.name) && !topic.name.ends_with(SET_ASIDE_SUFFIX)
 }
 
 /// The link at this site.
@@ -82,11 +88,16 @@ impl Sites {
         self.runs[site].model.image().mirrors(LINK).filter(|(_, mirror)| mirror.stage == stage).count() == TOPICS.len()
     }
 
-    /// The first topic gets these further settings.
-    fn create_topics(&mut self, settings: &[(&str, &str)]) -> Verdict {
+    /// Whether each of the topics is compacted.
+    fn compacted(&self) -> [bool; 2] {
+        [false, self.features.has(Feature::Compaction)]
+    }
+
+    /// All drawn features meet on these topics. A compacted one cannot be tiered.
+    fn create_topics(&mut self) -> Verdict {
         self.until("the sites do not start", |sites| {
             let mut is_done = true;
-            for run in &mut sites.runs {
+            for run in &mut sites.runs[..sites.active] {
                 let image = run.model.image();
                 is_done &= image.brokers.len() == 4 && INTERNAL.iter().all(|name| image.topic(name).is_some());
                 run.operate().unwrap();
@@ -99,22 +110,24 @@ impl Sites {
             let Some(((name, cleanup), at)) = wanted.find(|((name, _), _)| image.topic(name).is_none()) else {
                 return true;
             };
-            let (id, assignments) = (Uuid::from_u64_pair(1, at as u64), vec![vec![at, at + 1, at + 2]]);
-            let (name, mut configs) = (name.to_owned(), cleanup.configs(1000));
-            configs
-                .extend(settings.iter().filter(|_| at == 0).map(|(key, value)| (key.to_string(), value.to_string())));
+            let id = Uuid::from_u128(READ_TOPIC_ID.as_u128() + at as u128);
+            let assignments = vec![vec![at, at + 1, at + 2]];
+            let name = name.to_owned();
+            let cleanup = cleanup.within(sites.features);
+            let mut configs = cleanup.configs(1000);
+            if run.has(Feature::Caching) {
+                configs.extend(cached());
+            }
+            if run.has(Feature::Tiering) && cleanup != Cleanup::Compaction {
+                configs.extend(tiered());
+            }
             let create = Command::CreateTopic { name, id, internal: false, assignments, configs };
             run.leader(GROUP).into_iter().for_each(|core| core.tell_controller(vec![create.clone()]));
             false
         })
     }
 
-    fn set_up(&mut self) -> Verdict {
-        self.create_topics(&[])?;
-        self.start_workload(EAST);
-        // The link may begin with a compacted log.
-        self.calm(100)?;
-        self.storm(STORM_STEPS_MAX)?;
+    fn create_link(&mut self) -> Verdict {
         let link = link(WEST, self.wire.fault);
         self.operate(WEST, move |site| {
             let link = link.clone();
@@ -129,6 +142,12 @@ impl Sites {
         self.delete_records_before(offset);
     }
 
+    /// The highest offset that DeleteRecords was asked for.
+    fn deleted_end(&self) -> i64 {
+        let model = &self.runs[EAST].model;
+        model.requested_start(model.image().topic(TOPICS[0]).unwrap().partitions[0].group)
+    }
+
     fn delete_records_before(&mut self, offset: i64) {
         let run = &self.runs[EAST];
         if let Some((core, topic)) = leader_of(run, TOPICS[0]).zip(run.model.image().topic(TOPICS[0])) {
@@ -136,11 +155,13 @@ impl Sites {
         }
     }
 
-    /// A mirror has the batches of one of its source's histories, at their offsets.
+    /// A mirror has the batches of one of its source's histories, at their offsets. Like any consumer, it may also
+    /// have read cached batches that are not committed. Nothing else may follow those.
     fn check_offsets(&self, site: usize) -> Verdict {
         let (source, image) = (&self.runs[1 - site].model, self.runs[1 - site].model.image());
-        for (topic, is_compacted) in TOPICS.into_iter().zip([false, true]) {
+        for (topic, is_compacted) in TOPICS.into_iter().zip(self.compacted()) {
             let (mirror, Some(original)) = (self.records(site, topic), image.topic(topic)) else { continue };
+            let mirror = mirror.without_tail(|batch| source.is_only_cached(original.partitions[0].group, batch));
             // The old site keeps its own batches up to the end of the copy that was promoted.
             let from = original.mirror.as_ref().filter(|_| site == EAST).map_or(0, |it| it.partitions[0].end.offset);
             let outcomes =
@@ -155,7 +176,7 @@ impl Sites {
 
     /// The first site's transactions that are committed at `site`. Each must be in both topics, and the group's offset
     /// must be that of the last one.
-    fn check_cut(&mut self, site: usize, topics: [Records; 2]) -> Verdict {
+    fn check_cut(&mut self, site: usize, read_topic: &str, topics: [Records; 2]) -> Verdict {
         let [read, table] = topics.each_ref().map(|records| {
             let transactional = records.committed().into_iter().filter(|it| it.2);
             transactional.filter_map(|it| it.1.strip_prefix("linked-0 ")?.parse().ok()).collect::<Vec<i64>>()
@@ -169,7 +190,7 @@ impl Sites {
                 leader_of(&sites.runs[site], OFFSETS_TOPIC).and_then(|core| offsets_on(&core, |id| id == "linked-0"));
             offsets.is_some()
         })?;
-        let found = offsets.unwrap().get("linked-0").map(|topics| topics[TOPICS[0]][&0].offset);
+        let found = offsets.unwrap().get("linked-0").and_then(|topics| Some(topics.get(read_topic)?[&0].offset));
         // Aborted transactions raise the number, and may leave no records.
         let end = topics[0].end();
         match read.last() {
@@ -187,7 +208,9 @@ impl Sites {
             let aside = self.records(EAST, &format!("{topic}{SET_ASIDE_SUFFIX}")).committed();
             self.runs[EAST].model.seen.add(Count::SetAside, aside.len());
             // Compaction removes records without transactions, whose keys repeat.
-            let must_stay = |it: &(i64, String, bool)| if topic == TOPICS[0] { it.0 >= deleted_end } else { it.2 };
+            let keeps_all = !self.features.has(Feature::Compaction);
+            let must_stay =
+                |it: &(i64, String, bool)| if topic == TOPICS[0] { it.0 >= deleted_end } else { it.2 || keeps_all };
             let is_lost = |it: &(i64, String, bool)| !kept.contains(it) && aside.iter().all(|other| other.1 != it.1);
             if let Some((offset, ..)) = before.committed().into_iter().filter(must_stay).find(is_lost) {
                 return Err(format!("the failback has dropped offset {offset} of {topic}"));
@@ -214,16 +237,14 @@ impl Sites {
         self.operate(WEST, |site| async move { operate::fail_over(&site, LINK, false).await.map(drop) })?;
         self.await_promoted(WEST)?;
         self.runs[WEST].model.seen.note(Count::Failovers);
-        self.check_cut(WEST, TOPICS.map(|topic| self.records(WEST, topic)))
+        self.check_cut(WEST, TOPICS[0], TOPICS.map(|topic| self.records(WEST, topic)))
     }
 
     fn fail_back(&mut self) -> Verdict {
         self.workloads[EAST] = None;
         self.wire.is_cut.set(false);
         let (before, image) = (TOPICS.map(|topic| self.records(EAST, topic)), self.runs[WEST].model.image());
-        let deleted_end = self.runs[EAST]
-            .model
-            .requested_start(self.runs[EAST].model.image().topic(TOPICS[0]).unwrap().partitions[0].group);
+        let deleted_end = self.deleted_end();
         let shared = operate::shared_topics(&image, &image.links[LINK]).map_err(|error| error.to_string())?;
         let link = link(EAST, self.wire.fault);
         self.operate(EAST, move |site| {
@@ -248,53 +269,5 @@ impl Sites {
             }
         }
         self.check_set_aside(&before, deleted_end)
-    }
-}
-
-/// Each fourth run recovers partitions and the metadata from minorities. That loses records, so it only copies.
-fn run(seed: u64, fault: LinkFault) -> Result<Seen, String> {
-    let may_lose_records = seed % 4 == 3;
-    let mut sites = Sites::new(seed, fault, may_lose_records);
-    sites.set_up()?;
-    for _ in 0..if may_lose_records { 4 } else { 1 } {
-        sites.calm(60)?;
-        sites.storm(STORM_STEPS_MAX)?;
-        sites.check_offsets(WEST)?;
-    }
-    if !may_lose_records {
-        sites.fail_over()?;
-        sites.start_workload(WEST);
-        sites.calm(60)?;
-        sites.storm(STORM_STEPS_MAX)?;
-        sites.fail_back()?;
-    }
-    sites.wire.is_cut.set(true);
-    let mut seen = Seen::default();
-    for run in &mut sites.runs {
-        run.heal()?;
-        seen.add(Count::Rewinds, run.model.rewinds());
-        seen = seen.and(&run.model.seen);
-    }
-    Ok(seen)
-}
-
-#[test]
-fn two_sites_keep_offsets_the_cut_and_what_is_set_aside() {
-    let again =
-        |seed| format!("SIMULATION_SEEDS={seed}..{} cargo test --profile ci -p thalweg-simulation two_sites", seed + 1);
-    let (runs, seen) = search(15, |seed| run(seed, LinkFault::None), again);
-    for count in [Count::Failovers, Count::Rewinds, Count::SetAside] {
-        assert!(runs < 10 || seen.get(count) >= runs / 2, "too few {count:?} in {runs} runs");
-    }
-}
-
-#[test]
-fn the_checks_find_planted_bugs_of_links() {
-    for (fault, text) in [
-        (LinkFault::SkippedOffsets, "the mirror of"),
-        (LinkFault::NoCut, "the cut"),
-        (LinkFault::NothingSetAside, "the failback has dropped"),
-    ] {
-        assert!((0..40).any(|seed| run(seed, fault).is_err_and(|what| what.starts_with(text))), "{fault:?}");
     }
 }

@@ -1,26 +1,42 @@
-//! Two clusters with one store. The first tiers a topic and takes cuts, and the second restores from its backup, with
-//! all faults at both sites and in the store. The remote store's own code runs on every process.
+//! The steps of a run with the store: one site takes a backup, and the other restores from it.
 
 use std::rc::Rc;
 
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::records::batches;
+use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::remote::{Job, Report, Source, StoreReply, StoreRequest};
 use thalweg_storage::log::{aborted_transactions, read};
 
 use super::site::leader_of;
 use super::sites::Sites;
-use super::store::{SimStore, StoreBug};
+use super::store::SimStore;
 use super::wire::unanswered;
-use super::{EAST, LinkFault, STORM_STEPS_MAX, TOPICS, WEST};
+use super::{EAST, RESTORED, STORM_STEPS_MAX, TOPICS};
+use crate::draw::{Draw, Features};
 use crate::model::{Read, Records, Verdict};
 use crate::process::SimCore;
-use crate::seeds::search;
-use crate::seen::{Count, Seen};
+use crate::seen::Count;
 
-const TIERED: [(&str, &str); 2] = [("remote.storage.enable", "true"), ("local.retention.bytes", "1")];
 const BACKUP: &str = "kept";
+
+pub(super) struct Backup {
+    site: usize,
+    /// The ends of the topics in it.
+    pub(super) ends: [i64; 2],
+    /// The topics at the first site, soon after the cut.
+    originals: [Records; 2],
+}
+
+impl Backup {
+    pub(super) const fn restoring_site(&self) -> usize {
+        1 - self.site
+    }
+}
+
+fn is_marker(batch: &[u8]) -> bool {
+    BatchHeader::parse(batch).unwrap().attributes.is_control()
+}
 
 impl Sites {
     fn store(&self) -> Rc<SimStore> {
@@ -28,7 +44,7 @@ impl Sites {
     }
 
     /// Runs `work` on a leader of the topic until it succeeds.
-    fn on_leader<T: 'static, F: Future<Output = Result<T, String>> + 'static>(
+    pub(super) fn on_leader<T: 'static, F: Future<Output = Result<T, String>> + 'static>(
         &mut self,
         (site, topic): (usize, &'static str),
         work: impl Fn(SimCore) -> F + Clone + 'static,
@@ -48,7 +64,12 @@ impl Sites {
     }
 
     /// Starts a job, and repeats it until it is finished. A storm follows its first start.
-    fn run_job(&mut self, site: usize, job: &Job, has_happened: fn(&Self) -> bool) -> Result<Option<Report>, String> {
+    fn run_job(
+        &mut self,
+        site: usize,
+        job: &Job,
+        has_happened: impl Fn(&Self) -> bool,
+    ) -> Result<Option<Report>, String> {
         let ask = |sites: &mut Self, request: StoreRequest| {
             let store = sites.store();
             sites.on_leader((site, thalweg_coordinator::group::OFFSETS_TOPIC), move |core| {
@@ -82,8 +103,8 @@ impl Sites {
     }
 
     /// Each object that a partition's newest list has is in the store, and each list reaches its replica's drive.
-    fn check_lists(&self) -> Verdict {
-        let store = self.store();
+    pub(super) fn check_lists(&self) -> Verdict {
+        let Some(store) = &self.store else { return Ok(()) };
         for run in &self.runs {
             let logs: Vec<_> = run.cores().flat_map(|core| core.store.logs()).collect();
             for log in logs.iter().map(|log| log.borrow()) {
@@ -102,17 +123,9 @@ impl Sites {
         Ok(())
     }
 
-    fn stormy_stretch(&mut self) -> Verdict {
-        self.calm(60)?;
-        self.store().is_away.set(self.runs[EAST].random.one_in(4));
-        self.storm(STORM_STEPS_MAX)?;
-        self.store().is_away.set(false);
-        self.check_lists()
-    }
-
     /// All of a restored topic, as a consumer gets it.
-    fn read_restored(&mut self, topic: &'static str) -> Result<Read, String> {
-        self.on_leader((WEST, topic), move |core| async move {
+    fn read_restored(&mut self, site: usize, topic: &'static str) -> Result<Read, String> {
+        self.on_leader((site, topic), move |core| async move {
             let group = core.image.borrow().topic(topic).ok_or("no topic")?.partitions[0].group;
             let log = core.store.log(group).filter(|log| log.borrow().remote().is_restored).ok_or("not restored")?;
             let (from, end) = (log.borrow().log_start_offset(), log.borrow().high_watermark());
@@ -128,99 +141,71 @@ impl Sites {
         })
     }
 
-    /// The restored topics have the first site's records up to the cut, and whole transactions.
-    fn check_restored(&mut self, ends: [i64; 2]) -> Verdict {
-        let mut restored = Vec::new();
-        for ((topic, end), is_compacted) in TOPICS.into_iter().zip(ends).zip([false, true]) {
-            let read = self.read_restored(topic)?;
+    /// The restored topics have the original records up to the cut. Returns their records.
+    pub(super) fn check_restored(&mut self, backup: &Backup) -> Result<[Records; 2], String> {
+        let mut restored = <[Records; 2]>::default();
+        for (at, topic) in RESTORED.into_iter().enumerate() {
+            let end = backup.ends[at];
+            let read = self.read_restored(backup.restoring_site(), topic)?;
             let records = Records::of(&read.batches);
-            // The restore's markers follow the cut.
-            let original = self.records(EAST, topic).continued(end, &records);
-            let checked =
-                records.before(end).mirrors(&original, 0, is_compacted).and_then(|()| records.check(&read, true));
-            checked.map_err(|what| format!("the restored {topic} has {what}"))?;
-            if records.before(end).end() != end {
-                return Err(format!("the restored {topic} ends at {}, and its cut at {end}", records.end()));
+
+            // The restore's markers follow the cut. Compaction may then remove the batches that they abort.
+            let original = backup.originals[at].continued(end, &records);
+            let checked = records.mirrors(&original, 0, self.compacted()[at]);
+            checked.and_then(|()| records.check(&read, true)).map_err(|what| format!("{topic} has {what}"))?;
+            if records.without_tail(|batch| is_marker(batch)).end() > end {
+                return Err(format!("{topic} has records after its cut at {end}"));
             }
-            restored.push(records);
+            if records.end() < end {
+                return Err(format!("{topic} ends at {}, and its cut at {end}", records.end()));
+            }
+            restored[at] = records;
         }
-        self.check_cut(WEST, restored.try_into().ok().unwrap())
+        self.runs[EAST].model.seen.note(Count::Restores);
+        Ok(restored)
     }
 
-    /// Returns the ends of the topics in the backup.
-    fn back_up(&mut self) -> Result<[i64; 2], String> {
-        let exists = |sites: &Self| sites.store().objects.borrow().keys().any(|path| path.ends_with(BACKUP));
-        self.run_job(EAST, &Job::CreateBackup { name: BACKUP.to_owned() }, exists)?;
+    fn has_backup(&self) -> bool {
+        self.store().objects.borrow().keys().any(|path| path.ends_with(BACKUP))
+    }
+
+    pub(super) fn back_up(&mut self, site: usize) -> Result<Backup, String> {
+        self.run_job(site, &Job::CreateBackup { name: BACKUP.to_owned() }, Self::has_backup)?;
+
         let source = Source { cluster: None, backup: Some(BACKUP.to_owned()) };
-        let report = self.run_job(EAST, &Job::Verify { source, reads_records: true }, |_| false)?.unwrap();
+        let report = self.run_job(site, &Job::Verify { source, reads_records: true }, |_| false)?.unwrap();
         report.faults.first().map_or(Ok(()), |fault| Err(format!("the backup has a fault: {fault}")))?;
+
         let topics = report.cut.unwrap().topics;
-        Ok(TOPICS.map(|name| topics.iter().find(|topic| topic.name == name).unwrap().partitions[0].1))
+        let ends = TOPICS.map(|name| topics.iter().find(|topic| topic.name == name).unwrap().partitions[0].1);
+        Ok(Backup { site, ends, originals: TOPICS.map(|topic| self.records(EAST, topic)) })
     }
 
-    fn restore(&mut self) -> Verdict {
-        fn has<const AT: usize>(sites: &Sites) -> bool {
-            let image = sites.runs[WEST].model.image();
-            image.topic(TOPICS[AT]).is_some() && image.remote.restoring.is_none()
-        }
-        for (topic, has_happened) in TOPICS.into_iter().zip([has::<0>, has::<1>]) {
-            let source = Source { cluster: Some(EAST.to_string()), backup: Some(BACKUP.to_owned()) };
-            let job = Job::RestoreTopic { source, topic: topic.to_owned(), name: topic.to_owned(), is_dry: false };
-            self.run_job(WEST, &job, has_happened)?;
+    pub(super) fn restore(&mut self, backup: &Backup) -> Verdict {
+        let site = backup.restoring_site();
+        for (topic, name) in TOPICS.into_iter().zip(RESTORED) {
+            let source = Source { cluster: Some(backup.site.to_string()), backup: Some(BACKUP.to_owned()) };
+            let job = Job::RestoreTopic { source, topic: topic.to_owned(), name: name.to_owned(), is_dry: false };
+            self.run_job(site, &job, |sites| {
+                let image = sites.runs[site].model.image();
+                image.topic(name).is_some() && image.remote.restoring.is_none()
+            })?;
         }
         Ok(())
     }
-}
 
-fn start(seed: u64, bug: StoreBug) -> Result<Sites, String> {
-    let mut sites = Sites::new(seed, LinkFault::None, false);
-    sites.store = Some(SimStore::new(seed, bug));
-    sites.create_topics(&TIERED)?;
-    sites.start_workload(EAST);
-    Ok(sites)
-}
-
-fn run(seed: u64, bug: StoreBug) -> Result<Seen, String> {
-    let mut sites = start(seed, bug)?;
-    (0..3).try_for_each(|_| sites.stormy_stretch())?;
-    let ends = sites.back_up()?;
-    sites.stormy_stretch()?;
-    sites.restore()?;
-    // The first site goes on, and lets go of all that the second needs.
-    let is_gone = |sites: &Sites| !sites.store().objects.borrow().keys().any(|path| path.ends_with(BACKUP));
-    sites.run_job(EAST, &Job::DeleteBackup { name: BACKUP.to_owned() }, is_gone)?;
-    sites.delete_records_before(ends[0]);
-    (0..3).try_for_each(|_| sites.stormy_stretch())?;
-    sites.check_restored(ends)?;
-    sites.workloads[EAST] = None;
-    let (store, run) = (sites.store(), &mut sites.runs[EAST]);
-    run.model.seen.add(Count::RemoteReads, store.blocks_read.get());
-    run.model.seen.add(Count::Collected, store.deleted.get());
-    Ok(Seen::default().and(&run.model.seen))
-}
-
-#[test]
-fn a_store_keeps_tiers_and_cuts_through_all_faults() {
-    let again = |seed| {
-        format!("SIMULATION_SEEDS={seed}..{} cargo test --profile ci -p thalweg-simulation a_store_keeps", seed + 1)
-    };
-    let (runs, seen) = search(8, |seed| run(seed, StoreBug::None), again);
-    for count in [Count::RemoteReads, Count::Collected] {
-        assert!(seen.get(count) >= runs, "too few {count:?} in {runs} runs");
-    }
-}
-
-#[test]
-fn the_checks_find_planted_bugs_of_the_store() {
-    for (bug, text) in [(StoreBug::NoHolds, "the store lacks"), (StoreBug::NoAborts, "although its marker is")] {
-        assert!((0..20).any(|seed| run(seed, bug).is_err_and(|what| what.contains(text))), "{bug:?}");
+    pub(super) fn delete_backup(&mut self, backup: &Backup) -> Verdict {
+        self.run_job(backup.site, &Job::DeleteBackup { name: BACKUP.to_owned() }, |sites| !sites.has_backup()).map(drop)
     }
 }
 
 #[test]
 #[ignore = "long form: .ci/full links"]
 fn an_hour_without_the_store_costs_only_local_space() {
-    let mut sites = start(1, StoreBug::None).unwrap();
+    use crate::draw::Feature::{Backups, Compaction, Tiering, Transactions};
+
+    let mut sites = Sites::new(&Draw::plain(1, Features::of(&[Compaction, Transactions, Tiering, Backups])));
+    sites.set_up().unwrap();
     sites.stormy_stretch().unwrap();
     sites.store().is_away.set(true);
     let (mut workload, before) = (sites.workloads[EAST].take(), sites.records(EAST, TOPICS[0]).end());
@@ -233,6 +218,9 @@ fn an_hour_without_the_store_costs_only_local_space() {
     }
     assert!(sites.records(EAST, TOPICS[0]).end() > before + 60);
     sites.store().is_away.set(false);
-    let ends = sites.back_up().unwrap();
-    sites.restore().and_then(|()| sites.check_restored(ends)).and_then(|()| sites.check_lists()).unwrap();
+    let backup = sites.back_up(EAST).unwrap();
+    sites.restore(&backup).unwrap();
+    let restored = sites.check_restored(&backup).unwrap();
+    sites.check_cut(backup.restoring_site(), RESTORED[0], restored).unwrap();
+    sites.check_lists().unwrap();
 }

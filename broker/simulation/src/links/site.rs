@@ -53,12 +53,12 @@ pub(super) fn first_core(run: &Run, node: i32) -> Option<SimCore> {
 }
 
 /// The leader of a topic's only partition.
-pub(super) fn leader_of(run: &Run, topic: &str) -> Option<SimCore> {
+pub(crate) fn leader_of(run: &Run, topic: &str) -> Option<SimCore> {
     run.leader(run.model.image().topic(topic)?.partitions[0].group)
 }
 
 /// The committed offsets on a core that leads their partition.
-pub(super) fn offsets_on(core: &SimCore, is_group: impl Fn(&str) -> bool) -> Option<GroupOffsets> {
+pub(crate) fn offsets_on(core: &SimCore, is_group: impl Fn(&str) -> bool) -> Option<GroupOffsets> {
     core.shards.groups.get(core.internal(OFFSETS_TOPIC)?)?.shard.borrow().committed_offsets(is_group, |_| true)
 }
 
@@ -105,7 +105,7 @@ impl Site for SimSite {
     }
 
     fn settings(&self) -> Arc<Config> {
-        self.core().settings()
+        self.wire.settings_of(self.core())
     }
 
     fn now(&self) -> Instant {

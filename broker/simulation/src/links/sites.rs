@@ -10,10 +10,10 @@ use super::site::SimSite;
 use super::source::any_core;
 use super::store::SimStore;
 use super::wire::Wire;
-use super::{LinkFault, TOPICS};
+use super::{EAST, TOPICS, Twist};
 use crate::client::Client;
 use crate::disturbances::Hazards;
-use crate::faults::Fault;
+use crate::draw::{Draw, Feature, Features};
 use crate::machine::Room;
 use crate::model::Verdict;
 use crate::run::{HOSTS, Run, current_history};
@@ -27,6 +27,9 @@ const SECOND_PRODUCERS: i64 = 1 << 20;
 
 pub(super) struct Sites {
     pub(super) runs: [Run; 2],
+    pub(super) features: Features,
+    /// The number of sites that run.
+    pub(super) active: usize,
     pub(super) wire: Rc<Wire>,
     pub(super) store: Option<Rc<SimStore>>,
     pub(super) workloads: [Option<Workload>; 2],
@@ -39,18 +42,66 @@ pub(super) struct Workload {
     pub(super) is_ending: bool,
 }
 
+/// The link's and the store's tasks at one site.
+#[derive(Clone)]
+pub(crate) struct Services {
+    site: usize,
+    wire: Rc<Wire>,
+    store: Option<Rc<SimStore>>,
+}
+
+impl Services {
+    pub(crate) fn stop_cuts(&self) {
+        self.wire.has_backups.set(false);
+    }
+
+    /// Starts the tasks of processes that lack them, and delivers requests.
+    pub(crate) fn connect(&self, run: &mut Run) {
+        for process in run.machines.iter().filter_map(|machine| machine.live.as_ref()) {
+            let site = || SimSite { site: self.site, cores: process.cores.clone(), wire: Rc::clone(&self.wire) };
+            if let Some(store) = &self.store {
+                store.is_calm.set(run.is_calm);
+                store.connect(site());
+            }
+
+            let mut nodes = self.wire.nodes.borrow_mut();
+            let known = nodes.entry((self.site, process.first().birth.node)).or_default();
+            if run.has(Feature::Link) && known.strong_count() == 0 {
+                let node = Rc::new(Node::new(site()));
+                *known = Rc::downgrade(&node);
+                process.first().spawn_task(async move { node.run().await });
+            }
+        }
+        self.wire.deliver(self.site, run);
+    }
+}
+
 impl Sites {
-    /// Without `may_lose_records`, no partition is recovered from a minority.
-    pub(super) fn new(seed: u64, fault: LinkFault, may_lose_records: bool) -> Self {
-        let mut runs = [0, 1].map(|site| Run::new(2 * seed + site, Fault::None));
-        for run in &mut runs {
-            while run.hazards.loses_majorities && !may_lose_records {
+    pub(super) fn new(draw: &Draw) -> Self {
+        let Draw { seed, features, plot, .. } = *draw;
+        let mut runs = [0, 1].map(|site| draw.cluster(2 * seed + site));
+        for (site, run) in runs.iter_mut().enumerate() {
+            let suits = |hazards: Hazards| match plot.twist {
+                Twist::LostMajorities => hazards.loses_majorities || site != EAST,
+                _ => !hazards.loses_majorities,
+            };
+            // Links and the store need that level.
+            while !suits(run.hazards) || run.hazards.first_level < ClusterLevel::INCARNATIONS {
                 run.hazards = Hazards::choose(&mut run.random);
             }
-            run.hazards.first_level = ClusterLevel::IDENTITIES;
         }
         runs[1].next_producer = SECOND_PRODUCERS;
-        Self { runs, wire: Wire::new(fault), store: None, workloads: [None, None] }
+        runs[1].sharer.site = 1;
+
+        Self {
+            runs,
+            features,
+            // Tiering alone leaves the second cluster nothing to do.
+            active: if features.has(Feature::Link) || features.has(Feature::Backups) { 2 } else { 1 },
+            wire: Wire::new(plot.link_bug, features.has(Feature::Backups)),
+            store: features.has_store().then(|| SimStore::new(seed, plot.store_bug)),
+            workloads: [None, None],
+        }
     }
 
     /// The transactor's group is `linked-SITE`.
@@ -72,9 +123,11 @@ impl Sites {
         let (run, Some(workload)) = (&mut self.runs[site], &mut self.workloads[site]) else { return Ok(()) };
         if run.random.one_in(4) {
             let at = run.below(workload.clients.len());
+            // A client that loses a cached batch is replaced, and needs an odd id again.
+            run.next_producer += run.next_producer % 2;
             return run.produce(&mut workload.clients[at]);
         }
-        if workload.is_ending && workload.transactor.is_idle() {
+        if !run.has(Feature::Transactions) || workload.is_ending && workload.transactor.is_idle() {
             return Ok(());
         }
         let (cores, image): (Vec<_>, _) = (run.cores().cloned().collect(), run.model.image());
@@ -82,30 +135,19 @@ impl Sites {
         (0..HOSTS.len()).try_for_each(|at| run.turn(at))
     }
 
-    /// Starts the links of processes that lack them, and delivers requests.
+    pub(super) fn services(&self, site: usize) -> Services {
+        Services { site, wire: Rc::clone(&self.wire), store: self.store.clone() }
+    }
+
     fn connect(&mut self, site: usize) {
-        for process in self.runs[site].machines.iter().filter_map(|machine| machine.live.as_ref()) {
-            if let Some(store) = &self.store {
-                store.is_calm.set(self.runs[site].is_calm);
-                store.connect(SimSite { site, cores: process.cores.clone(), wire: self.wire.clone() });
-                continue;
-            }
-            let mut nodes = self.wire.nodes.borrow_mut();
-            let known = nodes.entry((site, process.first().birth.node)).or_default();
-            if known.strong_count() == 0 {
-                let node = Rc::new(Node::new(SimSite { site, cores: process.cores.clone(), wire: self.wire.clone() }));
-                *known = Rc::downgrade(&node);
-                process.first().spawn_task(async move { node.run().await });
-            }
-        }
-        self.wire.deliver(site, &mut self.runs[site]);
+        self.services(site).connect(&mut self.runs[site]);
     }
 
     /// Up to so many steps with all faults, at each site.
     pub(super) fn storm(&mut self, steps_max: usize) -> Verdict {
         self.runs.iter_mut().for_each(|run| run.is_calm = false);
         for _ in 0..self.runs[0].below(steps_max) {
-            for site in 0..2 {
+            for site in 0..self.active {
                 self.runs[site].step().map_err(|what| format!("at site {site}, {what}"))?;
                 self.connect(site);
                 if self.runs[site].random.one_in(6) {
@@ -126,7 +168,7 @@ impl Sites {
             if is_done(self) {
                 return Ok(());
             }
-            for site in 0..2 {
+            for site in 0..self.active {
                 self.runs[site].calm_round().map_err(|what| format!("at site {site}, {what}"))?;
                 self.connect(site);
                 (0..2).try_for_each(|_| self.work(site))?;

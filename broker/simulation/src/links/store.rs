@@ -27,8 +27,9 @@ use super::site::{SimSite, first_core};
 type Nodes = BTreeMap<(usize, NodeId), Weak<Node<StoreSite>>>;
 
 /// A planted bug, which the checks must find.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum StoreBug {
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum StoreBug {
+    #[default]
     None,
     /// Collections do not see other clusters' holds.
     NoHolds,

@@ -3,9 +3,11 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
 use futures::channel::oneshot;
 use thalweg_link::{Error, Node, Result};
+use thalweg_model::config::Config;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::link::Cut;
 use uuid::Uuid;
@@ -21,6 +23,8 @@ type Nodes = BTreeMap<(usize, NodeId), Weak<Node<SimSite>>>;
 /// The state that both sites share. It outlives their processes.
 pub(super) struct Wire {
     pub(super) fault: LinkFault,
+    pub(super) has_backups: Cell<bool>,
+    settings: RefCell<BTreeMap<NodeId, Arc<Config>>>,
     /// Nothing passes between the sites.
     pub(super) is_cut: Cell<bool>,
     /// Each with its target's site, and whether it comes from the other.
@@ -32,9 +36,22 @@ pub(super) struct Wire {
 }
 
 impl Wire {
-    pub(super) fn new(fault: LinkFault) -> Rc<Self> {
-        let (is_cut, calls, cuts, nodes) = Default::default();
-        Rc::new(Self { fault, is_cut, calls, cuts, nodes })
+    pub(super) fn new(fault: LinkFault, has_backups: bool) -> Rc<Self> {
+        let (settings, is_cut, calls, cuts, nodes) = Default::default();
+        Rc::new(Self { fault, has_backups: Cell::new(has_backups), settings, is_cut, calls, cuts, nodes })
+    }
+
+    /// The settings of a node's services. The store gets cuts only with backups.
+    pub(super) fn settings_of(&self, core: &SimCore) -> Arc<Config> {
+        if self.has_backups.get() {
+            return Arc::clone(&core.config);
+        }
+        let without_cuts = || {
+            let mut config = Config::clone(&core.config);
+            config.remote.cut_interval = None;
+            Arc::new(config)
+        };
+        Arc::clone(self.settings.borrow_mut().entry(core.birth.node).or_insert_with(without_cuts))
     }
 
     /// Runs `work` on the core that `find` chooses at the site `to`.

@@ -377,6 +377,12 @@ impl Model {
         self.histories.iter().filter(move |(history, _)| history.group == group).map(|(_, facts)| &facts.records)
     }
 
+    /// Whether a leader of the group has served this cached batch, and it is not committed.
+    pub(super) fn is_only_cached(&self, group: GroupId, batch: &Bytes) -> bool {
+        let mut of_group = self.histories.iter().filter(|(history, _)| history.group == group);
+        of_group.any(|(_, facts)| facts.cached.uncommitted().any(|exposed| exposed == batch))
+    }
+
     /// The highest offset that DeleteRecords was asked for.
     pub(super) fn requested_start(&self, group: GroupId) -> i64 {
         let of_group = self.histories.iter().filter(|(history, _)| history.group == group);

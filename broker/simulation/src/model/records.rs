@@ -51,6 +51,10 @@ impl Records {
         self.0.insert(offsets(&batch).start, batch);
     }
 
+    pub(crate) fn batches(&self) -> impl Iterator<Item = &Bytes> {
+        self.0.values()
+    }
+
     pub(crate) fn end(&self) -> i64 {
         self.0.last_key_value().map_or(0, |(_, batch)| offsets(batch).end)
     }
@@ -77,6 +81,12 @@ impl Records {
 
     pub(crate) fn before(&self, end: i64) -> Self {
         Self(self.0.range(..end).map(|(offset, batch)| (*offset, batch.clone())).collect())
+    }
+
+    /// These records without the last batches for which `is_dropped` holds.
+    pub(crate) fn without_tail(&self, is_dropped: impl Fn(&Bytes) -> bool) -> Self {
+        let tail = self.0.iter().rev().take_while(|(_, batch)| is_dropped(batch));
+        self.before(tail.last().map_or(i64::MAX, |(offset, _)| *offset))
     }
 
     /// These records before `end`, and the other's from there on.

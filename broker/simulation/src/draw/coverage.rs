@@ -1,0 +1,24 @@
+//! Each limit must overflow, and each remote feature must do its work, in some run of a search.
+
+use thalweg_raft_types::Limit;
+
+use crate::seen::{Count, Seen};
+
+const OF_TWO_SITES: [Count; 6] =
+    [Count::Failovers, Count::Rewinds, Count::SetAside, Count::RemoteReads, Count::Collected, Count::Restores];
+
+/// The number of runs that must have the event. Any change of the code shifts all runs, so it is about ten times the
+/// mean distance between two runs that have it.
+const fn runs_needed(event: Count) -> usize {
+    match event {
+        _ => 3000,
+    }
+}
+
+impl Seen {
+    pub(crate) fn assert_draws_are_covered(&self, runs: usize) {
+        let events = Limit::ALL.iter().copied().map(Count::Overflowed).chain(OF_TWO_SITES);
+        let missing: Vec<_> = events.filter(|event| runs >= runs_needed(*event) && self.get(*event) == 0).collect();
+        assert!(missing.is_empty(), "none of {runs} runs has {missing:?}");
+    }
+}

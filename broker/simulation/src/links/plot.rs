@@ -1,0 +1,223 @@
+//! The course of a run with two sites. It copies, backs up, restores, fails over, fails back and promotes, as far as
+//! its features go. All faults strike both sites and the store between these steps.
+
+use thalweg_coordinator::share::{Response, STATE_TOPIC as SHARE_TOPIC};
+use thalweg_protocol::link::Stage;
+use thalweg_storage::io::sim::SimRandom;
+
+use super::restores::Backup;
+use super::sites::Sites;
+use super::store::StoreBug;
+use super::{EAST, LinkFault, RESTORED, STORM_STEPS_MAX, TOPICS, WEST};
+use crate::draw::{Draw, Feature, Features};
+use crate::model::Verdict;
+use crate::seen::{Count, Seen};
+use crate::sharer;
+
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct Plot {
+    pub(crate) twist: Twist,
+    pub(crate) link_bug: LinkFault,
+    pub(crate) store_bug: StoreBug,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub(crate) enum Twist {
+    #[default]
+    None,
+    /// Partitions and the metadata are recovered from minorities. That loses records, so the run only copies and uploads.
+    LostMajorities,
+    /// With a link, the backup is taken of the mirrors.
+    BackupOfMirrors,
+}
+
+impl Plot {
+    pub(crate) fn draw(random: &mut SimRandom) -> Self {
+        let twist = match random.below(4) {
+            0 => Twist::LostMajorities,
+            1 => Twist::BackupOfMirrors,
+            _ => Twist::None,
+        };
+        Self { twist, ..Self::default() }
+    }
+}
+
+/// Gives the counts also after a failure, which may be a known one.
+pub(crate) fn run(draw: &Draw, seen: &mut Seen) -> Verdict {
+    let mut sites = Sites::new(draw);
+    let verdict = sites.play(draw.plot.twist);
+
+    for run in &sites.runs {
+        *seen = run.model.seen.clone().and(seen);
+        seen.add(Count::Rewinds, run.model.rewinds());
+        seen.add(Count::ShareReads, run.sharer.reads);
+    }
+    if let Some(store) = &sites.store {
+        seen.add(Count::RemoteReads, store.blocks_read.get());
+        seen.add(Count::Collected, store.deleted.get());
+    }
+    verdict
+}
+
+impl Sites {
+    fn play(&mut self, twist: Twist) -> Verdict {
+        let has_link = self.features.has(Feature::Link);
+        self.set_up()?;
+        if twist == Twist::LostMajorities || self.active == 1 {
+            (0..4).try_for_each(|_| self.stormy_stretch())?;
+            return self.heal();
+        }
+        self.stormy_stretch()?;
+
+        let mut backup = None;
+        if self.features.has(Feature::Backups) {
+            let site = if has_link && twist == Twist::BackupOfMirrors { WEST } else { EAST };
+            backup = Some(self.back_up_and_restore(site)?);
+        }
+        if has_link {
+            self.fail_over_and_back()?;
+        } else {
+            (0..2).try_for_each(|_| self.stormy_stretch())?;
+        }
+        if let Some(backup) = &backup {
+            let restored = self.check_restored(backup)?;
+            let whole = self.check_cut(backup.restoring_site(), RESTORED[0], restored);
+            whole.map_err(|what| format!("after the restore, {what}"))?;
+        }
+        self.heal()?;
+
+        if let Some(backup) = &backup {
+            self.check_share_position(backup.restoring_site(), RESTORED[0], "restored")?;
+        }
+        if has_link {
+            self.check_share_position(WEST, TOPICS[0], "promoted")?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn set_up(&mut self) -> Verdict {
+        self.create_topics()?;
+        self.start_workload(EAST);
+        if self.features.has(Feature::ShareGroups) {
+            self.until("the share group gets no position", |sites| {
+                sites.runs[EAST].application().unwrap();
+                sites.runs[EAST].sharer.kept > 0
+            })?;
+        }
+
+        // The link may begin with a compacted or tiered log.
+        self.calm(100)?;
+        self.storm(STORM_STEPS_MAX)?;
+        if self.features.has(Feature::Link) { self.create_link() } else { Ok(()) }
+    }
+
+    pub(super) fn stormy_stretch(&mut self) -> Verdict {
+        self.calm(60)?;
+
+        let is_store_away = self.runs[EAST].random.one_in(4);
+        self.store.iter().for_each(|store| store.is_away.set(is_store_away));
+        self.storm(STORM_STEPS_MAX)?;
+        self.store.iter().for_each(|store| store.is_away.set(false));
+
+        self.check_offsets(WEST)?;
+        self.check_lists()
+    }
+
+    fn back_up_and_restore(&mut self, site: usize) -> Result<Backup, String> {
+        if site == WEST {
+            self.until("the mirrors are not created", |sites| sites.is_in(WEST, Stage::Following))?;
+        }
+        let backup = self.back_up(site)?;
+        self.stormy_stretch()?;
+        self.restore(&backup)?;
+
+        // The first site goes on, and lets go of all that the second needs. With a link, the failover deletes records.
+        self.delete_backup(&backup)?;
+        if !self.features.has(Feature::Link) {
+            self.delete_records_before(backup.ends[0]);
+        }
+        Ok(backup)
+    }
+
+    fn fail_over_and_back(&mut self) -> Verdict {
+        self.fail_over()?;
+        self.check_lists()?;
+
+        self.start_workload(WEST);
+        self.calm(60)?;
+        self.storm(STORM_STEPS_MAX)?;
+
+        let occasion =
+            if self.has_promoted_lost_batch() { "the promoted mirror has a lost cached batch, and " } else { "" };
+        self.fail_back().map_err(|what| format!("{occasion}{what}"))?;
+        self.check_lists()
+    }
+
+    fn has_promoted_lost_batch(&self) -> bool {
+        let source = &self.runs[EAST].model;
+        TOPICS.into_iter().any(|topic| {
+            let group = source.image().topic(topic).unwrap().partitions[0].group;
+            self.records(WEST, topic).batches().any(|batch| source.is_only_cached(group, batch))
+        })
+    }
+
+    fn heal(&mut self) -> Verdict {
+        self.workloads = [None, None];
+        self.wire.is_cut.set(true);
+        for site in 0..self.active {
+            // Healing starts processes, and reads from the store.
+            self.runs[site].services = Some(self.services(site));
+            let healed = self.runs[site].heal();
+            self.runs[site].services = None;
+            healed.map_err(|what| format!("at site {site}, {what}"))?;
+        }
+        self.check_lists()
+    }
+
+    /// A share group without a position begins at the end of the log, and so skips its backlog.
+    fn check_share_position(&mut self, site: usize, topic: &str, kind: &str) -> Verdict {
+        if !self.features.has(Feature::ShareGroups) {
+            return Ok(());
+        }
+        let id = self.runs[site].model.image().topic(topic).unwrap().id;
+        let state = self.on_leader((site, SHARE_TOPIC), move |core| async move {
+            let group = core.internal(SHARE_TOPIC).ok_or("no topic")?;
+            let answer =
+                core.ask(&core.shards.shares, group, move |shard, token, _| shard.read(&sharer::key(EAST, id), token));
+            match answer.ok_or("no coordinator")?.await {
+                Ok(Response::Read(Ok(state))) => Ok(state),
+                _ => Err("no response".to_owned()),
+            }
+        })?;
+        state.map(drop).ok_or_else(|| format!("the share group has no position in the {kind} topic"))
+    }
+}
+
+fn assert_found(plot: Plot, features: &[Feature], sign: &str) {
+    let finds = |seed| {
+        let mut draw = Draw::plain(seed, Features::of(features));
+        draw.plot = plot;
+        draw.run().verdict.is_err_and(|failure| failure.contains(sign))
+    };
+    let seed = (0..60).find(|seed| finds(*seed)).unwrap_or_else(|| panic!("no seed finds {plot:?}"));
+    println!("{plot:?}: seed {seed}");
+}
+
+#[test]
+fn the_checks_find_planted_bugs_of_links() {
+    for (link_bug, sign) in [
+        (LinkFault::SkippedOffsets, "the mirror of"),
+        (LinkFault::NoCut, "the cut "),
+        (LinkFault::NothingSetAside, "the failback has dropped"),
+    ] {
+        assert_found(Plot { link_bug, ..Plot::default() }, &[Feature::Link, Feature::Transactions], sign);
+    }
+}
+
+#[test]
+fn the_checks_find_planted_bugs_of_the_store() {
+    let features = [Feature::Tiering, Feature::Backups, Feature::Compaction, Feature::Transactions];
+    for (store_bug, sign) in [(StoreBug::NoHolds, "the store lacks"), (StoreBug::NoAborts, "although its marker is")] {
+        assert_found(Plot { store_bug, ..Plot::default() }, &features, sign);
+    }
+}
