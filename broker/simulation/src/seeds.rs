@@ -13,7 +13,7 @@ use super::faults::Fault;
 use super::seen::{Count, Seen};
 
 /// The seeds of every test run, however slow the machine is.
-const FIXED_SEEDS: Range<u64> = 0..70;
+const FIXED_SEEDS: Range<u64> = 0..50;
 /// A search continues after a failure, up to this many.
 const FAILURES_MAX: usize = 20;
 

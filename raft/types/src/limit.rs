@@ -36,6 +36,8 @@ limits! {
     DirectWrites,
     /// The reads of direct appends that recovery has in flight.
     RecoveryReads,
+    /// The records that a replay of the write-ahead log holds in memory.
+    ReplayBytes,
     /// The logs that are flushed at once.
     Flushes,
     /// The committed bytes that start a log's flush.
@@ -80,6 +82,8 @@ limits! {
     Shipments,
     /// A core's incoming shipments.
     Deliveries,
+    /// The files that a core's shipments keep open.
+    ShippedFiles,
     /// One piece of a shipment.
     PieceBytes,
     /// The pieces that are requested at once.

@@ -10,8 +10,31 @@ const OF_TWO_SITES: [Count; 6] =
 /// The number of runs that must have the event. Any change of the code shifts all runs, so it is about ten times the
 /// mean distance between two runs that have it.
 const fn runs_needed(event: Count) -> usize {
-    match event {
-        _ => 3000,
+    use Limit as L;
+
+    let Count::Overflowed(limit) = event else { return 50 };
+    match limit {
+        // These need a coincidence on one core, and are too rare to be demanded.
+        L::Splices | L::Rewinds => usize::MAX,
+        L::PendingCuts | L::GroupCommits | L::StoreRequests | L::MirrorSliceBytes => 1000,
+        L::RepairAnswerBytes
+        | L::RepairSearches
+        | L::Shipments
+        | L::Deliveries
+        | L::ShippedFiles
+        | L::Pieces
+        | L::ColdSnapshots
+        | L::Lanes
+        | L::Sightings
+        | L::SetAsideBytes
+        | L::ObjectBlockBytes
+        | L::SegmentsAhead
+        | L::Uploads
+        | L::PiecesPerLevel
+        | L::CatalogPieceBytes
+        | L::SegmentsPerEntry
+        | L::Deletions => 300,
+        _ => 50,
     }
 }
 

@@ -70,6 +70,7 @@ impl Fault {
         let usual = Needs { features: Features::default(), hazards: |_| true, opening: None, frequent: Vec::new() };
         match self {
             Self::LeftDamaged => usual.opening(openings::dead_drive),
+            Self::ForgottenLog => usual.opening(openings::election_after_a_lost_log),
             Self::KeptLeaders => usual.opening(openings::full_leader),
             Self::LateWrites => usual.opening(openings::late_writes),
             Self::MajorityReceipts => usual.opening(openings::batch_in_one_follower),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use thalweg_broker::controller::GROUP;
+use thalweg_broker::replication::repair;
 use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_raft_types::GroupId;
 use uuid::Uuid;
@@ -131,6 +132,25 @@ pub(super) fn dead_drive(run: &mut Run) -> Verdict {
     run.until("the cluster does not become healthy", |run| Ok(run.is_healthy()))
 }
 
+/// One follower misses records. The other discards its log, and the two are then left alone.
+pub(super) fn election_after_a_lost_log(run: &mut Run) -> Verdict {
+    let mut subject = Subject::written(run, Cleanup::Never)?;
+    let leader = subject.leader(run);
+    let forgetting = subject.follower(run, 1);
+    let lagging = subject.follower(run, 2);
+
+    run.network.isolate(&HOSTS, &[HOSTS[lagging]]);
+    for _ in 0..ELECTION_ROUNDS {
+        subject.produce(run)?;
+        run.calm_round()?;
+    }
+
+    run.network.heal();
+    run.network.isolate(&HOSTS, &[HOSTS[leader]]);
+    repair::discard_log(run.machines[forgetting].live.as_ref().unwrap().owner(subject.group), subject.group);
+    run.calm_rounds(2 * ELECTION_ROUNDS)
+}
+
 pub(super) fn full_leader(run: &mut Run) -> Verdict {
     let at = Subject::written(run, Cleanup::Never)?.leader(run);
     run.fill(at)
@@ -174,6 +194,7 @@ pub(super) fn corrupt_header(run: &mut Run) -> Verdict {
 pub(super) fn corrupt_index(run: &mut Run) -> Verdict {
     let subject = Subject::written(run, Cleanup::Never)?;
     run.corrupt_first(subject.leader(run), subject.group, "txnindex", ABORTED_PRODUCER);
+    run.leader(subject.group).unwrap().fetch(subject.group, 0, 1 << 20);
     Ok(())
 }
 

@@ -224,7 +224,8 @@ impl Sites {
         self.until("the mirrors are not promoted", |sites| sites.is_in(site, Stage::Promoted))
     }
 
-    fn fail_over(&mut self) -> Verdict {
+    /// Copies until the mirrors have a cut, and somewhat further.
+    fn follow(&mut self) -> Verdict {
         let needs_cut = self.wire.fault != LinkFault::NoCut;
         self.until("no cut arrives", |sites| {
             sites.is_in(WEST, Stage::Following) && sites.wire.cuts.borrow().is_empty() != needs_cut
@@ -232,7 +233,10 @@ impl Sites {
         self.calm(60)?;
         self.delete_records();
         self.storm(STORM_STEPS_MAX / 3)?;
-        self.check_offsets(WEST)?;
+        self.check_offsets(WEST)
+    }
+
+    fn fail_over(&mut self) -> Verdict {
         self.wire.is_cut.set(true);
         self.operate(WEST, |site| async move { operate::fail_over(&site, LINK, false).await.map(drop) })?;
         self.await_promoted(WEST)?;

@@ -11,8 +11,12 @@ use super::store::StoreBug;
 use super::{EAST, LinkFault, RESTORED, STORM_STEPS_MAX, TOPICS, WEST};
 use crate::draw::{Draw, Feature, Features};
 use crate::model::Verdict;
+use crate::run::{HOSTS, current_history};
 use crate::seen::{Count, Seen};
 use crate::sharer;
+
+/// Enough for a mirror to fetch and commit a batch.
+const COPY_ROUNDS: usize = 20;
 
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Plot {
@@ -29,13 +33,16 @@ pub(crate) enum Twist {
     LostMajorities,
     /// With a link, the backup is taken of the mirrors.
     BackupOfMirrors,
+    /// With a link and write caching, the source loses power right before the failover, while it serves a cached batch.
+    LostCache,
 }
 
 impl Plot {
     pub(crate) fn draw(random: &mut SimRandom) -> Self {
-        let twist = match random.below(4) {
+        let twist = match random.below(6) {
             0 => Twist::LostMajorities,
             1 => Twist::BackupOfMirrors,
+            2 => Twist::LostCache,
             _ => Twist::None,
         };
         Self { twist, ..Self::default() }
@@ -75,14 +82,15 @@ impl Sites {
             backup = Some(self.back_up_and_restore(site)?);
         }
         if has_link {
-            self.fail_over_and_back()?;
+            self.fail_over_and_back(twist)?;
         } else {
             (0..2).try_for_each(|_| self.stormy_stretch())?;
         }
         if let Some(backup) = &backup {
             let restored = self.check_restored(backup)?;
             let whole = self.check_cut(backup.restoring_site(), RESTORED[0], restored);
-            whole.map_err(|what| format!("after the restore, {what}"))?;
+            let kind = if backup.restoring_site() == EAST { "mirrors" } else { "originals" };
+            whole.map_err(|what| format!("in a backup of the {kind}, {what}"))?;
         }
         self.heal()?;
 
@@ -139,7 +147,11 @@ impl Sites {
         Ok(backup)
     }
 
-    fn fail_over_and_back(&mut self) -> Verdict {
+    fn fail_over_and_back(&mut self, twist: Twist) -> Verdict {
+        self.follow()?;
+        if twist == Twist::LostCache && self.features.has(Feature::Caching) {
+            self.lose_cache()?;
+        }
         self.fail_over()?;
         self.check_lists()?;
 
@@ -147,18 +159,49 @@ impl Sites {
         self.calm(60)?;
         self.storm(STORM_STEPS_MAX)?;
 
-        let occasion =
-            if self.has_promoted_lost_batch() { "the promoted mirror has a lost cached batch, and " } else { "" };
-        self.fail_back().map_err(|what| format!("{occasion}{what}"))?;
+        self.fail_back().map_err(|what| {
+            if self.has_lost_batch(WEST) || self.has_lost_batch(EAST) {
+                format!("in a failback, a mirror has a cached batch that its source has lost, and {what}")
+            } else {
+                what
+            }
+        })?;
         self.check_lists()
     }
 
-    fn has_promoted_lost_batch(&self) -> bool {
-        let source = &self.runs[EAST].model;
+    /// Whether this site has copied a cached batch that the other has not committed.
+    fn has_lost_batch(&self, site: usize) -> bool {
+        let source = &self.runs[1 - site].model;
         TOPICS.into_iter().any(|topic| {
             let group = source.image().topic(topic).unwrap().partitions[0].group;
-            self.records(WEST, topic).batches().any(|batch| source.is_only_cached(group, batch))
+            self.records(site, topic).batches().any(|batch| source.is_only_cached(group, batch))
         })
+    }
+
+    fn lose_cache(&mut self) -> Verdict {
+        let workload = self.workloads[EAST].take();
+        self.calm_rounds(4 * COPY_ROUNDS)?;
+        self.workloads[EAST] = workload;
+
+        let source = &mut self.runs[EAST];
+        let image = source.model.image();
+        let history = current_history(&image, image.topic(TOPICS[0]).unwrap().partitions[0].group).unwrap();
+        source.next_producer += source.next_producer % 2;
+        let mut client = source.new_client(history);
+        source.produce(&mut client)?;
+
+        // The source's clocks stand still, so the batch stays in memory.
+        for _ in 0..COPY_ROUNDS {
+            let source = &mut self.runs[EAST];
+            (0..HOSTS.len()).try_for_each(|at| source.write(at, None))?;
+            while let Some(envelope) = source.network.take_first() {
+                source.deliver(envelope)?;
+            }
+            self.connect(EAST);
+            self.runs[WEST].calm_round()?;
+            self.connect(WEST);
+        }
+        (0..HOSTS.len()).try_for_each(|at| self.runs[EAST].end_process(at, true))
     }
 
     fn heal(&mut self) -> Verdict {

@@ -139,7 +139,7 @@ impl Sites {
         Services { site, wire: Rc::clone(&self.wire), store: self.store.clone() }
     }
 
-    fn connect(&mut self, site: usize) {
+    pub(super) fn connect(&mut self, site: usize) {
         self.services(site).connect(&mut self.runs[site]);
     }
 

@@ -3,6 +3,8 @@
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
+use thalweg_raft_types::Limit;
+
 use super::{ShippedFile, find_file};
 use crate::error::StorageError;
 use crate::io::DiskFile;
@@ -21,7 +23,7 @@ impl Handle {
     pub(super) fn new(log: &LogRef, segment: &Segment, file: Rc<dyn DiskFile>) -> Self {
         let shared = Rc::clone(&log.borrow().shared);
         let open_files = Rc::strong_count(&shared.shipped_files) - 1;
-        if open_files < shared.limits.shipped_files_max {
+        if !Limit::ShippedFiles.is_reached(open_files, shared.limits.shipped_files_max) {
             return Self::Open { file, _counted: Rc::clone(&shared.shipped_files) };
         }
         Self::Closed { log: Rc::downgrade(log), identity: segment.identity.clone() }

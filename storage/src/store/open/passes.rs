@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures::{StreamExt as _, stream};
+use thalweg_raft_types::Limit;
 
 use super::Replay;
 use super::outlook::Outlook;
@@ -34,7 +35,12 @@ pub(in crate::store) struct FirstPass {
 
 impl FirstPass {
     pub(in crate::store) fn new(from: WalSequence, config: &StoreConfig) -> Self {
-        Self { from, outlooks: BTreeMap::new(), records: Some(Vec::new()), room_bytes: config.limits().replay_bytes }
+        Self {
+            from,
+            outlooks: BTreeMap::new(),
+            records: Some(Vec::new()),
+            room_bytes: Limit::ReplayBytes.of(config.limits().replay_bytes),
+        }
     }
 
     pub(in crate::store) fn take(&mut self, sequence: WalSequence, record: WalRecord) {
@@ -113,7 +119,7 @@ impl SecondPass<'_> {
         self.replay.apply(record);
 
         let added_bytes = self.unflushed_bytes().saturating_sub(self.unflushable_bytes);
-        if added_bytes > self.replay.shared.limits.replay_bytes {
+        if added_bytes > Limit::ReplayBytes.for_demand(added_bytes, self.replay.shared.limits.replay_bytes) {
             self.flush_all(sequence).await?;
             self.unflushable_bytes = self.unflushed_bytes();
         }
