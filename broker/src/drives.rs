@@ -4,6 +4,7 @@
 pub mod encryption;
 mod mounts;
 pub mod wal_dir;
+pub(crate) mod wal_space;
 
 use std::ffi::OsString;
 use std::fs;
@@ -16,7 +17,8 @@ use std::time::{Duration, Instant};
 
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use thalweg_model::config::{Config, ShellSyntax};
-use thalweg_storage::io::direct_disk;
+use thalweg_storage::dirs::LOCK_FILE;
+use thalweg_storage::io::{HostLinks, Links as _, direct_disk};
 use thalweg_storage::store::{LostCores, REBUILD_ADVICE, missing_cores};
 use thalweg_storage::{StorageError, is_drive_error};
 
@@ -65,6 +67,8 @@ pub fn leave_dead_ones(config: &mut Config) {
     for dir in &config.log_dirs {
         let problem = match before.missing(dir) {
             Some(mount) => Some(format!("nothing is mounted on {}", mount.display())),
+            // Another process has it, which the next step reports.
+            None if matches!(HostLinks.try_lock(&dir.join(LOCK_FILE)), Ok(None)) => None,
             None => probe(dir).err().filter(is_drive_error).map(|error| error.to_string()),
         };
         match problem {

@@ -1,8 +1,10 @@
 //! Startup checks of the kernel, the resource limits and the data directories. Each failure is one line with the
 //! problem and its remedy.
 
+mod ignored;
 mod meta;
 mod resources;
+mod strangers;
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
@@ -10,9 +12,12 @@ use std::path::Path;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use thalweg_host::{CHECKS, Finding, Host, Limits, Status};
 use thalweg_model::config::Config;
+use thalweg_storage::dirs::{LOCK_FILE, WalDirs};
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
+pub use self::ignored::refuse_ignored_settings;
+pub(crate) use self::ignored::report_ignored_settings;
 use self::meta::{Life, Meta};
 pub use self::resources::report_resources;
 use crate::cluster::{ClusterIdentity, Founder};
@@ -28,6 +33,7 @@ pub struct Identity {
     pub directory_id: Uuid,
     /// The cores of the previous run that lost their write-ahead logs.
     pub lost_cores: Option<LostCores>,
+    pub wal_dirs: WalDirs,
     _locks: Vec<File>,
 }
 
@@ -41,7 +47,8 @@ pub fn check_kernel() -> Result<(), String> {
 pub fn prepare_host(config: &Config) -> Result<usize, String> {
     let (open_files, locked_bytes) = (raise(Resource::Nofile), raise(Resource::Memlock));
     let limits = Limits { open_files, locked_bytes, owner: "the broker" };
-    let warnings = check_host(&Host::new(limits, config.cores, &config.log_dirs))?;
+    let host = Host::new(limits, config.cores, &config.log_dirs).with_wal_drive(drives::wal_space::drive(config));
+    let warnings = check_host(&host)?;
     if !warnings.is_empty() {
         tracing::info!(checks = warnings.join(","), "this host could suit a broker better: see `thalweg host check`");
     }
@@ -91,9 +98,11 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
         meta.iter().try_for_each(|meta| meta.check(dir, config))?;
         metas.push((dir.as_path(), meta));
     }
+    strangers::refuse(&metas)?;
     let newest = metas.iter().filter_map(|(_, meta)| meta.as_ref()?.life()).max();
     let first = metas.iter().find_map(|(_, meta)| Some(meta.as_ref()?.directory_id()));
     let mut metas = bring_back(config, metas, newest.unwrap_or_default())?;
+    let wal_dirs = drives::wal_dir::claim(config).and_then(drives::wal_dir::make_writable)?;
     let first = first.or_else(|| Some(metas.first()?.1.directory_id()));
     let mut life = newest.unwrap_or(Life { number: 0, id: first.unwrap_or_default() });
     let lost_cores = drives::lost_cores(config)?;
@@ -121,7 +130,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     if let Some(cluster) = &cluster {
         record_cluster(config, cluster)?;
     }
-    Ok(Identity { cluster, was_in, directory_id: life.id, lost_cores, _locks: locks })
+    Ok(Identity { cluster, was_in, directory_id: life.id, lost_cores, wal_dirs, _locks: locks })
 }
 
 /// Sets aside the outdated core state of directories that missed the newest life.
@@ -145,7 +154,7 @@ fn bring_back<'a>(
 
 /// Marks the node for rejoining if it lost the first core, which held the metadata log.
 fn forget(metas: &mut [(&Path, Meta)], lost: &LostCores) {
-    let id = metas.iter().find_map(|(_, meta)| meta.was_in().or_else(|| meta.cluster()?.get(ClusterIdentity::ID)));
+    let id = metas.iter().find_map(|(_, meta)| meta.cluster_id());
     if let Some(id) = id.cloned().filter(|_| lost.lost.contains(&0)) {
         metas.iter_mut().for_each(|(_, meta)| meta.set_was_in(id.clone()));
     }
@@ -174,7 +183,7 @@ pub fn record_cluster(config: &Config, cluster: &ClusterIdentity) -> Result<(), 
 }
 
 fn lock(dir: &Path) -> Result<File, String> {
-    let path = dir.join(".lock");
+    let path = dir.join(LOCK_FILE);
     let file =
         File::options().create(true).truncate(false).write(true).open(&path).map_err(|error| {
             format!("cannot write to the data directory {}: {error}; check its owner", dir.display())

@@ -55,10 +55,11 @@ pub fn main(services: &[Start]) -> ExitCode {
 
 fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), String> {
     let signals = signals::Handler::install().map_err(|error| format!("cannot listen for signals: {error}"))?;
-    let Loaded { mut config, warnings } =
+    let Loaded { mut config, warnings, ignored } =
         Config::load(arguments.file.as_deref(), &arguments.overrides).map_err(|error| error.to_string())?;
     allocator::keep_freed_memory();
     logging::start(&config).map_err(|error| format!("cannot start the log: {error}"))?;
+    preflight::refuse_ignored_settings(&config, &ignored)?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }
@@ -74,7 +75,11 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     if arguments.check {
         preflight::check_kernel()?;
         logging::flush();
-        println!("These settings are good.");
+        if ignored.is_empty() {
+            println!("These settings are good.");
+        } else {
+            println!("These settings are good enough to start, but some about membership or identity are ignored.");
+        }
         return Ok(());
     }
     let encryption = drives::encryption::check(&config)?;
@@ -100,7 +105,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     }
     allocator::choose_page_size(config.budgets_bytes(), config.cores);
     drives::leave_dead_ones(&mut config);
-    let identity = preflight::claim_directories(&config)?;
+    let mut identity = preflight::claim_directories(&config)?;
     consult_probes(&mut config);
     let mut listeners = Vec::with_capacity(config.listeners.len());
     for listener in &config.listeners {
@@ -117,6 +122,8 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     let mut shared = Shared::new(config, &identity);
     (shared.tls, shared.kerberos, shared.node_secrets) = (tls, kerberos, node_secrets);
     shared.encryption = encryption;
+    shared.ignored_settings = ignored;
+    preflight::report_ignored_settings(&shared, &shared.config);
     let shared = Arc::new(shared);
     if let Some(listener) = admin_listener {
         admin::start(Arc::clone(&shared), listener?)
@@ -132,9 +139,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     allocator::keep_within(&shared.config, shared.cache_share.clone())
         .map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
-    let linked = drives::wal_dir::find(&shared.config)?;
-    cores::rehome(&shared)?;
-    drives::wal_dir::place(&shared.config, &linked)?;
+    identity.wal_dirs = drives::wal_dir::prepare(&shared, identity.wal_dirs)?;
     drives::note_mounts(&shared.config);
     let node = cores::start(&shared, Listeners { clients: listeners, nodes: rpc_listener })?;
     let ended = node.join();

@@ -44,6 +44,7 @@ pub fn store_config(config: &Config, core: usize, cores: usize, cache_share: Cac
             write_interval: config.wal_write_interval.unwrap_or_default(),
             block_size_max_bytes: config.wal_block_bytes,
         },
+        has_wal_drive: config.wal_dir.is_some(),
         tail_cache_bytes: config.memory_bytes / TAIL_CACHE_SHARE / cores.max(1),
         read_cache_bytes: config.read_cache_bytes / cores.max(1),
         cache_share,

@@ -4,6 +4,7 @@
 //! Between kills everything is read back and held against what was acknowledged: each record at its offset, byte for
 //! byte, offsets without a gap, nothing twice.
 
+mod copies;
 mod full_disk;
 mod movers;
 mod no_room;

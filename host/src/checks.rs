@@ -1,6 +1,6 @@
 //! The table of checks.
 
-use crate::{Finding, Host, drives, interrupts, kernel, limits, rings};
+use crate::{Finding, Host, drives, interrupts, kernel, limits, rings, wal_drive};
 
 /// One property of a host.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ const fn tunable(name: &'static str, why: &'static str, run: fn(&Host) -> Vec<Fi
 }
 
 /// All checks, in the order of the report.
-pub static CHECKS: [Check; 14] = [
+pub static CHECKS: [Check; 15] = [
     check("kernel", "The broker needs the io_uring of Linux 5.11.", |host| vec![kernel::version(host)]),
     check("io-uring", "All disk and network I/O goes through io_uring.", |host| vec![rings::io_uring(host)]),
     check("open-files", "Connections may use half of the limit, and segments a quarter.", |host| {
@@ -70,6 +70,7 @@ pub static CHECKS: [Check; 14] = [
     check("write-cache", "An acknowledged record must survive a power cut.", |host| {
         drives::each(host, drives::write_cache)
     }),
+    check("wal-space", "Producers wait for checkpoints if the write-ahead logs cannot grow.", wal_drive::space),
     check("encryption", "Anyone who gets hold of an unencrypted drive can read its records.", |host| {
         drives::each(host, drives::encryption)
     }),

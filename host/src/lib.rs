@@ -16,6 +16,7 @@ mod resources;
 mod rings;
 #[cfg(test)]
 mod tests;
+mod wal_drive;
 
 use std::fs;
 use std::io::{self, Write};
@@ -30,6 +31,7 @@ pub use self::limits::Limits;
 pub use self::mounts::Mount;
 pub use self::resources::{Allowance, Resources};
 pub use self::rings::explain_ring_error;
+pub use self::wal_drive::{WalDrive, WalSpace};
 
 /// The host as a broker would see it.
 #[derive(Debug)]
@@ -39,6 +41,7 @@ pub struct Host {
     limits: Limits,
     cores: usize,
     drives: Vec<Drive>,
+    wal_drive: Option<WalDrive>,
     requires_encryption: bool,
     /// Creates this many rings at once.
     try_rings: fn(usize) -> io::Result<()>,
@@ -51,19 +54,23 @@ struct Drive {
     device: Option<Device>,
 }
 
+impl Drive {
+    fn of(dir: &Path) -> Self {
+        let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf());
+        Self { dir: dir.to_path_buf(), device: absolute.ancestors().find_map(|parent| Device::of(parent).ok()) }
+    }
+}
+
 impl Host {
     /// A data directory that does not exist yet counts as its nearest parent.
     pub fn new(limits: Limits, cores: usize, data_dirs: &[PathBuf]) -> Self {
-        let drive = |dir: &PathBuf| {
-            let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.clone());
-            Drive { dir: dir.clone(), device: absolute.ancestors().find_map(|parent| Device::of(parent).ok()) }
-        };
-        let drives = data_dirs.iter().map(drive).collect();
+        let drives = data_dirs.iter().map(|dir| Drive::of(dir)).collect();
         Self {
             root: "/".into(),
             limits,
             cores,
             drives,
+            wal_drive: None,
             requires_encryption: false,
             try_rings: thalweg_reactor::try_rings,
         }
@@ -73,6 +80,13 @@ impl Host {
     #[must_use]
     pub fn requiring_encryption(self, requires_encryption: bool) -> Self {
         Self { requires_encryption, ..self }
+    }
+
+    /// For a broker with `thalweg.wal.dir`. Its drive also gets the checks of a data directory.
+    #[must_use]
+    pub fn with_wal_drive(mut self, wal_drive: Option<WalDrive>) -> Self {
+        self.drives.extend(wal_drive.iter().map(|drive| Drive::of(&drive.dir)));
+        Self { wal_drive, ..self }
     }
 
     /// Runs all checks.

@@ -36,7 +36,15 @@ fn host(root: &Path, files: &[(&str, &str)]) -> Host {
     };
     let limits = Limits { open_files: 1 << 20, locked_bytes: 2 << 20, owner: "the test" };
     let drives = vec![Drive { dir: root.to_owned(), device: Some(device) }];
-    Host { root: root.to_owned(), limits, cores: 4, drives, requires_encryption: false, try_rings: |_| Ok(()) }
+    Host {
+        root: root.to_owned(),
+        limits,
+        cores: 4,
+        drives,
+        wal_drive: None,
+        requires_encryption: false,
+        try_rings: |_| Ok(()),
+    }
 }
 
 /// The checks that object, with the values that tuning would write.

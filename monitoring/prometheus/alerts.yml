@@ -19,6 +19,13 @@ groups:
           summary: Prometheus has no target for {{ $value }} nodes of cluster {{ $labels.cluster }}.
           runbook: monitoring/runbooks.md#thalwegnodeunmonitored
 
+      - alert: ThalwegSettingsIgnored
+        expr: thalweg_ignored_settings > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.instance }} ignores {{ $value }} of its settings about membership or identity.
+          runbook: monitoring/runbooks.md#thalwegsettingsignored
+
       - alert: ThalwegNodeRestarting
         expr: changes(thalweg_process_start_time_seconds[30m]) > 2
         labels: {severity: warning}
@@ -112,6 +119,14 @@ groups:
         annotations:
           summary: Drive {{ $labels.dir }} on {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}.
           runbook: monitoring/runbooks.md#thalwegdrivefillingup
+
+      - alert: ThalwegWalDriveSpaceLow
+        expr: thalweg_wal_drive_missing_bytes > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The drive of the write-ahead logs on {{ $labels.instance }} lacks {{ $value | humanize1024 }}B.
+          runbook: monitoring/runbooks.md#thalwegwaldrivespacelow
 
       - alert: ThalwegDriveDead
         expr: sum without (core) (thalweg_dead_drives) > 0

@@ -34,6 +34,7 @@ ROUNDS: list[list[Scenario]] = [
     [nodes.crash_loop],
     [nodes.blocked_peer_port],
     [drives.rotten_byte],
+    [drives.mistaken_settings],
     [drives.dead_drive],
     [nodes.lost_nodes],
 ]

@@ -52,6 +52,7 @@ class Node:
         self.registry = f"127.0.0.1:{8080 + number}"
         self.drives = [Drive(f"{number}{letter}") for letter in drives]
         self.keystore = WORK / f"node-{number}.pem"
+        self.further_settings: dict[str, object] = {}
         STORE.mkdir(exist_ok=True)
         self.issue_certificate(days=365)
         self.start()
@@ -68,6 +69,7 @@ class Node:
             "thalweg.registry.listener": self.registry,
             "thalweg.rpc.listener": f"127.0.0.1:{self.peer_port}",
         }
+        settings |= self.further_settings
         overrides = [word for key, value in settings.items() for word in ("--override", f"{key}={value}")]
         self.process = spawn(f"node-{self.id}", "thalwegd", *overrides)
 

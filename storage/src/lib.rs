@@ -4,6 +4,7 @@
 //! callers decide which entries are committed, and which a client may see.
 
 pub mod codec;
+pub mod dirs;
 pub mod error;
 mod event;
 pub mod io;

@@ -77,6 +77,8 @@ pub struct StoreConfig {
     pub lost_dirs: Vec<PathBuf>,
     /// Its `dir` is `<core dir>/wal`. The checkpoint is `<core dir>/checkpoint`.
     pub wal: WalConfig,
+    /// The write-ahead log is outside `log_dirs`, so its space is checked separately.
+    pub has_wal_drive: bool,
     /// Memory for flushed entries that stay in the tail to serve readers.
     pub tail_cache_bytes: usize,
     /// Memory for data read from segments.
@@ -120,6 +122,7 @@ impl Default for StoreConfig {
             log_dirs: Vec::new(),
             lost_dirs: Vec::new(),
             wal: WalConfig::new(PathBuf::new()),
+            has_wal_drive: false,
             tail_cache_bytes: CoreLimits::default().tail_cache_bytes,
             read_cache_bytes: CoreLimits::default().read_cache_bytes,
             cache_share: CacheShare::default(),

@@ -56,7 +56,7 @@ pub(super) enum Fault {
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 27] = [
+const ALL: [Fault; 29] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -82,6 +82,8 @@ const ALL: [Fault; 27] = [
     Fault::Storage(PlantedBug::ConfirmedReferences),
     Fault::Storage(PlantedBug::UncheckedHeaders),
     Fault::Storage(PlantedBug::UncheckedIndexes),
+    Fault::Storage(PlantedBug::TrustedLinks),
+    Fault::Storage(PlantedBug::TrustedPaths),
     Fault::Storage(PlantedBug::UncheckedShipments),
     Fault::Storage(PlantedBug::EntriesWithoutTerms),
 ];
@@ -113,6 +115,7 @@ impl Fault {
             Self::UnstagedOwners => &["owners.next"],
             Self::MajorityReceipts => &["is lost, although only"],
             Self::Storage(PlantedBug::ConfirmedReferences) => &["starts with damage"],
+            Self::Storage(PlantedBug::TrustedLinks | PlantedBug::TrustedPaths) => &["changes the original's"],
             Self::Storage(PlantedBug::UncheckedHeaders | PlantedBug::UncheckedIndexes) => {
                 &["serves", "commits something else"]
             }

@@ -467,7 +467,7 @@ static CONFIG: LazyLock<Config> = LazyLock::new(|| {
     config
 });
 
-fn store_config(birth: Birth, core: usize) -> StoreConfig {
+pub(super) fn store_config(birth: Birth, core: usize) -> StoreConfig {
     let (mut log_dirs, mut lost_dirs) = (vec![PathBuf::from(DATA_DIR)], Vec::new());
     if birth.has_spare { &mut log_dirs } else { &mut lost_dirs }.push(SPARE_DIR.into());
     // Without caches, reads reach the segments.

@@ -102,6 +102,7 @@ impl Run {
     pub(super) fn step(&mut self) -> Verdict {
         self.steps += 1;
         let at = self.below(HOSTS.len());
+        self.start_copy(at)?;
         self.crash_while_cached(at)?;
         // Disturbances are rare enough to leave time for an election between two.
         match self.random.below(1000) {

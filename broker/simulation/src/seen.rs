@@ -35,6 +35,8 @@ pub(super) enum Count {
     Recoveries,
     MetadataRecoveries,
     Migrations,
+    /// Copies of a host that were started beside it.
+    Copies,
     Topics,
     Reassignments,
     Deletions,
@@ -66,7 +68,7 @@ pub(super) enum Count {
 }
 
 /// The least number of each event in 100 runs.
-const RATES_MIN: [(Count, usize); 30] = [
+const RATES_MIN: [(Count, usize); 31] = [
     (Count::Exposures, 200),
     (Count::LostCached, 1),
     (Count::Acknowledged, 2000),
@@ -87,6 +89,7 @@ const RATES_MIN: [(Count, usize); 30] = [
     (Count::Recoveries, 10),
     (Count::MetadataRecoveries, 3),
     (Count::Migrations, 200),
+    (Count::Copies, 20),
     (Count::Topics, 200),
     (Count::Reassignments, 100),
     (Count::Deletions, 30),

@@ -58,6 +58,7 @@ pub(super) async fn run_housekeeping(core: Rc<Core>) {
         if core.id == CoreId::FIRST {
             file_shortage.review(&core.shared, Instant::now());
             refusals.tell(&core.shared.state_memory, Instant::now());
+            crate::preflight::report_ignored_settings(&core.shared, &core.config());
         }
         core.tell_groups_the_date();
         core.stock_producer_ids();

@@ -23,5 +23,5 @@ pub use self::mesh::Stopping;
 pub use self::shared::{Admission, Shared};
 #[doc(hidden)]
 pub use self::start::start_with;
-pub use self::start::{Listeners, Node, check_cpus, count_on_full_drive, rehome, run_alone, start};
+pub use self::start::{Listeners, Node, check_cpus, count_on_full_drive, run_alone, start};
 pub(crate) use self::state_memory::{PRODUCER_BYTES, SHARE_PARTITION_BYTES};

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use thalweg_host::Encryption;
-use thalweg_model::config::Config;
+use thalweg_model::config::{Config, Ignored};
 use thalweg_model::metadata::{ClusterLevel, KnownLevels};
 use thalweg_model::quota::accounts::Accounts;
 use thalweg_model::state_memory::StateMemory;
@@ -85,6 +85,7 @@ pub struct Shared {
     pub kerberos: Kerberos,
     /// Of the data directories and the write-ahead log's, as at the start.
     pub encryption: BTreeMap<PathBuf, Encryption>,
+    pub ignored_settings: Vec<Ignored>,
     /// The rate limits for lagging replicas.
     pub recovery: Recovery,
     /// The quota usage of clients.
@@ -206,6 +207,7 @@ impl Shared {
             node_secrets: None,
             provider_keys: ProviderKeys::default(),
             kerberos: Kerberos::default(),
+            ignored_settings: Vec::new(),
             encryption: BTreeMap::new(),
             recovery: Recovery::default(),
             quotas: Accounts::new(config.quota_windows, config.controller_quota_burst),

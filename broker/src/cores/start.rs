@@ -15,7 +15,7 @@ use thalweg_protocol::PartitionIndex;
 use thalweg_reactor::{Thread, sleep, spawn, spawn_thread, within};
 use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
 use thalweg_storage::log::LogDescriptor;
-use thalweg_storage::store::{Lost, LostCores, RecoveredGroup, Store, cores_on_full_drive};
+use thalweg_storage::store::{LostCores, RecoveredGroup, Store, cores_on_full_drive};
 
 use super::housekeeping;
 use super::mesh::{Ends, Mesh, connect};
@@ -100,17 +100,6 @@ fn cpus_for(cores: usize) -> Result<Vec<usize>, String> {
         return Err(format!("thalweg.cpu.pin: this process may use {few} CPUs, too few for thalweg.cores={cores}"));
     }
     Ok(cpus)
-}
-
-/// Assigns each replica to its new owner if the core count or the data directories differ from the previous run.
-pub fn rehome(shared: &Shared) -> Result<(), String> {
-    let config = &shared.config;
-    let (dirs, cores) = (config.log_dirs.clone(), shared.cores);
-    let lost = Lost { dirs: config.lost_dirs.clone(), cores: shared.lost_cores.clone() };
-    let moved = run_alone(async move {
-        thalweg_storage::store::rehome(thalweg_storage::io::direct_disk(), &dirs, cores, &lost).await
-    });
-    moved?.map_err(|error| format!("cannot assign the existing data to this node's cores: {error}"))
 }
 
 /// The previous number of cores, if `config` has another and a drive is too full for the change.
@@ -204,6 +193,7 @@ impl Core {
         self.in_background(cluster::run_relief(Rc::clone(self)));
         if self.id == CoreId::FIRST {
             self.in_background(cluster::run_room(Rc::clone(self)));
+            self.in_background(drives::wal_space::watch(Arc::clone(&self.shared)));
             self.in_background(Rc::clone(self).run_owed_votes());
             self.in_background(replication::recovery::run_unclean_elections(Rc::clone(self)));
             self.in_background(Rc::clone(self).run_balancer());

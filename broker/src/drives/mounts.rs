@@ -22,6 +22,10 @@ impl Mounts {
         files.find_map(|file| serde_json::from_slice(&file).ok()).map(Self).unwrap_or_default()
     }
 
+    pub(super) fn into_dirs(self) -> Vec<PathBuf> {
+        self.0.into_keys().collect()
+    }
+
     /// Where a directory's drive was mounted, if nothing is mounted there now.
     pub(super) fn missing(&self, dir: &Path) -> Option<&Path> {
         let before = self.0.get(dir)?;

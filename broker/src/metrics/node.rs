@@ -49,6 +49,8 @@ node_metrics! {
     dead_letters_failed: Counter = dead_letters_failed_total;
     peer_refused: Counter = peer_refused_total;
     brokers: Gauge = brokers;
+    ignored_settings: Gauge = ignored_settings;
+    wal_drive_missing_bytes: Gauge = wal_drive_missing_bytes;
     metadata_leaderless: Gauge = metadata_leaderless;
     metadata_recoveries: Gauge = metadata_recoveries;
     metadata_lost_votes: Gauge = metadata_lost_votes;

@@ -42,7 +42,8 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     for (dir, encryption) in &shared.encryption {
         series.add(Metric::drive_encrypted, &[dir.as_path().into()], *encryption != Encryption::None);
     }
-    for dir in &shared.config.log_dirs {
+    let wal_dir = shared.config.wal_dir.iter().filter(|dir| !shared.config.log_dirs.contains(dir));
+    for dir in shared.config.log_dirs.iter().chain(wal_dir) {
         let Ok(space) = rustix::fs::statvfs(dir) else { continue };
         let dir = &[dir.as_path().into()];
         series.add(Metric::drive_size_bytes, dir, space.f_blocks * space.f_frsize);

@@ -91,8 +91,8 @@ metrics! {
             "Partitions led with a transaction that is open and has not written for transaction.max.timeout.ms";
     }
     "Drives and storage" {
-        drive_size_bytes: Gauge[dir], "Size of a data directory's file system";
-        drive_free_bytes: Gauge[dir], "Available space on a data directory's file system";
+        drive_size_bytes: Gauge[dir], "Size of the file system of a data directory, or of thalweg.wal.dir";
+        drive_free_bytes: Gauge[dir], "Available space on the file system of a data directory, or of thalweg.wal.dir";
         drive_encrypted: Gauge[dir], "1 if fscrypt or dm-crypt encrypts a data directory, or that of the write-ahead log";
         drive_log_bytes: Gauge[dir], "Size of the replicas in a data directory";
         drive_operation_seconds: Histogram[dir, operation],
@@ -104,6 +104,7 @@ metrics! {
         dead_drives: Gauge[core], "Directories of log.dirs that are offline";
         wal_used_bytes: Gauge[core], "Bytes of the write-ahead log that recovery would read";
         wal_limit_bytes: Gauge[core], "Size of the write-ahead log at which appends wait for a checkpoint";
+        wal_drive_missing_bytes: Gauge[], "Space that the drive of thalweg.wal.dir lacks for write-ahead logs of full size";
         wal_gathered_bytes: Gauge[core], "Bytes waiting to be written to the write-ahead log";
         direct_append_bytes_total: Counter[core], "Bytes of batches written once, directly to their segments";
         checkpoints_total: Counter[core], "Checkpoints completed";
@@ -142,6 +143,7 @@ metrics! {
         raft_commit_seconds: Histogram[], "Time from the append of batches with acks=all until their commit";
         raft_follower_lag_entries: Gauge[node], "Raft entries that another node lacks, over all partitions led";
         raft_awake_groups: Gauge[core], "Raft groups that tick because they have work in flight or a missing member";
+        ignored_settings: Gauge[], "Settings about membership or identity that this node cannot honour";
         brokers: Gauge[], "Brokers registered in the cluster";
         cluster_topics: Gauge[], "Topics in the cluster";
         cluster_partitions: Gauge[], "Partitions in the cluster";

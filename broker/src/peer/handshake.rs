@@ -196,8 +196,8 @@ pub(super) fn check(me: &Facts, call: &Call, known: Option<Life>) -> Result<(), 
     }
     if !me.cluster.is_empty() && !caller.cluster.is_empty() && me.cluster != caller.cluster {
         return Err(Refusal::Wrong(format!(
-            "node {} belongs to cluster {}, and node {} to cluster {}: check controller.quorum.bootstrap.servers, or \
-             start the node that is in the wrong cluster with empty log.dirs",
+            "node {} belongs to cluster {}, and node {} to cluster {}: check controller.quorum.bootstrap.servers and \
+             log.dirs. A node changes its cluster only with other log.dirs; keep its present ones, which hold its records",
             caller.node, caller.cluster, me.node, me.cluster
         )));
     }

@@ -112,6 +112,11 @@ impl Meta {
         self.0.contains_key(ClusterIdentity::ID).then_some(&self.0)
     }
 
+    /// The cluster that the node is in, or must rejoin.
+    pub(super) fn cluster_id(&self) -> Option<&String> {
+        self.was_in().or_else(|| self.0.get(ClusterIdentity::ID))
+    }
+
     /// Returns whether the contents changed.
     pub(super) fn set_cluster(&mut self, cluster: &ClusterIdentity) -> bool {
         let before = self.clone();

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use thalweg_testkit::{Broker, Options, StartError};
+use thalweg_testkit::{Broker, Options, Program, StartError};
 
 /// The arguments alone; the process must end by itself.
 fn refused(arguments: &[&str], code: i32, says: &[&str]) {
@@ -125,4 +125,26 @@ fn a_misspelt_directory_is_used_only_if_it_exists() {
         broker.restart();
         assert_eq!(broker.log().matches(&format!("WARN override: {key} {problem}")).count(), 2, "{}", broker.log());
     }
+}
+
+#[test]
+fn an_ignored_setting_about_identity_stops_only_a_fresh_node() {
+    let setting = ("principal.builder.class".to_owned(), "com.example.Teams".to_owned());
+    let mut broker = Broker::prepare(Options::default().cores(1).property(&setting.0, &setting.1));
+    check(broker.command().arg("--check"), 1, &[&setting.0]);
+    assert!(refusal(&mut broker).contains("cannot be honoured") && !broker.data_dir().exists());
+
+    broker.options_mut().properties.pop();
+    broker.restart();
+    assert_eq!(broker.metric("thalweg_ignored_settings"), 0);
+
+    broker.options_mut().properties.push(setting);
+    assert!(broker.command().arg("--check").output().unwrap().status.success());
+    broker.restart();
+    assert_eq!(broker.metric("thalweg_ignored_settings"), 1);
+
+    let mut health = Command::new(Program::CommandLine.path());
+    let health = health.args(["-b", broker.bootstrap(), "cluster", "health"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&health.stdout).contains("com.example.Teams"), "{health:?}");
+    assert!(health.status.success(), "a rolling upgrade waits for this: {health:?}");
 }

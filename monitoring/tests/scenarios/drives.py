@@ -73,6 +73,24 @@ def rotten_byte(site: Site) -> None:
     damaged.ends()
 
 
+def mistaken_settings(site: Site) -> None:
+    """Write-ahead logs that outgrow their drive, and a class of Kafka's."""
+    node = site.nodes[1]
+    alerts = [site.alert(name, instance=node.instance) for name in ("WalDriveSpaceLow", "SettingsIgnored")]
+    with node.stopped(by=signal.SIGTERM):
+        node.further_settings = {
+            "thalweg.wal.dir": node.drives[0].root / "wal",
+            "thalweg.wal.files.max": 64,
+            "principal.builder.class": "com.example.Teams",
+        }
+    for alert in alerts:
+        alert.fires()
+    with node.stopped(by=signal.SIGTERM):
+        node.further_settings = {}
+    for alert in alerts:
+        alert.ends()
+
+
 def dead_drive(site: Site) -> None:
     node = site.nodes[3]
     dead = site.alert("DriveDead", instance=node.instance)

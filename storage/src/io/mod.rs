@@ -18,11 +18,13 @@ use thalweg_reactor::AlignedBuffer;
 mod blocking;
 pub mod descriptors;
 mod direct;
+mod links;
 mod meter;
 mod queue;
 pub mod sim;
 
 pub use self::direct::{direct_disk, metered_disk};
+pub use self::links::{HostLinks, Links, Lock};
 pub use self::meter::{DriveMeter, DriveUsage};
 pub(crate) use thalweg_reactor::yield_now;
 
@@ -96,6 +98,10 @@ pub enum PlantedBug {
     UncheckedHeaders,
     /// Any plausible index is used.
     UncheckedIndexes,
+    /// A core writes to whatever write-ahead log its link names.
+    TrustedLinks,
+    /// A replica's stored path is used, even outside `log.dirs`.
+    TrustedPaths,
     /// The sender of a shipment does not check its batches.
     UncheckedShipments,
     /// Recovery leaves the term below that of the last entry.

@@ -19,10 +19,12 @@ use thalweg_protocol::TimestampMs;
 use self::medium::{InodeId, Medium};
 use super::{Disk, DiskFile, DiskSpace, DmaBuffer, OpenMode, PlantedBug};
 
+mod links;
 mod medium;
 mod names;
 mod random;
 
+pub use self::links::{Tree, TreeEntry};
 pub use self::random::SimRandom;
 
 /// A range of a file that cannot be read.

@@ -2,7 +2,7 @@
 //!
 //! A crash can end the write-ahead log after any record, so no record may rely on a later one.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::rc::Rc;
 
 use thalweg_protocol::KafkaOffset;
@@ -65,16 +65,16 @@ impl PartitionLog {
         self.drop_segments_below_start();
     }
 
-    /// Follows a single data directory that was moved after the log was created.
-    pub(crate) fn relocate(&mut self, log_dirs: &[PathBuf]) {
-        let [only] = log_dirs else { return };
-        let dir = &self.descriptor.dir;
-        if dir.starts_with(only) {
-            return;
+    /// Whether any batch is only in the log's files.
+    pub(crate) fn needs_files(&self) -> bool {
+        self.segments.iter().any(|segment| segment.file_bytes() > 0) || !self.direct.unread.is_empty()
+    }
+
+    /// Follows a data directory whose path has changed.
+    pub(crate) fn relocate(&mut self, log_dir: &Path) {
+        let dir = log_dir.join(self.descriptor.dir.file_name().unwrap_or_default());
+        if dir != self.descriptor.dir {
+            Rc::make_mut(&mut self.descriptor).dir = dir;
         }
-        let Some(name) = dir.file_name().map(PathBuf::from) else { return };
-        let mut descriptor = self.descriptor.as_ref().clone();
-        descriptor.dir = only.join(name);
-        self.descriptor = Rc::new(descriptor);
     }
 }

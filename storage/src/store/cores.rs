@@ -16,8 +16,8 @@ use crate::types::GroupId;
 const COUNT: &str = "cores";
 
 /// The remedy for a missing core, for error messages.
-pub const REBUILD_ADVICE: &str =
-    "put its drive back, or empty all data directories so that this node rebuilds its replicas from its peers";
+pub const REBUILD_ADVICE: &str = "put its drive back and check log.dirs. Keep all data directories, which may hold the last copy \
+     of a partition: see \"Rebuilding a node\" in docs/operations/recovery.md";
 
 /// Cores whose write-ahead logs are missing, with their groups' votes and acknowledged entries.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -23,6 +23,7 @@ use super::room::Stalls;
 use super::scrub::Scrubber;
 use super::unlogged::Writer;
 use super::{Inner, REBUILD_ADVICE, Store, StoreConfig};
+use crate::dirs::{Locator, Renames};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::io::Disk;
@@ -57,7 +58,8 @@ impl Store {
         let owners = Owners::read(shared.disk.as_ref(), &config.log_dirs).await?;
         records.apply_to(&mut replay, &wal, &config, &owners).await?;
         replay.forget_migrated(&owners, config.core);
-        let replayed = replay.finish(&config)?;
+        replay.locate(&config).await?;
+        let replayed = replay.finish()?;
         check_owned(&replayed, &owners, &config)?;
         let direct = DirectBytes::default();
         direct.written_bytes.set(replayed.load_referenced().await?);
@@ -137,6 +139,8 @@ pub(super) struct Replay {
     /// Groups with an invalid record, and the first error. Their later records are skipped, until one empties or
     /// removes the log. The error then only means that the checkpoint holds the log after that record.
     failed: BTreeMap<GroupId, String>,
+    /// Applied to each stored path as it is decoded. Only a rehoming has any.
+    pub(super) renames: Renames,
 }
 
 pub(super) struct Replayed {
@@ -165,6 +169,7 @@ impl Replay {
             replaced: HashSet::new(),
             without_entries: HashSet::new(),
             failed: BTreeMap::new(),
+            renames: Renames::default(),
         }
     }
 
@@ -176,6 +181,7 @@ impl Replay {
         check_core(&head, config, &path)?;
         let complete = config.files_complete_up_to(self.shared.disk.as_ref()).await == Some(head.sequence);
         self.start_from(logs);
+        self.logs.values_mut().for_each(|log| self.renames.apply(Rc::make_mut(&mut log.descriptor)));
         self.logs.values_mut().for_each(|log| log.disk_state.incomplete = !complete);
         Ok(head.sequence)
     }
@@ -266,8 +272,9 @@ impl Replay {
         if self.logs.contains_key(&group) {
             return Ok(());
         }
-        let descriptor =
+        let mut descriptor =
             LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
+        self.renames.apply(&mut descriptor);
         let log = PartitionLog::new(group, descriptor, Rc::clone(&self.log_config), Rc::clone(&self.shared));
         self.logs.insert(group, log);
         Ok(())
@@ -276,8 +283,9 @@ impl Replay {
     /// Replaces the log with a snapshot, or empties it for a rebuild. A checkpoint that is past the snapshot wins.
     fn restart_at_snapshot(&mut self, group: GroupId, members: &Bytes, descriptor: Bytes) -> Result<(), String> {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
-        let descriptor =
+        let mut descriptor =
             LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
+        self.renames.apply(&mut descriptor);
         if descriptor.start.index == RaftIndex::ZERO {
             // All entries of the rebuilt log follow this record, so the checkpoint's copy is not needed.
             *log = log.reset_log(descriptor);
@@ -293,6 +301,7 @@ impl Replay {
         let Some(log) = self.logs.get_mut(&group) else { return Ok(()) };
         let decoded = PartitionLog::decode_versioned(state, &self.log_config, &self.shared);
         let mut fresh = decoded.map_err(|error| format!("invalid state of a shipped log: {error}"))?;
+        self.renames.apply(Rc::make_mut(&mut fresh.descriptor));
         if log.commit < fresh.commit {
             fresh.disk_state.incomplete = true;
             *log = fresh;
@@ -347,33 +356,30 @@ impl Replay {
         self.failed.retain(|group, _| !owners.is_elsewhere(*group, core));
     }
 
+    /// Confines all logs to `log.dirs`. It must precede any use of their files, and may be repeated.
+    pub(super) async fn locate(&mut self, config: &StoreConfig) -> Result<(), StorageError> {
+        let locator = Locator { disk: self.shared.disk.as_ref(), config, renames: &self.renames };
+        for log in self.logs.values_mut() {
+            locator.locate(log).await?;
+        }
+        self.removed.iter().for_each(|log| locator.locate_removed(&mut log.borrow_mut()));
+        Ok(())
+    }
+
     /// Applies the commit hints and returns the logs. Raft decides about the later entries.
-    pub(super) fn finish(self, config: &StoreConfig) -> Result<Replayed, StorageError> {
+    pub(super) fn finish(self) -> Result<Replayed, StorageError> {
         if let Some((group, problem)) = self.failed.into_iter().next() {
             return Err(StorageError::ReplayFailed { group, problem });
-        }
-        let is_lost = |dir: &Path| config.lost_dirs.iter().any(|lost| dir.starts_with(lost));
-        for log in &self.removed {
-            let mut log = log.borrow_mut();
-            log.disk_state.lost = is_lost(&log.descriptor.dir);
         }
         let mut logs = GroupMap::with_capacity_and_hasher(self.logs.len(), Default::default());
         for (group, mut log) in self.logs {
             log.finish_replay();
-            find_directory(&mut log, config);
             logs.insert(group, Rc::new(RefCell::new(log)));
         }
         // A partition that was removed and created again in the same place keeps its directory.
         let in_use = |dir: &Path| logs.values().any(|log| log.borrow().descriptor().dir == dir);
         let removed = self.removed.into_iter().filter(|log| !in_use(&log.borrow().descriptor().dir)).collect();
         Ok(Replayed { logs, removed })
-    }
-}
-
-fn find_directory(log: &mut PartitionLog, config: &StoreConfig) {
-    log.disk_state.lost = config.lost_dirs.iter().any(|lost| log.descriptor.dir.starts_with(lost));
-    if !log.disk_state.lost {
-        log.relocate(&config.log_dirs);
     }
 }
 
@@ -436,7 +442,7 @@ mod tests {
 
     fn terms_after(mut replay: Replay, records: &[(u64, u64)]) -> Result<Vec<u64>, StorageError> {
         records.iter().for_each(|(index, term)| replay.apply(entry(*index, *term)));
-        let replayed = replay.finish(&StoreConfig::default())?;
+        let replayed = replay.finish()?;
         let log = replayed.logs.get(&GROUP).unwrap().borrow();
         Ok((3..=log.last_index().0).map(|index| log.term_at(RaftIndex(index)).unwrap().0).collect())
     }

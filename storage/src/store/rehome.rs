@@ -18,8 +18,9 @@ use super::open::{FirstPass, Replay, Replayed};
 use super::returned::{forget_taken, take_wanted};
 use super::space::reserve_bytes;
 use super::{Owners, StoreConfig};
+use crate::dirs::{Renames, commit_paths, record_paths, stage_paths};
 use crate::error::StorageError;
-use crate::io::Disk;
+use crate::io::{Disk, PlantedBug};
 use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogRef, remove_dir, sync_files};
 use crate::types::WalSequence;
 use crate::wal::{Wal, WalConfig};
@@ -76,8 +77,8 @@ fn are_in_place(found: &[(usize, PathBuf)], log_dirs: &[PathBuf], cores: usize) 
     found.iter().cloned().eq((0..cores).map(|core| (core, core_dir(log_dirs, core))))
 }
 
-/// Reassigns groups if the number of cores or the places of their state have changed. Must run alone, before any
-/// [`super::Store::open`].
+/// Reassigns groups if the number of cores, their places or the paths of `log.dirs` have changed. Must run alone,
+/// before any [`super::Store::open`].
 ///
 /// # Errors
 /// When the disk fails, or its files are damaged or incomplete.
@@ -91,8 +92,10 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     check_all_cores_present(disk.as_ref(), log_dirs, &old, lost).await?;
     let back = take_wanted(&disk, log_dirs, lost).await?;
     let owners = Owners::read(disk.as_ref(), log_dirs).await?;
-    if back.is_empty() && (old.is_empty() || are_in_place(&old, log_dirs, cores)) {
+    let renames = Renames::read(disk.as_ref(), log_dirs).await?;
+    if back.is_empty() && (old.is_empty() || renames.is_empty() && are_in_place(&old, log_dirs, cores)) {
         note_count(disk.as_ref(), log_dirs, cores).await?;
+        record_paths(disk.as_ref(), log_dirs).await?;
         if old.is_empty() {
             return Owners::reset(disk.as_ref(), log_dirs).await;
         }
@@ -121,6 +124,7 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
         }
     }
     let staging = staging_in(first);
+    stage_paths(disk.as_ref(), log_dirs).await?;
     stage(disk.as_ref(), &staging, cores, &logs).await?;
     install_staged(disk.as_ref(), &staging, log_dirs).await?;
     forget_taken(disk, log_dirs).await
@@ -138,7 +142,7 @@ async fn check_all_cores_present(
 ) -> Result<(), StorageError> {
     let twice = found.iter().zip(found.iter().skip(1)).find(|((core, _), (next, _))| core == next);
     if let Some(((core, one), (_, file))) = twice {
-        let problem = format!("core {core} also has state in {}: remove the copy that is out of date", one.display());
+        let problem = format!("core {core} also has state in {}: move the older one out of log.dirs", one.display());
         return Err(StorageError::FileDamaged { file: file.clone(), problem });
     }
     match find_missing(disk, log_dirs, found).await? {
@@ -170,13 +174,19 @@ pub(super) async fn recover(
     };
     let shared = CoreShared::new(Rc::clone(disk), config.limits(), CacheShare::default());
     let mut replay = Replay::new(Rc::new(LogConfig::default()), Rc::clone(&shared));
+    if !disk.has_planted(PlantedBug::TrustedPaths) {
+        replay.renames = Renames::read(disk.as_ref(), log_dirs).await?;
+    }
+    // State that was set aside has missed the rehomings in between.
+    replay.renames.is_incomplete |= !dir.parent().is_some_and(|parent| parent.ends_with("thalweg"));
     let from = replay.load_checkpoint(&config).await?;
     let mut records = FirstPass::new(from, &config);
     let mut take = |sequence, record| records.take(sequence, record);
     let wal = Wal::open(Rc::clone(disk), config.wal.clone(), from, &mut take).await?;
     records.apply_to(&mut replay, &wal, &config, owners).await?;
     replay.forget_migrated(owners, core);
-    let replayed = replay.finish(&config)?;
+    replay.locate(&config).await?;
+    let replayed = replay.finish()?;
     replayed.load_referenced().await?;
     // The staged checkpoints rely on the flushes of the replay.
     for log in replayed.logs.values() {
@@ -228,6 +238,7 @@ async fn install_staged(disk: &dyn Disk, staging: &Path, log_dirs: &[PathBuf]) -
     }
     // The count comes first. If this drive then fails, the count identifies the groups of the missing cores.
     write_count(disk, log_dirs, cores).await?;
+    commit_paths(disk, log_dirs).await?;
     Owners::reset(disk, log_dirs).await?;
     for core in 0..cores {
         let from = staging.join(core.to_string());

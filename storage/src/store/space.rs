@@ -120,6 +120,12 @@ impl Inner {
             look_after = look_after.min(reserve / CHECKS_PER_RESERVE / cores);
             room = room.min(free_bytes.saturating_sub(reserve) / cores);
         }
+        if self.config.has_wal_drive {
+            let dir = &self.config.wal.dir;
+            let space = self.shared.disk.space(dir).await.map_err(StorageError::io("inspect", dir))?;
+            is_low |= space.free_bytes < self.wal.bytes_until_recycling();
+            has_room_for_wal &= space.free_bytes >= self.wal.claimed_bytes() + wal_files;
+        }
         self.space_check_interval_bytes.set(look_after);
         self.shared.room_bytes.set(room);
         self.is_low_on_space.set(is_low);

@@ -229,6 +229,14 @@ impl Wal {
         self.shared.state.borrow().claimed_bytes(&self.shared.config)
     }
 
+    /// The disk space without which the log stalls. It can free its first file only after it has begun a second.
+    pub fn bytes_until_recycling(&self) -> u64 {
+        let file_bytes = self.shared.config.file_size_bytes;
+        let files = self.shared.state.borrow().files_total as u64;
+        let held_bytes = (files * file_bytes).saturating_sub(self.claimed_bytes());
+        (file_bytes + filler::ZERO_PIECE_BYTES.min(file_bytes)).saturating_sub(held_bytes)
+    }
+
     /// Reports that a durable checkpoint covers the records up to `sequence`. Files with only such records are
     /// recycled.
     pub fn trim(&self, sequence: WalSequence) {

@@ -6,7 +6,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use thalweg_client::io_reason;
-use thalweg_host::{CHECKS, Change, Finding, Host, Limits, Resources, Status};
+use thalweg_host::{CHECKS, Change, Finding, Host, Limits, Resources, Status, WalDrive};
 
 use crate::cli::Global;
 use crate::failure::Failure;
@@ -69,7 +69,19 @@ impl Broker {
         let dirs = if self.dirs.is_empty() { &of_settings } else { &self.dirs };
         let is_required =
             value_of(&settings, "thalweg.encryption.required").is_some_and(|it| it.eq_ignore_ascii_case("true"));
-        Ok(Host::new(Limits::of_broker_or_own(), cores, dirs).requiring_encryption(is_required))
+
+        let number = |key| value_of(&settings, key).and_then(|number| number.trim().parse().ok());
+        let wal_dir = value_of(&settings, "thalweg.wal.dir").map(str::trim).filter(|dir| !dir.is_empty());
+        let wal_drive = wal_dir.map(|dir| WalDrive {
+            dir: dir.into(),
+            data_dirs: of_settings.clone(),
+            cores: cores as u64,
+            file_bytes: number("thalweg.wal.file.bytes").unwrap_or(WalDrive::FILE_BYTES),
+            files_max: number("thalweg.wal.files.max").unwrap_or(WalDrive::FILES_MAX),
+        });
+
+        let host = Host::new(Limits::of_broker_or_own(), cores, dirs);
+        Ok(host.requiring_encryption(is_required).with_wal_drive(wal_drive))
     }
 }
 

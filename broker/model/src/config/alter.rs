@@ -164,6 +164,7 @@ pub fn alter_broker(
 ) -> Result<Change, AlterError> {
     let after = apply(current, alterations, Of::Broker)?;
     check_broker(target, &after, config)?;
+    refuse_foreign_plugins(current, &after)?;
     Ok(difference(current, after, scope::row))
 }
 
@@ -176,6 +177,7 @@ pub fn replace_broker(
 ) -> Result<Change, AlterError> {
     let after = apply(&Overrides::new(), &as_alterations(entries), Of::Broker)?;
     check_broker(target, &after, config)?;
+    refuse_foreign_plugins(current, &after)?;
     Ok(difference(current, after, scope::row))
 }
 
@@ -344,6 +346,16 @@ fn check_broker(target: BrokerTarget, overrides: &Overrides, config: &Config) ->
     };
     let checked = after.and_then(|after| super::relations::check(&after));
     checked.map_err(|invalid| AlterError::request(invalid.to_string()))
+}
+
+/// A value that an older release has stored does not block other changes.
+fn refuse_foreign_plugins(before: &Overrides, after: &Overrides) -> Result<(), AlterError> {
+    for (name, text) in after.iter().filter(|(name, text)| before.get(*name) != Some(text)) {
+        if let Some(problem) = super::load::ignored::foreign_plugin(name, text) {
+            return Err(AlterError::request(format!("{name} {problem}")));
+        }
+    }
+    Ok(())
 }
 
 /// Fails if any key is `wrong`. The error is `message` followed by those keys.

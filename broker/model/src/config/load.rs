@@ -1,5 +1,6 @@
 //! Loads a [`Config`] from the properties file and the command line's overrides.
 
+pub(super) mod ignored;
 pub mod properties;
 mod shell_syntax;
 
@@ -9,6 +10,7 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use self::ignored::{Ignored, ignored_dynamic};
 use self::properties::Origin;
 pub use self::shell_syntax::ShellSyntax;
 use super::broker::Config;
@@ -33,6 +35,8 @@ pub struct Loaded {
     pub config: Config,
     /// To be logged once each.
     pub warnings: Vec<Warning>,
+    /// Those of the warnings that are about membership or identity.
+    pub ignored: Vec<Ignored>,
 }
 
 /// A setting that is accepted, but has no effect or is probably misspelt.
@@ -133,8 +137,15 @@ impl Config {
             return Err(ConfigError::Invalid(in_order(mistakes)));
         }
         let config = build(&settings, machine)?;
+
+        let mut ignored = ignored::find(&settings, &config);
+        ignored.sort_by_key(|setting| order(&Some(setting.warning.origin.clone())));
+        for Ignored { warning, .. } in &ignored {
+            warnings.retain(|general| general.key != warning.key || general.origin != warning.origin);
+            warnings.push(warning.clone());
+        }
         warnings.sort_by_key(|warning| order(&Some(warning.origin.clone())));
-        Ok(Loaded { config, warnings })
+        Ok(Loaded { config, warnings, ignored })
     }
 }
 

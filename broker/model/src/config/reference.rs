@@ -19,6 +19,8 @@ Without a file, a single node listens on 127.0.0.1:9092, stores its data in `./t
   is used if it exists, and is never created.
 - *No effect* marks a Kafka key that is accepted but ignored. If it is set, the node logs the reason once.
 - *Refused* marks a key that would be unsafe to ignore. Only its default, an empty value or `false` is accepted.
+- A setting about membership or identity that cannot be honoured is
+  [refused](../setup/cluster.md#kafkas-settings-for-membership-and-identity) on a node without data. Any other node starts, and health shows it.
 - *Update* shows how a value can be changed: `cluster-wide` at run time for one broker or all, `per-broker` at run time
   for one broker, `read-only` only with a restart.
 - The prefix `listener.name.<listener>.` sets an `ssl.` key, a `sasl.` key or `connections.max.reauth.ms` for one

@@ -1,5 +1,6 @@
 //! The faults of hosts and drives. Each is injected only where the cluster promises to survive it.
 
+mod copies;
 mod corruption;
 mod losses;
 mod room;

@@ -55,8 +55,8 @@ impl Core {
             }
             _ if start == KafkaOffset::ZERO => start,
             _ => fatal(&format!(
-                "{dir}: the metadata log begins at offset {start}, and no snapshot reaches that offset; if other \
-                 nodes have the cluster's data, start this node with empty log.dirs to rebuild it from them"
+                "{dir}: the metadata log begins at offset {start}, and no snapshot reaches that offset; keep the \
+                 data directories and see \"Rebuilding a node\" in docs/operations/recovery.md"
             )),
         }
     }

@@ -69,7 +69,7 @@ pub async fn run(host: impl ReplicaHost) {
 fn report(host: &impl ReplicaHost, group: GroupId, damage: &StorageError) -> bool {
     let image = host.metadata();
     if group == GroupId::CONTROLLER {
-        tracing::error!(%damage, "the log of the cluster's metadata is damaged; if no other node repairs it, stop this node, empty its data directories, and start it again");
+        tracing::error!(%damage, "the log of the cluster's metadata is damaged; if no other node repairs it, keep the data directories and see \"Rebuilding a node\" in docs/operations/recovery.md");
         return true;
     }
     let (Some((topic, index)), Some(info)) = (image.groups.get(&group), image.partition_of_group(group)) else {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use thalweg_protocol::TimestampMs;
 
+use super::links::LinkTable;
 use super::names::Names;
 use super::{SimFaults, SimRandom};
 use crate::io::{BLOCK_SIZE_BYTES, DmaBuffer};
@@ -79,6 +80,7 @@ pub(super) struct Medium {
     names: Names,
     durable_names: Names,
     directories: BTreeSet<PathBuf>,
+    pub(super) links: LinkTable,
     in_flight: BTreeMap<WriteId, InFlight>,
     /// Writes of killed processes that have yet to land.
     pub(super) late: Vec<InFlight>,
@@ -97,6 +99,7 @@ impl Medium {
             names: Names::default(),
             durable_names: Names::default(),
             directories: BTreeSet::from([PathBuf::from("/"), PathBuf::new()]),
+            links: LinkTable::default(),
             in_flight: BTreeMap::new(),
             late: Vec::new(),
             next_id: 0,
@@ -119,6 +122,7 @@ impl Medium {
     // Names.
 
     pub(super) fn open(&mut self, path: &Path, create_new: bool) -> io::Result<InodeId> {
+        let path = &*self.links.follow(path);
         match (self.names.get(path), create_new) {
             (Some(_), true) => Err(io::ErrorKind::AlreadyExists.into()),
             (Some(inode), false) => Ok(inode),
@@ -141,10 +145,12 @@ impl Medium {
 
     /// Directories are durable at once. A power cut can lose only their files.
     pub(super) fn create_dir_all(&mut self, path: &Path) {
+        let path = &*self.links.follow(path);
         self.directories.extend(path.ancestors().map(Path::to_path_buf));
     }
 
     pub(super) fn read_dir(&self, path: &Path) -> io::Result<Vec<PathBuf>> {
+        let path = &*self.links.follow(path);
         self.check_directory(path)?;
         let directories = self.directories.iter().filter(|entry| entry.parent() == Some(path));
         let directories = directories.filter_map(|entry| entry.file_name());
@@ -154,6 +160,7 @@ impl Medium {
     }
 
     pub(super) fn remove_file(&mut self, path: &Path) -> io::Result<()> {
+        let path = &*self.links.follow(path);
         self.names.remove(path).map(|_| ()).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
@@ -162,6 +169,7 @@ impl Medium {
         self.directories.retain(|directory| directory == path || !directory.starts_with(path));
         self.names.remove_below(path);
         self.durable_names.remove_below(path);
+        self.links.remove_below(path);
         Ok(())
     }
 
@@ -175,6 +183,8 @@ impl Medium {
 
     /// Renames a file, or a directory with everything below it.
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
+        let from = &*self.links.follow_parent(from);
+        let to = &*self.links.follow_parent(to);
         self.check_directory(to.parent().unwrap_or(Path::new("")))?;
         if let Some(inode) = self.names.remove(from) {
             self.names.insert(to, inode);
@@ -192,16 +202,19 @@ impl Medium {
         self.directories = self.directories.iter().map(moved).collect();
         self.names.move_directories(moved);
         self.durable_names.move_directories(moved);
+        self.links.move_links(moved);
         Ok(())
     }
 
     pub(super) fn sync_dir(&mut self, path: &Path) -> io::Result<()> {
+        let path = &*self.links.follow(path);
         self.check_directory(path)?;
         self.durable_names.copy_directory_from(&self.names, path);
         Ok(())
     }
 
     pub(super) fn replace_file(&mut self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let path = &*self.links.follow(path);
         self.check_growth(content.len())?;
         let inode = self.create(path)?;
         self.durable_names.insert(path, inode);
@@ -212,6 +225,7 @@ impl Medium {
 
     /// Overwrites the file in place. The content is not durable before a sync.
     pub(super) fn write_file(&mut self, path: &Path, content: &[u8]) -> io::Result<()> {
+        let path = &*self.links.follow(path);
         let inode = match self.open(path, false) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => self.create(path)?,
             opened => opened?,
@@ -228,6 +242,7 @@ impl Medium {
     }
 
     pub(super) fn read_file(&self, path: &Path) -> io::Result<Bytes> {
+        let path = &*self.links.follow(path);
         let inode = self.names.get(path).ok_or(io::ErrorKind::NotFound)?;
         self.check_readable(inode, 0..u64::MAX)?;
         self.content(path).map(Bytes::from).ok_or_else(|| io::ErrorKind::NotFound.into())
@@ -249,6 +264,7 @@ impl Medium {
     }
 
     pub(super) fn content(&self, path: &Path) -> Option<Vec<u8>> {
+        let path = &*self.links.follow(path);
         Some(self.inodes.get(&self.names.get(path)?)?.content.clone())
     }
 
@@ -356,6 +372,7 @@ impl Medium {
     // Faults.
 
     pub(super) fn rot(&mut self, path: &Path, position: u64, flip: u8) -> bool {
+        let path = &*self.links.follow(path);
         let inode = self.names.get(path).and_then(|inode| self.inodes.get_mut(&inode));
         let Some(inode) = inode else { return false };
         let Some(byte) = inode.content.get_mut(position as usize) else {

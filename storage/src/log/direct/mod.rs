@@ -67,7 +67,7 @@ pub(crate) struct Direct {
     /// The last checkpoint names another directory, and recovery would look there.
     has_moved: bool,
     /// Entries whose bytes were unreadable at startup. The tail holds zeros in their place, which must never be served.
-    unread: BTreeMap<RaftIndex, BatchReference>,
+    pub(super) unread: BTreeMap<RaftIndex, BatchReference>,
     /// The last entry that was unread when Raft copied the tail. Raft's copy keeps its zeros after a repair.
     last_placeholder: RaftIndex,
 }

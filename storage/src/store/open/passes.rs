@@ -14,6 +14,7 @@ use thalweg_raft_types::Limit;
 
 use super::Replay;
 use super::outlook::Outlook;
+use crate::dirs::Locator;
 use crate::error::StorageError;
 use crate::log::{EarlyFlush, PartitionLog, flush_early};
 use crate::store::{Owners, StoreConfig};
@@ -148,7 +149,8 @@ impl SecondPass<'_> {
                 continue;
             }
             let Some(mut log) = self.replay.logs.remove(group) else { continue };
-            super::find_directory(&mut log, self.config);
+            let disk = self.replay.shared.disk.as_ref();
+            Locator { disk, config: self.config, renames: &self.replay.renames }.locate(&mut log).await?;
             let early = EarlyFlush {
                 last_lasting: outlook.last_lasting(sequence, *last_entry),
                 log_start: outlook.log_start,

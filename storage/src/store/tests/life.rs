@@ -1,6 +1,7 @@
 //! A store's life cycle: shutdown, removal and producer snapshots.
 
 mod cores;
+mod directories;
 mod retention;
 mod space;
 

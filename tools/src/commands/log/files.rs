@@ -4,6 +4,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use thalweg_storage::dirs::other_owner;
+use thalweg_storage::io::HostLinks;
+
 use crate::failure::Failure;
 
 /// `<log dir>/<partition>/<file>`, or `<log dir>/thalweg/core-<n>/wal/<file>`; no deeper.
@@ -70,7 +73,7 @@ pub(super) fn find(paths: &[PathBuf]) -> Result<Vec<DataFile>, Failure> {
     let mut found = Vec::new();
     for path in paths {
         let before = found.len();
-        collect(path, DEPTH_MAX, &mut found).map_err(|error| unreadable(path, &error))?;
+        collect(path, DEPTH_MAX, paths, &mut found).map_err(|error| unreadable(path, &error))?;
         if found.len() == before {
             return Err(Failure::new(format!("no data file found at {}", path.display())).hint(
                 "give a segment (00000000000000000000.log), a partition's directory, or a whole log.dirs directory",
@@ -89,7 +92,7 @@ pub(super) fn unreadable(path: &Path, error: &io::Error) -> Failure {
     }
 }
 
-fn collect(path: &Path, depth: usize, found: &mut Vec<DataFile>) -> io::Result<()> {
+fn collect(path: &Path, depth: usize, given: &[PathBuf], found: &mut Vec<DataFile>) -> io::Result<()> {
     let metadata = fs::metadata(path)?;
     if !metadata.is_dir() {
         found.extend(data_file(path, metadata.len()));
@@ -101,13 +104,40 @@ fn collect(path: &Path, depth: usize, found: &mut Vec<DataFile>) -> io::Result<(
     let mut entries: Vec<PathBuf> = fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>()?;
     entries.sort();
     for entry in entries {
+        if entry.ends_with("wal") && entry.is_symlink() && !follows_link(&entry, given)? {
+            continue;
+        }
         // A running broker may delete files after they were listed.
-        match collect(&entry, depth - 1, found) {
+        match collect(&entry, depth - 1, given, found) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             result => result?,
         }
     }
     Ok(())
+}
+
+/// Whether to read a core's write-ahead log through its link. In a copy of a node, the link leads to the original's.
+///
+/// # Errors
+/// If the core's own log is neither there nor in the given paths. A check without it would prove nothing.
+fn follows_link(link: &Path, given: &[PathBuf]) -> io::Result<bool> {
+    let target = fs::read_link(link)?;
+    let name = target.file_name().unwrap_or_default();
+    let has_log = |path: &PathBuf| path.ends_with(name) || path.join(name).is_dir() && path.join(name) != link;
+    if given.iter().any(has_log) {
+        return Ok(false);
+    }
+
+    let problem = match other_owner(&HostLinks, link, fs::read) {
+        Some(owner) => format!("belongs to {}", owner.display()),
+        None if !link.try_exists()? => "does not exist".to_owned(),
+        None => return Ok(true),
+    };
+    Err(io::Error::other(format!(
+        "{} links to {}, which {problem}; also give this node's thalweg.wal.dir",
+        link.display(),
+        target.display()
+    )))
 }
 
 fn data_file(path: &Path, size_bytes: u64) -> Option<DataFile> {

@@ -14,13 +14,14 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "broker.rack": String = Unset, Any, Medium, ReadOnly, Used;
         "Rack or availability zone of this node. It is reported to clients and used to spread replicas."
     "process.roles": List = Differs { ours: Some("broker,controller"), kafka: None, why: reasons::WHY_NO_FILE }, OneOf(&["broker", "controller"]), High, ReadOnly, Used;
-        "Must include `broker`. Every node is both broker and controller, so adding `controller` changes nothing."
+        "Must include `broker`. Every node is both broker and controller. `broker` alone is refused on a fresh node \
+         that would found a cluster of its own."
     "controller.quorum.bootstrap.servers": List = Is(""), Any, High, ReadOnly, Used;
         "The `thalweg.rpc.listener` addresses (host:port) of the cluster's founders, spelled identically on all \
          nodes. Later nodes join with the same value. If it is empty or lists only this node, the node forms a \
          single-node cluster."
     "controller.quorum.voters": List = Is(""), Any, High, ReadOnly, NoEffect(reasons::KRAFT);
-        "Kafka's static controller quorum, as `id@host:port`."
+        "Kafka's static controller quorum, as `id@host:port`. A fresh single node refuses any voter but itself."
     "controller.listener.names": List = Differs { ours: Some(""), kafka: None, why: reasons::WHY_NO_FILE }, Any, High, ReadOnly, Used;
         "Names of Kafka's controller listeners. These listeners are not opened, because nodes communicate over \
          `thalweg.rpc.listener`."

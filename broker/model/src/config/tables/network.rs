@@ -60,10 +60,10 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "connections.max.reauth.ms": Long = Is("0"), Any, Medium, ReadOnly, Used;
         "Time after which a SASL client must re-authenticate on its connection; 0 disables the limit."
     "security.providers": String = Unset, Any, Low, ReadOnly, NoEffect(reasons::JVM);
-        "Java security providers."
+        "Java security providers. A fresh node refuses any."
     "principal.builder.class": Class = Is("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"), Any, Medium, PerBroker, NoEffect(reasons::PLUGIN);
         "Class that derives a connection's principal. Thalweg takes the principal from SASL or the client \
-         certificate, and otherwise uses `User:ANONYMOUS`."
+         certificate, and otherwise uses `User:ANONYMOUS`. A fresh node refuses any class but the default."
     "authorizer.class.name": String = Is(""), Any, Low, ReadOnly, Used;
         "`org.apache.kafka.metadata.authorizer.StandardAuthorizer`, the only supported class, enables ACLs. If \
          empty, all operations are allowed. Use the same value on all nodes."

@@ -24,11 +24,11 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "With `https`, a peer's certificate must match the name or address that this node connects to. Empty \
          disables the check."
     "ssl.engine.factory.class": Class = Unset, Any, Low, PerBroker, NoEffect(reasons::PLUGIN);
-        "Class that creates TLS engines."
+        "Class that creates TLS engines. A fresh node refuses any but Kafka's own."
     "ssl.key.password": Password = Unset, Any, Medium, PerBroker, Used;
         "Password of the private key in a PEM store."
     "ssl.keymanager.algorithm": String = Is("SunX509"), Any, Medium, PerBroker, NoEffect(reasons::JVM);
-        "Java key manager algorithm."
+        "Java key manager algorithm. A fresh node refuses any but Java's own."
     "ssl.keystore.certificate.chain": Password = Unset, Any, Medium, PerBroker, Used;
         "Certificate chain as inline PEM, instead of a file."
     "ssl.keystore.key": Password = Unset, Any, Medium, PerBroker, Used;
@@ -52,7 +52,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "ssl.secure.random.implementation": String = Unset, Any, Low, PerBroker, NoEffect(reasons::JVM);
         "Java random generator."
     "ssl.trustmanager.algorithm": String = Is("PKIX"), Any, Medium, PerBroker, NoEffect(reasons::JVM);
-        "Java trust manager algorithm."
+        "Java trust manager algorithm. A fresh node refuses any but Java's own."
     "ssl.truststore.certificates": Password = Unset, Any, Medium, PerBroker, Used;
         "Trusted certificates as inline PEM, instead of a file."
     "ssl.truststore.location": String = Unset, Any, Medium, PerBroker, Used;

@@ -3,6 +3,7 @@
 mod altering;
 mod describing;
 mod groups;
+mod ignored;
 mod kafka_tables;
 mod loading;
 mod page;
