@@ -62,7 +62,7 @@ impl MultiRaft {
     }
 
     /// Closes a group. Later calls of `persisted` for it are ignored. If this node led it, the next readies carry
-    /// heartbeats that wake the followers, so that they elect another leader.
+    /// heartbeats that wake the followers, so that they elect another leader. A quiescent follower wakes its leader.
     pub fn close(&mut self, group: GroupId) {
         if let Some(it) = self.groups.remove(&group) {
             let messages = it.closing_heartbeats();

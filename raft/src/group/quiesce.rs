@@ -146,9 +146,14 @@ impl Group {
     }
 
     /// The last heartbeats of a leader whose replica is closing. They wake the followers, which would otherwise never
-    /// notice that it is gone.
+    /// notice that it is gone. A quiescent follower wakes its leader instead: an empty replica may replace it, which has
+    /// no term to announce itself with.
     pub(crate) fn closing_heartbeats(&self) -> Vec<PeerMessage> {
         if !self.is_leader() {
+            let leader = self.node.raft.leader_id;
+            if self.is_quiescent() && leader != raft::INVALID_ID {
+                return vec![self.new_message(PeerMessageKind::HeartbeatResponse, leader)];
+            }
             return Vec::new();
         }
         let others = self.node.raft.prs().iter().filter(|(id, _)| **id != self.node.raft.id);

@@ -198,5 +198,5 @@ macro_rules! scripts {
 
 scripts! {
     check_quorum conflict durable_members election lagging leader_transfer learner membership node_down
-    persistence prevote quiesce quiesce_wake replication restart slow_disk snapshot snapshot_members
+    persistence prevote quiesce quiesce_close quiesce_wake replication restart slow_disk snapshot snapshot_members
 }
