@@ -14,9 +14,9 @@ const fn runs_needed(event: Count) -> usize {
 
     let Count::Overflowed(limit) = event else { return 50 };
     match limit {
-        // These need a coincidence on one core, and are too rare to be demanded.
-        L::Splices | L::Rewinds => usize::MAX,
-        L::PendingCuts | L::GroupCommits | L::StoreRequests | L::MirrorSliceBytes => 1000,
+        // Two rewinds seldom meet on one core.
+        L::Rewinds => usize::MAX,
+        L::Splices | L::PendingCuts | L::GroupCommits | L::StoreRequests | L::MirrorSliceBytes => 1000,
         L::RepairAnswerBytes
         | L::RepairSearches
         | L::Shipments

@@ -12,10 +12,10 @@ use crate::seen::{Count, Seen};
 /// The values that a run's few records exceed, and with which it still ends in time.
 const fn small_values(limit: Limit) -> RangeInclusive<u64> {
     match limit {
-        Limit::AppendBytes => 1..=2000,
+        // With less, a follower that reads from the disk gains too slowly on a busy controller.
+        Limit::AppendBytes | Limit::FollowerReadBytes => 2000..=4000,
         Limit::AppendsInFlight => 1..=4,
         Limit::FollowerReads => 1..=2,
-        Limit::FollowerReadBytes => 200..=4000,
         Limit::WalFiles => 3..=4,
         Limit::WalWrites => 1..=2,
         Limit::DirectWrites => 1..=1,

@@ -80,9 +80,10 @@ impl Fault {
             Self::Storage(PlantedBug::UncheckedHeaders) => usual.opening(openings::corrupt_header),
             Self::Storage(PlantedBug::UncheckedIndexes) => usual.opening(openings::corrupt_index),
             Self::Storage(PlantedBug::UncheckedShipments) => usual.opening(openings::corrupt_shipment),
-            Self::Storage(PlantedBug::ConfirmedReferences | PlantedBug::EntriesWithoutTerms) => {
-                usual.every(200, Run::crash)
+            Self::Storage(PlantedBug::ConfirmedReferences) => {
+                usual.without(Feature::Transactions).opening(openings::torn_direct_appends)
             }
+            Self::Storage(PlantedBug::EntriesWithoutTerms) => usual.every(200, Run::crash),
             Self::BelievedSyncs => usual.every(100, Run::fail_sync),
             Self::DiscardedLogs => usual.hazards(corrupts_any_byte).without(Feature::Caching).every(20, Run::corrupt),
             Self::IgnoredIncarnations | Self::UnrestoredReplicas => {

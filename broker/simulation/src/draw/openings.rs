@@ -9,7 +9,7 @@ use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_raft_types::GroupId;
 use uuid::Uuid;
 
-use super::{Draw, Features};
+use super::Draw;
 use crate::client::Client;
 use crate::disturbances::Hazards;
 use crate::faults;
@@ -24,6 +24,8 @@ pub(super) type Opening = fn(&mut Run) -> Verdict;
 const TOPIC: &str = "opened";
 const TOPIC_ID: Uuid = Uuid::from_u64_pair(u64::MAX, 0);
 const REPLICAS: [i32; 3] = [0, 1, 2];
+/// The host of a sole replica.
+const HOST: usize = 3;
 const SEGMENT_BYTES: u64 = 1000;
 /// Enough for a failed host to be noticed and replaced as a leader.
 const ELECTION_ROUNDS: usize = 40;
@@ -227,10 +229,36 @@ pub(super) fn batch_in_one_follower(run: &mut Run) -> Verdict {
     run.calm_rounds(ELECTION_ROUNDS)
 }
 
+/// A host loses power right after a write of its write-ahead log, while direct appends may still be in flight.
+pub(super) fn torn_direct_appends(run: &mut Run) -> Verdict {
+    const POWER_CUTS: usize = 12;
+    const PRODUCERS: usize = 8;
+    const POLLS_MAX: usize = 1000;
+
+    let subject = Subject::create(run, &[HOSTS[HOST].0], Cleanup::Never.configs(1 << 20))?;
+    for _ in 0..POWER_CUTS {
+        let wal = run.leader(subject.group).unwrap().store.wal().clone();
+        run.machines[HOST].slow_down(60);
+        for _ in 0..=run.below(4) {
+            for _ in 0..PRODUCERS {
+                let mut client = run.new_client(subject.clients[0].history);
+                run.produce(&mut client)?;
+            }
+            let before = wal.durable();
+            (0..POLLS_MAX).take_while(|_| wal.durable() == before).try_for_each(|_| run.write(HOST, Some(1)))?;
+        }
+
+        drop(wal);
+        run.end_process(HOST, true)?;
+        run.end_faults();
+        run.until("a host does not return", |run| Ok(run.is_healthy()))?;
+    }
+    Ok(())
+}
+
 /// Short-lived processes leave writes in flight to the files of the write-ahead log. They land after a later process has
 /// used those files again.
 pub(super) fn late_writes(run: &mut Run) -> Verdict {
-    const HOST: usize = 3;
     const SHORT_LIVES: usize = 16;
     const NEVER: u64 = 1 << 40;
 
@@ -259,7 +287,7 @@ pub(super) fn late_writes(run: &mut Run) -> Verdict {
 fn the_broker_survives_every_opening() {
     for fault in faults::all() {
         if let Some(opening) = fault.needs().opening {
-            assert_eq!(run(&Draw::plain(1, Features::default()), opening), Ok(()), "the opening of {fault:?}");
+            assert_eq!(run(&Draw::plain(1, fault.needs().features), opening), Ok(()), "the opening of {fault:?}");
         }
     }
 }

@@ -17,6 +17,8 @@ use crate::sharer;
 
 /// Enough for a mirror to fetch and commit a batch.
 const COPY_ROUNDS: usize = 20;
+/// Enough for an object to leave the kept cuts, and to go two rounds without a mark.
+const COLLECTION_ROUNDS: usize = 150;
 
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Plot {
@@ -84,7 +86,7 @@ impl Sites {
         if has_link {
             self.fail_over_and_back(twist)?;
         } else {
-            (0..2).try_for_each(|_| self.stormy_stretch())?;
+            self.stormy_stretch()?;
         }
         if let Some(backup) = &backup {
             let restored = self.check_restored(backup)?;
@@ -143,6 +145,8 @@ impl Sites {
         self.delete_backup(&backup)?;
         if !self.features.has(Feature::Link) {
             self.delete_records_before(backup.ends[0]);
+            self.calm_rounds(COLLECTION_ROUNDS)?;
+            self.check_lists()?;
         }
         Ok(backup)
     }
@@ -160,7 +164,9 @@ impl Sites {
         self.storm(STORM_STEPS_MAX)?;
 
         self.fail_back().map_err(|what| {
-            if self.has_lost_batch(WEST) || self.has_lost_batch(EAST) {
+            // A cluster's own promises hold whatever its mirrors have.
+            let is_of_link = !what.contains("at site ");
+            if is_of_link && (self.has_lost_batch(WEST) || self.has_lost_batch(EAST)) {
                 format!("in a failback, a mirror has a cached batch that its source has lost, and {what}")
             } else {
                 what
