@@ -16,14 +16,17 @@ const fn runs_needed(event: Count) -> usize {
     match limit {
         // Two rewinds seldom meet on one core.
         L::Rewinds => usize::MAX,
-        L::Splices | L::PendingCuts | L::GroupCommits | L::StoreRequests | L::MirrorSliceBytes => 1000,
+        L::PendingCuts => 2000,
+        L::Splices | L::ColdSnapshots | L::GroupCommits | L::StoreRequests | L::MirrorSliceBytes => 1000,
         L::RepairAnswerBytes
         | L::RepairSearches
         | L::Shipments
         | L::Deliveries
         | L::ShippedFiles
         | L::Pieces
-        | L::ColdSnapshots
+        | L::RecoveryReads
+        | L::BulkReadBytes
+        | L::Timeouts
         | L::Lanes
         | L::Sightings
         | L::SetAsideBytes
