@@ -4,6 +4,7 @@ pub mod admin;
 mod allocator;
 pub mod append;
 pub mod audit;
+pub mod clocks;
 pub mod cluster;
 pub mod controller;
 pub mod coordination;

@@ -2,6 +2,7 @@
 
 mod caching;
 pub(crate) mod client;
+mod clocks;
 mod closest;
 mod controller;
 mod dead_letters;

@@ -43,6 +43,14 @@ groups:
           summary: Node {{ $labels.instance }} gets no response from node {{ $labels.node }}, which is running.
           runbook: monitoring/runbooks.md#thalwegpeerlinkfailing
 
+      - alert: ThalwegClockDisagrees
+        expr: thalweg_clock_disagrees == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of {{ $labels.instance }} does not agree with most nodes', so its deletions by age wait.
+          runbook: monitoring/runbooks.md#thalwegclockdisagrees
+
       - alert: ThalwegControllerLeaderless
         expr: min by (cluster) (thalweg_metadata_leaderless) == 1
         for: 1m

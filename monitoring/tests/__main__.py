@@ -33,6 +33,7 @@ ROUNDS: list[list[Scenario]] = [
     [clients.few_open_files],
     [nodes.crash_loop],
     [nodes.blocked_peer_port],
+    [nodes.wrong_clock],
     [drives.rotten_byte],
     [drives.mistaken_settings],
     [drives.dead_drive],

@@ -53,6 +53,7 @@ class Node:
         self.drives = [Drive(f"{number}{letter}") for letter in drives]
         self.keystore = WORK / f"node-{number}.pem"
         self.further_settings: dict[str, object] = {}
+        self.environment: list[str] = []
         STORE.mkdir(exist_ok=True)
         self.issue_certificate(days=365)
         self.start()
@@ -71,7 +72,7 @@ class Node:
         }
         settings |= self.further_settings
         overrides = [word for key, value in settings.items() for word in ("--override", f"{key}={value}")]
-        self.process = spawn(f"node-{self.id}", "thalwegd", *overrides)
+        self.process = spawn(f"node-{self.id}", "env", *self.environment, "thalwegd", *overrides)
 
     def get(self, path: str) -> str:
         with urlopen(f"http://{self.instance}{path}", timeout=PATIENCE_SECONDS) as response:

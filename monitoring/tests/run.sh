@@ -34,6 +34,7 @@ apt_get() {
 
 packages=()
 want() { command -v "$1" > /dev/null || packages+=("$2"); }
+want cc build-essential
 want ip iproute2
 want nft nftables
 want mkfs.ext4 e2fsprogs

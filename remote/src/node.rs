@@ -258,7 +258,7 @@ impl<S: Site> Node<S> {
             waiting_bytes: uploaded.map(|it| it.waiting_bytes).sum(),
             restored: seeded(false),
             restoring: seeded(true),
-            cut_age_ms: self.shared.cut_ms.get().map(|at| (site.date_ms() - at).max(0).unsigned_abs()),
+            cut_age_ms: self.shared.cut_ms.get().map(|at| site.date_ms().abs_diff(at)),
             problems: self.shared.problems.borrow().iter().map(|(subject, why)| format!("{subject}: {why}")).collect(),
             partitions: partitions.collect(),
         }
@@ -267,7 +267,7 @@ impl<S: Site> Node<S> {
     /// On the controller's leader: the age of the newest cut, or else the time for which it has led without one.
     pub fn unsaved_for(&self) -> Option<Duration> {
         let (site, began) = (&self.shared.site, self.lead.borrow().as_ref()?.0.began);
-        let age = self.shared.cut_ms.get().map(|at| Duration::from_millis((site.date_ms() - at).max(0).unsigned_abs()));
+        let age = self.shared.cut_ms.get().map(|at| Duration::from_millis(site.date_ms().abs_diff(at)));
         Some(age.unwrap_or_else(|| site.now() - began))
     }
 

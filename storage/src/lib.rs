@@ -12,6 +12,7 @@ pub mod log;
 pub mod object;
 mod rope;
 pub mod store;
+pub mod time;
 pub mod types;
 pub mod wal;
 

@@ -5,10 +5,10 @@
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_protocol::KafkaOffset;
 
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
@@ -202,11 +202,11 @@ struct Inner {
     space_check_interval_bytes: Cell<u64>,
     space_check_wanted: Signal,
     /// No replica leaves a full drive before this time.
-    relief_due: Cell<TimestampMs>,
+    relief_due: Cell<Instant>,
     producer_id_expiration_ms: Cell<i64>,
     /// The times of the next producer expiration and the next retention check.
-    producers_due: Cell<TimestampMs>,
-    retention_due: Cell<TimestampMs>,
+    producers_due: Cell<Instant>,
+    retention_due: Cell<Instant>,
     /// Counts the moves of logs to other directories.
     moves: Cell<u64>,
     /// One move at a time.

@@ -10,6 +10,7 @@ mod partition;
 mod script;
 mod shard;
 pub mod share;
+mod time;
 pub mod transaction;
 
 pub use codec::own;
@@ -19,6 +20,7 @@ pub use partition::partition_for;
 use shard::Phase;
 pub use shard::{Effects, Shard};
 use thalweg_protocol::error::ErrorCode;
+pub use time::{CLOCK_TOLERANCE_MS, MonotonicMs, Now};
 
 /// Maps a failed append to the error for the client, as Kafka's coordinators do.
 fn append_error(error: ErrorCode) -> ErrorCode {

@@ -83,3 +83,9 @@ pub(super) fn run_all(folder: &Path, count_min: usize, run: impl Fn(&str) -> Str
         }
     }
 }
+
+/// `clock step=MS agreed=no` sets the date, while no time passes.
+pub(super) fn set_clock(now: &mut crate::Now, command: &Command) {
+    now.date.0 += command.number("step", 0_i64);
+    now.is_agreed = command.text("agreed", "yes") == "yes";
+}

@@ -6,6 +6,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::effect::{AppendToken, Effect};
 use super::load::LoadError;
+use crate::{MonotonicMs, Now};
 
 /// The effects of one event.
 pub type Effects<S> = Vec<Effect<<S as Shard>::Response, <S as Shard>::Errand>>;
@@ -22,7 +23,7 @@ pub trait Shard: Sized + 'static {
     fn load(&mut self, batch: &[u8]) -> Result<(), LoadError>;
 
     /// Starts serving, after the log has been replayed.
-    fn loaded(&mut self, now: TimestampMs) -> Effects<Self>;
+    fn loaded(&mut self, now: Now) -> Effects<Self>;
 
     /// Fails all pending requests and drops the state, after leadership is lost.
     fn unload(&mut self) -> Effects<Self>;
@@ -31,7 +32,7 @@ pub trait Shard: Sized + 'static {
     fn placed(&mut self, _: AppendToken, _first: KafkaOffset) {}
 
     /// Reports the result of an append. Results must arrive in token order, which is log order.
-    fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Effects<Self>;
+    fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: Now) -> Effects<Self>;
 
     /// The batch that must commit before a response is sent that ends a producer, a transaction or a membership. Such a
     /// refusal writes nothing, so it could come from the old state of a shard that has a successor. The batch changes no
@@ -41,10 +42,10 @@ pub trait Shard: Sized + 'static {
     }
 
     /// The time of the next [`Self::tick`].
-    fn next_deadline(&self) -> Option<TimestampMs>;
+    fn next_deadline(&self) -> Option<MonotonicMs>;
 
     /// Runs the timers that are due. Early calls do nothing.
-    fn tick(&mut self, now: TimestampMs) -> Effects<Self>;
+    fn tick(&mut self, now: Now) -> Effects<Self>;
 
     /// Sets the maximum size of a batch in the shard's log.
     fn set_batch_size_max(&mut self, bytes: usize);

@@ -25,6 +25,9 @@ pub trait Host: Send + Sync {
 
     fn cluster_id(&self) -> &str;
 
+    /// Unix time. If this node's clock is wrong, it is that of the other nodes.
+    fn date_ms(&self) -> i64;
+
     /// Whether the node has begun to serve. Before that, the image is incomplete.
     fn is_ready(&self) -> bool;
 

@@ -1,10 +1,17 @@
-//! A host's clocks: a monotonic one with its own speed, and a wall clock that jumps.
+//! A host's clocks: a monotonic one with its own speed, and a wall clock that jumps. The broker's own code compares them.
 
 use std::time::Instant;
 
+use thalweg_broker::clocks::{self, ClockHost, Comparison, NodeClock};
+use thalweg_broker::replication::ReplicaHost as _;
+use thalweg_coordinator::Now;
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
-use thalweg_protocol::TimestampMs;
+use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_storage::io::sim::SimRandom;
+
+use super::faults::Fault;
+use super::network::{Answer, Question};
+use super::process::SimCore;
 
 /// The start time of every run.
 pub(super) const BEGIN: TimestampMs = TimestampMs(1_700_000_000_000);
@@ -23,8 +30,6 @@ pub(super) struct Clock {
 #[derive(Clone, Copy)]
 pub(super) struct Reading {
     pub(super) wall: TimestampMs,
-    /// The wall clock without its jumps, like `Core::now`.
-    pub(super) now: TimestampMs,
     pub(super) steady: Instant,
     pub(super) ticks: u32,
 }
@@ -42,11 +47,56 @@ impl Clock {
         let passed = RAFT_TICK_INTERVAL * self.ticks;
         let now = BEGIN.0 + i64::try_from(passed.as_millis()).unwrap();
         let wall = TimestampMs(now + self.ahead_ms);
-        Reading { wall, now: TimestampMs(now), steady: self.began + passed, ticks: self.ticks }
+        Reading { wall, steady: self.began + passed, ticks: self.ticks }
+    }
+
+    pub(super) fn set_ahead(&mut self, ahead_ms: i64) {
+        self.ahead_ms = ahead_ms;
     }
 
     /// Steps the wall clock forward or back.
     pub(super) fn jump(&mut self, random: &mut SimRandom) {
         self.ahead_ms = i64::try_from(random.below(2 * AHEAD_MAX_MS)).unwrap() - i64::try_from(AHEAD_MAX_MS).unwrap();
+    }
+}
+
+impl ClockHost for SimCore {
+    fn node_clock(&self) -> &NodeClock {
+        &self.node_clock
+    }
+
+    fn host_date(&self) -> TimestampMs {
+        self.clock.get().wall
+    }
+
+    fn other_nodes(&self) -> Vec<NodeId> {
+        if self.birth.fault == Fault::UncomparedClocks { Vec::new() } else { self.others() }
+    }
+
+    async fn ask_date(&self, node: NodeId) -> clocks::Answer {
+        match self.ask_peer(node, Question::Date).await {
+            Some(Answer::Date(date)) => clocks::Answer::Date(date),
+            _ => clocks::Answer::Silent,
+        }
+    }
+}
+
+impl SimCore {
+    /// Like `Core::now`.
+    pub(super) fn now(&self) -> Now {
+        let reading = self.clock.get();
+        let mut now = self.node_clock.judge(reading.steady, reading.wall);
+        if self.birth.fault == Fault::UncorrectedDates {
+            now.date = TimestampMs(self.started_at.0 + now.monotonic.0);
+        }
+        now
+    }
+
+    pub(super) async fn compare_clocks(self) {
+        let mut comparison = Comparison::default();
+        loop {
+            clocks::compare(&self, &mut comparison).await;
+            self.sleep(clocks::ROUND_INTERVAL).await;
+        }
     }
 }

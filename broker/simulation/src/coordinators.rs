@@ -13,12 +13,12 @@ use thalweg_broker::shards::{Coordinators, Hosted, PendingAppend, drive};
 use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC, Response};
 use thalweg_coordinator::share::{STATE_TOPIC as SHARE_TOPIC, ShareStateConfig, ShareStateShard};
 use thalweg_coordinator::transaction::{Marking, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard};
-use thalweg_coordinator::{Effects, ReplyToken, Shard, share};
+use thalweg_coordinator::{Effects, Now, ReplyToken, Shard, share};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Marker;
 use thalweg_protocol::transaction::EndRequest;
-use thalweg_protocol::{NodeId, PartitionIndex, ProducerId, TimestampMs};
+use thalweg_protocol::{NodeId, PartitionIndex, ProducerId};
 use thalweg_raft_types::GroupId;
 
 use super::draw::crowd::CHECK_INTERVAL_MS;
@@ -91,8 +91,8 @@ pub(super) struct MarkerFate {
 }
 
 impl ShardHost<GroupShard> for SimCore {
-    fn coordinator_time(&self) -> TimestampMs {
-        self.clock.get().now
+    fn coordinator_time(&self) -> Now {
+        self.now()
     }
 
     fn partition_of(&self, hosted: &Hosted<GroupShard>) -> Option<PartitionRef> {
@@ -119,8 +119,8 @@ impl ShardHost<GroupShard> for SimCore {
 }
 
 impl ShardHost<ShareStateShard> for SimCore {
-    fn coordinator_time(&self) -> TimestampMs {
-        self.clock.get().now
+    fn coordinator_time(&self) -> Now {
+        self.now()
     }
 
     fn partition_of(&self, hosted: &Hosted<ShareStateShard>) -> Option<PartitionRef> {
@@ -133,8 +133,8 @@ impl ShardHost<ShareStateShard> for SimCore {
 }
 
 impl ShardHost<TransactionShard> for SimCore {
-    fn coordinator_time(&self) -> TimestampMs {
-        self.clock.get().now
+    fn coordinator_time(&self) -> Now {
+        self.now()
     }
 
     fn partition_of(&self, hosted: &Hosted<TransactionShard>) -> Option<PartitionRef> {
@@ -261,7 +261,7 @@ impl SimCore {
         &self,
         of: &Coordinators<S>,
         group: GroupId,
-        handle: impl FnOnce(&mut S, ReplyToken, TimestampMs) -> Effects<S> + 'static,
+        handle: impl FnOnce(&mut S, ReplyToken, Now) -> Effects<S> + 'static,
     ) -> Option<oneshot::Receiver<S::Response>>
     where
         Self: ShardHost<S>,
@@ -269,7 +269,7 @@ impl SimCore {
         let (core, hosted) = (self.clone(), of.get(group)?);
         let (token, answer) = hosted.expect();
         let asked = move |core: &Self, hosted: &Rc<Hosted<S>>| {
-            let effects = handle(&mut hosted.shard.borrow_mut(), token, core.clock.get().now);
+            let effects = handle(&mut hosted.shard.borrow_mut(), token, core.now());
             drive::act_on(core, hosted, effects);
         };
         if hosted.loaded.get() {
@@ -332,7 +332,7 @@ impl SimCore {
         let asked = self.shards.asked.borrow_mut().remove(&fate.id);
         if let Some(Asked { hosted, marking, partition, .. }) = asked {
             let marked = vec![(partition, fate.result)];
-            let effects = hosted.shard.borrow_mut().marked(&marking, marked, self.clock.get().now);
+            let effects = hosted.shard.borrow_mut().marked(&marking, marked, self.now());
             drive::act_on(self, &hosted, effects);
         }
     }

@@ -41,6 +41,10 @@ pub(super) enum Fault {
     TrustedFollowers,
     /// DeleteRecords moves only the leader's log start.
     LocalDeletes,
+    /// Each node believes its own clock.
+    UncomparedClocks,
+    /// Coordinators count their dates from the clock at their process's start.
+    UncorrectedDates,
     /// A snapshot carries no producer state.
     SnapshotsWithoutProducers,
     /// A recovered partition stays at one replica.
@@ -56,7 +60,7 @@ pub(super) enum Fault {
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 29] = [
+const ALL: [Fault; 32] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -73,6 +77,9 @@ const ALL: [Fault; 29] = [
     Fault::UnmarkedAbsences,
     Fault::TrustedFollowers,
     Fault::LocalDeletes,
+    Fault::UncomparedClocks,
+    Fault::UncorrectedDates,
+    Fault::Storage(PlantedBug::RememberedCutoffs),
     Fault::SnapshotsWithoutProducers,
     Fault::UnrestoredReplicas,
     Fault::IgnoredGenerations,
@@ -109,6 +116,8 @@ impl Fault {
             Self::IgnoredIncarnations => &["runs its earlier incarnation"],
             Self::TrustedFollowers => &["in sync with"],
             Self::LocalDeletes => &["deleted was up to"],
+            Self::UncomparedClocks | Self::Storage(PlantedBug::RememberedCutoffs) => &["which nobody asked for"],
+            Self::UncorrectedDates => &["after a corrected clock"],
             Self::SnapshotsWithoutProducers => &["is refused at sequence", "ends with"],
             Self::IgnoredGenerations => &["raft group 0 rejected a message", "commits something else"],
             Self::TrustedSeats => &["votes as a founder again"],

@@ -64,6 +64,7 @@ impl Run {
         for machine in &mut self.machines {
             machine.slow_down(0);
             machine.down_until = 0;
+            machine.clock.set_ahead(0);
             machine.disk.change_faults(|faults| faults.syncs_until_loss = None);
             if machine.room == Room::Nearly {
                 machine.leave_room(Room::Plenty, &mut self.random);

@@ -10,7 +10,7 @@ use thalweg_broker::replication::Request;
 use thalweg_broker::replication::notices::LeaderNotice;
 use thalweg_broker::replication::recovery::Holding;
 use thalweg_model::metadata::{Command, Generation};
-use thalweg_protocol::NodeId;
+use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::PeerMessage;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
@@ -34,6 +34,7 @@ pub(super) enum Payload {
 pub(super) enum Question {
     Replica(Request),
     Holding(GroupId),
+    Date,
     /// For the controller's leader.
     Commands(Vec<Command>),
     Metadata,
@@ -46,6 +47,7 @@ pub(super) enum Question {
 pub(super) enum Answer {
     Bytes(Result<Bytes, String>),
     Holding(Holding),
+    Date(TimestampMs),
     /// The image version that includes the commands.
     Applied(u64),
     Metadata(MetadataHere),

@@ -28,7 +28,7 @@ impl Process {
     /// `ended` are the connections that ended: inbound ones, and outbound ones.
     pub(super) fn tick(&mut self, clock: Reading, ended: (Vec<NodeId>, Vec<NodeId>)) {
         let node = self.first();
-        node.disk.set_wall_clock(clock.wall);
+        node.disk.set_clocks(clock.steady, clock.wall);
         node.clock.set(clock);
         let later = node.timers.borrow_mut().split_off(&(clock.ticks + 1, 0));
         node.timers.replace(later).into_values().for_each(|sleeper| _ = sleeper.send(()));
@@ -92,6 +92,7 @@ impl Process {
                 Question::Replica(request) => Some(Answer::Bytes(request.answer(&core, asker).await)),
                 Question::Holding(_) if core.is_paused.get() => Some(Answer::Holding(Holding::Unknown)),
                 Question::Holding(group) => Some(Answer::Holding(holding(&core, group))),
+                Question::Date => Some(Answer::Date(core.clock.get().wall)),
                 Question::Commands(commands) => core.propose_commands(&commands).await.map(Answer::Applied),
                 Question::Metadata => Some(Answer::Metadata(recovery::describe(&core).await)),
                 Question::Promise(generation) => Some(Answer::Promise(recovery::promise(&core, generation))),

@@ -13,6 +13,7 @@ use futures::channel::oneshot;
 use futures::executor::{LocalPool, LocalSpawner};
 use futures::future::{Either, select};
 use futures::task::LocalSpawnExt as _;
+use thalweg_broker::clocks::NodeClock;
 use thalweg_broker::controller::recovery::{Generations, Lineage};
 use thalweg_broker::controller::{self, Controller, GROUP};
 use thalweg_broker::partition::PartitionRef;
@@ -83,6 +84,9 @@ pub(super) struct Node {
     pub(super) is_migrating: Cell<bool>,
     pub(super) liveness: RefCell<Liveness>,
     pub(super) clock: Cell<Reading>,
+    pub(super) node_clock: Arc<NodeClock>,
+    /// By the host's wall clock.
+    pub(super) started_at: TimestampMs,
     /// Sleeping tasks, by the tick at which they wake.
     pub(super) timers: RefCell<BTreeMap<(u32, u64), oneshot::Sender<()>>>,
     pub(super) requests: RefCell<BTreeMap<u64, oneshot::Sender<Answer>>>,
@@ -291,7 +295,7 @@ impl SimCore {
 
 impl Process {
     pub(super) fn start(birth: Birth, disk: &SimDisk, clock: Reading) -> Result<Self, StorageError> {
-        disk.set_wall_clock(clock.wall);
+        disk.set_clocks(clock.steady, clock.wall);
         let mut pool = LocalPool::new();
         if birth.has_spare {
             // The list of owners is on every drive.
@@ -315,6 +319,8 @@ impl Process {
             is_migrating: Cell::default(),
             liveness: RefCell::default(),
             clock: Cell::new(clock),
+            node_clock: Arc::new(NodeClock::new(clock.steady)),
+            started_at: clock.wall,
             timers: RefCell::default(),
             requests: RefCell::default(),
             failure: RefCell::default(),
@@ -328,6 +334,7 @@ impl Process {
         });
         let mut process = Self { pool, cores: Vec::new() };
         for (id, (store, recovered)) in opened.into_iter().enumerate() {
+            store.set_date_check(node.node_clock.date_check());
             let raft = MultiRaft::new(RaftConfig::new(birth.node, birth.seed));
             let core = SimCore(Rc::new(CoreState {
                 node: Rc::clone(&node),
@@ -345,6 +352,7 @@ impl Process {
             process.cores.push(core);
         }
         process.cores.iter().for_each(|core| process.spawn_background(core));
+        process.first().spawn(process.first().clone().compare_clocks());
         process.open_controller()?;
         Ok(process)
     }

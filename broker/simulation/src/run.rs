@@ -14,7 +14,7 @@ use thalweg_storage::io::sim::SimRandom;
 
 use super::client::Client;
 use super::committer::Committer;
-use super::disturbances::{Corruption, Hazards};
+use super::disturbances::{Corruption, Hazards, WrongClocks};
 use super::draw::{Draw, Feature};
 use super::faults::Fault;
 use super::joining::{Asked, restore_voters, take_in};
@@ -482,12 +482,15 @@ pub(super) fn run(draw: &Draw) -> Result<Seen, String> {
     let mut run = draw.cluster(seed);
     let needs = fault.needs();
     needs.force_hazards(&mut run);
+    let mut clocks = WrongClocks::draw(seed, fault, run.hazards);
     for _ in 0..STEPS {
+        clocks.iter_mut().for_each(|clocks| clocks.disturb(&mut run));
         needs.provoke(&mut run)?;
         run.step().inspect_err(|_| tracing::debug!("failed{}", run.standing()))?;
     }
     run.heal()?;
     run.outlast_crowd()?;
+    clocks.iter_mut().try_for_each(|clocks| clocks.conclude(&mut run))?;
     run.model.seen.add(Count::ShareReads, run.sharer.reads);
     Ok(run.model.seen)
 }

@@ -46,6 +46,8 @@ pub enum Question {
     Elect(Vec<Election>),
     /// Get the quorum state. Sent to the controller's leader.
     Quorum,
+    /// Get the date of the host's clock. Sent only to nodes that know cluster level 6.
+    Date,
     /// Get the node's load. Carries the disk space of all nodes.
     Load(Vec<(i32, Space)>),
     /// A request from `thalweg` to the balancer. Sent to the controller's leader.
@@ -79,6 +81,8 @@ pub enum Reply {
     /// the outcome as unknown.
     Undecided,
     Quorum(QuorumState),
+    /// Milliseconds of Unix time.
+    Date(i64),
     Load(NodeLoad),
     Admin(AdminReply),
     /// Groups that this node does not know yet.
@@ -217,6 +221,7 @@ impl Core {
                 let looked = self.on(CoreId::FIRST, |core| std::future::ready(core.look_at_quorum())).await;
                 looked.ok().flatten().map_or(Reply::NotController, Reply::Quorum)
             }
+            Question::Date => Reply::Date(crate::clocks::host_date().0),
             Question::Load(spaces) => {
                 self.shared.note_spaces(&spaces);
                 Reply::Load(super::balance::measure::measure_load(&self).await)
@@ -266,6 +271,14 @@ fn done_or_refused(result: Result<(), String>) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_date_has_its_documented_bytes() {
+        assert_eq!(Question::Date.into_request(), Ok(PeerRequest::Question(r#""date""#.into())));
+
+        let response = PeerResponse::Answer(r#"{"date":1800000000000}"#.into());
+        assert_eq!(Reply::from_response(response), Ok(Reply::Date(1_800_000_000_000)));
+    }
 
     #[test]
     fn a_question_is_of_the_kind_that_it_is_said_to_be() {

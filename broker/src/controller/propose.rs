@@ -129,7 +129,7 @@ impl Core {
     fn propose_command(&self, command: &Command) -> Result<oneshot::Receiver<Applied>, ControllerError> {
         let controller = self.controller.as_ref().ok_or(ControllerError::NotController)?;
         let partition = self.partition(GROUP).ok_or(ControllerError::NotController)?;
-        controller.propose(self, &mut partition.borrow_mut(), command, self.now())
+        controller.propose(self, &mut partition.borrow_mut(), command, self.wall_clock())
     }
 }
 

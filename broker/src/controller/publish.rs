@@ -63,7 +63,7 @@ impl Core {
             matched: &matched,
             is_up: |id| node_id(id).is_some_and(|node| self.is_up(node)),
         };
-        Some(controller.watched.borrow_mut().look(&look, self.now()))
+        Some(controller.watched.borrow_mut().look(&look, self.wall_clock()))
     }
 
     /// Publishes the latest image to all cores, skipping intermediate ones.

@@ -86,7 +86,7 @@ async fn encrypt_stored(core: &Rc<Core>, controller: &Controller) -> Result<(), 
         }
         let log = core.partition(GROUP).filter(|_| controller.has_applied_all(core)).ok_or(ControllerError::Unheard)?;
         encrypt(&image, keys, &mut commands)?;
-        let propose = |command| controller.propose(&**core, &mut log.borrow_mut(), command, core.now());
+        let propose = |command| controller.propose(&**core, &mut log.borrow_mut(), command, core.wall_clock());
         let outcomes = commands.iter().map(propose).collect::<Result<Vec<_>, _>>()?;
         join_all(outcomes).await.into_iter().try_for_each(|it| it.map(drop)).map_err(|_| ControllerError::Unheard)?;
         tracing::info!(secrets = commands.len(), key = image.secrets_key, "encrypted stored secrets");

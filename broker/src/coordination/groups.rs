@@ -27,7 +27,6 @@ impl Kind for GroupShard {
         let seed = uuid::Uuid::new_v4().as_u64_pair().1;
         let mut shard = Self::new(core.group_config(group), seed).with_memory(Arc::clone(&core.shared.state_memory));
         shard.set_image(core.image());
-        shard.set_date_ahead(core.date_ahead_ms());
         shard
     }
 
@@ -49,17 +48,6 @@ impl Kind for GroupShard {
 }
 
 impl Core {
-    /// Runs periodically, because the host's clock may have been stepped.
-    pub(crate) fn tell_groups_the_date(&self) {
-        for hosted in self.coordination.groups.all() {
-            hosted.shard.borrow_mut().set_date_ahead(self.date_ahead_ms());
-        }
-    }
-
-    fn date_ahead_ms(&self) -> i64 {
-        self.wall_clock().0.saturating_sub(self.now().0)
-    }
-
     /// Applies changed broker settings to the group shards.
     pub(crate) fn take_group_settings(&self) {
         for hosted in self.coordination.groups.all() {

@@ -85,7 +85,8 @@ impl Core {
     /// Appends a marker directly to a partition of any topic.
     pub(super) fn append_end(&self, group: GroupId, end: &EndRequest, commit: bool) -> Result<Appending, ErrorCode> {
         let kind = if commit { Marker::Commit } else { Marker::Abort };
-        let appended = self.with_partition(group, |partition| partition.end_transaction(self, end, kind, self.now()));
+        let appended =
+            self.with_partition(group, |partition| partition.end_transaction(self, end, kind, self.wall_clock()));
         appended.unwrap_or(Err(ErrorCode::UnknownTopicOrPartition))
     }
 

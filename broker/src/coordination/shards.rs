@@ -6,9 +6,8 @@ use futures::channel::mpsc;
 use thalweg_coordinator::group::GroupShard;
 use thalweg_coordinator::share::ShareStateShard;
 use thalweg_coordinator::transaction::TransactionShard;
-use thalweg_coordinator::{Effects, ReplyToken, Shard};
+use thalweg_coordinator::{Effects, Now, ReplyToken, Shard};
 use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARD_RETRY_INTERVAL};
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::sleep;
@@ -34,7 +33,7 @@ pub trait Kind: Shard {
 }
 
 impl<S: Kind> ShardHost<S> for Rc<Core> {
-    fn coordinator_time(&self) -> TimestampMs {
+    fn coordinator_time(&self) -> Now {
         Core::now(self)
     }
 
@@ -60,7 +59,7 @@ impl Core {
     pub async fn ask_shard<S: Kind>(
         self: Rc<Self>,
         group: GroupId,
-        handle: impl FnOnce(&mut S, ReplyToken, TimestampMs) -> Effects<S>,
+        handle: impl FnOnce(&mut S, ReplyToken, Now) -> Effects<S>,
     ) -> Result<S::Response, ErrorCode> {
         let hosted = self.shard::<S>(group).await?;
         let (token, answer) = hosted.expect();
@@ -117,7 +116,7 @@ impl Core {
     pub(super) fn notify_shards<S: Kind>(
         self: &Rc<Self>,
         topic: &str,
-        handle: impl FnOnce(&mut S, TimestampMs) -> Effects<S> + Clone + 'static,
+        handle: impl FnOnce(&mut S, Now) -> Effects<S> + Clone + 'static,
     ) {
         let image = self.image();
         let partitions = image.topic(topic).into_iter().flat_map(|topic| &topic.partitions);
@@ -147,7 +146,7 @@ impl Core {
 
     async fn run_deadlines<S: Kind>(self: Rc<Self>) {
         loop {
-            S::of(&self).alarm.wait(|| self.now()).await;
+            S::of(&self).alarm.wait(|| self.now().monotonic).await;
             self.tick_all::<S>();
             // A deadline that is due again at once must not starve other tasks.
             sleep(DEADLINE_INTERVAL_MIN).await;

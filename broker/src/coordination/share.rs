@@ -238,7 +238,7 @@ impl Core {
     /// Releases acquisition locks as they expire.
     pub(super) async fn run_holds(self: Rc<Self>) {
         loop {
-            self.coordination.shares.alarm.wait(|| self.now()).await;
+            self.coordination.shares.alarm.wait(|| self.now().monotonic).await;
             self.end_holds();
             sleep(DEADLINE_INTERVAL_MIN).await;
             for hosted in self.coordination.shares.all() {
@@ -248,7 +248,7 @@ impl Core {
     }
 
     fn end_holds(self: &Rc<Self>) {
-        let now = self.now();
+        let now = self.now().monotonic;
         for hosted in self.coordination.shares.all() {
             if hosted.next_deadline().is_none_or(|deadline| deadline > now) {
                 continue;
@@ -281,7 +281,7 @@ impl Core {
     /// Deletes the share state of a deleted topic.
     pub(crate) fn forget_share_state(self: &Rc<Self>, topic: Uuid) {
         self.notify_shards(STATE_TOPIC, move |shard: &mut ShareStateShard, now| {
-            shard.delete(|key| key.topic == topic, None, now)
+            shard.delete(|key| key.topic == topic, None, now.date)
         });
     }
 }

@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::future;
-use thalweg_coordinator::ReplyToken;
 use thalweg_coordinator::transaction::{
     Effect, Marking, Response, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard, TransactionVersion,
 };
+use thalweg_coordinator::{Now, ReplyToken};
 use thalweg_model::CoreId;
 use thalweg_model::metadata::{ClusterImage, Command, features};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::{NodeId, PartitionIndex, TimestampMs};
+use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 
@@ -55,7 +55,7 @@ impl Core {
     pub async fn ask_with_producer_ids(
         self: Rc<Self>,
         group: GroupId,
-        handle: impl FnOnce(&mut TransactionShard, ReplyToken, TimestampMs) -> Vec<Effect>,
+        handle: impl FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect>,
     ) -> Result<Response, ErrorCode> {
         let hosted = self.shard::<TransactionShard>(group).await?;
         while hosted.shard.borrow().wants_producer_id() {

@@ -2,8 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
-use std::time::Instant;
 
+use thalweg_coordinator::Now;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::ClusterImage;
@@ -17,7 +17,6 @@ use thalweg_storage::store::Store;
 use super::Shared;
 use super::budgets::Budgets;
 use super::clients::Clients;
-use super::clock::{SteadyClock, wall_clock, wall_clock_ms};
 use super::mesh::Mesh;
 use super::view::MetadataView;
 use crate::cluster::LeadershipWork;
@@ -54,7 +53,6 @@ pub struct Core {
     pub(super) background: RefCell<Vec<Task<()>>>,
     /// The WAL's own I/O, which ends last.
     pub(super) log_io: Cell<Option<Task<()>>>,
-    clock: Cell<SteadyClock>,
 }
 
 impl Core {
@@ -82,23 +80,19 @@ impl Core {
             mesh,
             background: RefCell::default(),
             log_io: Cell::default(),
-            clock: Cell::new(SteadyClock::new(wall_clock(), Instant::now())),
             store,
             shared,
         }
     }
 
-    /// The time for timeouts, which never jumps. Callers pass it into sans-IO code.
-    pub fn now(&self) -> TimestampMs {
-        let mut clock = self.clock.get();
-        let now = clock.read(wall_clock(), Instant::now());
-        self.clock.set(clock);
-        now
+    /// Both kinds of time. Callers pass them into sans-IO code.
+    pub fn now(&self) -> Now {
+        self.shared.clock.now()
     }
 
-    /// The host's time, for comparisons with record timestamps.
+    /// The date for records, and for comparisons with their timestamps. A deletion needs [`Now::agreed_date`].
     pub fn wall_clock(&self) -> TimestampMs {
-        wall_clock_ms()
+        self.shared.clock.date()
     }
 
     pub fn cores(&self) -> impl Iterator<Item = CoreId> + use<> {

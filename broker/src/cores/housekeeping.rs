@@ -60,7 +60,6 @@ pub(super) async fn run_housekeeping(core: Rc<Core>) {
             refusals.tell(&core.shared.state_memory, Instant::now());
             crate::preflight::report_ignored_settings(&core.shared, &core.config());
         }
-        core.tell_groups_the_date();
         core.stock_producer_ids();
         replication::tick(&core);
         // The controller's leader caches the result for later requests.

@@ -2,7 +2,6 @@
 
 mod budgets;
 mod clients;
-mod clock;
 mod concerns;
 mod core;
 mod housekeeping;
@@ -16,7 +15,6 @@ mod stop;
 mod view;
 mod waiting;
 
-pub(crate) use self::clock::wall_clock_ms;
 pub use self::concerns::Concerns;
 pub use self::core::Core;
 pub use self::mesh::Stopping;

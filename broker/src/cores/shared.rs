@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Instant;
 
 use thalweg_host::Encryption;
 use thalweg_model::config::{Config, Ignored};
@@ -17,6 +18,7 @@ use uuid::Uuid;
 
 use super::Concerns;
 use crate::audit::Audit;
+use crate::clocks::NodeClock;
 use crate::cluster::ClusterIdentity;
 use crate::cluster::balance::Space;
 use crate::controller::recovery::Generations;
@@ -72,6 +74,7 @@ pub struct Shared {
     pub stopping: AtomicBool,
     /// The number of cores that have drained their requests during the shutdown.
     pub drained_cores: AtomicUsize,
+    pub clock: Arc<NodeClock>,
     pub concerns: Concerns,
     pub admission: Admission,
     pub(crate) services: Services,
@@ -199,6 +202,7 @@ impl Shared {
             starts_anew: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             drained_cores: AtomicUsize::new(0),
+            clock: Arc::new(NodeClock::new(Instant::now())),
             concerns: Concerns::default(),
             admission: Admission::new(config.cores),
             services: Services::new(&config),

@@ -125,6 +125,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
     let drives: Vec<_> =
         shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone(), shared.cores))).collect();
     let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone())).await;
+    store.set_date_check(shared.clock.date_check());
     let (mesh, receivers) = Mesh::new(id, ends);
     let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer));
     // This must come first: an earlier image would find no replicas and recreate them. A task spawned here starts at
@@ -221,7 +222,7 @@ impl Core {
                 partition: index,
                 dir: self.shared.place(LOG_TOPIC, index),
                 voters: cluster.first_members(self.shared.config.node_id).0,
-                created: self.now(),
+                created: self.wall_clock(),
                 ..LogDescriptor::default()
             };
             match lifecycle::create(self, GROUP, descriptor).await {
@@ -254,6 +255,7 @@ impl Core {
             // An unregistered node's image may lack the replicas that were last created here.
             return;
         }
+        crate::clocks::start(self).await;
         // Publish only after catching up. A partial image would make the cores delete replicas created later in the
         // log.
         self.in_background(Rc::clone(self).run_publisher());

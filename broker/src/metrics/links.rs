@@ -5,7 +5,7 @@ use thalweg_protocol::link::{PartitionStatus, Stage};
 
 use super::Metric;
 use super::series::Series;
-use crate::cores::{Shared, wall_clock_ms};
+use crate::cores::Shared;
 
 pub(super) fn report(series: &mut Series, shared: &Shared) {
     let image = shared.services.image.load();
@@ -33,7 +33,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared) {
             series.add(Metric::link_problems, own, progress.problems.len());
             series.add(Metric::link_stranded_records, own, progress.stranded.values().sum::<i64>());
             if let Some(cut_ms) = progress.cut_ms.filter(|_| *is_copying) {
-                let age_ms = wall_clock_ms().0.saturating_sub(cut_ms).max(0).unsigned_abs();
+                let age_ms = shared.clock.date().0.abs_diff(cut_ms);
                 series.add(Metric::link_cut_age_seconds, own, std::time::Duration::from_millis(age_ms));
             }
         }

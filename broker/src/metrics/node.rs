@@ -51,6 +51,7 @@ node_metrics! {
     brokers: Gauge = brokers;
     ignored_settings: Gauge = ignored_settings;
     wal_drive_missing_bytes: Gauge = wal_drive_missing_bytes;
+    clock_disagrees: Gauge = clock_disagrees;
     metadata_leaderless: Gauge = metadata_leaderless;
     metadata_recoveries: Gauge = metadata_recoveries;
     metadata_lost_votes: Gauge = metadata_lost_votes;

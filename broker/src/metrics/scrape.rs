@@ -67,7 +67,7 @@ pub(crate) async fn scrape(shared: Arc<Shared>, query: Query) -> String {
     unblock(move || {
         let mut text = gather(&shared, &query, asked).into_text();
         if query.prefixes.is_empty() {
-            text += &shared.telemetry.render(crate::cores::wall_clock_ms());
+            text += &shared.telemetry.render(shared.clock.now().monotonic);
         }
         drop(turn);
         text

@@ -145,6 +145,7 @@ metrics! {
         raft_awake_groups: Gauge[core], "Raft groups that tick because they have work in flight or a missing member";
         ignored_settings: Gauge[], "Settings about membership or identity that this node cannot honour";
         brokers: Gauge[], "Brokers registered in the cluster";
+        clock_disagrees: Gauge[], "1 while deletions by age wait, because this node's clock does not agree with most nodes'";
         cluster_topics: Gauge[], "Topics in the cluster";
         cluster_partitions: Gauge[], "Partitions in the cluster";
         cluster_reassigning_partitions: Gauge[], "Partitions in the cluster whose replicas are being moved";

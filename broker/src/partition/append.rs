@@ -80,17 +80,17 @@ impl Partition {
         let Sent { records, acks, guard, checked, admitted } = sent;
         let checks = self.check_linked(records, now).and_then(|()| self.check_writable(core, acks));
         if let Err(rejection) = checks.and_then(|()| self.check_memory(core, admitted)) {
-            return self.turn_away(records, now, rejection);
+            return self.turn_away(records, rejection);
         }
         if self.verifications.is_forgotten(guard) {
             let why = "leadership changed during transaction verification";
-            return self.turn_away(records, now, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
+            return self.turn_away(records, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
         }
         let checked = checked.map(|checked| checked.map(|valid| valid.appended_at(now)));
         let valid = match checked.unwrap_or_else(|| validate_produced(records, &self.rules, now)) {
             Ok(valid) => valid,
             Err(rejection) if rejection.code == ErrorCode::RequestTimedOut => {
-                return self.turn_away(records, now, rejection);
+                return self.turn_away(records, rejection);
             }
             Err(rejection) => return Produced::Rejected(rejection),
         };
@@ -101,9 +101,9 @@ impl Partition {
         if !self.knows_producer(&valid.header) {
             if !core.has_room_for_producer() {
                 let why = "the node has no memory for more idempotent producers; raise thalweg.state.memory.bytes";
-                return self.turn_away(records, now, ProduceRejection::new(ErrorCode::ThrottlingQuotaExceeded, why));
+                return self.turn_away(records, ProduceRejection::new(ErrorCode::ThrottlingQuotaExceeded, why));
             }
-            let first_sequence = self.turned_away.first_sequence(&valid.header, now);
+            let first_sequence = self.turned_away.first_sequence(&valid.header, self.log.borrow().instant());
             claim.lowest_sequence = claim.lowest_sequence.into_iter().chain(first_sequence).min();
         }
         let check = self.log.borrow().producers().check(&valid.header, claim);
@@ -125,7 +125,7 @@ impl Partition {
         if let Err(error) = self.propose_batch(core, valid.bytes, is_cached.then_some(now)) {
             // The cause may be temporary: a leadership transfer that can still fail, or too much uncommitted data.
             let rejection = ProduceRejection::new(ErrorCode::NotLeaderOrFollower, error.to_string());
-            return self.turn_away(records, now, rejection);
+            return self.turn_away(records, rejection);
         }
         if valid.header.attributes.is_transactional() {
             self.verifications.end(valid.header.producer_id);
@@ -150,11 +150,11 @@ impl Partition {
     }
 
     /// Rejects a batch for a temporary reason, and remembers the sequence of an unknown producer.
-    fn turn_away(&mut self, records: &Bytes, now: TimestampMs, rejection: ProduceRejection) -> Produced {
+    fn turn_away(&mut self, records: &Bytes, rejection: ProduceRejection) -> Produced {
         if let Ok(header) = BatchHeader::parse(records)
             && !self.knows_producer(&header)
         {
-            self.turned_away.note(&header, now);
+            self.turned_away.note(&header, self.log.borrow().instant());
         }
         Produced::Rejected(rejection)
     }

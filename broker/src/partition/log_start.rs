@@ -7,9 +7,12 @@ use super::Partition;
 impl Partition {
     /// The log start that this leader has yet to propose for its own retention.
     pub(crate) fn log_start_to_propose(&self) -> Option<KafkaOffset> {
-        let wanted = self.log.borrow().unreplicated_log_start().filter(|_| !self.awaits_seed())?;
-        (self.serves() && !self.log.borrow().is_rewinding() && wanted > self.replication.proposed_start)
-            .then_some(wanted)
+        let log = self.log.borrow();
+        if !self.serves() || self.awaits_seed() || log.is_rewinding() {
+            return None;
+        }
+
+        log.unreplicated_log_start().filter(|wanted| *wanted > self.replication.proposed_start)
     }
 
     pub(crate) fn note_proposed_log_start(&mut self, offset: KafkaOffset) {

@@ -8,25 +8,26 @@
 //! all producers.
 
 use std::collections::HashMap;
+use std::time::{Duration, Instant};
 
 use thalweg_protocol::records::BatchHeader;
-use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
+use thalweg_protocol::{ProducerEpoch, ProducerId};
 
 /// The limit per partition. Further producers are not tracked.
 const PRODUCERS_MAX: usize = 10_000;
 /// After this time the client has resent or abandoned the batch.
-const REMEMBERED_MS: i64 = 60_000;
+const REMEMBERED: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
 struct First {
     epoch: ProducerEpoch,
     sequence: i32,
-    refused_at: TimestampMs,
+    refused_at: Instant,
 }
 
 impl First {
-    fn counts(&self, now: TimestampMs) -> bool {
-        now.0 - self.refused_at.0 < REMEMBERED_MS
+    fn counts(&self, now: Instant) -> bool {
+        now < self.refused_at + REMEMBERED
     }
 }
 
@@ -36,7 +37,7 @@ pub(super) struct TurnedAway(HashMap<ProducerId, First>);
 
 impl TurnedAway {
     /// Records a rejected batch that the client will retry.
-    pub(super) fn note(&mut self, header: &BatchHeader, now: TimestampMs) {
+    pub(super) fn note(&mut self, header: &BatchHeader, now: Instant) {
         let (epoch, sequence) = (header.producer_epoch, header.base_sequence);
         match self.0.get_mut(&header.producer_id) {
             Some(first) if first.epoch > epoch => {}
@@ -57,7 +58,7 @@ impl TurnedAway {
     }
 
     /// The sequence that the producer of this batch has to begin with.
-    pub(super) fn first_sequence(&self, header: &BatchHeader, now: TimestampMs) -> Option<i32> {
+    pub(super) fn first_sequence(&self, header: &BatchHeader, now: Instant) -> Option<i32> {
         let first = self.0.get(&header.producer_id)?;
         (first.epoch == header.producer_epoch && first.counts(now)).then_some(first.sequence)
     }
@@ -75,6 +76,7 @@ impl TurnedAway {
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
+    use thalweg_protocol::TimestampMs;
     use thalweg_protocol::records::BatchBuilder;
 
     use super::*;
@@ -87,16 +89,16 @@ mod tests {
 
     #[test]
     fn the_lowest_sequence_of_the_newest_epoch_begins_for_a_while() {
-        let (mut turned_away, now) = (TurnedAway::default(), TimestampMs(5));
+        let (mut turned_away, now) = (TurnedAway::default(), Instant::now());
         for (epoch, sequence) in [(1, 8), (1, 3), (1, 9), (0, 1)] {
             turned_away.note(&batch(7, epoch, sequence), now);
         }
         let first = |turned_away: &TurnedAway, epoch, now| turned_away.first_sequence(&batch(7, epoch, 20), now);
         assert_eq!(first(&turned_away, 1, now), Some(3));
         assert_eq!(first(&turned_away, 2, now), None, "an epoch begins anew");
-        assert_eq!(first(&turned_away, 1, TimestampMs(5 + REMEMBERED_MS)), None);
-        turned_away.note(&batch(7, 1, 9), TimestampMs(4 + REMEMBERED_MS));
-        assert_eq!(first(&turned_away, 1, TimestampMs(5 + REMEMBERED_MS)), Some(3), "it was refused again");
+        assert_eq!(first(&turned_away, 1, now + REMEMBERED), None);
+        turned_away.note(&batch(7, 1, 9), now + REMEMBERED / 2);
+        assert_eq!(first(&turned_away, 1, now + REMEMBERED), Some(3), "it was refused again");
         turned_away.note(&batch(7, 2, 4), now);
         assert_eq!((first(&turned_away, 1, now), first(&turned_away, 2, now)), (None, Some(4)));
         turned_away.forget(ProducerId(7));
@@ -106,11 +108,12 @@ mod tests {
     #[test]
     fn only_so_many_are_remembered() {
         let mut turned_away = TurnedAway::default();
+        let now = Instant::now();
         for producer in 0..=PRODUCERS_MAX as i64 {
-            turned_away.note(&batch(producer, 0, 0), TimestampMs(0));
+            turned_away.note(&batch(producer, 0, 0), now);
         }
         assert_eq!(turned_away.0.len(), PRODUCERS_MAX);
-        turned_away.note(&batch(-2, 0, 0), TimestampMs(REMEMBERED_MS));
+        turned_away.note(&batch(-2, 0, 0), now + REMEMBERED);
         assert_eq!(turned_away.0.len(), 1, "the time of the others is over");
     }
 }

@@ -95,7 +95,7 @@ impl ReplicaHost for Rc<Core> {
     }
 
     fn timestamp(&self) -> TimestampMs {
-        self.now()
+        self.wall_clock()
     }
 
     fn unique_id(&self) -> u64 {

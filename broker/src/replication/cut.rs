@@ -7,7 +7,6 @@ use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
 use thalweg_coordinator::transaction::{STATE_TOPIC, TransactionShard};
 use thalweg_link::{HOLD_TIME_MAX, Selection};
 use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::link::{Bounds, CutStep, End, Stage, Survey};
 use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
@@ -33,7 +32,7 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
     let here = |topic: &str| replicas_of(host, &image, topic);
     match step {
         CutStep::Hold { id } => {
-            let until = TimestampMs(host.coordinator_time().0 + HOLD_TIME_MAX.as_millis() as i64);
+            let until = host.coordinator_time().monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
             let mut shards: Vec<_> = here(STATE_TOPIC).into_iter().filter_map(|it| host.transactions(it)).collect();
             shards.retain(|hosted| hosted.shard.borrow_mut().hold(*id, until));
             shards.iter().for_each(|hosted| host.note_deadline(hosted));

@@ -38,7 +38,9 @@ pub trait ReplicaHost: Host + Clone + 'static {
     /// The membership before the log's first entry, and the index from which this replica votes.
     fn first_members(&self, group: GroupId, descriptor: &LogDescriptor) -> (Membership, RaftIndex);
 
+    /// The monotonic clock, for deadlines.
     fn instant(&self) -> Instant;
+    /// The date for records. It may step in either direction.
     fn timestamp(&self) -> TimestampMs;
     /// A number that no earlier process on this node has returned.
     fn unique_id(&self) -> u64;

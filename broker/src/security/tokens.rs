@@ -19,8 +19,9 @@ pub async fn run_token_expiry(core: Rc<Core>) {
         if leader != Some(core.shared.config.node_id) {
             continue;
         }
-        let (image, now_ms) = (core.image(), core.wall_clock().0);
-        let expired = image.security.tokens.values().filter(|token| token.has_expired(now_ms));
+        let Some(date) = core.now().agreed_date() else { continue };
+        let image = core.image();
+        let expired = image.security.tokens.values().filter(|token| token.has_expired(date.0));
         let delete = |token_id: String| Command::from(SecurityChange::DeleteToken { token_id });
         let commands: Vec<Command> = expired.map(|token| delete(token.token_id.clone())).collect();
         if commands.is_empty() {

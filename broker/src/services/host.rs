@@ -35,6 +35,10 @@ impl Host for Shared {
         self.cluster_id()
     }
 
+    fn date_ms(&self) -> i64 {
+        self.clock.date().0
+    }
+
     fn is_ready(&self) -> bool {
         self.ready.load(Ordering::Acquire)
     }

@@ -1,7 +1,5 @@
 //! Checks a password or bearer token that arrived over HTTP, by the SASL mechanisms of a listener.
 
-use std::time::UNIX_EPOCH;
-
 use subtle::ConstantTimeEq as _;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::Principal;
@@ -21,7 +19,7 @@ pub(super) fn check(shared: &Shared, listener: usize, credentials: &Credentials)
             .then(|| Login { principal: Principal::user(user.as_str()), expires_ms: None }),
         Credentials::Bearer(token) => {
             sasl.session_of(Mechanism::OAuthBearer)?;
-            let now_ms = i64::try_from(UNIX_EPOCH.elapsed().ok()?.as_millis()).ok()?;
+            let now_ms = shared.clock.date().0;
             let claims = check_token(&sasl.bearer, token, &shared.provider_keys, now_ms)?;
             Some(Login { principal: Principal::user(claims.principal), expires_ms: Some(claims.expires_ms) })
         }

@@ -3,19 +3,19 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use thalweg_protocol::TimestampMs;
+use thalweg_coordinator::MonotonicMs;
 use thalweg_reactor::{Signal, within};
 
 /// Owned by one core. Callers report each new deadline. A postponed deadline still fires at its old time.
 #[derive(Default)]
 pub struct Alarm {
-    at: Cell<Option<TimestampMs>>,
+    at: Cell<Option<MonotonicMs>>,
     sooner: Signal,
 }
 
 impl Alarm {
     /// Moves the alarm to `deadline` if that is earlier.
-    pub fn set(&self, deadline: Option<TimestampMs>) {
+    pub fn set(&self, deadline: Option<MonotonicMs>) {
         let earliest = self.at.get();
         if let Some(deadline) = deadline.filter(|deadline| earliest.is_none_or(|earliest| *deadline < earliest)) {
             self.at.set(Some(deadline));
@@ -24,7 +24,7 @@ impl Alarm {
     }
 
     /// Resolves at the earliest deadline, and clears the alarm. The caller must set the remaining deadlines again.
-    pub async fn wait(&self, now: impl Fn() -> TimestampMs) {
+    pub async fn wait(&self, now: impl Fn() -> MonotonicMs) {
         loop {
             let seen = self.sooner.count();
             let Some(at) = self.at.get() else {

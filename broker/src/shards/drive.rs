@@ -5,9 +5,9 @@ use std::rc::Rc;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt as _;
 use futures::channel::{mpsc, oneshot};
-use thalweg_coordinator::{Effect, Effects, ReplyToken, Shard};
+use thalweg_coordinator::{Effect, Effects, Now, ReplyToken, Shard};
+use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::hosted::Fate;
 use super::{Hosted, PendingAppend};
@@ -16,8 +16,7 @@ use crate::partition::{Host, PartitionRef};
 
 /// The holder of shards and their partitions: a core, or a host of the simulation.
 pub trait ShardHost<S: Shard>: Host {
-    /// The current time. It never jumps.
-    fn coordinator_time(&self) -> TimestampMs;
+    fn coordinator_time(&self) -> Now;
     fn partition_of(&self, hosted: &Hosted<S>) -> Option<PartitionRef>;
     /// Executes an effect other than a reply or an append.
     fn run(&self, hosted: &Rc<Hosted<S>>, errand: S::Errand);
@@ -104,7 +103,7 @@ pub fn act_on<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effect
 fn reply<S: Shard>(host: &impl ShardHost<S>, hosted: &Hosted<S>, token: ReplyToken, response: Box<S::Response>) {
     let Some(sender) = hosted.take_sender(token) else { return };
     let is_alone = || host.partition_of(hosted).is_some_and(|partition| partition.borrow().is_sole_voter());
-    match S::barrier(&response, host.coordinator_time()).filter(|_| !is_alone()) {
+    match S::barrier(&response, host.coordinator_time().date).filter(|_| !is_alone()) {
         Some(batch) => {
             if let Some((_, fate)) = append(host, hosted, batch) {
                 let _unloaded = hosted.appends.unbounded_send(PendingAppend::Barrier(sender, response, fate));
@@ -125,7 +124,7 @@ fn append<S: Shard>(host: &impl ShardHost<S>, hosted: &Hosted<S>, batch: Bytes) 
 /// Runs the shard's timers that are due.
 pub fn tick<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
     let now = host.coordinator_time();
-    let due = hosted.shard.borrow().next_deadline().is_some_and(|deadline| deadline <= now);
+    let due = hosted.shard.borrow().next_deadline().is_some_and(|deadline| deadline <= now.monotonic);
     if due && hosted.loaded.get() {
         let effects = hosted.shard.borrow_mut().tick(now);
         act_on(host, hosted, effects);
@@ -146,7 +145,7 @@ mod tests {
     use futures::executor::LocalPool;
     use futures::task::LocalSpawnExt as _;
     use thalweg_coordinator::share::{Errand, ShareStateConfig, ShareStateShard};
-    use thalweg_protocol::PartitionIndex;
+    use thalweg_protocol::{PartitionIndex, TimestampMs};
     use thalweg_raft::ProposeError;
     use thalweg_raft_types::{GroupId, RaftIndex, Term};
     use thalweg_storage::io::sim::SimDisk;
@@ -186,8 +185,8 @@ mod tests {
     }
 
     impl ShardHost<ShareStateShard> for Quiet {
-        fn coordinator_time(&self) -> TimestampMs {
-            TimestampMs(0)
+        fn coordinator_time(&self) -> Now {
+            Now::default()
         }
 
         fn partition_of(&self, _: &Hosted<ShareStateShard>) -> Option<PartitionRef> {

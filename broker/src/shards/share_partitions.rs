@@ -5,11 +5,12 @@ use std::collections::HashMap;
 use std::rc::{Rc, Weak};
 
 use futures::channel::oneshot;
+use thalweg_coordinator::MonotonicMs;
 use thalweg_coordinator::share::StateKey;
 use thalweg_coordinator::share::partition::{GivenUp, KeptState, ShareLimits, SharePartition, StateChange};
 use thalweg_model::limits::DEAD_LETTERS_MEMORY_BYTES;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
+use thalweg_protocol::{LeaderEpoch, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Budget, Signal};
 
@@ -138,7 +139,7 @@ impl Hosted {
     }
 
     /// The earliest expiry of its acquisition locks.
-    pub fn next_deadline(&self) -> Option<TimestampMs> {
+    pub fn next_deadline(&self) -> Option<MonotonicMs> {
         self.with(|partition| partition.next_deadline()).ok().flatten()
     }
 

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::client_metrics::{INTERVAL_MS_DEFAULT, Property, Subscription};
 use thalweg_model::limits::{TELEMETRY_CLIENTS_MAX, TELEMETRY_SERIES_MAX};
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Compression;
 use thalweg_protocol::records::compression::decompress;
@@ -124,19 +124,19 @@ pub(super) struct Client {
     pub(super) about: About,
     pub(super) series: Series,
     wanted: Wanted,
-    last_get: Option<TimestampMs>,
-    last_push: Option<TimestampMs>,
+    last_get: Option<MonotonicMs>,
+    last_push: Option<MonotonicMs>,
     last_error: Option<ErrorCode>,
     has_ended: bool,
     /// Its place in the order of last contact.
-    seen: (TimestampMs, u64),
+    seen: (MonotonicMs, u64),
 }
 
 /// A bounded set of clients that evicts the least recently seen.
 #[derive(Debug, Default)]
 pub(super) struct Clients {
     by_id: HashMap<Uuid, Client>,
-    order: BTreeMap<(TimestampMs, u64), Uuid>,
+    order: BTreeMap<(MonotonicMs, u64), Uuid>,
     contacts: u64,
     series_count: usize,
 }
@@ -151,7 +151,7 @@ impl Clients {
         id: Uuid,
         about: About,
         subscriptions: &[Subscription],
-        now: TimestampMs,
+        now: MonotonicMs,
     ) -> Result<Wanted, ErrorCode> {
         let client = self.contact(id, about, subscriptions, now);
         let last = client.last_get.max(client.last_push);
@@ -173,7 +173,7 @@ impl Clients {
         about: About,
         push: &Push<'_>,
         subscriptions: &[Subscription],
-        now: TimestampMs,
+        now: MonotonicMs,
     ) -> Result<(), ErrorCode> {
         if push.id.is_nil() || push.id == Uuid::from_u128(1) {
             return Err(ErrorCode::InvalidRequest);
@@ -190,7 +190,7 @@ impl Clients {
     }
 
     /// Gets or creates a client, and resets it if its subscription changed.
-    fn contact(&mut self, id: Uuid, about: About, subscriptions: &[Subscription], now: TimestampMs) -> &mut Client {
+    fn contact(&mut self, id: Uuid, about: About, subscriptions: &[Subscription], now: MonotonicMs) -> &mut Client {
         self.contacts += 1;
         let seen = (now, self.contacts);
         if let Some(known) = self.by_id.get(&id) {
@@ -221,7 +221,7 @@ impl Clients {
     }
 
     /// Removes the clients that have been silent for too long.
-    pub(super) fn expire(&mut self, now: TimestampMs) {
+    pub(super) fn expire(&mut self, now: MonotonicMs) {
         let silent = |client: &Client| {
             let silence_ms = SILENCE_MS_MIN.max(3 * i64::from(client.wanted.interval_ms));
             now.0.saturating_sub(client.seen.0.0) > silence_ms
@@ -252,12 +252,12 @@ impl Client {
             last_push: None,
             last_error: None,
             has_ended: false,
-            seen: (TimestampMs::NONE, 0),
+            seen: (MonotonicMs::default(), 0),
         }
     }
 
     /// In Kafka's order (`ClientMetricsManager.validatePushRequest`).
-    fn check(&mut self, push: &Push<'_>, now: TimestampMs) -> Result<(), ErrorCode> {
+    fn check(&mut self, push: &Push<'_>, now: MonotonicMs) -> Result<(), ErrorCode> {
         if self.has_ended {
             return Err(ErrorCode::InvalidRequest);
         }

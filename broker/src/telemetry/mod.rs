@@ -11,8 +11,8 @@ mod series;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::client_metrics::{Subscription, Subscriptions};
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
@@ -43,7 +43,7 @@ impl Telemetry {
         subscriptions: &Subscriptions,
         id: Uuid,
         about: About,
-        now: TimestampMs,
+        now: MonotonicMs,
     ) -> Result<Wanted, ErrorCode> {
         let subscriptions = self.compiled(subscriptions);
         lock(&self.clients).get(id, about, &subscriptions, now)
@@ -58,14 +58,14 @@ impl Telemetry {
         subscriptions: &Subscriptions,
         about: About,
         push: &Push<'_>,
-        now: TimestampMs,
+        now: MonotonicMs,
     ) -> Result<(), ErrorCode> {
         let subscriptions = self.compiled(subscriptions);
         lock(&self.clients).push(about, push, &subscriptions, now)
     }
 
     /// Renders the pushed metrics as Prometheus text.
-    pub fn render(&self, now: TimestampMs) -> String {
+    pub fn render(&self, now: MonotonicMs) -> String {
         let mut clients = lock(&self.clients);
         clients.expire(now);
         page::render(&clients)

@@ -1,6 +1,7 @@
 //! Aborts the transactions that are open in fenced topics, so that none commits after another cluster has taken over.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use thalweg_admin::transactions;
 use thalweg_client::{Brokers as _, To, text};
@@ -11,30 +12,39 @@ use super::local::Local;
 use crate::{Result, Site as _};
 
 /// A transaction that has written all its records gets this long to commit.
-const GRACE_MS: i64 = 1000;
+const GRACE: Duration = Duration::from_secs(1);
 /// After this time from the fence on, all transactions have ended or timed out.
-const WATCH_MS: i64 = 15 * 60_000;
+const WATCH: Duration = Duration::from_secs(15 * 60);
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// When this node first saw each fence, by the fence's date. That date is from another clock, and gives no deadline.
+type Sightings = BTreeMap<i64, Instant>;
 
 /// Each node ends the transactions that it coordinates.
 pub(super) async fn run(site: &Local) {
+    let mut sightings = Sightings::new();
+
     loop {
-        let (image, now_ms) = (site.image(), site.date_ms());
+        let image = site.image();
         let fences = image.topics.values().filter_map(|topic| topic.fence.as_ref());
-        if !fences.into_iter().any(|fence| now_ms - fence.at_ms < WATCH_MS) {
+        let first_seen = |at_ms| sightings.get(&at_ms).copied().unwrap_or_else(|| site.now());
+        sightings = fences.map(|fence| (fence.at_ms, first_seen(fence.at_ms))).collect();
+
+        if sightings.values().all(|seen| site.now() >= *seen + WATCH) {
             site.pause(60 * INTERVAL).await;
             continue;
         }
-        if let Err(error) = abort(site, &image, now_ms).await {
+        if let Err(error) = abort(site, &image, &sightings).await {
             tracing::debug!(%error, "cannot abort the transactions of fenced topics; retrying");
         }
         site.sleep(INTERVAL).await;
     }
 }
 
-async fn abort(site: &Local, image: &ClusterImage, now_ms: i64) -> Result<()> {
+async fn abort(site: &Local, image: &ClusterImage, sightings: &Sightings) -> Result<()> {
     let is_fenced = |name: &str| {
-        image.topic(name).and_then(|topic| topic.fence.as_ref()).is_some_and(|fence| now_ms - fence.at_ms >= GRACE_MS)
+        let fence = image.topic(name).and_then(|topic| topic.fence.as_ref());
+        fence.and_then(|fence| sightings.get(&fence.at_ms)).is_some_and(|seen| site.now() >= *seen + GRACE)
     };
     let mut client = site.cluster.client().await?;
     let request = ListTransactionsRequest::default().with_state_filters(vec![text("Ongoing")]).with_duration_filter(-1);

@@ -31,6 +31,7 @@ const KEEP_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct Keys {
     known: RefCell<BTreeMap<Uuid, Key>>,
     kept_at: Cell<Option<Instant>>,
+    unused_since: RefCell<BTreeMap<PathBuf, Instant>>,
 }
 
 fn dirs(site: &Local) -> Vec<PathBuf> {
@@ -123,10 +124,18 @@ pub(super) async fn keep(site: &Local, image: &ClusterImage) {
         let _ = unseal(site, link).await;
     }
     site.keys.known.borrow_mut().retain(|id, _| used.contains(id));
+
+    let unused_before = site.keys.unused_since.take();
     for entry in dirs(site).iter().filter_map(|dir| fs::read_dir(dir).ok()).flatten().flatten() {
-        let age = entry.metadata().ok().and_then(|it| it.modified().ok()?.elapsed().ok());
-        if age > Some(UNUSED_TIME_MAX) && used.iter().all(|id| entry.file_name() != *id.to_string()) {
-            let _ = fs::remove_file(entry.path());
+        if used.iter().any(|id| entry.file_name() == *id.to_string()) {
+            continue;
         }
+
+        let path = entry.path();
+        let since = unused_before.get(&path).copied().unwrap_or_else(Instant::now);
+        if since.elapsed() > UNUSED_TIME_MAX {
+            let _ = fs::remove_file(&path);
+        }
+        site.keys.unused_since.borrow_mut().insert(path, since);
     }
 }

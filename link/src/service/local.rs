@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use thalweg_client::coordinator::Key;
 use thalweg_client::offsets::Moment;
-use thalweg_client::{Brokers as _, To, check, text, topic_name, wall_clock};
+use thalweg_client::{Brokers as _, To, check, text, topic_name};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Link};
 use thalweg_protocol::link::{Cut, CutStep, LinkReply, LinkRequest, NodeRequest, Progress, Survey};
@@ -141,7 +141,7 @@ impl Site for Local {
     }
 
     fn date_ms(&self) -> i64 {
-        wall_clock().0
+        self.broker.host().date_ms()
     }
 
     fn unique_id(&self) -> Uuid {

@@ -1,10 +1,12 @@
 """Nodes that die, restart or cannot be reached."""
 
+import signal
+import struct
 import time
 
 from ..applications import create_topic, producing, reading_schemas, register
 from ..site import Site
-from ..support import repeating, run
+from ..support import MONITORING, WORK, repeating, run
 
 
 def lost_nodes(site: Site) -> None:
@@ -34,6 +36,25 @@ def lost_nodes(site: Site) -> None:
                     alert.fires()
         for alert in without_one + without_two:
             alert.ends()
+
+
+def wrong_clock(site: Site) -> None:
+    node = site.nodes[3]
+    disagrees = site.alert("ClockDisagrees", instance=node.instance)
+
+    library = WORK / "shifted_clock.so"
+    run("cc", "-shared", "-fPIC", "-o", library, MONITORING.parent / "testkit/shifted_clock.c", "-ldl")
+    seconds_ahead = WORK / "seconds_ahead"
+    seconds_ahead.write_bytes(struct.pack("q", 600))
+
+    with node.stopped(signal.SIGTERM):
+        node.environment = [f"LD_PRELOAD={library}", f"SHIFTED_CLOCK_FILE={seconds_ahead}"]
+    disagrees.fires()
+
+    # The node has mapped the file, so it must not be truncated.
+    with seconds_ahead.open("r+b") as file:
+        file.write(struct.pack("q", 0))
+    disagrees.ends()
 
 
 def crash_loop(site: Site) -> None:

@@ -72,8 +72,9 @@ impl<S: Site> Lead<S> {
     pub(super) fn scheduled_backup(&self, collector: &Collector) -> Option<String> {
         let (site, backups) = (&self.shared.site, collector.backups.as_ref()?);
         let (interval, now_ms) = (site.settings().remote.backup_interval?, site.date_ms().unsigned_abs());
-        let last = backups.iter().rfind(|file| file.label.starts_with(SCHEDULED));
-        let is_due = last.is_none_or(|last| u128::from(now_ms.saturating_sub(last.round)) >= interval.as_millis());
+        // The name has the backup's date. Rounds never decrease, so they stay in the future after a clock was ahead.
+        let last_ms = backups.iter().rev().find_map(|file| file.label.strip_prefix(SCHEDULED)?.parse::<u64>().ok());
+        let is_due = last_ms.is_none_or(|last_ms| u128::from(now_ms.abs_diff(last_ms)) >= interval.as_millis());
         is_due.then(|| format!("{SCHEDULED}{now_ms}"))
     }
 

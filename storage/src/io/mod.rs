@@ -9,6 +9,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -70,6 +71,10 @@ pub trait Disk {
     fn sleep(&self, time: std::time::Duration) -> LocalBoxFuture<'_, ()>;
     /// The host's wall clock. On the simulated disk, the time set by [`sim::SimDisk::set_wall_clock`].
     fn wall_clock(&self) -> TimestampMs;
+    /// The monotonic clock, for deadlines.
+    fn instant(&self) -> Instant {
+        Instant::now()
+    }
     /// `None` for a real disk.
     #[cfg(debug_assertions)]
     fn planted(&self) -> Option<PlantedBug> {
@@ -108,6 +113,8 @@ pub enum PlantedBug {
     EntriesWithoutTerms,
     /// Recovery takes every reference for confirmed, so a torn direct append is damage.
     ConfirmedReferences,
+    /// A leader proposes the log start that retention found at an earlier time.
+    RememberedCutoffs,
 }
 
 /// An open file, read and written directly.

@@ -10,6 +10,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::task::Poll;
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -18,6 +19,7 @@ use thalweg_protocol::TimestampMs;
 
 use self::medium::{InodeId, Medium};
 use super::{Disk, DiskFile, DiskSpace, DmaBuffer, OpenMode, PlantedBug};
+use crate::time::after;
 
 mod links;
 mod medium;
@@ -91,9 +93,17 @@ impl SimDisk {
         change(&mut self.medium.borrow_mut().faults);
     }
 
-    /// Sets the time that [`Disk::wall_clock`] returns. It does not advance by itself.
+    /// Sets the time that [`Disk::wall_clock`] returns. A later one advances [`Disk::instant`] as much.
     pub fn set_wall_clock(&self, now: TimestampMs) {
-        self.medium.borrow_mut().wall_clock = now;
+        let passed_ms = now.0.saturating_sub(self.wall_clock().0);
+        self.set_clocks(after(self.instant(), passed_ms), now);
+    }
+
+    /// Sets each clock. Neither advances by itself.
+    pub fn set_clocks(&self, instant: Instant, wall_clock: TimestampMs) {
+        let mut medium = self.medium.borrow_mut();
+        medium.instant = instant;
+        medium.wall_clock = wall_clock;
     }
 
     /// Bytes of all files together.
@@ -220,6 +230,10 @@ impl Disk for SimDisk {
 
     fn sleep(&self, _time: std::time::Duration) -> LocalBoxFuture<'_, ()> {
         std::future::pending().boxed_local()
+    }
+
+    fn instant(&self) -> Instant {
+        self.medium.borrow().instant
     }
 
     fn wall_clock(&self) -> TimestampMs {

@@ -83,11 +83,6 @@ impl PartitionLog {
         }
     }
 
-    /// The log start that a leader must propose, because retention or an earlier release moved it on this replica only.
-    pub fn unreplicated_log_start(&self) -> Option<KafkaOffset> {
-        Some(self.log_start.max(self.expired_end)).filter(|start| *start > self.replicated_start)
-    }
-
     /// The highest log start that this replica has taken from committed entries since it was opened.
     pub fn replicated_log_start(&self) -> KafkaOffset {
         self.replicated_start

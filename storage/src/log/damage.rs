@@ -7,8 +7,9 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Instant;
 
-use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_protocol::KafkaOffset;
 
 use super::read::rules::Cursor;
 use super::repair::Splice;
@@ -62,7 +63,7 @@ pub(crate) struct Damage {
     pub(super) splices_begun: u32,
     pub(super) has_replayed_journal: bool,
     /// Compaction waits until this time, because a peer is reading the segments in pieces.
-    pub(super) served_until: Option<TimestampMs>,
+    pub(super) served_until: Option<Instant>,
 }
 
 /// The result of a survey that found damage.
@@ -72,7 +73,7 @@ pub(super) struct Findings {
     pub(super) extents: Vec<Extent>,
     /// The sum of the headers of the damaged batches, if the segment has checksums.
     pub(super) missing_sum: Option<u32>,
-    pub(super) surveyed_at: TimestampMs,
+    pub(super) surveyed_at: Instant,
 }
 
 /// Consecutive damaged batches of a segment.
@@ -185,7 +186,7 @@ impl PartitionLog {
     }
 
     /// Whether compaction must wait for a repair of this log, or of a peer that reads from it.
-    pub(crate) fn is_held_for_repair(&self, now: TimestampMs) -> bool {
+    pub(crate) fn is_held_for_repair(&self, now: Instant) -> bool {
         self.shared.damages.has(self.group) || self.damage.served_until.is_some_and(|until| now < until)
     }
 }

@@ -9,6 +9,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
+use std::time::Instant;
 
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
 
@@ -116,7 +117,7 @@ pub struct PartitionLog {
     pub(crate) log_start: KafkaOffset,
     /// The highest log start in the entries that were committed since this log was opened.
     replicated_start: KafkaOffset,
-    /// The end of the segments that retention found expired, and that wait for the leader to move the log start.
+    /// The end of the segments that the last retention check found expired. A leader checks them again.
     expired_end: KafkaOffset,
     /// The last entry that was removed or replaced by a snapshot. Raft can still query its term.
     pub(crate) compacted: LogPoint,
@@ -225,6 +226,11 @@ impl PartitionLog {
             self.expired_end = KafkaOffset::ZERO;
         }
         self.config = Rc::new(config);
+    }
+
+    /// The monotonic clock as of the store's last tick, for deadlines of many seconds.
+    pub fn instant(&self) -> Instant {
+        self.shared.instant()
     }
 
     pub fn hard_state(&self) -> HardState {

@@ -2,6 +2,7 @@
 //!
 //! The leader replicates the log start that its expired segments imply. A replica moves its own start without that
 //! entry in two cases: on a full drive, where it cannot accept entries, and in a cluster whose level lacks the entry.
+//! In every case, nothing expires by age while the node's clock disagrees with most nodes'.
 //!
 //! The store makes the log start durable in the write-ahead log before it deletes any file. A crash between the two
 //! steps leaves only unreferenced files.
@@ -13,6 +14,8 @@ use super::flush::{roll, write_committed};
 use super::segment::Files;
 use super::{LogPoint, LogRef, PartitionLog, Segment};
 use crate::error::StorageError;
+use crate::io::PlantedBug;
+use crate::time::Moment;
 use crate::types::Term;
 
 /// The limit on log start entries before the flushed index, which stay in memory and in every checkpoint. Each segment
@@ -23,7 +26,7 @@ const LOG_START_ENTRIES_MAX: usize = 1024;
 ///
 /// # Errors
 /// When flushing committed entries fails for a reason other than a full disk. The active segment's age depends on them.
-pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<KafkaOffset>, StorageError> {
+pub async fn enforce_retention(log: &LogRef, now: Moment) -> Result<Option<KafkaOffset>, StorageError> {
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     // Unflushed committed batches belong to the active segment and may keep it from expiring. On a full disk the active
@@ -57,8 +60,21 @@ pub async fn enforce_retention(log: &LogRef, now: TimestampMs) -> Result<Option<
 }
 
 impl PartitionLog {
+    /// The log start that a leader must propose: for segments that are expired at present, or because the start has moved
+    /// on this replica only.
+    pub fn unreplicated_log_start(&self) -> Option<KafkaOffset> {
+        let mut expired_end = self.expired_end;
+        if expired_end > self.replicated_start && !self.shared.disk.has_planted(PlantedBug::RememberedCutoffs) {
+            // The clock may have been corrected after the last check.
+            expired_end = expired_end.min(self.find_expired_end(self.shared.read_clocks()));
+        }
+
+        let start = self.log_start.max(expired_end);
+        (start > self.replicated_start).then_some(start)
+    }
+
     /// The end of the oldest segments that have expired, remote and local (`UnifiedLog.deleteOldSegments`).
-    fn find_expired_end(&self, now: TimestampMs) -> KafkaOffset {
+    fn find_expired_end(&self, now: Moment) -> KafkaOffset {
         if !self.config.delete_enabled {
             return KafkaOffset::ZERO;
         }
@@ -71,7 +87,7 @@ impl PartitionLog {
         let all: Vec<_> = remote.chain(local).collect();
         let deletable = all.len() - (self.segments.len() - self.count_deletable(|_| true));
         let (limit_ms, limit_bytes) = (self.config.retention_ms, u64::try_from(self.config.retention_bytes));
-        let is_old = |newest: TimestampMs| limit_ms >= 0 && now.0.saturating_sub(newest.0) > limit_ms;
+        let is_old = |newest: TimestampMs| now.has_expired(newest, limit_ms);
         let old = all.iter().take(deletable).take_while(|(.., newest)| is_old(*newest)).count();
         let kept_bytes: u64 = all.iter().skip(old).map(|(_, size_bytes, _)| size_bytes).sum();
         let mut excess = limit_bytes.map_or(0, |limit| kept_bytes.saturating_sub(limit));

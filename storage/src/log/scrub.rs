@@ -16,6 +16,7 @@ use super::transactions::rebuild::{Locking, check_transaction_index};
 use super::{FileKind, LogRef, Pace, PartitionLog, Segment};
 use crate::error::StorageError;
 use crate::io::{OpenMode, yield_now};
+use crate::time::after;
 
 /// The bytes that an unthrottled survey checks between two yields.
 const BYTES_PER_TURN: usize = 256 << 10;
@@ -97,8 +98,8 @@ pub(super) async fn survey_after_failure(
     let is_known = {
         let log = log.borrow();
         let is_explained = offset.is_none_or(|offset| log.extent_at(offset).is_some());
-        let is_recent = |at: i64| log.shared.now().0 < at.saturating_add(SURVEY_INTERVAL_MS);
-        log.findings(view.base_offset).is_some_and(|findings| is_explained || is_recent(findings.surveyed_at.0))
+        let is_recent = |at| log.shared.instant() < after(at, SURVEY_INTERVAL_MS);
+        log.findings(view.base_offset).is_some_and(|findings| is_explained || is_recent(findings.surveyed_at))
     };
     if !is_known && let Err(failure) = scrub_segment(log, view.base_offset, None).await {
         view.check()?;
@@ -137,7 +138,7 @@ async fn try_examine(
         let log = log.borrow();
         let is_same = !log.disk_state.removed && log.damage.repairs == repairs;
         let Some(segment) = log.segment_at(base).filter(|_| is_same) else { return Ok(Verdict::Gone) };
-        (log.view(segment), segment.active.is_none(), log.shared.now())
+        (log.view(segment), segment.active.is_none(), log.shared.instant())
     };
     survey.extend(view.clone());
     run(&mut survey, None).await?;

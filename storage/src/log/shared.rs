@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use thalweg_protocol::TimestampMs;
 
@@ -16,6 +16,7 @@ use super::segment::files::FileCache;
 use crate::error::StorageError;
 use crate::event::Signal;
 use crate::io::Disk;
+use crate::time::{DateCheck, Moment, after};
 use crate::types::{GroupId, RaftIndex};
 
 /// The budgets of one core.
@@ -112,7 +113,9 @@ pub(crate) struct CoreShared {
     moved_starts: RefCell<BTreeSet<GroupId>>,
     start_has_moved: Signal,
     evictable: RefCell<Vec<(GroupId, RaftIndex)>>,
-    now: Cell<TimestampMs>,
+    pub(crate) last_tick: Cell<Moment>,
+    /// Without one, the host's clock is believed.
+    pub(crate) date_check: RefCell<Option<DateCheck>>,
     /// The rate limit for copying a log to another directory, in bytes per second.
     pub(crate) move_rate: Cell<f64>,
     disk_full: Cell<bool>,
@@ -168,7 +171,8 @@ impl CoreShared {
             moved_starts: RefCell::default(),
             start_has_moved: Signal::default(),
             evictable: RefCell::default(),
-            now: Cell::new(disk.wall_clock()),
+            last_tick: Cell::new(Moment { instant: disk.instant(), date: disk.wall_clock(), is_agreed: true }),
+            date_check: RefCell::default(),
             move_rate: Cell::new(f64::MAX),
             disk_full: Cell::new(false),
             room_bytes: Cell::new(u64::MAX),
@@ -180,13 +184,36 @@ impl CoreShared {
         })
     }
 
-    /// Wall clock, as of the last tick.
+    /// The date, as of the last tick.
     pub(crate) fn now(&self) -> TimestampMs {
-        self.now.get()
+        self.last_tick.get().date
     }
 
+    /// The monotonic clock, as of the last tick.
+    pub(crate) fn instant(&self) -> Instant {
+        self.last_tick.get().instant
+    }
+
+    pub(crate) fn read_clocks(&self) -> Moment {
+        self.check_date(self.disk.instant(), self.disk.wall_clock())
+    }
+
+    /// The moment at which the host's clock will show `date`, for callers that turn the clock by hand.
+    pub(crate) fn moment_at(&self, date: TimestampMs) -> Moment {
+        let ahead_ms = date.0.saturating_sub(self.disk.wall_clock().0);
+        self.check_date(after(self.disk.instant(), ahead_ms), date)
+    }
+
+    fn check_date(&self, instant: Instant, date: TimestampMs) -> Moment {
+        match &*self.date_check.borrow() {
+            Some(check) => check(instant, date),
+            None => Moment { instant, date, is_agreed: true },
+        }
+    }
+
+    #[cfg(test)]
     pub(crate) fn set_now(&self, now: TimestampMs) {
-        self.now.set(now);
+        self.last_tick.set(self.moment_at(now));
     }
 
     pub(crate) fn is_disk_full(&self) -> bool {

@@ -9,12 +9,14 @@ use thalweg_protocol::TimestampMs;
 
 use super::checkpoint::Speed;
 use super::flusher::Until;
-use super::open::after;
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::event::Signal;
+use crate::time::{Moment, after};
 
 const TICK: Duration = Duration::from_secs(1);
+/// A smaller step of the date does not postpone the expiry of producers.
+const STEP_MIN_MS: i64 = 60_000;
 
 impl Store {
     /// Runs the background tasks until [`Store::close`]. Spawn it once, together with `Wal::run`.
@@ -60,7 +62,7 @@ impl Store {
         let inner = &self.inner;
         let mut ticks = pin!(ticks(inner));
         while next(inner, &inner.closed, ticks.as_mut()).await.is_some() {
-            inner.note_time(inner.shared.disk.wall_clock());
+            inner.note_time(inner.shared.read_clocks());
         }
         Ok(())
     }
@@ -95,7 +97,7 @@ impl Store {
         self.resume_moves().await?;
         let mut ticks = pin!(ticks(inner));
         while next(inner, &inner.closed, ticks.as_mut()).await.is_some() {
-            self.relieve_full_drive(inner.shared.disk.wall_clock()).await?;
+            self.relieve_full_drive(inner.shared.read_clocks()).await?;
         }
         Ok(())
     }
@@ -109,7 +111,7 @@ impl Store {
         while let Some(ticked) = next(inner, &inner.removals, ticks.as_mut()).await {
             inner.tolerate_full_disk(inner.deleter.finish_removals(inner).await)?;
             if ticked {
-                self.tidy(inner.shared.disk.wall_clock()).await?;
+                self.tidy(inner.shared.read_clocks()).await?;
             }
         }
         Ok(())
@@ -126,30 +128,35 @@ impl Store {
         inner.tolerate_full_disk(inner.deleter.finish_removals(inner).await)
     }
 
-    /// Advances the clock and runs [`Store::work`]. Also runs retention, producer expiration and deletions when they
-    /// are due.
+    /// Advances both clocks until the host's shows `date`, and runs [`Store::work`]. Also runs retention, producer
+    /// expiration and deletions when they are due.
     ///
     /// # Errors
     /// As [`Store::run`].
-    pub async fn tick(&self, now: TimestampMs) -> Result<(), StorageError> {
+    pub async fn tick(&self, date: TimestampMs) -> Result<(), StorageError> {
+        let now = self.inner.shared.moment_at(date);
         self.inner.note_time(now);
         self.work().await?;
         self.tidy(now).await?;
         self.inner.check_free_space().await
     }
 
-    async fn tidy(&self, now: TimestampMs) -> Result<(), StorageError> {
+    async fn tidy(&self, now: Moment) -> Result<(), StorageError> {
         let inner = &self.inner;
-        if now >= inner.producers_due.get() {
-            inner.producers_due.set(after(now, inner.config.producer_id_expiration_check_interval_ms));
-            self.expire_producers(now).await;
+        inner.advance_clocks(now);
+
+        if let Some(date) = now.agreed_date()
+            && now.instant >= inner.producers_due.get()
+        {
+            inner.producers_due.set(after(now.instant, inner.config.producer_id_expiration_check_interval_ms));
+            self.expire_producers(date).await;
         }
-        if now >= inner.retention_due.get() {
-            inner.retention_due.set(after(now, inner.config.retention_check_interval_ms));
-            self.check_retention(now).await?;
+        if now.instant >= inner.retention_due.get() {
+            inner.retention_due.set(after(now.instant, inner.config.retention_check_interval_ms));
+            self.check_retention_among(self.logs(), now).await?;
         }
         self.check_retention_where_wanted(now).await?;
-        inner.deleter.sweep(inner, now).await
+        inner.deleter.sweep(inner, now.instant).await
     }
 }
 
@@ -179,8 +186,17 @@ async fn next(inner: &Inner, wanted: &Signal, mut ticks: Pin<&mut impl Stream<It
 }
 
 impl Inner {
-    fn note_time(&self, now: TimestampMs) {
-        self.shared.set_now(now);
+    fn advance_clocks(&self, now: Moment) {
+        let step_ms = now.step_since_ms(self.shared.last_tick.replace(now));
+        if step_ms > STEP_MIN_MS {
+            // Active producers now look idle. Without their sequences, a retry would be stored twice.
+            let delay_ms = step_ms.min(self.producer_id_expiration_ms.get());
+            self.producers_due.update(|due| due.max(after(now.instant, delay_ms)));
+        }
+    }
+
+    fn note_time(&self, now: Moment) {
+        self.advance_clocks(now);
         // Writes the hints that no other record has carried to disk, and records that the last block was durable.
         self.wal.flush_all();
         self.find_stalls();

@@ -4,12 +4,12 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use thalweg_protocol::TimestampMs;
 
 use super::checkpoint::complete_all;
 use super::{Store, StoreConfig};
 use crate::error::StorageError;
 use crate::io::Disk;
+use crate::time::after;
 use crate::types::WalSequence;
 
 impl Store {
@@ -63,7 +63,7 @@ impl Store {
         // This must follow the checkpoint, which keeps the fragments safe while their blocks are overwritten.
         complete_all(&inner.all_logs()).await?;
         inner.config.note_files_complete(inner.shared.disk.as_ref(), covered).await;
-        inner.deleter.sweep(inner, TimestampMs(i64::MAX)).await
+        inner.deleter.sweep(inner, after(inner.shared.instant(), i64::MAX)).await
     }
 }
 

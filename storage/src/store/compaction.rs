@@ -12,6 +12,7 @@ use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{Cleanable, CompactionBudget, FlushMode, LogRef, compact, contain, flush};
+use crate::time::Moment;
 use crate::types::GroupId;
 
 /// The minimum time between two searches for logs to compact, regardless of `log.cleaner.backoff.ms`.
@@ -86,7 +87,7 @@ impl Store {
                 select(inner.shared.disk.sleep(backoff), closing).await;
             }
             if budget.enabled && !inner.closing.get() {
-                inner.tolerate_full_disk(self.compact(inner.shared.disk.wall_clock()).await)?;
+                inner.tolerate_full_disk(self.compact_at(inner.shared.read_clocks()).await)?;
             }
         }
         Ok(())
@@ -96,7 +97,11 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::run`], and when the disk is full.
-    pub async fn compact(&self, now: TimestampMs) -> Result<(), StorageError> {
+    pub async fn compact(&self, date: TimestampMs) -> Result<(), StorageError> {
+        self.compact_at(self.inner.shared.moment_at(date)).await
+    }
+
+    async fn compact_at(&self, now: Moment) -> Result<(), StorageError> {
         let inner = &self.inner;
         let _guard = inner.compactor.gate.pass().await;
         inner.flush_compacted().await?;
@@ -136,7 +141,7 @@ impl Inner {
     }
 
     /// The log with the highest dirty ratio among those that are due.
-    fn dirtiest(&self, now: TimestampMs, tried: &HashSet<GroupId>) -> Option<LogRef> {
+    fn dirtiest(&self, now: Moment, tried: &HashSet<GroupId>) -> Option<LogRef> {
         let (mut found, mut max_dirty_ratio): (Option<(LogRef, Cleanable)>, f64) = (None, 0.0);
         for (group, log) in self.logs.borrow().iter() {
             let held = log.borrow();
@@ -144,7 +149,7 @@ impl Inner {
             max_dirty_ratio = max_dirty_ratio.max(cleanable.dirty_ratio);
             let is_due = held.is_worth_compacting(&cleanable);
             let is_dirtier = found.as_ref().is_none_or(|(_, best)| cleanable.dirty_ratio > best.dirty_ratio);
-            if is_due && !tried.contains(group) && !held.is_held_for_repair(now) && is_dirtier {
+            if is_due && !tried.contains(group) && !held.is_held_for_repair(now.instant) && is_dirtier {
                 found = Some((LogRef::clone(log), cleanable));
             }
         }
@@ -153,7 +158,7 @@ impl Inner {
     }
 
     /// Runs one pass, and returns whether the log changed.
-    async fn compact_log(&self, log: &LogRef, now: TimestampMs) -> Result<bool, StorageError> {
+    async fn compact_log(&self, log: &LogRef, now: Moment) -> Result<bool, StorageError> {
         let (group, begun) = (log.borrow().group(), Instant::now());
         // If this log replaced another, that record must be durable before the pass removes the old log's files.
         self.wait_durable(self.wal.last_appended()).await?;

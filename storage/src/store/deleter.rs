@@ -4,8 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
-use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_protocol::KafkaOffset;
 
 use super::Inner;
 use super::move_log::{FUTURE_SUFFIX, UnfinishedMove};
@@ -14,6 +15,7 @@ use crate::error::StorageError;
 use crate::event::Gate;
 use crate::io::Disk;
 use crate::log::{FileKind, LogRef, SNAPSHOT_SUFFIX, cleaned_path, file_name, remove_dir};
+use crate::time::after;
 use crate::types::{GroupId, WalSequence};
 use crate::wal::WalRecord;
 
@@ -37,7 +39,7 @@ pub(super) struct Deleter {
 struct Doomed {
     path: PathBuf,
     is_directory: bool,
-    due: TimestampMs,
+    due: Instant,
 }
 
 /// The limit on a file name's length. `UnifiedLog.logDeleteDirName` also shortens the topic to fit.
@@ -190,12 +192,12 @@ impl Deleter {
     }
 
     pub(super) fn doom(&self, inner: &Inner, path: PathBuf, is_directory: bool, delay_ms: i64) {
-        let due = TimestampMs(inner.shared.now().0.saturating_add(delay_ms));
+        let due = after(inner.shared.instant(), delay_ms);
         self.doomed.borrow_mut().push(Doomed { path, is_directory, due });
     }
 
     /// Removes the files and directories whose delay has passed.
-    pub(super) async fn sweep(&self, inner: &Inner, now: TimestampMs) -> Result<(), StorageError> {
+    pub(super) async fn sweep(&self, inner: &Inner, now: Instant) -> Result<(), StorageError> {
         let _guard = self.gate.pass().await;
         loop {
             let due = {
@@ -345,7 +347,7 @@ mod tests {
             block_on(sim.write_file(&dir.join("file"), Bytes::from_static(b"old"))).unwrap();
         }
         sim.change_faults(|faults| faults.one_at_a_time = true);
-        let due = Doomed { path: aside.to_path_buf(), is_directory: true, due: TimestampMs(0) };
+        let due = Doomed { path: aside.to_path_buf(), is_directory: true, due: Instant::now() };
         let mut removal = Box::pin(remove(&sim, &due));
         assert!((&mut removal).now_or_never().is_none());
         block_on(sim.rename(next, aside)).unwrap();

@@ -11,7 +11,6 @@ use std::path::Path;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use thalweg_protocol::TimestampMs;
 
 pub(super) use self::passes::FirstPass;
 use super::checkpoint_file::{self, CheckpointHead};
@@ -28,6 +27,7 @@ use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::io::Disk;
 use crate::log::{AppendError, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog, load_referenced};
+use crate::time::after;
 use crate::types::{GroupId, GroupMap, HardState, LogEntry, RaftIndex, WalSequence};
 use crate::wal::{Wal, WalRecord};
 
@@ -63,7 +63,7 @@ impl Store {
         check_owned(&replayed, &owners, &config)?;
         let direct = DirectBytes::default();
         direct.written_bytes.set(replayed.load_referenced().await?);
-        let now = shared.now();
+        let now = shared.instant();
         let inner = Inner {
             compactor: Compactor::new(config.compaction),
             bytes_since_space_check: Cell::new(0),
@@ -111,10 +111,6 @@ pub(super) fn recovered(log: LogRef) -> RecoveredGroup {
     let descriptor = held.descriptor().as_ref().clone();
     drop(held);
     RecoveredGroup { group, descriptor, hard_state, log }
-}
-
-pub(super) fn after(now: TimestampMs, delay_ms: i64) -> TimestampMs {
-    TimestampMs(now.0.saturating_add(delay_ms))
 }
 
 /// Reads a checkpoint's file, if it exists.
@@ -407,7 +403,7 @@ fn check_core(head: &CheckpointHead, config: &StoreConfig, path: &Path) -> Resul
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
-    use thalweg_protocol::PartitionIndex;
+    use thalweg_protocol::{PartitionIndex, TimestampMs};
 
     use super::*;
     use crate::io::sim::SimDisk;

@@ -6,11 +6,11 @@ use std::path::Path;
 use thalweg_protocol::TimestampMs;
 
 use super::move_log::UnfinishedMove;
-use super::open::after;
 use super::{Inner, MoveAsked, Store};
 use crate::error::StorageError;
 use crate::io::DiskSpace;
 use crate::log::PartitionLog;
+use crate::time::{Moment, after};
 use crate::types::GroupId;
 
 /// One part in this many of a drive is reserved for the store: flushes of accepted entries, checkpoints, and the log
@@ -39,17 +39,17 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::run`].
-    pub(super) async fn relieve_full_drive(&self, now: TimestampMs) -> Result<(), StorageError> {
+    pub(super) async fn relieve_full_drive(&self, now: Moment) -> Result<(), StorageError> {
         let inner = &self.inner;
-        if !inner.is_low_on_space.get() || inner.config.log_dirs.len() < 2 || now < inner.relief_due.get() {
+        if !inner.is_low_on_space.get() || inner.config.log_dirs.len() < 2 || now.instant < inner.relief_due.get() {
             return Ok(());
         }
-        if let Some((group, to)) = inner.choose_relief(now).await?
+        if let Some((group, to)) = inner.choose_relief(now.date).await?
             && let MoveAsked::Begun(token) = self.ask_move(group, to)
         {
             tracing::warn!(%group, to = %to.display(), "a drive is full: moving a replica to another one");
             if !self.execute_move(group, token).await? {
-                inner.relief_due.set(after(now, RELIEF_PAUSE_MS));
+                inner.relief_due.set(after(now.instant, RELIEF_PAUSE_MS));
             }
         }
         Ok(())
@@ -137,7 +137,7 @@ impl Inner {
             return Ok(());
         }
         // The task that normally deletes files may be waiting for room in the write-ahead log.
-        self.deleter.sweep(self, self.shared.disk.wall_clock()).await?;
+        self.deleter.sweep(self, self.shared.disk.instant()).await?;
         if is_low {
             return Ok(());
         }

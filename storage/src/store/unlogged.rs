@@ -12,19 +12,18 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::{Either, pending, select};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use thalweg_protocol::TimestampMs;
 use thalweg_raft_types::Limit;
 
-use super::open::after;
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::event::Signal;
 use crate::log::{AppendError, LogRef, PartitionLog, Waiter};
+use crate::time::after;
 use crate::types::{GroupId, LogEntry, WalSequence};
 use crate::wal::WalRecord;
 
@@ -32,7 +31,7 @@ use crate::wal::WalRecord;
 const IN_FLIGHT_MAX: usize = 32;
 /// The longest wait of a confirmation for another record's write. Until it is durable, corruption looks like a torn write.
 const CONFIRM_DELAY_MS: i64 = 20;
-/// The upper bound of `LogConfig::write_delay_ms`. A later deadline means that the clock was set back.
+/// The upper bound of `LogConfig::write_delay_ms`.
 pub const WRITE_DELAY_MAX_MS: i64 = 100;
 
 /// The writer of a core's unlogged entries.
@@ -43,9 +42,9 @@ pub(super) struct Writer {
     /// Logs whose unlogged entries are due.
     due: RefCell<VecDeque<LogRef>>,
     /// The deadlines of deferred entries. Some are outdated.
-    deadlines: RefCell<BTreeSet<(TimestampMs, GroupId)>>,
+    deadlines: RefCell<BTreeSet<(Instant, GroupId)>>,
     /// The time at which the confirmations of direct appends get a write of their own.
-    confirm_by: Cell<Option<TimestampMs>>,
+    confirm_by: Cell<Option<Instant>>,
     pub(super) wanted: Signal,
     /// Tokens that wait only for the write-ahead log, in its order.
     waiters: RefCell<VecDeque<(GroupId, Waiter)>>,
@@ -182,7 +181,7 @@ impl Inner {
             let _ = self.wait_durable(sequence).await;
         }
         if self.goes_direct(&log.borrow()) && self.append_directly(&log).await {
-            let deadline = || after(self.shared.disk.wall_clock(), CONFIRM_DELAY_MS);
+            let deadline = || after(self.shared.disk.instant(), CONFIRM_DELAY_MS);
             self.writer.confirm_by.update(|earlier| Some(earlier.unwrap_or_else(deadline)));
         } else {
             self.log_in_full(&mut log.borrow_mut());
@@ -194,7 +193,7 @@ impl Inner {
     }
 
     fn set_deadline(&self, log: &mut PartitionLog) {
-        let deadline = after(self.shared.disk.wall_clock(), log.config().write_delay_ms.min(WRITE_DELAY_MAX_MS));
+        let deadline = after(self.shared.disk.instant(), log.config().write_delay_ms.min(WRITE_DELAY_MAX_MS));
         log.unlogged.waiting.deadline = Some(deadline);
         let mut deadlines = self.writer.deadlines.borrow_mut();
         if deadlines.first().is_none_or(|(first, _)| deadline < *first) {
@@ -239,9 +238,8 @@ impl Inner {
         left
     }
 
-    fn time_until(&self, deadline: TimestampMs) -> Option<Duration> {
-        let left_ms = deadline.0.saturating_sub(self.shared.disk.wall_clock().0);
-        (1..=WRITE_DELAY_MAX_MS).contains(&left_ms).then(|| Duration::from_millis(left_ms.unsigned_abs()))
+    fn time_until(&self, deadline: Instant) -> Option<Duration> {
+        deadline.checked_duration_since(self.shared.disk.instant()).filter(|left| !left.is_zero())
     }
 
     /// Gives a log's unlogged entries to the write-ahead log. This must precede any other record of the log.

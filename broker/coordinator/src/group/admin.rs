@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::delete_groups_response::DeletableGroupResult;
 use thalweg_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use thalweg_protocol::messages::list_groups_response::ListedGroup;
 use thalweg_protocol::messages::{GroupId, ListGroupsRequest};
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::ErrorCode;
 use super::append::{Change, Completion};
@@ -17,6 +17,7 @@ use super::classic::{CONSUMER_PROTOCOL_TYPE, Group};
 use super::consumer::Kind;
 use super::effect::{Effect, Response};
 use super::shard::GroupShard;
+use crate::Now;
 
 /// Kafka's group type names.
 const CLASSIC_TYPE: &str = "classic";
@@ -69,7 +70,7 @@ impl GroupShard {
     }
 
     /// Deletes empty groups and their offsets. Responds once the deletion is durable.
-    pub fn delete_groups(&mut self, ids: &[GroupId], caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+    pub fn delete_groups(&mut self, ids: &[GroupId], caller: &Caller, now: Now) -> Vec<Effect> {
         self.begin(now);
         let mut changes = Vec::new();
         let mut results = Vec::with_capacity(ids.len());

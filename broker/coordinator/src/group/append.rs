@@ -19,7 +19,7 @@ use super::record::{GroupRecord, MemberRecord, OffsetKey, Record};
 use super::shard::GroupShard;
 use super::streams::StreamsRecord;
 use super::{ErrorCode, batch};
-use crate::{Guard, append_error};
+use crate::{Guard, Now, append_error};
 
 /// One record of a write.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -216,7 +216,7 @@ impl Appends {
 impl GroupShard {
     /// Reports the result of an [`Effect::Append`]. Appends must be reported in token order, which is log order. An
     /// unknown token, from before [`GroupShard::unload`], is ignored.
-    pub fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Vec<Effect> {
+    pub fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: Now) -> Vec<Effect> {
         self.begin(now);
         debug_assert!(self.cx.appends.pending.first_key_value().is_none_or(|(first, _)| *first >= token));
         if let Some(pending) = self.cx.appends.pending.remove(&token) {

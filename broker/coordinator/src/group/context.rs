@@ -16,6 +16,7 @@ use super::member_id::MemberIds;
 use super::share::ShareConfig;
 use super::streams::StreamsConfig;
 use super::timers::Timers;
+use crate::{MonotonicMs, Now};
 
 /// The group coordinator's settings, with Kafka's defaults.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -87,9 +88,7 @@ impl GroupConfig {
 pub(crate) struct Context {
     pub(crate) config: GroupConfig,
     /// The time of the current event.
-    pub(crate) now: TimestampMs,
-    /// How far the wall clock is ahead of `now`. See [`Self::date`].
-    pub(crate) date_ahead_ms: i64,
+    pub(crate) now: Now,
     pub(crate) timers: Timers,
     pub(crate) appends: Appends,
     pub(crate) member_ids: MemberIds,
@@ -106,8 +105,7 @@ impl Context {
     pub(crate) fn new(config: GroupConfig, seed: u64) -> Self {
         Self {
             config,
-            now: TimestampMs(0),
-            date_ahead_ms: 0,
+            now: Now::default(),
             timers: Timers::default(),
             appends: Appends::default(),
             member_ids: MemberIds::new(seed),
@@ -158,14 +156,13 @@ impl Context {
         self.effects.push(effect);
     }
 
-    /// The wall-clock time, for long-lived timestamps. Offsets expire by the wall clock, but timers must not jump when
-    /// it is set.
+    /// The date for records.
     pub(crate) fn date(&self) -> TimestampMs {
-        TimestampMs(self.now.0.saturating_add(self.date_ahead_ms))
+        self.now.date
     }
 
-    pub(crate) fn after(&self, delay_ms: i32) -> TimestampMs {
-        TimestampMs(self.now.0.saturating_add(i64::from(delay_ms.max(0))))
+    pub(crate) fn after(&self, delay_ms: i32) -> MonotonicMs {
+        self.now.monotonic.plus(i64::from(delay_ms.max(0)))
     }
 
     pub(crate) fn take_effects(&mut self) -> Vec<Effect> {

@@ -7,8 +7,8 @@ use super::effect::{AppendToken, Effect, Errand, Response};
 use super::record::{OffsetKey, Record};
 use super::shard::GroupShard;
 use super::{ErrorCode, batch};
-use crate::Shard;
 use crate::load::LoadError;
+use crate::{MonotonicMs, Now, Shard};
 
 impl Shard for GroupShard {
     type Response = Response;
@@ -18,7 +18,7 @@ impl Shard for GroupShard {
         self.load(batch)
     }
 
-    fn loaded(&mut self, now: TimestampMs) -> Vec<Effect> {
+    fn loaded(&mut self, now: Now) -> Vec<Effect> {
         self.loaded(now)
     }
 
@@ -26,7 +26,7 @@ impl Shard for GroupShard {
         self.unload()
     }
 
-    fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Vec<Effect> {
+    fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: Now) -> Vec<Effect> {
         self.appended(token, result, now)
     }
 
@@ -37,11 +37,11 @@ impl Shard for GroupShard {
         batch::build(None, [record].into_iter(), usize::MAX, now).ok()
     }
 
-    fn next_deadline(&self) -> Option<TimestampMs> {
+    fn next_deadline(&self) -> Option<MonotonicMs> {
         self.next_deadline()
     }
 
-    fn tick(&mut self, now: TimestampMs) -> Vec<Effect> {
+    fn tick(&mut self, now: Now) -> Vec<Effect> {
         self.tick(now)
     }
 

@@ -14,8 +14,8 @@ use super::offsets::pending::LogOrder;
 use super::record::{GroupRecord, MemberRecord, Record};
 use super::shard::GroupShard;
 use super::{ErrorCode, record_codec};
-use crate::Phase;
 use crate::load::{LoadError, LogOf};
+use crate::{Now, Phase};
 
 const LOG: LogOf = LogOf { topic: "__consumer_offsets", batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
 
@@ -84,7 +84,7 @@ impl GroupShard {
     }
 
     /// Starts serving after the replay. Each member gets a full session timeout to send a heartbeat.
-    pub fn loaded(&mut self, now: TimestampMs) -> Vec<Effect> {
+    pub fn loaded(&mut self, now: Now) -> Vec<Effect> {
         self.begin(now);
         self.phase = Phase::Serving;
         self.groups.retain(|_, group| !group.is_vacant());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::state_memory::StateMemory;
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::StrBytes;
 
 use super::ErrorCode;
 use super::caller::own;
@@ -17,7 +17,7 @@ use super::effect::Effect;
 use super::limits::STRING_LENGTH_MAX;
 use super::offsets::pending::{GroupsOfTransactions, LogOrder};
 use super::timers::{GroupTimer, TimerKey};
-use crate::Phase;
+use crate::{MonotonicMs, Now, Phase};
 
 /// See the [module](super). Owned by the core that owns the partition.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub struct GroupShard {
     /// The log position of the last durable change.
     order: LogOrder,
     /// The time of the next check for expired offsets.
-    pub(crate) expiry_at: Option<TimestampMs>,
+    pub(crate) expiry_at: Option<MonotonicMs>,
     /// The number of groups left in the current expiry round, if one is running.
     pub(crate) expiry_left: Option<usize>,
 }
@@ -87,14 +87,14 @@ impl GroupShard {
 
     /// The time of the next call to [`Self::tick`].
     #[must_use]
-    pub fn next_deadline(&self) -> Option<TimestampMs> {
+    pub fn next_deadline(&self) -> Option<MonotonicMs> {
         self.cx.timers.next().into_iter().chain(self.expiry_at).min()
     }
 
     /// Fires the timers that are due. An early call does nothing.
-    pub fn tick(&mut self, now: TimestampMs) -> Vec<Effect> {
+    pub fn tick(&mut self, now: Now) -> Vec<Effect> {
         self.begin(now);
-        while let Some(TimerKey { group: id, timer }) = self.cx.timers.pop_due(now) {
+        while let Some(TimerKey { group: id, timer }) = self.cx.timers.pop_due(now.monotonic) {
             let (group, cx) = self.group_and_context(&id);
             let Some(group) = group else { continue };
             match timer {
@@ -112,18 +112,13 @@ impl GroupShard {
             }
             self.take_stock(&id);
         }
-        if self.expiry_at.is_some_and(|at| at <= now) {
+        if self.expiry_at.is_some_and(|at| at <= now.monotonic) {
             self.expire();
         }
         self.finish()
     }
 
-    /// Sets how far the wall clock is ahead of event time.
-    pub fn set_date_ahead(&mut self, ahead_ms: i64) {
-        self.cx.date_ahead_ms = ahead_ms;
-    }
-
-    pub(crate) fn begin(&mut self, now: TimestampMs) {
+    pub(crate) fn begin(&mut self, now: Now) {
         self.cx.now = now;
         self.cx.added_bytes = 0;
     }

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use indexmap::IndexMap;
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::StrBytes;
+
+use crate::MonotonicMs;
 
 /// The kinds of deadline in a group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -32,13 +34,13 @@ pub(crate) struct TimerKey {
 
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
-    queue: BTreeSet<(TimestampMs, TimerKey)>,
-    deadlines: IndexMap<TimerKey, TimestampMs>,
+    queue: BTreeSet<(MonotonicMs, TimerKey)>,
+    deadlines: IndexMap<TimerKey, MonotonicMs>,
 }
 
 impl Timers {
     /// Sets or replaces the deadline of `key`.
-    pub(crate) fn schedule(&mut self, key: TimerKey, at: TimestampMs) {
+    pub(crate) fn schedule(&mut self, key: TimerKey, at: MonotonicMs) {
         if let Some(previous) = self.deadlines.insert(key.clone(), at) {
             self.queue.remove(&(previous, key.clone()));
         }
@@ -47,7 +49,7 @@ impl Timers {
     }
 
     /// Sets the deadline of `key` unless it has one.
-    pub(crate) fn schedule_unless(&mut self, key: TimerKey, at: TimestampMs) {
+    pub(crate) fn schedule_unless(&mut self, key: TimerKey, at: MonotonicMs) {
         if !self.deadlines.contains_key(&key) {
             self.schedule(key, at);
         }
@@ -63,12 +65,12 @@ impl Timers {
         self.deadlines.contains_key(key)
     }
 
-    pub(crate) fn next(&self) -> Option<TimestampMs> {
+    pub(crate) fn next(&self) -> Option<MonotonicMs> {
         self.queue.first().map(|(at, _)| *at)
     }
 
     /// Removes and returns the earliest timer that is due.
-    pub(crate) fn pop_due(&mut self, now: TimestampMs) -> Option<TimerKey> {
+    pub(crate) fn pop_due(&mut self, now: MonotonicMs) -> Option<TimerKey> {
         if self.next()? > now {
             return None;
         }
@@ -95,12 +97,12 @@ mod tests {
     #[test]
     fn one_deadline_per_key() {
         let mut timers = Timers::default();
-        timers.schedule(key("a"), TimestampMs(10));
-        timers.schedule(key("b"), TimestampMs(20));
-        timers.schedule(key("a"), TimestampMs(30));
-        assert_eq!(timers.next(), Some(TimestampMs(20)));
-        assert_eq!(timers.pop_due(TimestampMs(19)), None);
-        assert_eq!(timers.pop_due(TimestampMs(40)).unwrap(), key("b"));
+        timers.schedule(key("a"), MonotonicMs(10));
+        timers.schedule(key("b"), MonotonicMs(20));
+        timers.schedule(key("a"), MonotonicMs(30));
+        assert_eq!(timers.next(), Some(MonotonicMs(20)));
+        assert_eq!(timers.pop_due(MonotonicMs(19)), None);
+        assert_eq!(timers.pop_due(MonotonicMs(40)).unwrap(), key("b"));
         timers.cancel(&key("a"));
         assert_eq!(timers.next(), None);
     }

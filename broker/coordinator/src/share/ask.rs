@@ -1,10 +1,10 @@
 //! Requests to a shard about one share-partition. They can come from any node.
 
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::TimestampMs;
 
 use super::shard::{ShareStateShard, UNINITIALIZED, UNINITIALIZED_EPOCH};
 use super::{Effect, ErrorCode, ReplyToken, StateKey};
+use crate::Now;
 use crate::share::partition::StateChange;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -36,30 +36,30 @@ pub enum Ask {
 }
 
 impl ShareStateShard {
-    pub fn handle(&mut self, key: &StateKey, ask: &Ask, token: ReplyToken, now: TimestampMs) -> Vec<Effect> {
+    pub fn handle(&mut self, key: &StateKey, ask: &Ask, token: ReplyToken, now: Now) -> Vec<Effect> {
         match ask {
             Ask::Initialize { state_epoch: Some(epoch), .. } if self.is_fenced(key, *epoch) => {
                 self.refuse(token, ErrorCode::FencedStateEpoch)
             }
             Ask::Initialize { state_epoch, start_offset, leader_epoch } => {
-                self.initialize(key, *state_epoch, *start_offset, *leader_epoch, token, now)
+                self.initialize(key, *state_epoch, *start_offset, *leader_epoch, token, now.date)
             }
             Ask::Read { leader_epoch } if self.is_led_by_newer(key, *leader_epoch) => {
                 self.refuse_read(token, ErrorCode::FencedLeaderEpoch)
             }
-            Ask::Read { leader_epoch } => self.read_for(key, *leader_epoch, token, now),
+            Ask::Read { leader_epoch } => self.read_for(key, *leader_epoch, token, now.date),
             Ask::Begin if self.current.contains_key(key) => self.read(key, token),
-            Ask::Begin => self.initialize(key, None, UNINITIALIZED, UNINITIALIZED_EPOCH, token, now),
+            Ask::Begin => self.initialize(key, None, UNINITIALIZED, UNINITIALIZED_EPOCH, token, now.date),
             Ask::BeginAt { leader_epoch, .. } if self.is_led_by_newer(key, *leader_epoch) => {
                 self.refuse(token, ErrorCode::FencedLeaderEpoch)
             }
             Ask::BeginAt { .. } if self.has_begun(key) => self.read(key, token),
             Ask::BeginAt { start_offset, leader_epoch } => {
-                self.initialize(key, None, *start_offset, *leader_epoch, token, now)
+                self.initialize(key, None, *start_offset, *leader_epoch, token, now.date)
             }
-            Ask::Delete => self.delete(|other| other == key, Some(token), now),
+            Ask::Delete => self.delete(|other| other == key, Some(token), now.date),
             Ask::Write { state_epoch, leader_epoch, change } => {
-                self.write(key, *state_epoch, *leader_epoch, change, token, now)
+                self.write(key, *state_epoch, *leader_epoch, change, token, now.date)
             }
         }
     }

@@ -1,11 +1,11 @@
 //! The [`Shard`] implementation of the share coordinator.
 
-use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_protocol::KafkaOffset;
 
 use super::shard::ShareStateShard;
 use super::{AppendToken, Effect, Errand, ErrorCode, Response};
-use crate::Shard;
 use crate::load::LoadError;
+use crate::{MonotonicMs, Now, Shard};
 
 impl Shard for ShareStateShard {
     type Response = Response;
@@ -15,9 +15,9 @@ impl Shard for ShareStateShard {
         self.load(batch)
     }
 
-    fn loaded(&mut self, now: TimestampMs) -> Vec<Effect> {
+    fn loaded(&mut self, now: Now) -> Vec<Effect> {
         self.loaded();
-        self.begin_upkeep(now);
+        self.begin_upkeep(now.monotonic);
         Vec::new()
     }
 
@@ -25,7 +25,7 @@ impl Shard for ShareStateShard {
         self.unload()
     }
 
-    fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, _: TimestampMs) -> Vec<Effect> {
+    fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, _: Now) -> Vec<Effect> {
         self.appended(token, result)
     }
 
@@ -33,11 +33,11 @@ impl Shard for ShareStateShard {
         self.placed(token, first);
     }
 
-    fn next_deadline(&self) -> Option<TimestampMs> {
+    fn next_deadline(&self) -> Option<MonotonicMs> {
         self.next_upkeep()
     }
 
-    fn tick(&mut self, now: TimestampMs) -> Vec<Effect> {
+    fn tick(&mut self, now: Now) -> Vec<Effect> {
         self.keep_up(now)
     }
 

@@ -15,6 +15,7 @@ use uuid::Uuid;
 use super::codec::{Update, decode, encode};
 use super::*;
 use crate::share::partition::{KeptState, StateBatch, StateChange};
+use crate::{MonotonicMs, Now};
 
 const NOW: TimestampMs = TimestampMs(1_000);
 
@@ -130,7 +131,7 @@ impl Walk {
             token_next: 0,
         };
         walk.shard.loaded();
-        walk.shard.begin_upkeep(NOW);
+        walk.shard.begin_upkeep(MonotonicMs(NOW.0));
         walk
     }
 
@@ -174,7 +175,7 @@ impl Walk {
             7 if self.dice.random_range(0..6) == 0 => return self.restart(),
             8 => {
                 self.now.0 += self.dice.random_range(0..40);
-                self.shard.keep_up(self.now)
+                self.shard.keep_up(Now::at(self.now.0))
             }
             _ => return self.report(),
         };
@@ -258,7 +259,7 @@ impl Walk {
             self.shard.load(batch).unwrap();
         }
         self.shard.loaded();
-        self.shard.begin_upkeep(self.now);
+        self.shard.begin_upkeep(MonotonicMs(self.now.0));
         let found: BTreeMap<StateKey, KeptState> =
             self.shard.durable.iter().map(|(key, state)| (key.clone(), state.kept.clone())).collect();
         assert_eq!(found, self.promised);
@@ -317,7 +318,7 @@ fn settle(shard: &mut ShareStateShard, effects: Vec<Effect>, end: &mut i64) -> O
 fn what_newer_snapshots_made_superfluous_is_deleted() {
     let (mut shard, mut end) = (ShareStateShard::new(config()), 0);
     shard.loaded();
-    shard.begin_upkeep(TimestampMs(0));
+    shard.begin_upkeep(MonotonicMs(0));
     for partition in 0..2 {
         let effects = shard.initialize(&key(partition), None, 0, 0, ReplyToken(0), TimestampMs(0));
         settle(&mut shard, effects, &mut end);
@@ -328,18 +329,18 @@ fn what_newer_snapshots_made_superfluous_is_deleted() {
         let effects = shard.write(&key(0), 0, 0, &change, ReplyToken(0), TimestampMs(1));
         settle(&mut shard, effects, &mut end);
     }
-    assert_eq!((end, shard.next_upkeep()), (6, Some(TimestampMs(30))));
-    let effects = shard.keep_up(TimestampMs(29));
+    assert_eq!((end, shard.next_upkeep()), (6, Some(MonotonicMs(30))));
+    let effects = shard.keep_up(Now::at(29));
     assert_eq!(settle(&mut shard, effects, &mut end), None);
-    let effects = shard.keep_up(TimestampMs(30));
+    let effects = shard.keep_up(Now::at(30));
     assert_eq!(settle(&mut shard, effects, &mut end), Some(KafkaOffset(1)), "the second begins there");
     // The second was written down long ago: once more, at 6. What was written down just now is not.
-    let effects = shard.keep_up(TimestampMs(50));
+    let effects = shard.keep_up(Now::at(50));
     assert_eq!(settle(&mut shard, effects, &mut end), None);
     assert_eq!(end, 7);
-    let effects = shard.keep_up(TimestampMs(60));
+    let effects = shard.keep_up(Now::at(60));
     assert_eq!(settle(&mut shard, effects, &mut end), Some(KafkaOffset(5)));
-    let effects = shard.keep_up(TimestampMs(90));
+    let effects = shard.keep_up(Now::at(90));
     assert_eq!(settle(&mut shard, effects, &mut end), None, "nothing is new");
 }
 

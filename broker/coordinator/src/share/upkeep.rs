@@ -9,6 +9,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use super::codec::Record;
 use super::shard::{ShareStateShard, State};
 use super::{Effect, Errand, StateKey};
+use crate::{MonotonicMs, Now};
 
 /// The maximum number of cold snapshots per round. The rest wait for the next round.
 const COLD_PER_ROUND_MAX: usize = 1_000;
@@ -36,32 +37,32 @@ impl Snapshots {
 /// The deadlines of the periodic work.
 #[derive(Debug, Default)]
 pub(super) struct Upkeep {
-    cold_at: Option<TimestampMs>,
-    prune_at: Option<TimestampMs>,
+    cold_at: Option<MonotonicMs>,
+    prune_at: Option<MonotonicMs>,
     pruned: Option<KafkaOffset>,
 }
 
 impl ShareStateShard {
-    pub(super) fn begin_upkeep(&mut self, now: TimestampMs) {
-        self.upkeep.cold_at = Some(later(now, self.config.cold_snapshot_interval_ms));
-        self.upkeep.prune_at = Some(later(now, self.config.prune_interval_ms));
+    pub(super) fn begin_upkeep(&mut self, now: MonotonicMs) {
+        self.upkeep.cold_at = Some(now.plus(self.config.cold_snapshot_interval_ms.into()));
+        self.upkeep.prune_at = Some(now.plus(self.config.prune_interval_ms.into()));
     }
 
-    pub(super) fn next_upkeep(&self) -> Option<TimestampMs> {
+    pub(super) fn next_upkeep(&self) -> Option<MonotonicMs> {
         self.upkeep.cold_at.min(self.upkeep.prune_at).filter(|_| self.check_serving().is_ok())
     }
 
-    pub(super) fn keep_up(&mut self, now: TimestampMs) -> Vec<Effect> {
+    pub(super) fn keep_up(&mut self, now: Now) -> Vec<Effect> {
         if self.check_serving().is_err() {
             return Vec::new();
         }
-        if self.upkeep.cold_at.is_some_and(|at| at <= now) {
-            self.upkeep.cold_at = Some(later(now, self.config.cold_snapshot_interval_ms));
-            self.snapshot_cold(now);
+        if self.upkeep.cold_at.is_some_and(|at| at <= now.monotonic) {
+            self.upkeep.cold_at = Some(now.monotonic.plus(self.config.cold_snapshot_interval_ms.into()));
+            self.snapshot_cold(now.date);
         }
         let mut effects = self.finish();
-        if self.upkeep.prune_at.is_some_and(|at| at <= now) {
-            self.upkeep.prune_at = Some(later(now, self.config.prune_interval_ms));
+        if self.upkeep.prune_at.is_some_and(|at| at <= now.monotonic) {
+            self.upkeep.prune_at = Some(now.monotonic.plus(self.config.prune_interval_ms.into()));
             effects.extend(self.prune());
         }
         effects
@@ -80,7 +81,9 @@ impl ShareStateShard {
             return;
         }
         let interval_ms = i64::from(self.config.cold_snapshot_interval_ms);
-        let is_cold = |(_, state): &(_, &State)| now.0.saturating_sub(state.written_at.0) >= interval_ms;
+        // A date from a clock that was ahead must not block pruning.
+        let is_cold =
+            |(_, state): &(_, &State)| now.0.saturating_sub(state.written_at.0).saturating_abs() >= interval_ms;
         let mut cold: Vec<(&StateKey, &State)> = self.current.iter().filter(is_cold).collect();
         // The oldest snapshots block pruning, so they go first.
         cold.sort_by_key(|(_, state)| state.written_at);
@@ -95,8 +98,4 @@ impl ShareStateShard {
             self.append(vec![snapshot], None, now);
         }
     }
-}
-
-fn later(now: TimestampMs, interval_ms: i32) -> TimestampMs {
-    TimestampMs(now.0.saturating_add(i64::from(interval_ms)))
 }

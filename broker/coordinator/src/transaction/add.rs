@@ -1,7 +1,7 @@
 //! AddPartitionsToTxn and AddOffsetsToTxn: adding and verifying the partitions of a transaction.
 
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::records::BatchHeader;
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::append::Completion;
 use super::effect::{Effect, Producer, Response, TopicPartition};
@@ -11,6 +11,7 @@ use super::shard::TransactionShard;
 use super::state::State;
 use super::version::TransactionVersion;
 use super::{ErrorCode, ReplyToken, record_codec};
+use crate::Now;
 use crate::codec::own;
 
 impl TransactionShard {
@@ -22,7 +23,7 @@ impl TransactionShard {
         partitions: &[TopicPartition],
         version: TransactionVersion,
         token: ReplyToken,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         match self.prepare_addition(id, producer, partitions, version) {
@@ -63,7 +64,7 @@ impl TransactionShard {
         }
         self.check_memory(partitions.iter().map(size_of_partition).sum())?;
         let added = partitions.iter().map(|partition| TopicPartition { topic: own(&partition.topic), ..*partition });
-        let next = current.with_partitions(added, version, self.now);
+        let next = current.with_partitions(added, version, self.now.date);
         self.check_room_to_end(id, &next)?;
         Ok(Some((transaction.id.clone(), next)))
     }
@@ -85,7 +86,7 @@ impl TransactionShard {
         producer: Producer,
         partitions: &[TopicPartition],
         token: ReplyToken,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         let verified = match self.verify(id, producer, partitions) {

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::records::BatchBuilder;
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::effect::{Effect, Response};
 use super::limits::MARKER_RETRY_MS;
 use super::metadata::Metadata;
 use super::shard::TransactionShard;
 use super::{AppendToken, ErrorCode, ReplyToken, record_codec};
-use crate::{append_error, batch};
+use crate::{Now, append_error, batch};
 
 /// The contents of an append.
 #[derive(Debug)]
@@ -33,6 +33,8 @@ pub(super) enum Completion {
     /// The last step of a transaction.
     Completed,
     Expired,
+    /// An ongoing transaction has its start by the corrected clock.
+    Redated,
 }
 
 /// The origin of a decision.
@@ -97,12 +99,12 @@ impl TransactionShard {
             Change::Next { id, next } => vec![record_codec::encode(id, Some(next), version)],
             Change::Gone(ids) => ids.iter().map(|id| record_codec::encode(id, None, version)).collect(),
         };
-        batch::build(BatchBuilder::new(), records.into_iter(), self.config.batch_size_max_bytes, self.now)
+        batch::build(BatchBuilder::new(), records.into_iter(), self.config.batch_size_max_bytes, self.now.date)
     }
 
     /// Reports the result of an [`Effect::Append`]. Results must arrive in token order, which is log order. Ignores
     /// unknown tokens, such as those from before an unload.
-    pub fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Vec<Effect> {
+    pub fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: Now) -> Vec<Effect> {
         self.begin(now);
         debug_assert!(self.appends.pending.first_key_value().is_none_or(|(first, _)| *first >= token));
         if let Some(pending) = self.appends.pending.remove(&token) {
@@ -162,7 +164,7 @@ impl TransactionShard {
                     self.begin_marking(id);
                 }
             }
-            Completion::Completed | Completion::Expired => {}
+            Completion::Completed | Completion::Expired | Completion::Redated => {}
         }
     }
 

@@ -8,7 +8,7 @@ use super::effect::{Effect, Marking, Response};
 use super::shard::TransactionShard;
 use super::{AppendToken, ErrorCode, TransactionVersion, record_codec};
 use crate::load::LoadError;
-use crate::{Shard, batch};
+use crate::{MonotonicMs, Now, Shard, batch};
 
 impl Shard for TransactionShard {
     type Response = Response;
@@ -18,7 +18,7 @@ impl Shard for TransactionShard {
         self.load(batch)
     }
 
-    fn loaded(&mut self, now: TimestampMs) -> Vec<Effect> {
+    fn loaded(&mut self, now: Now) -> Vec<Effect> {
         self.loaded(now)
     }
 
@@ -26,7 +26,7 @@ impl Shard for TransactionShard {
         self.unload()
     }
 
-    fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: TimestampMs) -> Vec<Effect> {
+    fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: Now) -> Vec<Effect> {
         self.appended(token, result, now)
     }
 
@@ -36,11 +36,11 @@ impl Shard for TransactionShard {
         batch::build(BatchBuilder::new(), [records].into_iter(), usize::MAX, now).ok()
     }
 
-    fn next_deadline(&self) -> Option<TimestampMs> {
+    fn next_deadline(&self) -> Option<MonotonicMs> {
         self.next_deadline()
     }
 
-    fn tick(&mut self, now: TimestampMs) -> Vec<Effect> {
+    fn tick(&mut self, now: Now) -> Vec<Effect> {
         self.tick(now)
     }
 

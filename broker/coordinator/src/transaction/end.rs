@@ -1,6 +1,6 @@
 //! EndTxn: the producer's own decision.
 
-use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
+use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
 
 use super::add::check_producer;
 use super::append::{Completion, DecidedBy};
@@ -10,6 +10,7 @@ use super::shard::TransactionShard;
 use super::state::State;
 use super::version::TransactionVersion;
 use super::{ErrorCode, ReplyToken};
+use crate::Now;
 
 /// The outcome of a valid EndTxn.
 enum Verdict {
@@ -28,7 +29,7 @@ impl TransactionShard {
         commit: bool,
         version: TransactionVersion,
         token: ReplyToken,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         if let Err(code) = self.try_end(id, producer, commit, version, token) {
@@ -80,7 +81,7 @@ impl TransactionShard {
         // A producer whose epochs are exhausted gets a new id.
         let rotate = version.bumps_epochs() && current.is_epoch_exhausted();
         let next_id = if rotate { self.take_producer_id()? } else { ProducerId::NONE };
-        let next = current.decided(commit, version, next_id, self.now);
+        let next = current.decided(commit, version, next_id, self.now.date);
         self.write(id, next, Completion::Decided(by));
         Ok(())
     }

@@ -18,9 +18,11 @@ impl TransactionShard {
     /// Checks a bounded number of ids, then schedules the next step or round. The scan runs backwards, because a
     /// removal moves the last id into the gap, and that id has then been checked already.
     pub(super) fn expire(&mut self) {
+        let Some(date) = self.now.agreed_date() else { return self.schedule_expiry() };
+
         let end = self.transactions.len().min(self.expiry_left.unwrap_or(usize::MAX));
         let begin = end.saturating_sub(Limit::ExpiryChecks.for_demand(end, EXPIRY_IDS_PER_TICK_MAX));
-        let since = TimestampMs(self.now.0.saturating_sub(self.config.expiration_ms));
+        let since = TimestampMs(date.0.saturating_sub(self.config.expiration_ms));
         let mut gone = Vec::new();
         for index in (begin..end).rev() {
             let Some((id, transaction)) = self.transactions.get_index_mut(index) else { break };

@@ -2,22 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::StrBytes;
 
 use super::effect::Effect;
 use super::shard::TransactionShard;
+use crate::{MonotonicMs, Now};
 
 #[derive(Debug)]
 pub(super) struct Hold {
     id: u64,
-    pub(super) until: TimestampMs,
+    pub(super) until: MonotonicMs,
     /// The transactions that were decided meanwhile.
     pub(super) waiting: BTreeSet<StrBytes>,
 }
 
 impl TransactionShard {
     /// Begins a hold that ends by itself at `until`. Returns false during another hold, or while markers fail.
-    pub fn hold(&mut self, id: u64, until: TimestampMs) -> bool {
+    pub fn hold(&mut self, id: u64, until: MonotonicMs) -> bool {
         let may_hold = self.check_serving().is_ok() && self.hold.is_none() && self.retries.is_empty();
         if may_hold {
             self.hold = Some(Hold { id, until, waiting: BTreeSet::new() });
@@ -33,7 +34,7 @@ impl TransactionShard {
     }
 
     /// Ends a hold. Also returns whether it lasted until now.
-    pub fn release(&mut self, id: u64, now: TimestampMs) -> (bool, Vec<Effect>) {
+    pub fn release(&mut self, id: u64, now: Now) -> (bool, Vec<Effect>) {
         self.begin(now);
         let is_held = self.is_held(id);
         if is_held.is_some() {

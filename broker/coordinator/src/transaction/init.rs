@@ -1,7 +1,7 @@
 //! InitProducerId for a transactional id: assigns the producer id and epoch, and fences earlier producers.
 
 use thalweg_model::state_memory::{Full, Kind};
-use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
+use thalweg_protocol::{ProducerEpoch, ProducerId};
 
 use super::append::{Completion, DecidedBy};
 use super::effect::{Effect, NO_EPOCH, Producer, Response};
@@ -10,6 +10,7 @@ use super::metadata::{Metadata, Transaction, bumped, is_exhausted, size_of_id};
 use super::shard::TransactionShard;
 use super::state::State;
 use super::{ErrorCode, ReplyToken};
+use crate::Now;
 use crate::codec::own;
 
 /// The outcome of a valid InitProducerId.
@@ -28,7 +29,7 @@ impl TransactionShard {
         timeout_ms: i32,
         expected: Option<Producer>,
         token: ReplyToken,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         if let Err(code) = self.try_init(id, timeout_ms, expected, token) {
@@ -57,7 +58,7 @@ impl TransactionShard {
                 return Err(ErrorCode::CoordinatorNotAvailable);
             }
             self.check_memory(size_of_id(&id))?;
-            let created = Metadata::new(self.take_producer_id()?, timeout_ms, self.now);
+            let created = Metadata::new(self.take_producer_id()?, timeout_ms, self.now.date);
             let mut transaction = Transaction::new(id.clone(), created);
             transaction.weigh(&self.memory);
             self.transactions.insert(id.clone(), transaction);
@@ -67,7 +68,7 @@ impl TransactionShard {
                 let Some(transaction) = self.transactions.get(&id) else { return Err(ErrorCode::NotCoordinator) };
                 let unnamed = Producer { id: transaction.current.producer.id, epoch: NO_EPOCH };
                 let previous = expected.unwrap_or(unnamed);
-                let next = transaction.current.initialised(producer, previous, timeout_ms, self.now);
+                let next = transaction.current.initialised(producer, previous, timeout_ms, self.now.date);
                 self.write(&id, next, Completion::Init(token));
                 Ok(())
             }

@@ -1,6 +1,6 @@
 //! Loading a shard from its partition's log, and unloading it.
 
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::StrBytes;
 
 use super::ErrorCode;
 use super::effect::Effect;
@@ -9,8 +9,8 @@ use super::metadata::{Metadata, Transaction};
 use super::record_codec::{self, Record};
 use super::shard::TransactionShard;
 use super::state::State;
-use crate::Phase;
 use crate::load::{LoadError, LogOf};
+use crate::{Now, Phase};
 
 const LOG: LogOf = LogOf { topic: "__transaction_state", batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
 
@@ -39,11 +39,10 @@ impl TransactionShard {
     }
 
     /// Starts serving after the log has been replayed, and resumes the decided transactions.
-    pub fn loaded(&mut self, now: TimestampMs) -> Vec<Effect> {
+    pub fn loaded(&mut self, now: Now) -> Vec<Effect> {
         self.begin(now);
         self.phase = Phase::Serving;
-        let ongoing = self.transactions.values().filter(|transaction| transaction.current.state == State::Ongoing);
-        self.ongoing = ongoing.map(|transaction| (transaction.current.expires_at(), transaction.id.clone())).collect();
+        self.inherit_deadlines();
         self.transactions.values_mut().for_each(|transaction| transaction.weigh(&self.memory));
         self.abort_at = Some(self.after(self.config.abort_interval_ms));
         self.schedule_expiry();

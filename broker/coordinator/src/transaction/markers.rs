@@ -1,6 +1,6 @@
 //! Completes a decided transaction: writes a marker to each partition, with retries, and then the completion record.
 
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::StrBytes;
 
 use super::ErrorCode;
 use super::append::Completion;
@@ -8,6 +8,7 @@ use super::effect::{Effect, Marking, TopicPartition};
 use super::limits::MARKER_RETRY_MS;
 use super::shard::TransactionShard;
 use super::state::State;
+use crate::Now;
 
 impl TransactionShard {
     /// Requests the markers of a durable decision.
@@ -31,7 +32,7 @@ impl TransactionShard {
         }
         if transaction.current.partitions.is_empty() {
             transaction.completing = true;
-            let next = transaction.current.completed(commit, self.now);
+            let next = transaction.current.completed(commit, self.now.date);
             return self.write(id, next, Completion::Completed);
         }
         let missing = transaction.current.partitions.iter().filter(|at| !transaction.marking.contains(*at));
@@ -58,7 +59,7 @@ impl TransactionShard {
         &mut self,
         marking: &Marking,
         results: Vec<(TopicPartition, Result<(), ErrorCode>)>,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         let id = &marking.transactional_id;
@@ -94,7 +95,7 @@ impl TransactionShard {
     /// Runs the retries that are due.
     pub(super) fn retry_markers(&mut self) {
         while let Some((at, _)) = self.retries.first()
-            && *at <= self.now
+            && *at <= self.now.monotonic
             && let Some((_, id)) = self.retries.pop_first()
         {
             self.proceed(&id);

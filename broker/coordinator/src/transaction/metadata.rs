@@ -9,6 +9,7 @@ use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 use super::effect::{NO_EPOCH, Producer, TopicPartition};
 use super::state::State;
 use super::version::TransactionVersion;
+use crate::MonotonicMs;
 
 /// The highest epoch that a producer receives. The one above it is reserved for fencing.
 const EPOCH_EXHAUSTED: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
@@ -53,11 +54,6 @@ impl Metadata {
 
     pub(super) fn is_epoch_exhausted(&self) -> bool {
         is_exhausted(self.producer.epoch)
-    }
-
-    /// The time at which an ongoing transaction times out.
-    pub(super) fn expires_at(&self) -> TimestampMs {
-        TimestampMs(self.started_at.0.saturating_add(i64::from(self.timeout_ms)))
     }
 
     /// A copy in `state`, as the base of a transition.
@@ -163,6 +159,8 @@ pub(super) struct Transaction {
     pub(super) id: StrBytes,
     /// The durable metadata. In a decided transaction, `partitions` holds only those that still lack a marker.
     pub(super) current: Metadata,
+    /// The timeout of an ongoing transaction.
+    pub(super) deadline: Option<MonotonicMs>,
     /// The target state of the append or markers in flight. It blocks all other changes.
     pub(super) pending: Option<State>,
     /// The epoch was bumped to fence a producer, but the append failed. No client saw that epoch, so a retry reuses it.
@@ -183,6 +181,7 @@ impl Transaction {
         Self {
             id,
             current,
+            deadline: None,
             pending: None,
             failed_fence: false,
             marking: BTreeSet::new(),

@@ -10,6 +10,7 @@ use super::effect::{Producer, TopicPartition};
 use super::metadata::Transaction;
 use super::shard::TransactionShard;
 use super::state::State;
+use crate::Now;
 
 /// One transactional id in full.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -81,9 +82,9 @@ impl TransactionShard {
     }
 
     /// Lists the transactional ids that pass the filter.
-    pub fn list(&self, filter: &Filter, now: TimestampMs) -> Result<Vec<Listed>, ErrorCode> {
+    pub fn list(&self, filter: &Filter, now: Now) -> Result<Vec<Listed>, ErrorCode> {
         self.check_serving()?;
-        let passing = self.transactions.values().filter(|transaction| filter.passes(transaction, now));
+        let passing = self.transactions.values().filter(|transaction| filter.passes(transaction, now.date));
         let listed = passing.map(|transaction| Listed {
             id: transaction.id.clone(),
             producer_id: transaction.current.producer.id,

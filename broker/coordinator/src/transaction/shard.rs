@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 use thalweg_model::state_memory::StateMemory;
-use thalweg_protocol::{ProducerId, StrBytes, TimestampMs};
+use thalweg_protocol::{ProducerId, StrBytes};
 
 use super::append::Appends;
 use super::effect::{Effect, Response};
@@ -13,7 +13,7 @@ use super::metadata::{Metadata, Transaction};
 use super::state::State;
 use super::version::TransactionVersion;
 use super::{ErrorCode, ReplyToken};
-use crate::Phase;
+use crate::{MonotonicMs, Now, Phase};
 
 /// Kafka's settings of the transaction coordinator, with its defaults.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -54,21 +54,21 @@ pub struct TransactionShard {
     pub(super) coordinator_epoch: i32,
     pub(super) transactions: IndexMap<StrBytes, Transaction>,
     /// Ongoing transactions, ordered by deadline.
-    pub(super) ongoing: BTreeSet<(TimestampMs, StrBytes)>,
+    pub(super) ongoing: BTreeSet<(MonotonicMs, StrBytes)>,
     /// Decided transactions with a failed marker or completion record, ordered by retry time.
-    pub(super) retries: BTreeSet<(TimestampMs, StrBytes)>,
+    pub(super) retries: BTreeSet<(MonotonicMs, StrBytes)>,
     pub(super) hold: Option<super::hold::Hold>,
     pub(super) appends: Appends,
     /// Unused producer ids.
     pub(super) producer_ids: Vec<ProducerId>,
     /// The next check for timed-out transactions.
-    pub(super) abort_at: Option<TimestampMs>,
+    pub(super) abort_at: Option<MonotonicMs>,
     /// The next check for expired ids.
-    pub(super) expiry_at: Option<TimestampMs>,
+    pub(super) expiry_at: Option<MonotonicMs>,
     /// The number of ids left to check, during an expiry round.
     pub(super) expiry_left: Option<usize>,
     /// The time of the current event.
-    pub(super) now: TimestampMs,
+    pub(super) now: Now,
     /// The budget that the state counts against.
     pub(super) memory: Arc<StateMemory>,
     effects: Vec<Effect>,
@@ -91,7 +91,7 @@ impl TransactionShard {
             abort_at: None,
             expiry_at: None,
             expiry_left: None,
-            now: TimestampMs(0),
+            now: Now::default(),
             memory: StateMemory::new(usize::MAX),
             effects: Vec::new(),
         }
@@ -143,28 +143,29 @@ impl TransactionShard {
 
     /// The time of the next [`Self::tick`].
     #[must_use]
-    pub fn next_deadline(&self) -> Option<TimestampMs> {
+    pub fn next_deadline(&self) -> Option<MonotonicMs> {
         let retry = self.retries.first().map(|(at, _)| *at);
         [retry, self.abort_at, self.expiry_at, self.hold.as_ref().map(|hold| hold.until)].into_iter().flatten().min()
     }
 
     /// Runs the timers that are due. Early calls do nothing.
-    pub fn tick(&mut self, now: TimestampMs) -> Vec<Effect> {
+    pub fn tick(&mut self, now: Now) -> Vec<Effect> {
         self.begin(now);
-        if self.hold.as_ref().is_some_and(|hold| hold.until <= now) {
+        if self.hold.as_ref().is_some_and(|hold| hold.until <= now.monotonic) {
             self.end_hold();
         }
         self.retry_markers();
-        if self.abort_at.is_some_and(|at| at <= now) {
+        if self.abort_at.is_some_and(|at| at <= now.monotonic) {
             self.abort_timed_out();
+            self.correct_start_dates();
         }
-        if self.expiry_at.is_some_and(|at| at <= now) {
+        if self.expiry_at.is_some_and(|at| at <= now.monotonic) {
             self.expire();
         }
         self.finish()
     }
 
-    pub(super) fn begin(&mut self, now: TimestampMs) {
+    pub(super) fn begin(&mut self, now: Now) {
         self.now = now;
     }
 
@@ -182,8 +183,8 @@ impl TransactionShard {
         self.effects.push(effect);
     }
 
-    pub(super) fn after(&self, delay_ms: i64) -> TimestampMs {
-        TimestampMs(self.now.0.saturating_add(delay_ms.max(1)))
+    pub(super) fn after(&self, delay_ms: i64) -> MonotonicMs {
+        self.now.monotonic.plus(delay_ms.max(1))
     }
 
     pub(super) fn check_serving(&self) -> Result<(), ErrorCode> {
@@ -202,14 +203,15 @@ impl TransactionShard {
     /// Replaces the durable metadata of an id.
     pub(super) fn set_current(&mut self, id: &StrBytes, next: Metadata) {
         let Some(transaction) = self.transactions.get_mut(id) else { return };
-        let before = std::mem::replace(&mut transaction.current, next);
-        let after = &transaction.current;
-        if before.state == State::Ongoing {
-            self.ongoing.remove(&(before.expires_at(), id.clone()));
-        }
-        if after.state == State::Ongoing {
-            self.ongoing.insert((after.expires_at(), id.clone()));
-        }
+        transaction.current = next;
         transaction.weigh(&self.memory);
+
+        if transaction.current.state == State::Ongoing {
+            let timeout_ms = i64::from(transaction.current.timeout_ms);
+            let deadline = *transaction.deadline.get_or_insert(self.now.monotonic.plus(timeout_ms));
+            self.ongoing.insert((deadline, id.clone()));
+        } else if let Some(deadline) = transaction.deadline.take() {
+            self.ongoing.remove(&(deadline, id.clone()));
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The faults of hosts and drives. Each is injected only where the cluster promises to survive it.
 
+mod clocks;
 mod copies;
 mod corruption;
 mod losses;
@@ -10,6 +11,7 @@ use thalweg_model::metadata::ClusterLevel;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::SimRandom;
 
+pub(super) use self::clocks::WrongClocks;
 pub(super) use self::corruption::Corruption;
 use super::model::Verdict;
 use super::process::{SimCore, Tear};

@@ -38,11 +38,10 @@ impl Run {
     /// Runs storage's periodic work: the check of free space, and retention.
     fn look_for_room(&self, at: usize) {
         self.on_cores(at, async |core| {
-            let now = core.timestamp();
-            core.survive(core.store.tick(now).await);
-            core.survive(core.store.check_retention(now).await);
-            core.survive(core.store.tick(now).await);
-            core.survive(core.store.tick(now).await);
+            core.survive(core.store.tick(core.timestamp()).await);
+            core.survive(core.store.check_retention(core.timestamp()).await);
+            core.survive(core.store.tick(core.timestamp()).await);
+            core.survive(core.store.tick(core.timestamp()).await);
         });
     }
 

@@ -84,6 +84,9 @@ impl Fault {
                 usual.without(Feature::Transactions).opening(openings::torn_direct_appends)
             }
             Self::Storage(PlantedBug::EntriesWithoutTerms) => usual.every(200, Run::crash),
+            Self::UncomparedClocks | Self::UncorrectedDates | Self::Storage(PlantedBug::RememberedCutoffs) => {
+                usual.hazards(|hazards| !hazards.loses_majorities)
+            }
             Self::BelievedSyncs => usual.every(100, Run::fail_sync),
             Self::DiscardedLogs => usual.hazards(corrupts_any_byte).without(Feature::Caching).every(20, Run::corrupt),
             Self::IgnoredIncarnations | Self::UnrestoredReplicas => {

@@ -110,6 +110,7 @@ pub(super) struct Model {
     ended: Vec<Transaction>,
     /// The controller's images, by version.
     images: BTreeMap<u64, Rc<ClusterImage>>,
+    expiring: Vec<GroupId>,
     cleanups: BTreeMap<GroupId, Cleanup>,
     /// The partitions that a link has copied into. Their log starts follow their source's.
     mirrored: BTreeSet<GroupId>,
@@ -277,7 +278,15 @@ impl Model {
         Ok(())
     }
 
+    /// Most clocks are about to pass the partition's retention time.
+    pub(super) fn let_expire(&mut self, group: GroupId) {
+        self.expiring.push(group);
+    }
+
     pub(super) fn cleanup(&self, group: GroupId) -> Cleanup {
+        if self.expiring.contains(&group) {
+            return Cleanup::Retention;
+        }
         self.cleanups.get(&group).copied().unwrap_or(Cleanup::Never)
     }
 

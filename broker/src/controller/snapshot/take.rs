@@ -83,7 +83,7 @@ impl Core {
 
     async fn take_snapshot(&self, controller: &Controller) -> Result<(), TakeError> {
         let (Some(point), Some(files)) = (self.applied_point(controller), self.snapshot_files()) else { return Ok(()) };
-        let (snapshot, now) = (Snapshot { point, image: controller.image.borrow().clone() }, self.now());
+        let (snapshot, now) = (Snapshot { point, image: controller.image.borrow().clone() }, self.wall_clock());
         let level = snapshot.image.level;
         let bytes = unblock(move || snapshot.encode(now)).await?;
         let size = bytes.len();
@@ -112,6 +112,6 @@ impl Core {
         let Some(log) = self.store.log(GROUP) else { return Ok(()) };
         // `start` is committed, so this can fail only harmlessly: a log replaced meanwhile starts later.
         let _ = self.store.persist_log_start(GROUP, start);
-        self.store.check_retention_of(&log, self.now()).await
+        self.store.check_retention_of(&log, self.wall_clock()).await
     }
 }

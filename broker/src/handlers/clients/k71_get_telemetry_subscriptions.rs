@@ -21,7 +21,7 @@ pub(crate) async fn handle(
     let subscriptions = &core.image().client_metrics;
     let id = request.client_instance_id;
     let id = if id.is_nil() { uuid::Uuid::new_v4() } else { id };
-    match core.shared.telemetry.get(subscriptions, id, about(&context, id), core.now()) {
+    match core.shared.telemetry.get(subscriptions, id, about(&context, id), core.now().monotonic) {
         Ok(wanted) => GetTelemetrySubscriptionsResponse::default()
             .with_client_instance_id(id)
             .with_subscription_id(wanted.subscription_id)

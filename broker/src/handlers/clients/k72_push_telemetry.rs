@@ -24,6 +24,6 @@ pub(crate) async fn handle(context: Context, request: PushTelemetryRequest) -> P
         metrics: &request.metrics,
         size_max_bytes: core.config().telemetry_max_bytes,
     };
-    let pushed = core.shared.telemetry.push(subscriptions, about(&context, push.id), &push, core.now());
+    let pushed = core.shared.telemetry.push(subscriptions, about(&context, push.id), &push, core.now().monotonic);
     PushTelemetryResponse::default().with_error_code(pushed.err().map_or(0, |code| code.code()))
 }

@@ -29,12 +29,13 @@ use std::rc::Rc;
 
 use futures::channel::oneshot;
 use futures::future::{self, Either};
+use thalweg_coordinator::Now;
 use thalweg_coordinator::group::{Caller, Effect, GroupShard, OFFSETS_TOPIC, Response};
 use thalweg_model::metadata::features;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
-use thalweg_protocol::{PartitionIndex, StrBytes, TimestampMs};
+use thalweg_protocol::{PartitionIndex, StrBytes};
 use thalweg_raft_types::GroupId;
 
 use super::topics;
@@ -81,7 +82,7 @@ pub fn shard_of(core: &Core, group: &str) -> Result<GroupId, ErrorCode> {
 /// Authorizes the operation `needed` on the group, then runs `handle` on the group's shard.
 pub async fn ask<F>(context: &Context, needed: Operation, group: &str, handle: F) -> Result<Response, ErrorCode>
 where
-    F: FnOnce(&mut GroupShard, &Caller, TimestampMs) -> Vec<Effect> + Send + 'static,
+    F: FnOnce(&mut GroupShard, &Caller, Now) -> Vec<Effect> + Send + 'static,
 {
     context.check_group(needed, group)?;
     tell(context, group, handle).await
@@ -96,7 +97,7 @@ pub async fn ask_and_wait<F>(
     handle: F,
 ) -> Result<Response, ErrorCode>
 where
-    F: FnOnce(&mut GroupShard, &Caller, TimestampMs) -> Vec<Effect> + Send + 'static,
+    F: FnOnce(&mut GroupShard, &Caller, Now) -> Vec<Effect> + Send + 'static,
 {
     if !context.memory.may_wait(&context.core.budgets.waiting, WAITING_MEMBER_BYTES) {
         return Err(ErrorCode::CoordinatorNotAvailable);
@@ -119,7 +120,7 @@ where
 /// Like [`ask`], without authorization: for requests that are already authorized, and for the broker's own events.
 pub async fn tell<F>(context: &Context, group: &str, handle: F) -> Result<Response, ErrorCode>
 where
-    F: FnOnce(&mut GroupShard, &Caller, TimestampMs) -> Vec<Effect> + Send + 'static,
+    F: FnOnce(&mut GroupShard, &Caller, Now) -> Vec<Effect> + Send + 'static,
 {
     let shard = shard_of(&context.core, group)?;
     let (version, client_id) = (context.version, context.client_id.clone().unwrap_or_default());

@@ -120,7 +120,8 @@ async fn acquire_one(core: &Rc<Core>, item: &Item, member: &StrBytes, left: Left
             Reading::Nothing => break,
         };
         let start_before = hosted.with(|share| share.start_offset())?;
-        got.acquired = hosted.with(|share| share.acquire(member, &found.offsets(), left.wanted, core.now()))?;
+        got.acquired =
+            hosted.with(|share| share.acquire(member, &found.offsets(), left.wanted, core.now().monotonic))?;
         core.coordination.shares.alarm.set(hosted.next_deadline());
         if let Some(last) = got.acquired.last() {
             got.records = up_to(found.chunks, KafkaOffset(last.last));

@@ -28,6 +28,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 use std::time::Duration;
 
+use thalweg_coordinator::Now;
 use thalweg_coordinator::group::{Caller, Effect, GroupShard, Response as GroupResponse};
 use thalweg_coordinator::share::partition::Acknowledgement;
 use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, ShareStateShard, StateKey};
@@ -35,7 +36,7 @@ use thalweg_model::metadata::{ClusterImage, features};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{GroupId as GroupName, TopicName};
-use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, TimestampMs};
+use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, join_bounded, within};
 
@@ -136,7 +137,7 @@ async fn acknowledge_here(
     // A share-partition that this leader has not loaded has no acquired records.
     core.coordination.shares.get(group, &key.group).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let hosted = core.share_partition(group, &key).await?;
-    let (limits, renewal) = (core.share_settings(&key.group).limits, renews.then(|| core.now()));
+    let (limits, renewal) = (core.share_settings(&key.group).limits, renews.then(|| core.now().monotonic));
     let change = hosted.with(|share| {
         share.set_limits(limits);
         share.acknowledge(&member, &batches, renewal)
@@ -276,7 +277,7 @@ pub async fn note_begun(context: &Context, group: &StrBytes, partitions: Vec<Top
 
 async fn note<F>(context: &Context, group: &StrBytes, change: F)
 where
-    F: FnOnce(&mut GroupShard, &Caller, TimestampMs) -> Vec<Effect> + Send + 'static,
+    F: FnOnce(&mut GroupShard, &Caller, Now) -> Vec<Effect> + Send + 'static,
 {
     let code = match groups::tell(context, group, change).await {
         Ok(GroupResponse::ShareKept(0)) => return,
@@ -319,7 +320,7 @@ async fn forget_in(
     for shard in shards {
         let group = group.clone();
         let asked = Rc::clone(&core).ask_shard(shard, move |shard: &mut ShareStateShard, token, now| {
-            shard.delete(|key| key.group == group && topic.is_none_or(|id| key.topic == id), Some(token), now)
+            shard.delete(|key| key.group == group && topic.is_none_or(|id| key.topic == id), Some(token), now.date)
         });
         match asked.await? {
             Response::Written(result) => result?,

@@ -18,13 +18,13 @@ pub mod verification;
 
 use std::rc::Rc;
 
-use thalweg_coordinator::ReplyToken;
 use thalweg_coordinator::transaction::{
     Effect, Producer, Response, STATE_TOPIC, TopicPartition, TransactionShard, TransactionVersion,
 };
+use thalweg_coordinator::{Now, ReplyToken};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
-use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
+use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 
@@ -42,7 +42,7 @@ pub fn shard_of(core: &Core, id: &str) -> Result<GroupId, ErrorCode> {
 /// Runs `handle` on a transactional id's shard.
 pub async fn ask<F>(core: &Rc<Core>, id: &str, handle: F) -> Result<Response, ErrorCode>
 where
-    F: FnOnce(&mut TransactionShard, ReplyToken, TimestampMs) -> Vec<Effect> + Send + 'static,
+    F: FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + Send + 'static,
 {
     on_owner(core, id, move |core, shard| core.ask_shard(shard, handle)).await
 }
@@ -50,7 +50,7 @@ where
 /// Like [`ask`], for an event that needs a producer id. It may first request ids from the controller.
 pub async fn ask_with_ids<F>(core: &Rc<Core>, id: &str, handle: F) -> Result<Response, ErrorCode>
 where
-    F: FnOnce(&mut TransactionShard, ReplyToken, TimestampMs) -> Vec<Effect> + Send + 'static,
+    F: FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + Send + 'static,
 {
     on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
 }
@@ -167,7 +167,7 @@ pub fn fenced_as_known(code: ErrorCode, known: bool) -> ErrorCode {
 pub async fn read_all<R, F>(context: &Context, read: F) -> Result<Vec<R>, ErrorCode>
 where
     R: Send + 'static,
-    F: Fn(&TransactionShard, TimestampMs) -> Result<R, ErrorCode> + Clone + Send + 'static,
+    F: Fn(&TransactionShard, Now) -> Result<R, ErrorCode> + Clone + Send + 'static,
 {
     let parts = locate::all_shards(&context.core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
         let read = read.clone();
@@ -183,7 +183,7 @@ where
 async fn read_here<R>(
     core: Rc<Core>,
     shards: Vec<GroupId>,
-    read: impl Fn(&TransactionShard, TimestampMs) -> Result<R, ErrorCode>,
+    read: impl Fn(&TransactionShard, Now) -> Result<R, ErrorCode>,
 ) -> Result<Vec<R>, ErrorCode> {
     let mut answers = Vec::with_capacity(shards.len());
     for shard in shards {

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use prost::Message as _;
+use thalweg_coordinator::MonotonicMs;
 use thalweg_protocol::records::compression::compress;
 
 use super::*;
@@ -11,10 +12,10 @@ use crate::telemetry::otlp::{
     ScopeMetrics, Sum, Temporality,
 };
 
-const START: TimestampMs = TimestampMs(1_000_000);
+const START: MonotonicMs = MonotonicMs(1_000_000);
 
-fn after(ms: i64) -> TimestampMs {
-    TimestampMs(START.0 + ms)
+fn after(ms: i64) -> MonotonicMs {
+    MonotonicMs(START.0 + ms)
 }
 
 fn id(number: u128) -> Uuid {

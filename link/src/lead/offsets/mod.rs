@@ -169,7 +169,7 @@ impl Offsets {
         };
         let newest = self.pending.iter().enumerate().rev().find_map(|(at, pending)| Some((at, complete(pending)?)));
         let Some((at, cut)) = newest else { return Ok(()) };
-        let is_recent = |stored: &Cut| cut.taken_ms - stored.taken_ms < SETTLE_INTERVAL.as_millis() as i64;
+        let is_recent = |stored: &Cut| u128::from(cut.taken_ms.abs_diff(stored.taken_ms)) < SETTLE_INTERVAL.as_millis();
         let is_same =
             |stored: &&Cut| (&stored.topics, &stored.groups) == (&cut.topics, &cut.groups) && is_recent(stored);
         let taken_ms = cut.taken_ms;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use bytes::Bytes;
 use thalweg_protocol::TimestampMs;
@@ -73,6 +74,7 @@ pub(super) struct Medium {
     pub(super) faults: SimFaults,
     pub(super) power_cuts: u64,
     pub(super) wall_clock: TimestampMs,
+    pub(super) instant: Instant,
     /// The number of writes, and their bytes.
     pub(super) writes_begun: (u64, u64),
     random: SimRandom,
@@ -93,6 +95,7 @@ impl Medium {
             faults: SimFaults::default(),
             power_cuts: 0,
             wall_clock: TimestampMs(0),
+            instant: Instant::now(),
             writes_begun: (0, 0),
             random: SimRandom::new(seed),
             inodes: BTreeMap::new(),

@@ -51,7 +51,8 @@ pub(super) struct Filter<'a> {
     pub(super) decisions: &'a Decisions,
     pub(super) last_batches: &'a LastBatches,
     pub(super) markers: MarkerWalk,
-    pub(super) now: TimestampMs,
+    /// Without it, no delete horizon begins or ends.
+    pub(super) agreed_date: Option<TimestampMs>,
     pub(super) delete_retention_ms: i64,
     /// See [`crate::log::segment::Rewritten::purged_up_to`].
     pub(super) purged_up_to: KafkaOffset,
@@ -77,12 +78,13 @@ impl Filter<'_> {
             return self.empty(header);
         }
         let has_tombstones = !is_control && records.iter().any(|record| record.value.is_none());
-        let begins_horizon = (has_tombstones || ends_nothing) && header.delete_horizon().is_none();
-        if records.len() == usize::try_from(header.records_count).unwrap_or(0) && !begins_horizon {
+        let lacks_horizon = (has_tombstones || ends_nothing) && header.delete_horizon().is_none();
+        let horizon_from = if lacks_horizon { self.agreed_date } else { None };
+        if records.len() == usize::try_from(header.records_count).unwrap_or(0) && horizon_from.is_none() {
             return Ok(Kept::Whole);
         }
-        let begun = || TimestampMs(self.now.0.saturating_add(self.delete_retention_ms));
-        let horizon = header.delete_horizon().or_else(|| begins_horizon.then(begun));
+        let begun = horizon_from.map(|date| TimestampMs(date.0.saturating_add(self.delete_retention_ms)));
+        let horizon = header.delete_horizon().or(begun);
         retained_batch(header, &records, horizon).map(Kept::Changed)
     }
 
@@ -111,7 +113,7 @@ impl Filter<'_> {
     }
 
     fn is_past_horizon(&self, header: &BatchHeader) -> bool {
-        header.delete_horizon().is_some_and(|horizon| horizon <= self.now)
+        header.delete_horizon().zip(self.agreed_date).is_some_and(|(horizon, date)| horizon <= date)
     }
 
     /// Keeps the header of a producer's last batch, and of the last batch of the pass.

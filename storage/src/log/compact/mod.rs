@@ -13,8 +13,8 @@ use std::cell::Cell;
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
-use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use self::filter::{Filter, Kept, LastBatches};
 use self::key_map::KeyMap;
@@ -29,6 +29,7 @@ use super::transactions::lookup::load_aborted;
 use super::{AbortedTransaction, CoreShared, FileKind, LogRef, Segment, cleaned_path};
 use crate::error::StorageError;
 use crate::io::yield_now;
+use crate::time::Moment;
 
 mod filter;
 mod key_map;
@@ -128,7 +129,7 @@ impl<'a> Pace<'a> {
 /// When the disk fails or is full, a segment is damaged, or `stop` was set.
 pub(crate) async fn compact(
     log: &LogRef,
-    now: TimestampMs,
+    now: Moment,
     budget: &CompactionBudget,
     stop: &Cell<bool>,
 ) -> Result<Option<Compacted>, StorageError> {
@@ -157,7 +158,7 @@ pub(crate) async fn compact(
         decisions: &survey.decisions,
         last_batches: &last_batches,
         markers: MarkerWalk::default(),
-        now,
+        agreed_date: now.agreed_date(),
         delete_retention_ms,
         purged_up_to: KafkaOffset::ZERO,
     };

@@ -3,9 +3,10 @@
 
 use std::ops::Range;
 
-use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_protocol::KafkaOffset;
 
 use crate::log::{PartitionLog, Segment};
+use crate::time::Moment;
 
 /// The part of a log that may be compacted.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -22,11 +23,11 @@ pub(crate) struct Cleanable {
 impl PartitionLog {
     /// Returns `None` if nothing can be compacted. That includes a log that is being shipped, because the receiver
     /// needs the Raft entries after the shipment.
-    pub(crate) fn cleanable(&self, now: TimestampMs) -> Option<Cleanable> {
+    pub(crate) fn cleanable(&self, now: Moment) -> Option<Cleanable> {
         if !self.config.compact_enabled || self.disk_state.removed || self.is_being_shipped() || self.is_rewinding() {
             return None;
         }
-        if self.must_download() || self.transient.is_held_until.is_some_and(|until| now < until) {
+        if self.must_download() || self.transient.is_held_until.is_some_and(|until| now.instant < until) {
             return None;
         }
         let cleaned = self.segments.iter().take_while(|segment| segment.rewritten.cleaned).count();
@@ -90,13 +91,13 @@ impl PartitionLog {
         cleanable.overdue || cleanable.dirty_ratio > self.config.min_cleanable_dirty_ratio
     }
 
-    fn is_too_young(&self, segment: &Segment, now: TimestampMs) -> bool {
+    fn is_too_young(&self, segment: &Segment, now: Moment) -> bool {
         let lag_ms = self.config.min_compaction_lag_ms;
-        lag_ms > 0 && segment.largest_timestamp().0 > now.0.saturating_sub(lag_ms)
+        lag_ms > 0 && now.agreed_date().is_none_or(|date| segment.largest_timestamp().0 > date.0.saturating_sub(lag_ms))
     }
 
-    fn is_overdue<'a>(&self, mut dirty: impl Iterator<Item = &'a Segment>, now: TimestampMs) -> bool {
-        let until = now.0.saturating_sub(self.config.max_compaction_lag_ms);
+    fn is_overdue<'a>(&self, mut dirty: impl Iterator<Item = &'a Segment>, now: Moment) -> bool {
+        let until = now.date.0.saturating_sub(self.config.max_compaction_lag_ms);
         dirty.any(|segment| segment.content.first_timestamp.0 > 0 && segment.content.first_timestamp.0 < until)
     }
 }

@@ -5,8 +5,7 @@
 //! them in the write-ahead log, unless it concerns only earlier entries.
 
 use std::collections::VecDeque;
-
-use thalweg_protocol::TimestampMs;
+use std::time::Instant;
 
 use crate::log::PartitionLog;
 use crate::types::{RaftIndex, WalSequence};
@@ -33,7 +32,7 @@ pub(crate) struct Waiting {
     pub(crate) bytes: usize,
     /// One of the entries may not be deferred.
     pub(crate) is_urgent: bool,
-    pub(crate) deadline: Option<TimestampMs>,
+    pub(crate) deadline: Option<Instant>,
     /// The latest token that waits for these entries. It stands for the earlier ones.
     token: Option<u64>,
 }

@@ -190,6 +190,10 @@ impl ProducerState {
     /// (`producer.id.expiration.ms`; `ProducerStateManager.removeExpiredProducers`).
     pub fn expire(&mut self, now: TimestampMs, expiration_ms: i64) {
         self.entries.retain(|_, entry| {
+            // A date from a clock that was ahead must not keep the producer.
+            if entry.written_at > now {
+                Rc::make_mut(entry).written_at = now;
+            }
             entry.transaction_first_offset.is_some() || now.0.saturating_sub(entry.written_at.0) < expiration_ms
         });
         if self.entries.is_empty() {

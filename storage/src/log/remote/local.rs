@@ -8,10 +8,15 @@ use super::Tiering;
 use crate::error::StorageError;
 use crate::log::flush::{roll, tidy_directory};
 use crate::log::{LogRef, PartitionLog};
+use crate::time::Moment;
 
 impl PartitionLog {
     /// The end of the oldest segments that are beyond the local retention, whether they are uploaded or not.
-    pub fn locally_expired_end(&self, now: TimestampMs) -> KafkaOffset {
+    pub fn locally_expired_end(&self, date: TimestampMs) -> KafkaOffset {
+        self.find_locally_expired_end(Moment { date, ..self.shared.last_tick.get() })
+    }
+
+    fn find_locally_expired_end(&self, now: Moment) -> KafkaOffset {
         let Some(limits) = self.config.local_retention else { return KafkaOffset::ZERO };
         let size_bytes: u64 = self.segments.iter().map(|segment| segment.content.size_bytes).sum();
         let mut excess = u64::try_from(limits.bytes).map_or(0, |limit| size_bytes.saturating_sub(limit));
@@ -19,7 +24,7 @@ impl PartitionLog {
         let expired = self.segments.iter().zip(sealed_at).take_while(|(segment, sealed_at)| {
             // A timestamp in the future must not keep a segment on the drive.
             let newest = segment.largest_timestamp().min(*sealed_at);
-            let is_old = limits.ms >= 0 && now.0.saturating_sub(newest.0) > limits.ms;
+            let is_old = now.has_expired(newest, limits.ms);
             let fits = excess > 0 && segment.content.size_bytes <= excess;
             excess = if fits { excess - segment.content.size_bytes } else { 0 };
             match segment.active {
@@ -32,25 +37,25 @@ impl PartitionLog {
 
     /// The number of oldest segments that local retention may delete. The markers of their transactions are uploaded
     /// too, so a read from the store needs no local index.
-    pub(crate) fn droppable_segments(&self, now: TimestampMs) -> usize {
+    pub(crate) fn droppable_segments(&self, now: Moment) -> usize {
         let segments = self.remote.segments();
         let Some((first, last)) = segments.front().zip(segments.back()) else { return 0 };
         if self.remote.tiering != Tiering::On || first.base_offset > self.log_start || self.is_rewinding() {
             return 0;
         }
-        let end = last.stable_offset.min(self.locally_expired_end(now));
+        let end = last.stable_offset.min(self.find_locally_expired_end(now));
         self.segments.partition_point(|segment| segment.content.next_offset <= end)
     }
 
     /// Whether recovery may still need a segment that local retention would delete.
-    pub(crate) fn pins_droppable(&self, now: TimestampMs) -> bool {
+    pub(crate) fn pins_droppable(&self, now: Moment) -> bool {
         let mut droppable = self.segments.iter().take(self.droppable_segments(now));
         droppable.any(|segment| self.direct.pins(segment.base_offset) || segment.rewritten.waiting().is_some())
     }
 }
 
 /// Returns whether segments were dropped, whose files the next checkpoint deletes.
-pub(crate) async fn drop_uploaded(log: &LogRef, now: TimestampMs) -> Result<bool, StorageError> {
+pub(crate) async fn drop_uploaded(log: &LogRef, now: Moment) -> Result<bool, StorageError> {
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     if log.borrow().disk_state.removed {

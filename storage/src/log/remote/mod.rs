@@ -13,8 +13,9 @@ pub(super) mod read;
 mod upload;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Instant;
 
-use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::remote::{RemoteChange, RemoteSegment};
 
 pub(crate) use self::download::{download, install_download};
@@ -31,7 +32,7 @@ pub(super) struct Transient {
     /// The offsets that it has read, or found damaged, and that no reader has asked for since.
     warmed: VecDeque<KafkaOffset>,
     /// Compaction waits for an upload until then.
-    pub(super) is_held_until: Option<TimestampMs>,
+    pub(super) is_held_until: Option<Instant>,
 }
 
 impl PartitionLog {

@@ -3,6 +3,7 @@
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use crate::log::PartitionLog;
+use crate::time::after;
 
 /// The time for which one read of an upload keeps compaction away.
 const HOLD_MS: i64 = 20_000;
@@ -38,7 +39,7 @@ impl PartitionLog {
 
     /// Keeps compaction from starting for a while, so that an upload sees one state of the segments.
     pub fn hold_compaction(&mut self) {
-        self.transient.is_held_until = Some(TimestampMs(self.shared.now().0 + HOLD_MS));
+        self.transient.is_held_until = Some(after(self.shared.instant(), HOLD_MS));
     }
 
     /// The open transactions at the commit index, with their first offsets.

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use bytes::{BufMut as _, Bytes};
+use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, batches};
-use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::Limit;
 
 use super::message::{Origin, RepairAnswer, RepairRequest};
@@ -12,6 +12,7 @@ use crate::error::StorageError;
 use crate::log::read::piece::SegmentView;
 use crate::log::read::{Wanted, position_of, read_segment};
 use crate::log::{LogRef, PartitionLog};
+use crate::time::after;
 
 /// An answer is larger only if its one batch is.
 const ANSWER_SIZE_MAX_BYTES: usize = 1 << 20;
@@ -105,7 +106,7 @@ fn answer_from_segment(
     let mut answer = answer(request, wanted.from..wanted.up_to.min(segment.next_offset), found);
     answer.purged_up_to = log.purged_in(segment.base_offset..segment.next_offset);
     if segment.may_have_gaps && answer.up_to < request.up_to {
-        log.damage.served_until = Some(TimestampMs(log.shared.now().0.saturating_add(COMPACTION_HOLD_MS)));
+        log.damage.served_until = Some(after(log.shared.instant(), COMPACTION_HOLD_MS));
     }
     answer
 }

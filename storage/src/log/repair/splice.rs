@@ -15,9 +15,10 @@
 //! The output replaces the segments only when it is complete and durable, as compaction's does.
 
 use std::rc::Rc;
+use std::time::Instant;
 
+use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, Marker};
-use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::message::{Batch, Origin, RepairAnswer, RepairRequest};
 use super::relocate::extend_active_file;
@@ -29,6 +30,7 @@ use crate::log::read::{Wanted, read_segment};
 use crate::log::segment::{Identity, Rewritten};
 use crate::log::transactions::Control;
 use crate::log::{FileKind, LogRef, PartitionLog, Segment, cleaned_path};
+use crate::time::after;
 use crate::types::RaftIndex;
 
 const PIECE_BYTES: usize = 1 << 20;
@@ -61,7 +63,7 @@ pub(in crate::log) struct Splice {
     bases: Vec<KafkaOffset>,
     /// The range that a peer must supply next.
     pub(super) need: Option<RepairRequest>,
-    advanced_at: TimestampMs,
+    advanced_at: Instant,
 }
 
 /// The output segment that is being written.
@@ -118,12 +120,12 @@ impl Splice {
             finished: Vec::new(),
             bases: Vec::new(),
             need: None,
-            advanced_at: log.shared.now(),
+            advanced_at: log.shared.instant(),
         })
     }
 
     pub(super) fn is_obsolete(&self, log: &PartitionLog) -> bool {
-        let is_idle = log.shared.now().0 > self.advanced_at.0.saturating_add(WIDE_IDLE_MS_MAX);
+        let is_idle = log.shared.instant() > after(self.advanced_at, WIDE_IDLE_MS_MAX);
         self.identity.is_retired() || !log.is_suspect(self.target) || is_idle && self.wide_up_to.0 > 0
     }
 
@@ -277,7 +279,7 @@ impl Splice {
         part.purged_up_to = part.purged_up_to.max(purged_up_to);
         let end = part.up_to;
         self.next = up_to.max(self.written_up_to);
-        self.advanced_at = log.borrow().shared.now();
+        self.advanced_at = log.borrow().shared.instant();
         if self.next >= end { self.finish_part(end).await } else { Ok(()) }
     }
 

@@ -6,6 +6,8 @@
 //! Gaps make a wrong base offset look plausible. In a compacted segment the search therefore skips a batch unless the
 //! damaged header or the batch's own index entry confirms its offset.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
@@ -95,7 +97,7 @@ impl Survey {
     }
 
     /// Returns the content and the index entries of an intact segment, or else the findings.
-    pub(in crate::log) fn finish(mut self, now: TimestampMs) -> Result<(Content, IndexEntries), Findings> {
+    pub(in crate::log) fn finish(mut self, now: Instant) -> Result<(Content, IndexEntries), Findings> {
         let view = self.source.view;
         let headers = self.extents.is_empty().then_some(self.at.headers);
         if let Err(error) = view.check_end(self.at.cursor, headers) {

@@ -144,7 +144,7 @@ impl Delivery {
         opened.fdatasync().await.map_err(StorageError::sync(&path))?;
         let Some(mut survey) = begin_survey(&self.fresh, file.base_offset).await? else { return Ok(false) };
         run(&mut survey, None).await?;
-        Ok(survey.finish(self.shared.now()).is_ok())
+        Ok(survey.finish(self.shared.instant()).is_ok())
     }
 
     /// Starts writing a file.
@@ -202,7 +202,7 @@ impl Delivery {
     /// When the received files cannot be removed.
     pub async fn abandon(self) -> Result<(), StorageError> {
         let may_resume = self.is_wanted() && !self.shared.is_disk_full();
-        self.old.borrow_mut().delivered.kept_since = Some(self.shared.now());
+        self.old.borrow_mut().delivered.kept_since = Some(self.shared.instant());
         for file in self.files.iter().filter(|file| !(may_resume && self.may_keep(file))) {
             remove_file(&self.shared, &self.path(file)).await?;
         }

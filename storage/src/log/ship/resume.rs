@@ -3,13 +3,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-
-use thalweg_protocol::TimestampMs;
+use std::time::Instant;
 
 use crate::error::StorageError;
 use crate::log::segment::file_names::parse_log_path;
 use crate::log::segment::parse_cleaned_name;
 use crate::log::{CoreShared, LogRef, PartitionLog};
+use crate::time::after;
 
 /// The generations reserved for rewrites of the old log during the transfer.
 const GENERATIONS_BETWEEN: u32 = 1 << 10;
@@ -20,7 +20,7 @@ const KEPT_MS_MAX: i64 = 600_000;
 #[derive(Default)]
 pub(in crate::log) struct Delivered {
     /// The time since which such files may lie unused.
-    pub(super) kept_since: Option<TimestampMs>,
+    pub(super) kept_since: Option<Instant>,
     /// Each delivery in progress holds a clone.
     pub(super) hold: Rc<()>,
 }
@@ -46,7 +46,7 @@ impl PartitionLog {
     /// Starts the expiry of the delivered files among `names`.
     pub(in crate::log) fn note_delivered_files(&mut self, names: &[PathBuf]) {
         if !self.delivered_files(names).is_empty() {
-            self.delivered.kept_since = Some(self.shared.now());
+            self.delivered.kept_since = Some(self.shared.instant());
         }
     }
 }
@@ -55,7 +55,7 @@ impl PartitionLog {
 pub(crate) async fn drop_stale_delivery(log: &LogRef) -> Result<(), StorageError> {
     let is_stale = || {
         let log = log.borrow();
-        let is_expired = |since: TimestampMs| log.shared.now().0 > since.0.saturating_add(KEPT_MS_MAX);
+        let is_expired = |since: Instant| log.shared.instant() > after(since, KEPT_MS_MAX);
         let is_unused = Rc::strong_count(&log.delivered.hold) == 1 && !log.disk_state.removed;
         is_unused && log.delivered.kept_since.is_some_and(is_expired)
     };

@@ -8,12 +8,18 @@ use super::Store;
 use crate::error::StorageError;
 use crate::io::yield_now;
 use crate::log::{LogRef, contain, enforce_retention};
+use crate::time::{DateCheck, Moment};
 use crate::types::GroupId;
 use crate::wal::WalRecord;
 
 impl Store {
+    /// Makes every deletion by age depend on `check`. Call it before [`Store::run`].
+    pub fn set_date_check(&self, check: DateCheck) {
+        self.inner.shared.date_check.replace(Some(check));
+    }
+
     /// Forgets idle producers, in every log.
-    pub async fn expire_producers(&self, now: TimestampMs) {
+    pub(super) async fn expire_producers(&self, now: TimestampMs) {
         for log in self.logs() {
             log.borrow_mut().expire_producers(now, self.inner.producer_id_expiration_ms.get());
             yield_now().await;
@@ -24,8 +30,8 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::run`].
-    pub async fn check_retention(&self, now: TimestampMs) -> Result<(), StorageError> {
-        self.check_retention_among(self.logs(), now).await
+    pub async fn check_retention(&self, date: TimestampMs) -> Result<(), StorageError> {
+        self.check_retention_among(self.logs(), self.inner.shared.moment_at(date)).await
     }
 
     /// Lets the log start move only through Raft entries. All nodes must know that kind of entry.
@@ -39,12 +45,12 @@ impl Store {
     }
 
     /// Deletes the segments that committed entries have left below their log's start.
-    pub(super) async fn check_retention_where_wanted(&self, now: TimestampMs) -> Result<(), StorageError> {
+    pub(super) async fn check_retention_where_wanted(&self, now: Moment) -> Result<(), StorageError> {
         let wanted = self.inner.shared.take_retention_wanted();
         self.check_retention_among(wanted.into_iter().filter_map(|group| self.log(group)).collect(), now).await
     }
 
-    async fn check_retention_among(&self, mut logs: Vec<LogRef>, now: TimestampMs) -> Result<(), StorageError> {
+    pub(super) async fn check_retention_among(&self, mut logs: Vec<LogRef>, now: Moment) -> Result<(), StorageError> {
         self.check_retention_of_all(&logs, now).await?;
         self.check_local_retention(&logs, now).await?;
         logs.retain(|log| {
@@ -58,9 +64,9 @@ impl Store {
         self.check_retention_of_all(&logs, now).await
     }
 
-    async fn check_retention_of_all(&self, logs: &[LogRef], now: TimestampMs) -> Result<(), StorageError> {
+    async fn check_retention_of_all(&self, logs: &[LogRef], now: Moment) -> Result<(), StorageError> {
         for log in logs {
-            match contain(log, self.check_retention_of(log, now)).await {
+            match contain(log, self.apply_retention(log, now)).await {
                 Err(error) if error.is_disk_full() => self.inner.note_error(&error),
                 result => result?,
             }
@@ -71,7 +77,11 @@ impl Store {
 
     /// # Errors
     /// As [`Store::run`], and when the disk is full.
-    pub async fn check_retention_of(&self, log: &LogRef, now: TimestampMs) -> Result<(), StorageError> {
+    pub async fn check_retention_of(&self, log: &LogRef, date: TimestampMs) -> Result<(), StorageError> {
+        self.apply_retention(log, self.inner.shared.moment_at(date)).await
+    }
+
+    async fn apply_retention(&self, log: &LogRef, now: Moment) -> Result<(), StorageError> {
         let moved = enforce_retention(log, now).await?;
         let (group, removed, has_doomed) = {
             let log = log.borrow();

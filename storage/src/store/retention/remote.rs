@@ -2,12 +2,11 @@
 
 use std::rc::Rc;
 
-use thalweg_protocol::TimestampMs;
-
 use crate::error::StorageError;
 use crate::log::{LogRef, RemoteReader, contain, download, drop_uploaded, install_download};
 use crate::store::Store;
 use crate::store::checkpoint::Speed;
+use crate::time::Moment;
 
 impl Store {
     pub fn set_remote_reader(&self, reader: Rc<dyn RemoteReader>) {
@@ -15,7 +14,7 @@ impl Store {
     }
 
     /// Deletes the segments of these logs that are uploaded, and beyond their local retention.
-    pub(super) async fn check_local_retention(&self, logs: &[LogRef], now: TimestampMs) -> Result<(), StorageError> {
+    pub(super) async fn check_local_retention(&self, logs: &[LogRef], now: Moment) -> Result<(), StorageError> {
         let due: Vec<_> = logs.iter().filter(|log| log.borrow().droppable_segments(now) > 0).collect();
         let checkpoint = async || self.inner.tolerate_full_disk(self.inner.checkpoint_at(Speed::Paced).await);
         if due.iter().any(|log| log.borrow().pins_droppable(now)) {

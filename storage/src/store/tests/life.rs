@@ -1,5 +1,6 @@
 //! A store's life cycle: shutdown, removal and producer snapshots.
 
+mod clocks;
 mod cores;
 mod directories;
 mod retention;

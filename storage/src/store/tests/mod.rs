@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::executor::LocalPool;
 use futures::task::LocalSpawnExt as _;
 use thalweg_protocol::records::BatchBuilder;
-use thalweg_protocol::{LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId};
+use thalweg_protocol::{LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::*;
 use crate::io::sim::{SimDisk, SimFaults, SimRandom};

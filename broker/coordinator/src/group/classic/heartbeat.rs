@@ -1,10 +1,10 @@
 //! Heartbeat: renews a member's session and notifies it of a rebalance.
 
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
 use super::Group;
 use super::state::GroupState;
+use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::Caller;
 use crate::group::context::Context;
@@ -13,7 +13,7 @@ use crate::group::shard::GroupShard;
 
 impl GroupShard {
     /// Handles a Heartbeat request and responds immediately.
-    pub fn heartbeat(&mut self, request: &HeartbeatRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+    pub fn heartbeat(&mut self, request: &HeartbeatRequest, caller: &Caller, now: Now) -> Vec<Effect> {
         self.begin(now);
         let code = match self.try_heartbeat(request) {
             // A loading shard cannot validate the member, and an error would cause a needless rejoin.

@@ -3,14 +3,15 @@
 
 use bytes::Bytes;
 use thalweg_model::security::acl::Rights;
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::JoinGroupRequest;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::Group;
 use super::member::{Member, ParkedJoin, Protocol};
 use super::reply::{JoinDetail, MEMBER_ID_NONE, join_error};
 use super::state::GroupState;
+use crate::Now;
 use crate::group::caller::{Caller, own};
 use crate::group::context::Context;
 use crate::group::effect::Effect;
@@ -108,7 +109,7 @@ fn own_protocols(protocols: &[JoinGroupRequestProtocol]) -> Vec<Protocol> {
 
 impl GroupShard {
     /// Handles a JoinGroup request. Responds when the group's next generation begins.
-    pub fn join(&mut self, request: &JoinGroupRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+    pub fn join(&mut self, request: &JoinGroupRequest, caller: &Caller, now: Now) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_join(request, caller) {
             let member = match error {

@@ -1,13 +1,14 @@
 //! LeaveGroup: one member by its id, or several, also by instance id (KIP-345).
 
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
 use thalweg_protocol::messages::leave_group_response::MemberResponse;
 use thalweg_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::Group;
 use super::reply::MEMBER_ID_NONE;
 use super::state::GroupState;
+use crate::Now;
 use crate::group::caller::Caller;
 use crate::group::context::Context;
 use crate::group::effect::{Effect, Response};
@@ -16,7 +17,7 @@ use crate::group::{ErrorCode, wire};
 
 impl GroupShard {
     /// Handles a LeaveGroup request, which triggers a rebalance. A classic group responds immediately.
-    pub fn leave(&mut self, request: &LeaveGroupRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+    pub fn leave(&mut self, request: &LeaveGroupRequest, caller: &Caller, now: Now) -> Vec<Effect> {
         self.begin(now);
         let members = wire::leaving_members(request, caller.version);
         if self.check_serving().is_ok() && self.is_consumer(&request.group_id) {

@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 use indexmap::IndexMap;
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::SyncGroupRequest;
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::Group;
 use super::reply::sync_error;
 use super::state::GroupState;
+use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::append::{Change, Completion};
 use crate::group::caller::{Caller, own};
@@ -29,7 +30,7 @@ pub(crate) struct Assigned {
 
 impl GroupShard {
     /// Responds with the caller's assignment as soon as the leader's assignment is durable.
-    pub fn sync(&mut self, request: &SyncGroupRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+    pub fn sync(&mut self, request: &SyncGroupRequest, caller: &Caller, now: Now) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_sync(request, caller) {
             self.cx.reply(caller.token, sync_error(error));

@@ -77,7 +77,7 @@ fn resolve(draft: &mut Draft, regex: &StrBytes, terms: &Terms) -> Result<bool, R
     let topics = regex::matches(&regex::compile(regex)?, terms.visible_names());
     let changed = draft.group.resolved.get(regex).is_none_or(|resolved| resolved.topics != topics);
     let version = i64::try_from(terms.cluster.topics_version()).unwrap_or(i64::MAX);
-    let resolved = ResolvedRegex { topics, version, resolved_at: terms.now };
+    let resolved = ResolvedRegex { topics, version, resolved_at: terms.now.date };
     draft.write(ConsumerRecord::Regex(regex.clone(), Some(Rc::new(resolved))));
     Ok(changed)
 }
@@ -98,7 +98,8 @@ fn refresh_regexes(draft: &mut Draft, terms: &Terms) -> Result<bool, Refusal> {
 fn regexes_are_due(group: &ConsumerGroup, terms: &Terms) -> bool {
     let of_members = |of: fn(&ResolvedRegex) -> i64| group.resolved.values().map(move |resolved| of(resolved));
     let Some(last) = of_members(|resolved| resolved.resolved_at.0).max() else { return false };
-    let waited_ms = terms.now.0.saturating_sub(last);
+    // A date from a clock that was ahead must not postpone the refresh.
+    let waited_ms = terms.now.date.0.saturating_sub(last).saturating_abs();
     let oldest = of_members(|resolved| resolved.version).min().unwrap_or(0);
     let outdated = u64::try_from(oldest).unwrap_or(0) < terms.cluster.topics_version();
     (outdated && waited_ms > REGEX_REFRESH_INTERVAL_MS_MIN) || waited_ms > terms.config.regex_refresh_interval_ms
@@ -122,12 +123,12 @@ fn update_target(draft: &mut Draft, terms: &Terms) {
         return;
     }
     let assignor = target::preferred_assignor(group, &terms.config.assignors);
-    target::retarget(draft, assignor, &terms.cluster, terms.now);
+    target::retarget(draft, assignor, &terms.cluster, terms.now.date);
 }
 
 /// Rate-limits assignments, so members that join in quick succession share one target.
 pub(crate) fn may_assign(last: TimestampMs, terms: &Terms) -> bool {
-    is_over(terms.config.assignment_interval_ms, last, terms.now)
+    is_over(terms.config.assignment_interval_ms, last, terms.now.date)
 }
 
 /// Whether the assignment interval has elapsed. `last` may come from a node whose clock was ahead.

@@ -1,10 +1,10 @@
 //! Consumer group settings: broker defaults and per-group overrides (KIP-848's `GROUP` resources).
 
 use thalweg_model::security::acl::{Operation, ResourceType, Rights};
-use thalweg_protocol::TimestampMs;
 
 use super::assignor::Assignor;
 use super::topics::Cluster;
+use crate::Now;
 
 /// The protocol changes allowed for a group with members (`group.consumer.migration.policy`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -80,7 +80,7 @@ impl Default for ConsumerConfig {
 #[derive(Clone, Debug)]
 pub(crate) struct Terms {
     pub(crate) cluster: Cluster,
-    pub(crate) now: TimestampMs,
+    pub(crate) now: Now,
     pub(crate) config: ConsumerConfig,
     /// The requesting client's permissions.
     pub(crate) rights: Rights,

@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use imbl::{HashMap, OrdMap};
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::StrBytes;
 use uuid::Uuid;
 
 use super::member::{CurrentAssignment, EPOCH_LEFT, Member, MemberMetadata, Partitions};
 use super::record::{ConsumerRecord, GroupEpoch, KeptTopics, Kind, ResolvedRegex, TargetEpoch};
+use crate::MonotonicMs;
 
 /// Kafka's `ConsumerGroupState`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -58,7 +59,7 @@ pub(crate) struct ConsumerGroup {
     /// Share groups only.
     pub(crate) kept: Option<Rc<KeptTopics>>,
     /// The time of the last initialization request to the share coordinator. Not persisted.
-    pub(crate) kept_asked_at: TimestampMs,
+    pub(crate) kept_asked_at: Option<MonotonicMs>,
 }
 
 impl ConsumerGroup {

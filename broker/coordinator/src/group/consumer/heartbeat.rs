@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use thalweg_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::advance::advance;
 use super::check;
@@ -14,6 +14,7 @@ use super::config::Terms;
 use super::draft::Draft;
 use super::member::{EPOCH_JOIN, Member, MemberMetadata, MemberState, Owned, Partitions};
 use super::refusal::Refusal;
+use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::{Caller, own};
 use crate::group::effect::{Effect, Response};
@@ -26,7 +27,7 @@ impl GroupShard {
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
         caller: &Caller,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         if let Err(refusal) = self.try_consumer_heartbeat(request, caller) {

@@ -7,6 +7,7 @@ use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
 use uuid::Uuid;
 
 use super::pending::LogOrder;
+use crate::Now;
 use crate::group::append::{Change, Completion};
 use crate::group::caller::{Caller, own};
 use crate::group::classic::state::GroupState;
@@ -27,7 +28,7 @@ const RETENTION_DEFAULT: i64 = -1;
 impl GroupShard {
     /// Stores offsets and responds once they are durable. The handler has removed unknown topics. It has also filled in
     /// topic ids for older request versions, because Kafka stores them with the offset.
-    pub fn commit(&mut self, request: &OffsetCommitRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+    pub fn commit(&mut self, request: &OffsetCommitRequest, caller: &Caller, now: Now) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_commit(request, caller) {
             self.cx.reply(caller.token, Response::OffsetCommit(wire::commit_error(request, error)));

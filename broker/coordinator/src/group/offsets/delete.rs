@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use thalweg_model::limits::Limit;
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
-use thalweg_protocol::{StrBytes, TimestampMs};
 use uuid::Uuid;
 
+use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::append::{Change, Completion};
 use crate::group::caller::Caller;
@@ -22,7 +23,7 @@ use crate::group::shard::GroupShard;
 
 impl GroupShard {
     /// Deletes offsets of topics that the group does not subscribe to. Responds once the deletion is durable.
-    pub fn delete_offsets(&mut self, request: &OffsetDeleteRequest, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+    pub fn delete_offsets(&mut self, request: &OffsetDeleteRequest, caller: &Caller, now: Now) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_delete_offsets(request, caller) {
             let response = OffsetDeleteResponse::default().with_error_code(error.code());
@@ -56,7 +57,7 @@ impl GroupShard {
     }
 
     /// Removes a deleted topic from all committed offsets and share groups. A new topic may already have its name.
-    pub fn topic_deleted(&mut self, topic: &StrBytes, id: Uuid, now: TimestampMs) -> Vec<Effect> {
+    pub fn topic_deleted(&mut self, topic: &StrBytes, id: Uuid, now: Now) -> Vec<Effect> {
         self.begin(now);
         if self.check_serving().is_ok() {
             for group in self.groups.values_mut().filter(|group| !group.is(GroupState::Dead)) {

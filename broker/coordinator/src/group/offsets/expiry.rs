@@ -29,7 +29,8 @@ impl GroupShard {
     /// Checks one slice of the groups, then schedules the next slice or round. The scan runs backwards. Removing a
     /// group moves the last one into its slot, and that one was already checked.
     pub(crate) fn expire(&mut self) {
-        let (now, date) = (self.cx.now, self.cx.date());
+        let Some(date) = self.cx.now.agreed_date() else { return self.schedule_expiry() };
+
         let end = self.groups.len().min(self.expiry_left.unwrap_or(usize::MAX));
         let begin = end.saturating_sub(Limit::ExpiryChecks.for_demand(end, EXPIRY_GROUPS_PER_TICK_MAX));
         for index in (begin..end).rev() {
@@ -42,7 +43,7 @@ impl GroupShard {
         }
         if begin > 0 {
             self.expiry_left = Some(begin);
-            self.expiry_at = Some(TimestampMs(now.0.saturating_add(ROUND_CONTINUES_MS)));
+            self.expiry_at = Some(self.cx.now.monotonic.plus(ROUND_CONTINUES_MS));
         } else {
             self.schedule_expiry();
         }
@@ -52,7 +53,7 @@ impl GroupShard {
     pub(crate) fn schedule_expiry(&mut self) {
         self.expiry_left = None;
         let interval_ms = self.cx.config.offsets_retention_check_interval_ms.max(1);
-        self.expiry_at = Some(TimestampMs(self.cx.now.0.saturating_add(interval_ms)));
+        self.expiry_at = Some(self.cx.now.monotonic.plus(interval_ms));
     }
 }
 

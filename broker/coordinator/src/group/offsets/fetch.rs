@@ -7,9 +7,10 @@ use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, 
 use thalweg_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
-use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
+use thalweg_protocol::{LeaderEpoch, StrBytes};
 
 use super::Offsets;
+use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::{Caller, ReplyToken};
 use crate::group::classic::{CommittedOffset, Group};
@@ -35,7 +36,7 @@ impl GroupShard {
         request: &OffsetFetchRequestGroup,
         require_stable: bool,
         caller: &Caller,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         let fetch = ParkedFetch { token: caller.token, request: request.clone(), require_stable };

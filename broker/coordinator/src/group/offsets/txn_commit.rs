@@ -12,7 +12,6 @@ use thalweg_protocol::{LeaderEpoch, ProducerEpoch, ProducerId, StrBytes, Timesta
 use uuid::Uuid;
 
 use super::pending::LogOrder;
-use crate::Guard;
 use crate::group::append::{Change, Completion, Transaction};
 use crate::group::caller::{Caller, ReplyToken, own};
 use crate::group::classic::state::GroupState;
@@ -23,6 +22,7 @@ use crate::group::limits::{GROUPS_MAX, STRING_LENGTH_MAX};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 use crate::group::{ErrorCode, wire};
+use crate::{Guard, Now};
 
 /// From this version on TxnOffsetCommit returns exact error codes (KIP-1319).
 const EXACT_ERRORS_VERSION: i16 = 6;
@@ -36,7 +36,7 @@ impl GroupShard {
         request: &TxnOffsetCommitRequest,
         guard: Option<Guard>,
         caller: &Caller,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_commit_in_transaction(request, guard, caller) {
@@ -77,13 +77,7 @@ impl GroupShard {
     }
 
     /// Ends a transaction that may have offsets in this shard. Responds once the marker is durable.
-    pub fn end_transaction(
-        &mut self,
-        end: EndRequest,
-        commit: bool,
-        token: ReplyToken,
-        now: TimestampMs,
-    ) -> Vec<Effect> {
+    pub fn end_transaction(&mut self, end: EndRequest, commit: bool, token: ReplyToken, now: Now) -> Vec<Effect> {
         self.begin(now);
         match self.check_serving() {
             Ok(()) => self.cx.append_end(end, commit, Completion::Reply(token, Response::TransactionEnd(0))),

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use thalweg_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::{assignor, kept};
+use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::{Caller, own};
 use crate::group::consumer::{
@@ -21,12 +22,7 @@ use crate::group::shard::GroupShard;
 
 impl GroupShard {
     /// Handles a heartbeat. Responds once its changes are durable.
-    pub fn share_heartbeat(
-        &mut self,
-        request: &ShareGroupHeartbeatRequest,
-        caller: &Caller,
-        now: TimestampMs,
-    ) -> Vec<Effect> {
+    pub fn share_heartbeat(&mut self, request: &ShareGroupHeartbeatRequest, caller: &Caller, now: Now) -> Vec<Effect> {
         self.begin(now);
         if let Err(refusal) = self.try_share_heartbeat(request, caller) {
             let response = ShareGroupHeartbeatResponse::default()
@@ -214,7 +210,7 @@ fn retarget(draft: &mut Draft, terms: &Terms) {
         }
     }
     let epoch = draft.group.epoch.epoch;
-    draft.write(ConsumerRecord::TargetEpoch(Some(TargetEpoch { epoch, computed_at: terms.now })));
+    draft.write(ConsumerRecord::TargetEpoch(Some(TargetEpoch { epoch, computed_at: terms.now.date })));
 }
 
 /// Assignment epochs are 0, because ownership is not exclusive.

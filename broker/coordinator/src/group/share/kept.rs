@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 
-use thalweg_protocol::TimestampMs;
 use uuid::Uuid;
 
+use crate::Now;
 use crate::group::caller::{Caller, own};
 use crate::group::classic::Group;
 use crate::group::consumer::{ConsumerGroup, ConsumerRecord, Draft, KeptTopic, KeptTopics, Opened, Refusal, Terms};
@@ -49,7 +49,7 @@ fn has(topics: &Topics, (topic, index): (Uuid, i32)) -> bool {
 /// must initialize without a start offset. `added` is the result of [`added`].
 pub(super) fn begin_new(draft: &mut Draft, added: &[(Uuid, i32)], terms: &Terms) -> Vec<(Uuid, i32)> {
     let kept = draft.group.kept.clone().unwrap_or_default();
-    let asks_again = terms.now.0.saturating_sub(draft.group.kept_asked_at.0) >= RETRY_INTERVAL_MS;
+    let asks_again = draft.group.kept_asked_at.is_none_or(|at| terms.now.monotonic.since(at) >= RETRY_INTERVAL_MS);
     let added: HashSet<&(Uuid, i32)> = added.iter().collect();
     let is_due = |of: (Uuid, i32)| {
         !has(&kept.initialized, of) && !added.contains(&of) && (asks_again || !has(&kept.initializing, of))
@@ -64,7 +64,7 @@ pub(super) fn begin_new(draft: &mut Draft, added: &[(Uuid, i32)], terms: &Terms)
         }
     }
     if !begins.is_empty() {
-        draft.group.kept_asked_at = terms.now;
+        draft.group.kept_asked_at = Some(terms.now.monotonic);
     }
     if initializing != kept.initializing {
         let kept = KeptTopics { initializing, ..KeptTopics::clone(&kept) };
@@ -87,7 +87,7 @@ impl GroupShard {
         partitions: &[(Uuid, i32)],
         create: bool,
         caller: &Caller,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         let cluster = self.cx.cluster.clone();
         self.change_kept(group, create, caller, now, |kept| {
@@ -109,7 +109,7 @@ impl GroupShard {
     }
 
     /// Records that the share coordinator deleted the group's state for a topic.
-    pub fn share_forgotten(&mut self, group: &str, topic: Uuid, caller: &Caller, now: TimestampMs) -> Vec<Effect> {
+    pub fn share_forgotten(&mut self, group: &str, topic: Uuid, caller: &Caller, now: Now) -> Vec<Effect> {
         self.change_kept(group, false, caller, now, |kept| forget(kept, |id| *id == topic))
     }
 
@@ -118,7 +118,7 @@ impl GroupShard {
         group: &str,
         create: bool,
         caller: &Caller,
-        now: TimestampMs,
+        now: Now,
         change: impl FnOnce(&mut KeptTopics),
     ) -> Vec<Effect> {
         self.begin(now);

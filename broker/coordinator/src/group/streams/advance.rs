@@ -165,7 +165,7 @@ pub(crate) fn update_target(
     if target.epoch >= draft.group.epoch.epoch {
         return None;
     }
-    if !is_over(terms.config.assignment_interval_ms, target.computed_at, terms.now) {
+    if !is_over(terms.config.assignment_interval_ms, target.computed_at, terms.now.date) {
         return wait("assignment interval");
     }
     retarget(draft, configured, terms);
@@ -187,7 +187,7 @@ fn retarget(draft: &mut Draft, configured: &Configured, terms: &Terms) {
         }
     }
     let epoch = draft.group.epoch.epoch;
-    draft.write(StreamsRecord::TargetEpoch(Some(TargetEpoch { epoch, computed_at: terms.now })));
+    draft.write(StreamsRecord::TargetEpoch(Some(TargetEpoch { epoch, computed_at: terms.now.date })));
 }
 
 fn specs(group: &StreamsGroup) -> BTreeMap<StrBytes, MemberSpec> {

@@ -74,7 +74,7 @@ pub(crate) fn heartbeat(
     if version >= VERSION_OF_TAGS {
         statuses.extend(missing_tags(after, terms));
         let is_stale = statuses.iter().any(|status| status.code == StatusCode::StaleTopology);
-        response.topology_description_required = !is_stale && group.ask_for_description(terms.now);
+        response.topology_description_required = !is_stale && group.ask_for_description(terms.now.monotonic);
     }
     let response = response
         .with_endpoint_information_epoch(group.soft.endpoint_epoch)

@@ -1,7 +1,8 @@
 //! Streams group settings: broker defaults and per-group overrides.
 
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::StrBytes;
 
+use crate::Now;
 use crate::group::consumer::Cluster;
 use crate::group::shard::GroupShard;
 
@@ -63,7 +64,7 @@ impl StreamsConfig {
 #[derive(Clone, Debug)]
 pub(crate) struct Terms {
     pub(crate) cluster: Cluster,
-    pub(crate) now: TimestampMs,
+    pub(crate) now: Now,
     pub(crate) config: StreamsConfig,
 }
 

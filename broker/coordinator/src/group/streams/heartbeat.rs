@@ -1,9 +1,9 @@
 //! StreamsGroupHeartbeat (KIP-1071): a member joins, renews its session, reports its tasks and receives its assignment.
 
 use thalweg_model::metadata::ClusterLevel;
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::StreamsGroupHeartbeatResponse;
 use thalweg_protocol::messages::streams_group_heartbeat_request::{StreamsGroupHeartbeatRequest, TaskIds};
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::advance::{Said, advance, tasks_from};
 use super::answer::Heard;
@@ -14,6 +14,7 @@ use super::member::{EPOCH_JOIN, Member, MemberMetadata, MemberState};
 use super::tasks::TaskSet;
 use super::topology::Topology;
 use super::{answer, check, static_member};
+use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::{Caller, own};
 use crate::group::consumer::Refusal;
@@ -27,7 +28,7 @@ impl GroupShard {
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
         caller: &Caller,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         if let Err(refusal) = self.try_streams_heartbeat(request, caller) {

@@ -21,17 +21,18 @@ use thalweg_protocol::messages::{
 };
 use thalweg_protocol::records::{BatchHeader, Marker, control, stamp};
 use thalweg_protocol::transaction::EndRequest;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, ProducerEpoch, ProducerId, StrBytes, TimestampMs};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, ProducerEpoch, ProducerId, StrBytes};
 
 use super::consumer::subscription_with;
 use super::print::Names;
 use super::script::Command;
+use crate::Now;
 use crate::group::{AppendToken, Caller, Effect, Errand, ErrorCode, GroupConfig, GroupShard, ReplyToken};
 
 pub(super) struct Bench {
     pub(super) shard: GroupShard,
     pub(super) config: GroupConfig,
-    pub(super) now: TimestampMs,
+    pub(super) now: Now,
     token_next: u64,
     /// Appends that were asked for and not yet reported.
     appends: VecDeque<(AppendToken, Bytes)>,
@@ -74,7 +75,7 @@ impl Bench {
         let mut bench = Self {
             shard: GroupShard::new(config.clone(), 1),
             config,
-            now: TimestampMs(1_000_000),
+            now: Now::at(1_000_000),
             token_next: 1,
             appends: VecDeque::new(),
             log: Vec::new(),
@@ -95,6 +96,7 @@ impl Bench {
             "hold" => self.held = true,
             "release" => self.release(command, &mut out),
             "advance" => self.advance(command, &mut out),
+            "clock" => crate::script::set_clock(&mut self.now, command),
             "restart" => self.restart(command, &mut out),
             "unload" => {
                 let effects = self.shard.unload();
@@ -172,16 +174,16 @@ impl Bench {
 
     /// Turns the clock, stopping at every deadline.
     fn advance(&mut self, command: &Command, out: &mut String) {
-        let until = TimestampMs(self.now.0 + command.number("ms", 0));
+        let until = self.now.monotonic.plus(command.number("ms", 0));
         while let Some(at) = self.shard.next_deadline().filter(|at| *at <= until) {
-            self.now = self.now.max(at);
+            self.now.pass_until(at);
             let effects = self.shard.tick(self.now);
             if !effects.is_empty() {
-                *out += &format!("at {}\n", self.now.0 - 1_000_000);
+                *out += &format!("at {}\n", self.now.monotonic.0 - 1_000_000);
             }
             self.act(effects, out);
         }
-        self.now = until;
+        self.now.pass_until(until);
     }
 
     /// A new shard reads the log; `serve=no` leaves it loading.
@@ -230,7 +232,8 @@ impl Bench {
                 Effect::Errand(Errand::Offsets { token, batch, .. }) => self.append(token, batch, out),
                 Effect::Errand(Errand::End { token, end, commit }) => {
                     let marker = if commit { Marker::Commit } else { Marker::Abort };
-                    let batch = control::marker_batch(marker, end.coordinator_epoch, end.producer, end.epoch, self.now);
+                    let batch =
+                        control::marker_batch(marker, end.coordinator_epoch, end.producer, end.epoch, self.now.date);
                     self.append(token, batch.unwrap(), out);
                 }
             }

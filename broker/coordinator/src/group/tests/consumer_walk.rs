@@ -7,14 +7,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Rights;
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use thalweg_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, GroupId, TopicName};
-use thalweg_protocol::{StrBytes, TimestampMs};
 use uuid::Uuid;
 
 use super::bench::string;
 use super::consumer::put_topic;
 use super::mixed_walk::Classic;
+use crate::Now;
 use crate::group::{
     AppendToken, Caller, ConsumerConfig, Effect, ErrorCode, GroupConfig, GroupShard, ReplyToken, Response,
 };
@@ -62,7 +63,7 @@ pub(super) struct Walk {
     seed: u64,
     pub(super) shard: GroupShard,
     pub(super) image: ClusterImage,
-    pub(super) now: TimestampMs,
+    pub(super) now: Now,
     pub(super) asked: u64,
     answered: BTreeSet<ReplyToken>,
     pub(super) clients: BTreeMap<String, Client>,
@@ -97,7 +98,7 @@ impl Walk {
             seed,
             shard: GroupShard::new(config(), seed),
             image,
-            now: TimestampMs(1),
+            now: Now::at(1),
             asked: 0,
             answered: BTreeSet::new(),
             clients: BTreeMap::new(),
@@ -338,13 +339,13 @@ impl Walk {
     }
 
     pub(super) fn advance(&mut self, by_ms: i64) {
-        let until = TimestampMs(self.now.0 + by_ms);
+        let until = self.now.monotonic.plus(by_ms);
         while let Some(at) = self.shard.next_deadline().filter(|at| *at <= until) {
-            self.now = self.now.max(at);
+            self.now.pass_until(at);
             let effects = self.shard.tick(self.now);
             self.act(effects);
         }
-        self.now = until;
+        self.now.pass_until(until);
         self.forget_fenced();
     }
 

@@ -16,6 +16,7 @@ use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
 use uuid::Uuid;
 
 use super::testdata;
+use crate::Now;
 use crate::group::classic::CommittedOffset;
 use crate::group::consumer::{ConsumerRecord, Kind};
 use crate::group::offsets::pending::LogOrder;
@@ -43,7 +44,7 @@ fn loaded(batches: &[BatchView<'_>]) -> GroupShard {
     for view in batches {
         shard.load(view.bytes).unwrap();
     }
-    assert!(shard.loaded(TimestampMs(0)).is_empty());
+    assert!(shard.loaded(Now::at(0)).is_empty());
     shard
 }
 
@@ -133,7 +134,7 @@ fn records_of_kafkas_share_groups_come_out_of_what_was_read_again() {
     assert!(shares >= 10 && kept >= 1, "{shares} {kept}");
     let mut shard = GroupShard::new(GroupConfig::default(), 1);
     shard.load(&log).unwrap();
-    shard.loaded(TimestampMs(0));
+    shard.loaded(Now::at(0));
     let listed = shard.list(&thalweg_protocol::messages::ListGroupsRequest::default()).unwrap();
     let share = listed.iter().find(|group| group.group_id.0.ends_with("s-implicit")).unwrap();
     assert_eq!((&*share.group_state, &*share.group_type), ("Empty", "share"));
@@ -167,7 +168,7 @@ fn records_of_kafkas_streams_groups_come_out_of_what_was_read_again() {
     });
     let mut shard = GroupShard::new(GroupConfig::default(), 1);
     before.for_each(|view| shard.load(view.bytes).unwrap());
-    shard.loaded(TimestampMs(0));
+    shard.loaded(Now::at(0));
     let group = shard.describe_streams(&GroupId(StrBytes::from_static_str("streams")), false);
     let tasks = |member: usize| {
         let tasks = &group.members[member].assignment.active_tasks;
@@ -210,7 +211,7 @@ fn offsets(shard: &mut GroupShard) -> Vec<(String, i32, i64)> {
         rights: Rights::default(),
     };
     let request = OffsetFetchRequestGroup::default().with_group_id(golden()).with_topics(None);
-    let effects = shard.fetch(&request, false, &caller, TimestampMs(0));
+    let effects = shard.fetch(&request, false, &caller, Now::at(0));
     let [Effect::Reply { response, .. }] = effects.as_slice() else { panic!("{effects:?}") };
     let Response::OffsetFetch(response) = response.as_ref() else { panic!("{response:?}") };
     let of = |topic: &str, index, offset| (topic.to_owned(), index, offset);

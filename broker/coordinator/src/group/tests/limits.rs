@@ -2,15 +2,16 @@
 
 use bytes::Bytes;
 use thalweg_model::security::acl::Rights;
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use thalweg_protocol::messages::{GroupId, JoinGroupRequest, OffsetFetchRequest, TopicName};
-use thalweg_protocol::{StrBytes, TimestampMs};
 
+use crate::Now;
 use crate::group::limits::{INSTANCE_ID_LENGTH_MAX, MEMBER_METADATA_SIZE_MAX_BYTES, MEMBER_PROTOCOLS_MAX};
 use crate::group::{Caller, Effect, ErrorCode, GroupConfig, GroupShard, ReplyToken, Response, wire};
 
-const NOW: TimestampMs = TimestampMs(1);
+const NOW: Now = Now::at(1);
 
 fn caller() -> Caller {
     Caller {

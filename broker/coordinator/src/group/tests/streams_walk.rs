@@ -7,14 +7,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Rights;
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::streams_group_heartbeat_response::TaskIds as ToldIds;
 use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::bench::string;
 use super::consumer::put_topic;
 use super::consumer_walk::group;
 use super::streams::{task_ids, topology};
+use crate::Now;
 use crate::group::{
     AppendToken, Caller, Effect, ErrorCode, GroupConfig, GroupShard, MissingTopic, ReplyToken, Response, StreamsConfig,
 };
@@ -59,7 +60,7 @@ struct Walk {
     shard: GroupShard,
     config: GroupConfig,
     image: ClusterImage,
-    now: TimestampMs,
+    now: Now,
     asked: u64,
     clients: BTreeMap<String, Client>,
     client_next: u64,
@@ -100,7 +101,7 @@ impl Walk {
             shard: GroupShard::new(config.clone(), seed),
             config,
             image,
-            now: TimestampMs(1),
+            now: Now::at(1),
             asked: 0,
             clients: BTreeMap::new(),
             client_next: 0,
@@ -294,13 +295,13 @@ impl Walk {
     }
 
     fn advance(&mut self, by_ms: i64) {
-        let until = TimestampMs(self.now.0 + by_ms);
+        let until = self.now.monotonic.plus(by_ms);
         while let Some(at) = self.shard.next_deadline().filter(|at| *at <= until) {
-            self.now = self.now.max(at);
+            self.now.pass_until(at);
             let effects = self.shard.tick(self.now);
             self.act(effects, false);
         }
-        self.now = until;
+        self.now.pass_until(until);
         self.forget_fenced();
     }
 

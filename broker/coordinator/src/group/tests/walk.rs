@@ -19,10 +19,11 @@ use thalweg_protocol::messages::{
 };
 use thalweg_protocol::records::{BatchHeader, Marker, control, stamp};
 use thalweg_protocol::transaction::EndRequest;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, ProducerEpoch, ProducerId, StrBytes, TimestampMs};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, ProducerEpoch, ProducerId, StrBytes};
 use uuid::Uuid;
 
 use super::bench::subscription;
+use crate::Now;
 use crate::group::classic::Group;
 use crate::group::classic::state::GroupState;
 use crate::group::{AppendToken, Caller, Effect, Errand, ErrorCode, GroupConfig, GroupShard, ReplyToken, Response};
@@ -33,7 +34,7 @@ const STEPS: usize = 400;
 struct Walk {
     random: u64,
     shard: GroupShard,
-    now: TimestampMs,
+    now: Now,
     asked: u64,
     waiting: BTreeSet<ReplyToken>,
     appends: VecDeque<(AppendToken, Bytes)>,
@@ -57,11 +58,11 @@ fn config() -> GroupConfig {
 impl Walk {
     fn new(seed: u64) -> Self {
         let mut shard = GroupShard::new(config(), seed);
-        shard.loaded(TimestampMs(0));
+        shard.loaded(Now::at(0));
         Self {
             random: seed,
             shard,
-            now: TimestampMs(0),
+            now: Now::at(0),
             asked: 0,
             waiting: BTreeSet::new(),
             appends: VecDeque::new(),
@@ -244,9 +245,10 @@ impl Walk {
     }
 
     fn tick(&mut self) -> Vec<Effect> {
-        self.now = TimestampMs(self.now.0 + i64::try_from(self.below(9_000)).unwrap());
+        let passed_ms = i64::try_from(self.below(9_000)).unwrap();
+        self.now.pass(passed_ms);
         let effects = self.shard.tick(self.now);
-        assert!(self.shard.next_deadline().unwrap() > self.now, "what is due has been done");
+        assert!(self.shard.next_deadline().unwrap() > self.now.monotonic, "what is due has been done");
         effects
     }
 
@@ -273,7 +275,7 @@ impl Walk {
                 }
                 Effect::Errand(Errand::End { token, end, commit }) => {
                     let marker = if commit { Marker::Commit } else { Marker::Abort };
-                    let batch = control::marker_batch(marker, 0, end.producer, end.epoch, self.now).unwrap();
+                    let batch = control::marker_batch(marker, 0, end.producer, end.epoch, self.now.date).unwrap();
                     self.appends.push_back((token, batch));
                 }
                 Effect::Reply { token, response } => {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 
 use super::runs::{RecordState, Run};
 use super::{Reason, SharePartition, StateBatch, StateChange};
+use crate::MonotonicMs;
 
 /// Kafka's `AcknowledgeType`, plus 0 for an offset without a record.
 const GAP: i8 = 0;
@@ -66,7 +66,7 @@ impl SharePartition {
         &mut self,
         member: &str,
         batches: &[Acknowledgement],
-        renewal: Option<TimestampMs>,
+        renewal: Option<MonotonicMs>,
     ) -> Result<Option<StateChange>, ErrorCode> {
         if !Acknowledgement::are_valid(batches, renewal.is_some()) {
             return Err(ErrorCode::InvalidRequest);
@@ -98,7 +98,7 @@ impl SharePartition {
     fn plan(
         &self,
         member: &str,
-        until: TimestampMs,
+        until: MonotonicMs,
         batch: &Acknowledgement,
         steps: &mut Steps,
     ) -> Result<(), ErrorCode> {
@@ -125,7 +125,7 @@ impl SharePartition {
     /// Plans the longest part of a run that starts at `first` and has one type. Returns its last offset.
     fn plan_run(
         &self,
-        until: TimestampMs,
+        until: MonotonicMs,
         batch: &Acknowledgement,
         run: &Run,
         first: i64,

@@ -1,10 +1,9 @@
 //! Acquisition of records by members.
 
-use thalweg_protocol::TimestampMs;
-
 use super::retries::Portion;
 use super::runs::{RecordState, Run};
 use super::{Holder, SharePartition};
+use crate::MonotonicMs;
 
 /// A range of offsets that a member acquired. The delivery count includes this delivery.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,7 +61,7 @@ impl SharePartition {
     /// Takes whole batches until `wanted.records_max` is reached, or stops at that count with `wanted.exactly`. Offsets
     /// outside the batches hold no record for the group and are skipped. Records with a high delivery count are
     /// delivered separately (see `retries`).
-    pub fn acquire(&mut self, member: &Holder, read: &Read<'_>, wanted: Wanted, now: TimestampMs) -> Vec<Acquired> {
+    pub fn acquire(&mut self, member: &Holder, read: &Read<'_>, wanted: Wanted, now: MonotonicMs) -> Vec<Acquired> {
         let state = RecordState::Acquired { holder: member.clone(), until: self.held_until(now) };
         let mut given = Given { wanted, pieces: Vec::new(), count: 0, portion: None, is_closed: false };
         let mut next = read.from;

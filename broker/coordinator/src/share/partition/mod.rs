@@ -21,7 +21,9 @@ use retries::Portions;
 use runs::Runs;
 pub use runs::{Delivery, RecordState};
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::{StrBytes, TimestampMs};
+use thalweg_protocol::StrBytes;
+
+use crate::MonotonicMs;
 
 /// A group's limits: its own `share.*` settings, or else the broker's `group.share.*`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -130,8 +132,8 @@ impl SharePartition {
         partition
     }
 
-    fn held_until(&self, now: TimestampMs) -> TimestampMs {
-        TimestampMs(now.0.saturating_add(i64::from(self.limits.lock_duration_ms.max(0))))
+    fn held_until(&self, now: MonotonicMs) -> MonotonicMs {
+        now.plus(i64::from(self.limits.lock_duration_ms.max(0)))
     }
 
     pub fn set_limits(&mut self, limits: ShareLimits) {
@@ -158,12 +160,12 @@ impl SharePartition {
 
     /// The earliest expiry of an acquisition lock.
     #[must_use]
-    pub fn next_deadline(&self) -> Option<TimestampMs> {
+    pub fn next_deadline(&self) -> Option<MonotonicMs> {
         self.runs.iter().filter_map(|run| run.delivery.state.deadline()).min()
     }
 
     /// Releases expired locks. Their records become available unless they have reached the delivery limit.
-    pub fn expire(&mut self, now: TimestampMs) -> Option<StateChange> {
+    pub fn expire(&mut self, now: MonotonicMs) -> Option<StateChange> {
         self.release_where(|state| state.deadline().is_some_and(|deadline| deadline <= now))
     }
 

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::TimestampMs;
-
 use super::{Holder, Reason, StateBatch};
+use crate::MonotonicMs;
 
 /// Kafka's number of [`RecordState::Archiving`].
 pub(super) const ARCHIVING: i8 = 3;
@@ -15,7 +14,7 @@ pub enum RecordState {
     /// A member can acquire the record.
     Available,
     /// A member holds the record's lock until a deadline.
-    Acquired { holder: Holder, until: TimestampMs },
+    Acquired { holder: Holder, until: MonotonicMs },
     /// Complete: processed.
     Acknowledged,
     /// Undeliverable. Complete after its dead letter is written.
@@ -46,7 +45,7 @@ impl RecordState {
         }
     }
 
-    pub(super) const fn deadline(&self) -> Option<TimestampMs> {
+    pub(super) const fn deadline(&self) -> Option<MonotonicMs> {
         match self {
             Self::Acquired { until, .. } => Some(*until),
             _ => None,
@@ -61,7 +60,7 @@ impl RecordState {
     }
 
     /// The same state, with its lock extended to `until`.
-    pub(super) fn renewed(&self, until: TimestampMs) -> Self {
+    pub(super) fn renewed(&self, until: MonotonicMs) -> Self {
         match self {
             Self::Acquired { holder, .. } => Self::Acquired { holder: holder.clone(), until },
             other => other.clone(),

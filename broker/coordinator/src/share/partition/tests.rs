@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::*;
+use crate::MonotonicMs;
 
-const NOW: TimestampMs = TimestampMs(1_000);
+const NOW: MonotonicMs = MonotonicMs(1_000);
 
 fn fresh(start_offset: i64) -> SharePartition {
     with_deliveries(2, start_offset)
@@ -37,7 +38,7 @@ fn take(
     name: &'static str,
     batches: &[(i64, i64)],
     max: i64,
-    now: TimestampMs,
+    now: MonotonicMs,
 ) -> Vec<Acquired> {
     let read = Read { from: batches[0].0, until: batches.last().unwrap().1 + 1, batches };
     share.acquire(&member(name), &read, about(max), now)
@@ -91,10 +92,10 @@ fn released_records_come_again_until_they_were_delivered_too_often() {
 fn holds_end_with_time_and_with_their_member() {
     let mut share = fresh(0);
     take(&mut share, "a", &[(0, 4)], 10, NOW);
-    take(&mut share, "b", &[(5, 9)], 10, TimestampMs(1_050));
-    assert_eq!(share.next_deadline(), Some(TimestampMs(1_100)));
-    assert_eq!(share.expire(TimestampMs(1_099)), None);
-    let change = share.expire(TimestampMs(1_100)).unwrap();
+    take(&mut share, "b", &[(5, 9)], 10, MonotonicMs(1_050));
+    assert_eq!(share.next_deadline(), Some(MonotonicMs(1_100)));
+    assert_eq!(share.expire(MonotonicMs(1_099)), None);
+    let change = share.expire(MonotonicMs(1_100)).unwrap();
     assert_eq!(change.batches, [StateBatch { first: 0, last: 4, state: 0, delivery_count: 1 }]);
     assert_eq!(acked(&mut share, "a", &[ack(0, 0, &[1])]), Err(ErrorCode::InvalidRecordState));
     assert!(share.release_member("b").is_some());
@@ -316,15 +317,15 @@ fn pieces_are_as_large_as_members_want_them() {
 fn holds_are_renewed_from_now_on() {
     let mut share = fresh(0);
     take(&mut share, "a", &[(0, 9)], 10, NOW);
-    let later = TimestampMs(1_060);
+    let later = MonotonicMs(1_060);
     assert_eq!(share.acknowledge("a", &[ack(0, 4, &[4])], None), Err(ErrorCode::InvalidRequest), "it has to be said");
     assert_eq!(share.acknowledge("b", &[ack(0, 4, &[4])], Some(later)), Err(ErrorCode::InvalidRecordState));
     assert_eq!(share.acknowledge("a", &[ack(0, 4, &[4])], Some(later)), Ok(None), "there is nothing to write down");
     let change = share.acknowledge("a", &[ack(5, 6, &[4, 1])], Some(later)).unwrap().unwrap();
     assert_eq!(change.batches, [StateBatch { first: 6, last: 6, state: 2, delivery_count: 1 }]);
-    let expired = share.expire(TimestampMs(1_100)).unwrap();
+    let expired = share.expire(MonotonicMs(1_100)).unwrap();
     assert_eq!(expired.batches, [StateBatch { first: 7, last: 9, state: 0, delivery_count: 1 }]);
-    assert_eq!(share.next_deadline(), Some(TimestampMs(1_160)));
+    assert_eq!(share.next_deadline(), Some(MonotonicMs(1_160)));
     share.limits.may_renew = false;
     assert_eq!(share.acknowledge("a", &[ack(0, 0, &[4])], Some(later)), Err(ErrorCode::InvalidRecordState));
 }

@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use regex::Regex;
-use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
+use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
 
 use super::print;
+use crate::Now;
 use crate::script::Command;
 use crate::transaction::{
     AppendToken, Effect, ErrorCode, Filter, Marking, Producer, ReplyToken, State, TopicPartition, TransactionConfig,
@@ -18,7 +19,7 @@ const BASE_MS: i64 = 1_000_000;
 pub(super) struct Bench {
     shard: TransactionShard,
     config: TransactionConfig,
-    now: TimestampMs,
+    now: Now,
     token_next: u64,
     producer_id_next: i64,
     coordinator_epoch: i32,
@@ -69,7 +70,7 @@ impl Bench {
         let mut bench = Self {
             shard: TransactionShard::new(config.clone(), 7),
             config,
-            now: TimestampMs(BASE_MS),
+            now: Now::at(BASE_MS),
             token_next: 1,
             producer_id_next: 1000,
             coordinator_epoch: 7,
@@ -92,6 +93,7 @@ impl Bench {
             "release" => self.release(command, &mut out),
             "marked" => self.marked(command, &mut out),
             "advance" => self.advance(command, &mut out),
+            "clock" => crate::script::set_clock(&mut self.now, command),
             "restart" => self.restart(command, &mut out),
             "unload" => {
                 let effects = self.shard.unload();
@@ -166,17 +168,17 @@ impl Bench {
 
     /// The clock goes on, stopping wherever something becomes due.
     fn advance(&mut self, command: &Command, out: &mut String) {
-        let until = TimestampMs(self.now.0 + command.number("ms", 0_i64));
+        let until = self.now.monotonic.plus(command.number("ms", 0_i64));
         while let Some(due) = self.shard.next_deadline().filter(|due| *due <= until) {
-            self.now = due.max(self.now);
+            self.now.pass_until(due);
             self.supply();
             let effects = self.shard.tick(self.now);
             if !effects.is_empty() {
-                out.push_str(&format!("at {}\n", self.now.0 - BASE_MS));
+                out.push_str(&format!("at {}\n", self.now.monotonic.0 - BASE_MS));
             }
             self.act(effects, out);
         }
-        self.now = until;
+        self.now.pass_until(until);
     }
 
     /// What is not durable is lost; a new coordinator reads the log.

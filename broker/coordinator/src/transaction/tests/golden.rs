@@ -8,10 +8,10 @@
 use std::fs;
 
 use bytes::Bytes;
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{self, BatchBuilder, BatchView, stamp};
 
 use super::testdata;
+use crate::Now;
 use crate::batch;
 use crate::transaction::record_codec::Record;
 use crate::transaction::{State, TransactionConfig, TransactionShard, TransactionVersion, record_codec};
@@ -66,7 +66,7 @@ fn kafkas_transactions_are_loaded_as_they_were() {
         for view in &views[..count] {
             shard.load(view.bytes).unwrap();
         }
-        shard.loaded(TimestampMs(0));
+        shard.loaded(Now::at(0));
         states.push(shard.describe("golden").map(|described| described.state).ok());
         if count == views.len() {
             assert_eq!(shard.transactions_count(), 0);

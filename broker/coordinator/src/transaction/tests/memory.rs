@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use thalweg_model::state_memory::{Kind, StateMemory};
-use thalweg_protocol::{ProducerId, StrBytes, TimestampMs};
+use thalweg_protocol::{ProducerId, StrBytes};
 
-use crate::ReplyToken;
 use crate::transaction::{
     Effect, ErrorCode, Response, TopicPartition, TransactionConfig, TransactionShard, TransactionVersion,
 };
+use crate::{Now, ReplyToken};
 
-const NOW: TimestampMs = TimestampMs(1_000);
+const NOW: Now = Now::at(1_000);
 
 /// Carries out writes; the answer.
 fn settle(shard: &mut TransactionShard, effects: Vec<Effect>) -> Response {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use thalweg_protocol::records::{self, BatchBuilder};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
+use crate::Now;
 use crate::batch;
 use crate::transaction::metadata::Metadata;
 use crate::transaction::record_codec::Record;
@@ -46,7 +47,7 @@ struct Walk {
     random: u64,
     shard: TransactionShard,
     config: TransactionConfig,
-    now: TimestampMs,
+    now: Now,
     asked: u64,
     waiting: BTreeMap<ReplyToken, (StrBytes, Asked)>,
     appends: VecDeque<(AppendToken, Bytes)>,
@@ -93,7 +94,7 @@ impl Walk {
             shard: TransactionShard::new(config.clone(), 0),
             log: if seed.is_multiple_of(2) { old_log(&config) } else { Vec::new() },
             config,
-            now: TimestampMs(1_000),
+            now: Now::at(1_000),
             asked: 0,
             waiting: BTreeMap::new(),
             appends: VecDeque::new(),
@@ -187,7 +188,8 @@ impl Walk {
     }
 
     fn tick(&mut self) -> Vec<Effect> {
-        self.now.0 += self.below(8_000) as i64;
+        let passed_ms = self.below(8_000) as i64;
+        self.now.pass(passed_ms);
         self.shard.tick(self.now)
     }
 
@@ -362,7 +364,7 @@ impl Walk {
             } else if self.durable.values().flat_map(|durable| &durable.last).all(|last| last.state.is_idle()) {
                 break;
             } else {
-                self.now.0 += 1_000;
+                self.now.pass(1_000);
                 self.shard.tick(self.now)
             };
             self.act(effects);

@@ -2,16 +2,19 @@
 
 use super::*;
 use crate::log::Cleanable;
+use crate::time::Moment;
 
-/// A log of one-record batches with these keys, each in its own segment, one second apart.
+/// A log of one-record batches with these keys, each in its own segment, one second apart. The key
+/// `gone` gets a tombstone.
 fn filled(running: &mut Running, keys: &[&str]) -> LogRef {
-    let log = running.create(1);
+    let log = running.store.log(GroupId(1)).unwrap_or_else(|| running.create(1));
     let config = LogConfig { segment_bytes: 80, ..compacted() };
     log.borrow_mut().set_config(config);
     for (at, key) in keys.iter().enumerate() {
         let base = log.borrow().next_offset();
         let mut builder = BatchBuilder::new().with_base_offset(base).with_leader_epoch(LeaderEpoch(0));
-        builder.push(TimestampMs(NOW.0 + at as i64 * 1000), Some(key.as_bytes()), Some(b"v"), &[]).unwrap();
+        let value = (*key != "gone").then_some(b"v".as_slice());
+        builder.push(TimestampMs(NOW.0 + at as i64 * 1000), Some(key.as_bytes()), value, &[]).unwrap();
         let data = builder.build().unwrap().freeze();
         let index = log.borrow().last_index().next();
         running.store.persist_entry(GroupId(1), LogEntry { index, term: Term(1), kind: EntryKind::Batch, data });
@@ -73,7 +76,7 @@ fn compacted_files_get_kafka_names_after_a_checkpoint() {
 
 fn is_due(log: &LogRef, now: TimestampMs) -> bool {
     let log = log.borrow();
-    log.cleanable(now).is_some_and(|cleanable| log.is_worth_compacting(&cleanable))
+    log.cleanable(log.shared.moment_at(now)).is_some_and(|cleanable| log.is_worth_compacting(&cleanable))
 }
 
 #[test]
@@ -104,7 +107,11 @@ fn a_log_is_due_for_compaction_by_kafkas_rules() {
     log.borrow_mut().set_config(LogConfig { segment_bytes: 80, ..compacted() });
     compact_at(&mut running, 6000);
     assert_eq!(offsets(&mut running, &log), [1, 3, 4]);
-    assert_eq!(log.borrow().cleanable(TimestampMs(NOW.0)), None::<Cleanable>, "nothing is dirty any more");
+    assert_eq!(
+        log.borrow().cleanable(running.store.inner.shared.moment_at(NOW)),
+        None::<Cleanable>,
+        "nothing is dirty any more"
+    );
 }
 
 #[test]
@@ -136,4 +143,24 @@ fn a_damaged_log_is_marked_uncleanable() {
     assert!(is_due(&log, NOW), "it stays due, but is not retried");
     compact_at(&mut running, 0);
     assert_eq!(running.store.compaction_stats().uncleanable_logs, 1);
+}
+
+#[test]
+fn a_clock_that_disagrees_neither_begins_nor_ends_a_delete_horizon() {
+    const MONTH_MS: i64 = 30 * 86_400_000;
+    let sim = SimDisk::new(1);
+    let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
+    let log = filled(&mut running, &["gone"]);
+
+    for (after_ms, is_agreed, stays) in
+        [(-MONTH_MS, false, true), (0, true, true), (MONTH_MS, false, true), (MONTH_MS, true, false)]
+    {
+        running.store.set_date_check(Box::new(move |instant, date| Moment { instant, date, is_agreed }));
+        filled(&mut running, &["a"; 5]);
+        compact_at(&mut running, after_ms);
+
+        let kept = offsets(&mut running, &log);
+        assert_eq!(kept.contains(&0), stays, "after {after_ms} ms");
+        assert!(kept.len() <= 3, "replaced records go by any clock: {kept:?}");
+    }
 }

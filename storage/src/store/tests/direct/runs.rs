@@ -77,7 +77,7 @@ fn a_deferred_entry_is_written_at_its_deadline_or_with_an_urgent_one() {
     defer(&running, &log, 10);
     assert_eq!([49, 50].map(|now_ms| durable_at(&mut running, now_ms)), [None, Some(2)]);
     defer(&running, &log, 10);
-    assert_eq!(durable_at(&mut running, -1000), Some(3), "the clock was set back");
+    assert_eq!([-1050, -1000].map(|now_ms| durable_at(&mut running, now_ms)), [None, Some(3)], "after a step back");
     defer(&running, &log, 10);
     store.persist_entry(GROUP, batch(&log, 1, 1, 10));
     assert_eq!(durable_at(&mut running, -1000), Some(4));

@@ -9,7 +9,7 @@ use thalweg_protocol::messages::{
     StreamsGroupTopologyDescriptionUpdateRequest, StreamsGroupTopologyDescriptionUpdateResponse,
     streams_group_describe_response as told,
 };
-use thalweg_protocol::{Decodable as _, Encodable as _, TimestampMs};
+use thalweg_protocol::{Decodable as _, Encodable as _};
 
 use super::Topology;
 use crate::group::ErrorCode;
@@ -20,6 +20,7 @@ use crate::group::limits::TOPOLOGY_DESCRIPTION_SIZE_MAX_BYTES;
 use crate::group::shard::GroupShard;
 use crate::group::streams::group::StreamsGroup;
 use crate::group::streams::record::StreamsRecord;
+use crate::{MonotonicMs, Now};
 
 /// Kafka's `TopologyDescriptionNode` types.
 const SOURCE: i8 = 1;
@@ -33,24 +34,24 @@ const ASKED_AGAIN_MS_MAX: i64 = 3_600_000;
 /// The backoff of an outstanding request for the description.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Asked {
-    again_at: TimestampMs,
+    again_at: MonotonicMs,
     delay_ms: i64,
 }
 
 impl Asked {
     /// The description was rejected permanently, so it is not requested again.
-    const IN_VAIN: Self = Self { again_at: TimestampMs(i64::MAX), delay_ms: ASKED_AGAIN_MS_MAX };
+    const IN_VAIN: Self = Self { again_at: MonotonicMs(i64::MAX), delay_ms: ASKED_AGAIN_MS_MAX };
 }
 
 impl StreamsGroup {
     /// Whether this response should request the description. Only one member is asked at a time.
-    pub(crate) fn ask_for_description(&mut self, now: TimestampMs) -> bool {
+    pub(crate) fn ask_for_description(&mut self, now: MonotonicMs) -> bool {
         let known = self.topology.as_ref().is_none_or(|topology| topology.description.is_some());
         if known || self.soft.asked.is_some_and(|asked| now < asked.again_at) {
             return false;
         }
         let delay_ms = self.soft.asked.map_or(ASKED_AGAIN_MS, |asked| (2 * asked.delay_ms).min(ASKED_AGAIN_MS_MAX));
-        self.soft.asked = Some(Asked { again_at: TimestampMs(now.0.saturating_add(delay_ms)), delay_ms });
+        self.soft.asked = Some(Asked { again_at: now.plus(delay_ms), delay_ms });
         true
     }
 }
@@ -61,7 +62,7 @@ impl GroupShard {
         &mut self,
         request: StreamsGroupTopologyDescriptionUpdateRequest,
         caller: &Caller,
-        now: TimestampMs,
+        now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         let group = request.group_id.clone();

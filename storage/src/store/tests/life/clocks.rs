@@ -1,0 +1,82 @@
+//! Wall clocks that step, or disagree with the other nodes'.
+
+use std::time::Duration;
+
+use super::*;
+use crate::io::Disk as _;
+use crate::time::Moment;
+
+const MONTH_MS: i64 = 30 * 86_400_000;
+
+/// A log that keeps its records for a day.
+fn begin() -> (SimDisk, Running, LogRef) {
+    let sim = SimDisk::new(1);
+    sim.set_wall_clock(NOW);
+
+    let mut running = Running::open(&sim);
+    let log = fill(&mut running, 1, 200, 500);
+    log.borrow_mut().set_config(LogConfig { retention_ms: 86_400_000, ..log_config() });
+    (sim, running, log)
+}
+
+/// Lets an hour pass, after which the wall clock is `ahead_ms` from its first date.
+fn pass_an_hour(sim: &SimDisk, running: &mut Running, ahead_ms: i64) {
+    let date = TimestampMs(NOW.0 + ahead_ms);
+    sim.set_clocks(sim.instant() + Duration::from_secs(3600), date);
+    running.run(running.store.clone().tick(date)).unwrap();
+}
+
+#[test]
+fn a_cutoff_does_not_outlast_the_clock_that_gave_it() {
+    let (sim, mut running, log) = begin();
+    running.store.replicate_log_starts();
+
+    pass_an_hour(&sim, &mut running, MONTH_MS);
+    assert_eq!(log.borrow().unreplicated_log_start(), Some(KafkaOffset(400)));
+
+    sim.set_wall_clock(NOW);
+    assert_eq!(log.borrow().unreplicated_log_start(), None);
+}
+
+#[test]
+fn a_clock_that_disagrees_deletes_only_by_size() {
+    let (sim, mut running, log) = begin();
+    running.store.set_date_check(Box::new(|instant, date| Moment { instant, date, is_agreed: false }));
+    running.store.set_producer_id_expiration(1);
+
+    (0..2).for_each(|_| pass_an_hour(&sim, &mut running, MONTH_MS));
+    assert_eq!(log.borrow().log_start_offset(), KafkaOffset::ZERO);
+    assert_eq!(log.borrow().producers().len(), 1);
+
+    log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
+    pass_an_hour(&sim, &mut running, MONTH_MS);
+    assert!(log.borrow().log_start_offset() > KafkaOffset::ZERO);
+}
+
+#[test]
+fn a_step_back_postpones_no_periodic_work() {
+    let (sim, mut running, log) = begin();
+    log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
+    let has_deleted_files = || file_names(&sim).iter().any(|name| name.ends_with(".deleted"));
+
+    pass_an_hour(&sim, &mut running, -MONTH_MS);
+    assert!(has_deleted_files());
+
+    pass_an_hour(&sim, &mut running, -2 * MONTH_MS);
+    assert!(!has_deleted_files());
+}
+
+#[test]
+fn a_producer_gets_its_time_after_a_step_either_way() {
+    for step_ms in [MONTH_MS, -MONTH_MS] {
+        let (sim, mut running, log) = begin();
+        log.borrow_mut().set_config(LogConfig { retention_ms: -1, ..log_config() });
+        running.store.set_producer_id_expiration(90 * 60_000);
+
+        let producers = [1, 2, 3].map(|hours| {
+            pass_an_hour(&sim, &mut running, step_ms + hours * 3_600_000);
+            log.borrow().producers().len()
+        });
+        assert_eq!(producers, [1, 1, 0], "after a step of {step_ms} ms");
+    }
+}
