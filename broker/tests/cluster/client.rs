@@ -52,8 +52,13 @@ pub(crate) fn read(bootstrap: &str, topic: &str, partition: i32) -> Vec<String> 
     let until = Instant::now() + PATIENCE;
     let (consumer, end) = loop {
         // One that was told that there is no leader asks again minutes later.
-        let consumer: BaseConsumer =
-            config(bootstrap).set("group.id", "reader").set("enable.auto.commit", "false").create().unwrap();
+        let consumer: BaseConsumer = config(bootstrap)
+            .set("group.id", "reader")
+            .set("enable.auto.commit", "false")
+            // Retention may overtake the reader.
+            .set("auto.offset.reset", "earliest")
+            .create()
+            .unwrap();
         match consumer.fetch_watermarks(topic, partition, Duration::from_secs(2)) {
             Ok((_, end)) => break (consumer, end),
             Err(error) if Instant::now() > until => {
