@@ -23,7 +23,7 @@ fn create(node: &TestNode) {
             partition: index,
             dir: core.shared.place("replicated", index),
             voters: (1..=3).map(|node| raft_id(NodeId(node))).collect(),
-            created: core.now(),
+            created: core.wall_clock(),
             ..LogDescriptor::default()
         };
         lifecycle::open(&core, lifecycle::create(&core, GROUP, descriptor).await.unwrap());
