@@ -102,7 +102,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     let newest = metas.iter().filter_map(|(_, meta)| meta.as_ref()?.life()).max();
     let first = metas.iter().find_map(|(_, meta)| Some(meta.as_ref()?.directory_id()));
     let mut metas = bring_back(config, metas, newest.unwrap_or_default())?;
-    let wal_dirs = drives::wal_dir::claim(config).and_then(drives::wal_dir::make_writable)?;
+    let wal_dirs = drives::wal_dir::claim(config)?;
     let first = first.or_else(|| Some(metas.first()?.1.directory_id()));
     let mut life = newest.unwrap_or(Life { number: 0, id: first.unwrap_or_default() });
     let lost_cores = drives::lost_cores(config)?;
