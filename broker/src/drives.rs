@@ -98,6 +98,10 @@ pub fn lost_cores(config: &Config) -> Result<Option<LostCores>, String> {
         // Perhaps only log.dirs is wrong.
         return Err(format!("{missing}; {REBUILD_ADVICE}"));
     }
+    if config.founds_alone() && config.lost_dirs.is_empty() {
+        // No dead drive can return with the cores, and no peer may have their replicas. `preflight::begin_run` decides.
+        return Ok(None);
+    }
     if missing.lost.contains(&0) && config.founds_alone() {
         return Err(format!(
             "{missing}. The cluster's metadata was there, and controller.quorum.bootstrap.servers names no other node that may have it: \
@@ -116,7 +120,9 @@ pub fn failure_advice(config: &Config, core: usize, error: &StorageError) -> Str
     let dir = config.core_dir(core);
     let dir = dir.display();
     if config.founds_alone() {
-        return format!("; no other node has the data in {dir}: restore a backup of log.dirs");
+        return format!(
+            "; no other node has the data in {dir}: restore a backup of log.dirs, or run the same command once with --accept-data-loss to continue with what is left"
+        );
     }
     format!(
         "; to continue without it, move {dir} away and start again: this core's replicas are then rebuilt from other \

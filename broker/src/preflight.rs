@@ -2,6 +2,7 @@
 //! problem and its remedy.
 
 mod ignored;
+mod losses;
 mod meta;
 mod resources;
 mod strangers;
@@ -18,6 +19,7 @@ use uuid::Uuid;
 
 pub use self::ignored::refuse_ignored_settings;
 pub(crate) use self::ignored::report_ignored_settings;
+pub use self::losses::{accept_loss, begin_run};
 use self::meta::{Life, Meta};
 pub use self::resources::report_resources;
 use crate::cluster::{ClusterIdentity, Founder};
@@ -31,6 +33,8 @@ pub struct Identity {
     pub was_in: Option<String>,
     /// Identifies this node's stored state to peers. It changes when the node loses a write-ahead log.
     pub directory_id: Uuid,
+    /// The directory id with which the other cores ran. `None` if some of them have forgotten records, too.
+    pub directory_before_lost_cores: Option<Uuid>,
     /// The cores of the previous run that lost their write-ahead logs.
     pub lost_cores: Option<LostCores>,
     pub wal_dirs: WalDirs,
@@ -106,6 +110,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     let first = first.or_else(|| Some(metas.first()?.1.directory_id()));
     let mut life = newest.unwrap_or(Life { number: 0, id: first.unwrap_or_default() });
     let lost_cores = drives::lost_cores(config)?;
+    let directory_before_lost_cores = Some(life.id);
     if let Some(lost) = &lost_cores {
         life = Life { number: life.number + 1, id: Uuid::new_v4() };
         forget(&mut metas, lost);
@@ -130,7 +135,15 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     if let Some(cluster) = &cluster {
         record_cluster(config, cluster)?;
     }
-    Ok(Identity { cluster, was_in, directory_id: life.id, lost_cores, wal_dirs, _locks: locks })
+    Ok(Identity {
+        cluster,
+        was_in,
+        directory_id: life.id,
+        directory_before_lost_cores,
+        lost_cores,
+        wal_dirs,
+        _locks: locks,
+    })
 }
 
 /// Sets aside the outdated core state of directories that missed the newest life.

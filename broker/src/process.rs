@@ -19,12 +19,13 @@ use crate::services::Services;
 use crate::{admin, allocator, cores, drives, logging, net, preflight, probe, service_manager, signals};
 
 const USAGE: &str = "\
-usage: thalwegd [--check] [server.properties] [--override key=value]...
+usage: thalwegd [--check | --accept-data-loss] [server.properties] [--override key=value]...
 
 Without a file: one node, data in ./thalweg-data, Kafka on 127.0.0.1:9092, admin HTTP on 127.0.0.1:9644.
 Without any settings, also the console on 127.0.0.1:8080 and the schema registry on 127.0.0.1:8081.
 The keys are Kafka's; --manual prints a man page with all of them. `thalweg cluster init` writes a cluster's files.
---check validates the settings and certificates, then exits. It does not disturb a running broker.";
+--check validates the settings and certificates, then exits. It does not disturb a running broker.
+--accept-data-loss lets the next start continue without records that only this node had, then exits.";
 
 /// Runs a node with these services until it stops.
 pub fn main(services: &[Start]) -> ExitCode {
@@ -106,6 +107,12 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     allocator::choose_page_size(config.budgets_bytes(), config.cores);
     drives::leave_dead_ones(&mut config);
     let mut identity = preflight::claim_directories(&config)?;
+    if arguments.accepts_loss {
+        let message = preflight::accept_loss(&config, &identity)?;
+        logging::flush();
+        println!("{message}");
+        return Ok(());
+    }
     consult_probes(&mut config);
     let mut listeners = Vec::with_capacity(config.listeners.len());
     for listener in &config.listeners {
@@ -119,7 +126,9 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     let admin_listener =
         config.admin_listener.as_ref().map(|address| net::bind(&address.to_string(), "thalweg.admin.listener"));
     let registry_listener = bind_for_registry(&mut config)?;
+    let witness = preflight::begin_run(&config, &mut identity)?;
     let mut shared = Shared::new(config, &identity);
+    shared.witness = Some(witness);
     (shared.tls, shared.kerberos, shared.node_secrets) = (tls, kerberos, node_secrets);
     shared.encryption = encryption;
     shared.ignored_settings = ignored;
@@ -235,6 +244,8 @@ fn end_on_panic() {
 struct Arguments {
     /// Validate the settings and exit.
     check: bool,
+    /// Record that the operator accepts a loss, and exit.
+    accepts_loss: bool,
     file: Option<PathBuf>,
     overrides: Vec<String>,
 }
@@ -246,7 +257,7 @@ enum Parsed {
 
 impl Arguments {
     fn parse(given: impl Iterator<Item = String>) -> Result<Parsed, String> {
-        let mut arguments = Self { check: false, file: None, overrides: Vec::new() };
+        let mut arguments = Self { check: false, accepts_loss: false, file: None, overrides: Vec::new() };
         let mut given = given;
         while let Some(argument) = given.next() {
             match argument.as_str() {
@@ -254,6 +265,7 @@ impl Arguments {
                 "-V" | "--version" => return Ok(Parsed::Say(format!("thalwegd {}", thalweg_version::WITH_COMMIT))),
                 "--manual" => return Ok(Parsed::Say(manual::page(USAGE))),
                 "--check" => arguments.check = true,
+                "--accept-data-loss" => arguments.accepts_loss = true,
                 "--override" => {
                     let setting = given.next().ok_or("--override must be followed by key=value")?;
                     arguments.overrides.push(setting);
@@ -267,6 +279,9 @@ impl Arguments {
                 }
                 other => arguments.file = Some(PathBuf::from(other)),
             }
+        }
+        if arguments.check && arguments.accepts_loss {
+            return Err("--check changes nothing, so it excludes --accept-data-loss".to_owned());
         }
         Ok(Parsed::Run(arguments))
     }

@@ -96,7 +96,7 @@ groups:
           runbook: monitoring/runbooks.md#thalwegleadershipunstable
 
       - alert: ThalwegReplicaDamaged
-        expr: sum without (core) (thalweg_damaged_partitions) > 0
+        expr: sum without (core) (thalweg_damaged_partitions) > 0 or thalweg_forgotten_replicas > 0
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.instance }} has {{ $value }} replicas with corrupt or missing files.

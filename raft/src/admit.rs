@@ -4,6 +4,7 @@ use raft::StateRole;
 use thalweg_raft_types::remote::RemoteChange;
 use thalweg_raft_types::{EntryKind, LogEntry, Rewind, Term};
 
+use crate::error::LOST_ENTRIES;
 use crate::group::Group;
 use crate::group::replacement::is_progress_reset_request;
 use crate::membership::{MembershipChange, SoleVoter};
@@ -58,7 +59,7 @@ impl Group {
             K::Heartbeat if current && message.commit.0 > raft.raft_log.last_index() => {
                 match self.may_lack_entries() || message.commit <= self.torn_up_to {
                     true => Ok(Admission::RequestProgressReset),
-                    false => Err("it commits what this node acknowledged but no longer has"),
+                    false => Err(LOST_ENTRIES),
                 }
             }
             K::AppendResponse => self.admit_append_response(message),

@@ -25,6 +25,15 @@ pub enum RaftError {
     Library { group: GroupId, reason: String },
 }
 
+pub(crate) const LOST_ENTRIES: &str = "it commits what this node acknowledged but no longer has";
+
+impl RaftError {
+    /// The leader whose message shows that this node has lost entries that it acknowledged.
+    pub fn witness_of_lost_entries(&self) -> Option<u64> {
+        if let Self::BadMessage { from, reason: LOST_ENTRIES, .. } = self { Some(*from) } else { None }
+    }
+}
+
 /// A rejected proposal. Nothing was appended.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProposeError {

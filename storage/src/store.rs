@@ -30,6 +30,7 @@ mod deleter;
 mod direct;
 mod eviction;
 mod flusher;
+pub mod losses;
 mod migrate;
 mod move_log;
 mod open;

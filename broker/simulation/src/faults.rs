@@ -23,6 +23,14 @@ pub(super) enum Fault {
     ForgottenProducers,
     /// A replica that lost its log votes for any candidate.
     ForgottenLog,
+    /// A start takes whatever files it finds for all that it had.
+    TrustedFiles,
+    /// A host does not ask its peers what they have seen of it.
+    UnaskedPeers,
+    /// A host from copied files votes as soon as one peer has no objection.
+    TrustedCopies,
+    /// What is left of a log that has forgotten still votes.
+    VotingRemains,
     /// A start does not wait for the writes that the previous process left in flight.
     LateWrites,
     /// A failed sync counts as successful.
@@ -60,7 +68,7 @@ pub(super) enum Fault {
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 32] = [
+const ALL: [Fault; 36] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -68,6 +76,10 @@ const ALL: [Fault; 32] = [
     Fault::DeposedAnswers,
     Fault::ForgottenProducers,
     Fault::ForgottenLog,
+    Fault::TrustedFiles,
+    Fault::UnaskedPeers,
+    Fault::TrustedCopies,
+    Fault::VotingRemains,
     Fault::LateWrites,
     Fault::BelievedSyncs,
     Fault::KeptLeaders,
@@ -102,6 +114,9 @@ impl Fault {
             Self::None => &[],
             Self::SkippedFsync | Self::ForgottenVote | Self::ForgottenLog => {
                 &["commits something else", "it commits what this node acknowledged but no longer has"]
+            }
+            Self::TrustedFiles | Self::UnaskedPeers | Self::TrustedCopies | Self::VotingRemains => {
+                &["commits something else", "acknowledged was up to", "is served by"]
             }
             Self::EarlyAnswers => &["acknowledged was up to"],
             Self::UncheckedSequences => &["twice, or too late", "was acknowledged at"],

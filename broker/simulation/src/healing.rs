@@ -105,7 +105,7 @@ impl Run {
         Ok(is_raised)
     }
 
-    fn write_everywhere(&mut self) -> Verdict {
+    pub(super) fn write_everywhere(&mut self) -> Verdict {
         let image = self.model.image();
         let histories = unlinked_groups(&image).into_iter().filter_map(|group| current_history(&image, group));
         let mut clients: Vec<Client> = histories.map(|history| self.new_client(history)).collect();
@@ -190,7 +190,7 @@ impl Run {
     }
 
     /// Reads every replica from its log start to its end.
-    fn check_logs(&mut self) -> Verdict {
+    pub(super) fn check_logs(&mut self) -> Verdict {
         let image = self.model.image();
         for info in image.topics.values().flat_map(|topic| &topic.partitions) {
             let (group, mut first) = (info.group, None);

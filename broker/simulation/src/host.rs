@@ -269,7 +269,10 @@ impl SimCore {
         let high_watermark = log.borrow().committed_offset().0;
         // Raft's copy of a batch that was unreadable at the start holds zeros.
         let entries = committed.iter().filter_map(|entry| log.borrow().sendable(entry)).collect();
-        self.observe(Observation::Committed(history, entries, high_watermark));
+        // A log that has forgotten numbers the batches of its segments anew, and no other replica sees it.
+        if !log.borrow().descriptor().has_forgotten() {
+            self.observe(Observation::Committed(history, entries, high_watermark));
+        }
         if group == GROUP {
             self.controller.apply(committed);
         }

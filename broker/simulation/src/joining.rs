@@ -76,6 +76,7 @@ impl SimCore {
                 dir: PathBuf::from("/data/controller"),
                 voters: self.first_controllers().voters,
                 created: self.timestamp(),
+                votes_from: self.generations.admission_of_new_log(self.birth.node),
                 ..LogDescriptor::default()
             };
             lifecycle::open(self, lifecycle::create(self, GROUP, descriptor).await?);

@@ -11,6 +11,7 @@ use thalweg_storage::log::LogRef;
 use uuid::Uuid;
 
 use super::clock::Clock;
+use super::disturbances::Past;
 use super::faults::Fault;
 use super::process::{Birth, Process, SPARE_DIR, shut_down};
 
@@ -39,13 +40,14 @@ pub(super) struct Machine {
     pub(super) live: Option<Process>,
     /// No process starts before this step of the run.
     pub(super) down_until: usize,
-    cores: usize,
+    pub(super) cores: usize,
     /// The content of `meta.properties`. `None` while the host belongs to no cluster.
     pub(super) lineage: Option<Lineage>,
     pub(super) directory: Uuid,
     pub(super) disk: SimDisk,
     /// A bit of this disk was flipped.
     pub(super) is_corrupted: bool,
+    pub(super) past: Past,
     pub(super) room: Room,
     /// The number of the process whose drive was full at the last check.
     pub(super) was_full_in: Option<u64>,
@@ -69,6 +71,7 @@ impl Machine {
             directory: Uuid::nil(),
             disk: SimDisk::new(0),
             is_corrupted: false,
+            past: Past::default(),
             room: Room::Plenty,
             was_full_in: None,
             rounds_without_room: 0,
@@ -84,6 +87,7 @@ impl Machine {
         self.live = None;
         self.lineage = None;
         self.is_corrupted = false;
+        self.past = Past::default();
         self.directory = Uuid::from_u64_pair(random.below(u64::MAX), random.below(u64::MAX));
         self.disk = SimDisk::new(random.below(u64::MAX));
         (self.room, self.was_full_in) = (Room::Plenty, None);
@@ -148,6 +152,7 @@ impl Machine {
             directory: self.directory,
             lineage: self.lineage?,
             number: self.starts,
+            past: self.past,
             cores: self.cores,
             has_spare: !self.has_lost_drive(),
             seed: self.seed,
@@ -163,9 +168,10 @@ impl Machine {
     /// Fails only where another attempt would fail too.
     pub(super) fn try_start(&mut self) -> Result<(), StorageError> {
         self.starts += 1;
-        let Some(birth) = self.birth() else { return Ok(()) };
+        let Some(mut birth) = self.birth() else { return Ok(()) };
         tracing::info!(node = %self.node, lineage = ?birth.lineage, "a process starts");
-        match Process::start(birth, &self.disk, self.clock.read()) {
+        let witness = self.begin_run(&mut birth);
+        match witness.and_then(|witness| Process::start(birth, witness, &self.disk, self.clock.read())) {
             Ok(process) => {
                 let damaged: Vec<_> = process.cores.iter().flat_map(|core| core.store.damaged()).collect();
                 let is_harmed = self.is_corrupted || self.has_lost_drive();

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use thalweg_broker::controller::recovery::{Lineage, MetadataHere};
 use thalweg_broker::peer::Life;
 use thalweg_broker::replication::Request;
+use thalweg_broker::replication::forgetting::{Contradiction, Runs};
 use thalweg_broker::replication::notices::LeaderNotice;
 use thalweg_broker::replication::recovery::Holding;
 use thalweg_model::metadata::{Command, Generation};
@@ -35,6 +36,11 @@ pub(super) enum Question {
     Replica(Request),
     Holding(GroupId),
     Date,
+    /// `start` is the number of the sender's process.
+    Runs {
+        start: u64,
+        runs: Runs,
+    },
     /// For the controller's leader.
     Commands(Vec<Command>),
     Metadata,
@@ -48,6 +54,7 @@ pub(super) enum Answer {
     Bytes(Result<Bytes, String>),
     Holding(Holding),
     Date(TimestampMs),
+    Heard(Result<(), Contradiction>),
     /// The image version that includes the commands.
     Applied(u64),
     Metadata(MetadataHere),

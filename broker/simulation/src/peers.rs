@@ -94,6 +94,7 @@ impl Process {
                 Question::Holding(group) => Some(Answer::Holding(holding(&core, group))),
                 Question::Date => Some(Answer::Date(core.clock.get().wall)),
                 Question::Commands(commands) => core.propose_commands(&commands).await.map(Answer::Applied),
+                Question::Runs { runs, .. } => core.hear_runs(asker, &runs),
                 Question::Metadata => Some(Answer::Metadata(recovery::describe(&core).await)),
                 Question::Promise(generation) => Some(Answer::Promise(recovery::promise(&core, generation))),
                 Question::Join(generation) => Some(Answer::Joined(core.admit(asker, generation).await)),

@@ -18,6 +18,7 @@ use thalweg_broker::controller::recovery::{Generations, Lineage};
 use thalweg_broker::controller::{self, Controller, GROUP};
 use thalweg_broker::partition::PartitionRef;
 use thalweg_broker::peer::{Life, Liveness};
+use thalweg_broker::replication::forgetting::Witness;
 use thalweg_broker::replication::{ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair, rewind};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
@@ -34,6 +35,7 @@ use uuid::Uuid;
 
 use super::clock::Reading;
 use super::coordinators::Shards;
+use super::disturbances::Past;
 use super::faults::Fault;
 use super::model::{History, Model, Observation, Verdict, View};
 use super::network::{Answer, Envelope, Network, Payload};
@@ -46,6 +48,7 @@ pub(super) struct Birth {
     pub(super) lineage: Lineage,
     /// The number of this process on its machine.
     pub(super) number: u64,
+    pub(super) past: Past,
     pub(super) cores: usize,
     /// Its second drive works.
     pub(super) has_spare: bool,
@@ -294,7 +297,12 @@ impl SimCore {
 }
 
 impl Process {
-    pub(super) fn start(birth: Birth, disk: &SimDisk, clock: Reading) -> Result<Self, StorageError> {
+    pub(super) fn start(
+        birth: Birth,
+        witness: Option<Arc<Witness>>,
+        disk: &SimDisk,
+        clock: Reading,
+    ) -> Result<Self, StorageError> {
         disk.set_clocks(clock.steady, clock.wall);
         let mut pool = LocalPool::new();
         if birth.has_spare {
@@ -348,6 +356,7 @@ impl Process {
                 notices: RefCell::default(),
                 touched: RefCell::default(),
             }));
+            witness.iter().try_for_each(|witness| core.start_witness(witness))?;
             recovered.into_iter().for_each(|group| core.open_recovered(group.log));
             process.cores.push(core);
         }

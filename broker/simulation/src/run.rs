@@ -260,6 +260,7 @@ impl Run {
         // Pulses and registrations stand for a connection, which ends with its process.
         let is_stale = match &payload {
             Payload::Pulse(life) => life.incarnation != self.machines[sender].starts,
+            Payload::Question(_, Question::Runs { start, .. }) => *start != self.machines[sender].starts,
             Payload::Question(_, Question::Commands(commands)) => {
                 let directory = self.machines[sender].directory;
                 matches!(commands[..], [Command::RegisterBroker { directory_id, .. }] if directory_id != directory)
@@ -489,6 +490,7 @@ pub(super) fn run(draw: &Draw) -> Result<Seen, String> {
         run.step().inspect_err(|_| tracing::debug!("failed{}", run.standing()))?;
     }
     run.heal()?;
+    run.outlast_forgetting(draw.seed, draw.fault)?;
     run.outlast_crowd()?;
     clocks.iter_mut().try_for_each(|clocks| clocks.conclude(&mut run))?;
     run.model.seen.add(Count::ShareReads, run.sharer.reads);

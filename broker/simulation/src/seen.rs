@@ -27,6 +27,8 @@ pub(super) enum Count {
     Reliefs,
     DeadDrives,
     Wipes,
+    /// Hosts with missing or older files.
+    Forgettings,
     TopicsOnWipedHosts,
     CorruptBatches,
     CorruptIndexes,
@@ -68,7 +70,7 @@ pub(super) enum Count {
 }
 
 /// The least number of each event in 100 runs.
-const RATES_MIN: [(Count, usize); 31] = [
+const RATES_MIN: [(Count, usize); 32] = [
     (Count::Exposures, 200),
     (Count::LostCached, 1),
     (Count::Acknowledged, 2000),
@@ -82,6 +84,7 @@ const RATES_MIN: [(Count, usize); 31] = [
     (Count::Reliefs, 10),
     (Count::DeadDrives, 10),
     (Count::Wipes, 5),
+    (Count::Forgettings, 5),
     (Count::TopicsOnWipedHosts, 1),
     (Count::CorruptBatches, 30),
     (Count::CorruptIndexes, 30),

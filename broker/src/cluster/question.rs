@@ -25,6 +25,7 @@ use crate::controller::{ControllerError, QuorumState};
 use crate::cores::Core;
 use crate::metrics::{Backlog, Position};
 use crate::peer::{AskError, PeerRequest, PeerResponse};
+use crate::replication::forgetting::{Contradiction, Runs};
 use crate::replication::notices::LeaderNotice;
 use crate::replication::recovery::LogEnd;
 
@@ -56,6 +57,11 @@ pub enum Question {
     Place(Placing),
     /// Get the log ends of these groups.
     Ends(Vec<u64>),
+    /// Check the sender's runs against what the receiver has seen of them, and remember the current one.
+    Runs {
+        node: i32,
+        runs: Runs,
+    },
     /// Get the state of the node's copy of the metadata.
     Metadata,
     /// Agree to the recovery with this generation, and refuse others for 30 seconds.
@@ -92,6 +98,7 @@ pub enum Reply {
     Share(ShareReply),
     /// In request order; null for a group without a local replica.
     Ends(Vec<Option<LogEnd>>),
+    Contradicted(Contradiction),
     Metadata(MetadataHere),
     Backlogs(Vec<(Position, Backlog)>),
     SecretsKey(Option<String>),
@@ -234,6 +241,7 @@ impl Core {
                 let placed = self.on(CoreId::FIRST, move |core| async move { core.place(placing).await }).await;
                 Reply::Codes(vec![placed.unwrap_or(ErrorCode::NotController).code()])
             }
+            Question::Runs { node, runs } => crate::replicas::forgetting::hear_runs(&self.shared, NodeId(node), &runs),
             Question::Ends(groups) => self.log_ends(groups).await,
             Question::Backlogs(positions) => Reply::Backlogs(crate::metrics::backlogs_here(&self, positions).await),
             Question::SecretsKey => Reply::SecretsKey(self.shared.config.secret_keys.first().map(|key| key.id.clone())),

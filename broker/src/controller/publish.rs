@@ -41,6 +41,9 @@ impl Core {
         let Some(log) = self.store.log(GROUP) else { return };
         let from = self.begin_with_snapshot(controller).await;
         if let Err(error) = controller.load(&log, from).await {
+            if crate::replication::forgetting::has_forgotten(self, GROUP) {
+                return tracing::warn!(%error, "cannot read what is left of this node's metadata");
+            }
             fatal(&format!("the controller's log cannot be read, so the cluster's metadata is unavailable: {error}"));
         }
         // The level never decreases, even when the log is replaced.

@@ -26,6 +26,7 @@ use crate::metrics::Metrics;
 use crate::peer::{Directory, NodeSecrets};
 use crate::preflight::Identity;
 use crate::replicas::Recovery;
+use crate::replication::forgetting::Witness;
 use crate::security::sasl::{Kerberos, ProviderKeys};
 use crate::security::tls;
 use crate::service_manager::StartStatus;
@@ -46,6 +47,10 @@ pub struct Shared {
     pub directory_id: Uuid,
     /// Cores of a previous run whose WALs were lost with their drives.
     pub lost_cores: Option<LostCores>,
+    /// See [`Identity::directory_before_lost_cores`].
+    pub directory_before_lost_cores: Option<Uuid>,
+    /// `None` only in tests that start cores without a process.
+    pub witness: Option<Arc<Witness>>,
     /// A random id, chosen at each start of the process.
     pub incarnation: u64,
     /// The cluster levels that this process supports. `cluster_level` is the one in effect.
@@ -187,6 +192,8 @@ impl Shared {
             generations: Generations::of(identity.cluster.as_ref().map(ClusterIdentity::lineage).unwrap_or_default()),
             directory_id: identity.directory_id,
             lost_cores: identity.lost_cores.clone(),
+            directory_before_lost_cores: identity.directory_before_lost_cores,
+            witness: None,
             incarnation: Uuid::new_v4().as_u64_pair().0,
             known_levels: crate::cluster::levels::known_levels(),
             cluster_level: AtomicU16::new(ClusterLevel::FIRST.0),

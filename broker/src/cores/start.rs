@@ -24,6 +24,7 @@ use crate::controller::{ControllerError, GROUP, LOG_TOPIC};
 use crate::errors::fatal;
 use crate::metrics::Recorder;
 use crate::preflight::explain_ring_error;
+use crate::replicas::forgetting;
 use crate::replication::{self, lifecycle};
 use crate::security::{renewal, tokens};
 use crate::traces::{Tracer, start_exporter};
@@ -126,11 +127,13 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
         shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone(), shared.cores))).collect();
     let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone())).await;
     store.set_date_check(shared.clock.date_check());
+    let reach = forgetting::begin(&shared, id, &store).await;
     let (mesh, receivers) = Mesh::new(id, ends);
     let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer));
     // This must come first: an earlier image would find no replicas and recreate them. A task spawned here starts at
     // once, not at the next await.
     recovered.into_iter().for_each(|group| lifecycle::open(&core, group.log));
+    forgetting::start(&core, reach);
     core.run_mesh(receivers);
     core.run_background();
     if let Some((doors, guest)) = first {
@@ -223,6 +226,7 @@ impl Core {
                 dir: self.shared.place(LOG_TOPIC, index),
                 voters: cluster.first_members(self.shared.config.node_id).0,
                 created: self.wall_clock(),
+                votes_from: self.shared.generations.admission_of_new_log(self.shared.config.node_id),
                 ..LogDescriptor::default()
             };
             match lifecycle::create(self, GROUP, descriptor).await {
@@ -322,8 +326,10 @@ impl Core {
         if let Some(LostCores { of, lost, migrated }) = &self.shared.lost_cores {
             let (_, version) = self.command(vec![Command::nothing()]).await?;
             self.await_metadata(version).await;
-            let level = self.controller.as_ref().map(|controller| controller.image().level);
-            if level >= Some(ClusterLevel::FULL_NODES) {
+            let image = self.controller.as_ref().map(|controller| controller.image()).unwrap_or_default();
+            let registered = image.brokers.get(&self.shared.config.node_id.0).map(|broker| broker.directory_id);
+            // The report vouches for all other cores, which is wrong after a loss that was never registered.
+            if image.level >= ClusterLevel::FULL_NODES && registered == self.shared.directory_before_lost_cores {
                 let (node_id, directory_id) = (self.shared.config.node_id.0, self.shared.directory_id);
                 let migrated = migrated.iter().map(|(group, core)| (group.0, *core)).collect();
                 commands

@@ -55,6 +55,7 @@ node_metrics! {
     metadata_leaderless: Gauge = metadata_leaderless;
     metadata_recoveries: Gauge = metadata_recoveries;
     metadata_lost_votes: Gauge = metadata_lost_votes;
+    forgotten_replicas: Gauge = forgotten_replicas;
     traces_exported: Counter = traces_exported_total;
     traces_dropped: Counter = traces_dropped_total;
 }

@@ -152,6 +152,7 @@ metrics! {
         metadata_leader: Gauge[], "1 if this node leads the controller";
         metadata_leaderless: Gauge[], "1 if this node knows no leader of the controller";
         metadata_recoveries: Gauge[], "Forced recoveries of the metadata after a lost majority";
+        forgotten_replicas: Gauge[], "Replicas that may have forgotten records, and do not vote until they are rebuilt or recovered";
         metadata_lost_votes: Gauge[], "Nodes that lost their data and have not regained their controller vote";
         peer_up: Gauge[node], "1 if another node responds to this one";
         peer_sent_bytes_total: Counter[node], "Bytes sent to another node";

@@ -11,6 +11,7 @@ use super::request::{PeerRequest, PeerResponse};
 use crate::append::own;
 use crate::controller::GROUP;
 use crate::cores::Core;
+use crate::replication::forgetting;
 
 /// The sender of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -27,7 +28,7 @@ impl Core {
     /// # Errors
     /// [`RaftError::BadMessage`] closes the connection that it came over; others are late or early messages.
     pub(crate) fn peer_message(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
-        if group == GROUP && message.snapshot.is_some() {
+        if group == GROUP && message.snapshot.is_some() && forgetting::admits(self, group, message.from) {
             let core = Rc::clone(self);
             thalweg_reactor::spawn(async move { core.receive_metadata(message).await }).detach();
             return Ok(());

@@ -4,6 +4,7 @@
 mod back_pressure;
 mod byte_rate;
 mod drive_failure;
+pub(crate) mod forgetting;
 mod hand_over;
 mod host;
 pub(crate) mod migration;

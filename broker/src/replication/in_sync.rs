@@ -37,6 +37,7 @@ pub fn check_all(host: &impl ReplicaHost) {
 /// Handles a peer's change of state. A restarted peer is reported as not up, and then as up.
 pub fn peer_changed(host: &impl ReplicaHost, node: NodeId, is_up: bool) {
     let replicas = host.replicas();
+    replicas.gate.note_peer(node, is_up);
     if is_up {
         replicas.raft.borrow_mut().node_up(raft_id(node));
     } else {

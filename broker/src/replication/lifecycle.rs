@@ -34,11 +34,16 @@ pub async fn create(
 /// rewound opens after that.
 pub fn open(host: &impl ReplicaHost, log: LogRef) {
     let (group, descriptor) = (log.borrow().group(), Rc::clone(log.borrow().descriptor()));
+    // The controller's group opens without taking part, because a recovery of the metadata starts from Raft's state.
+    if descriptor.has_forgotten() && group != GroupId::CONTROLLER {
+        return;
+    }
     if log.borrow().must_rewind() {
         return host.replicas().rewinds.add(group, false);
     }
     let name = || format!("{}-{}", descriptor.topic, descriptor.partition);
     let (first, votes_from) = host.first_members(group, &descriptor);
+    let votes_from = if group == GroupId::CONTROLLER { votes_from.max(descriptor.votes_from) } else { votes_from };
     let restore = restore_of(&log.borrow(), log.borrow().hard_state(), first, votes_from)
         .unwrap_or_else(|error| fatal(&format!("invalid membership of {}: {error}", name())));
     let (replicas, partition) = (host.replicas(), Partition::open(group, log, &host.settings()));
@@ -98,7 +103,7 @@ pub fn fence(host: &impl ReplicaHost, group: GroupId, known: Incarnation) {
     }
 }
 
-pub(super) fn is_sole_voter(host: &impl ReplicaHost, group: GroupId) -> bool {
+pub(crate) fn is_sole_voter(host: &impl ReplicaHost, group: GroupId) -> bool {
     let members = host.replicas().raft.borrow().membership(group).unwrap_or_default();
     members.voters == [raft_id(host.replicas().node)] && members.voters_outgoing.is_empty()
 }

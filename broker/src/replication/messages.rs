@@ -7,7 +7,7 @@ use thalweg_raft::{PeerMessage, PeerMessageKind, RaftError};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, Limit};
 use thalweg_storage::store::Store;
 
-use super::{ReplicaHost, in_sync, lifecycle, shipments, snapshots};
+use super::{ReplicaHost, forgetting, in_sync, lifecycle, shipments, snapshots};
 
 /// Messages for Raft groups that this core is about to create. Vote requests can arrive shortly before the image.
 #[derive(Default)]
@@ -56,6 +56,9 @@ pub fn receive(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) ->
 /// # Errors
 /// As [`receive`].
 pub fn admit(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) -> Result<Option<PeerMessage>, RaftError> {
+    if !forgetting::admits(host, group, message.from) {
+        return Ok(None);
+    }
     let Some(own) = host.replicas().with(group, |partition| partition.incarnation()) else {
         if !(group == GroupId::CONTROLLER && asks_for_vote(&message)) {
             host.replicas().early.borrow_mut().keep(group, message);
@@ -87,7 +90,7 @@ pub fn step(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) -> Re
     let acknowledges = message.kind == PeerMessageKind::AppendResponse;
     let changes_in_sync =
         is_response(&message) && replicas.with(group, |partition| partition.note_response(&message)) == Some(true);
-    replicas.raft.borrow_mut().step(group, message)?;
+    replicas.raft.borrow_mut().step(group, message).inspect_err(|error| replicas.gate.note_rejection(error))?;
     replicas.turn.raise();
     if acknowledges {
         in_sync::count_copies(host, group);

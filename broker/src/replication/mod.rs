@@ -7,6 +7,7 @@
 //! | module | decides | carries out |
 //! |---|---|---|
 //! | `reconcile` | `plan`: which replicas to create, remove, fence or recover | `reconcile` |
+//! | `forgetting` | `runs`: whether a node is older than its peers remember | `start` and `tasks` |
 //! | `members` | `steps`: the next membership change | `members` |
 //! | `repair` | `schedule` and `search`: which replica to repair, and which peer to ask | `repair` |
 //! | `shipments` | `outgoing`: which shipments to pack, offer and discard | `send` and `receive` |
@@ -18,6 +19,7 @@
 //! `remote` does the same for `thalweg-remote`.
 
 pub mod cut;
+pub mod forgetting;
 mod host;
 pub mod in_sync;
 pub mod lifecycle;
@@ -65,6 +67,7 @@ pub struct ReplicaSet {
     pub early: RefCell<messages::EarlyMessages>,
     pub pace: pace::Pace,
     pub peer_reads: peer_reads::PeerReads,
+    pub gate: forgetting::Gate,
     /// The cluster level in the last reconciled image, if there was one.
     level: Cell<Option<ClusterLevel>>,
     /// Closed replicas that the next reconciliation opens again.
@@ -87,6 +90,7 @@ impl ReplicaSet {
             early: RefCell::default(),
             pace: pace::Pace::default(),
             peer_reads: peer_reads::PeerReads::new(store.limits().unflushed_bytes),
+            gate: forgetting::Gate::default(),
             level: Cell::default(),
             restarts: RefCell::default(),
             reconciler: RefCell::default(),

@@ -59,6 +59,12 @@ impl Renames {
         }
     }
 
+    /// Undoes [`Self::apply`], for a descriptor that is stored before the rehoming.
+    pub(crate) fn revert(&self, descriptor: &mut LogDescriptor) {
+        let reversed = self.present_by_former.iter().map(|(former, present)| (present.clone(), former.clone()));
+        Self { present_by_former: reversed.collect(), is_incomplete: false }.apply(descriptor);
+    }
+
     /// The present path of the directory that was at `stored`. Different directories keep different paths.
     pub(super) fn follow<'a>(&'a self, stored: &'a Path) -> &'a Path {
         if let Some(present) = self.present_by_former.get(stored) {

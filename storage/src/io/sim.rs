@@ -25,6 +25,7 @@ mod links;
 mod medium;
 mod names;
 mod random;
+mod snapshot;
 
 pub use self::links::{Tree, TreeEntry};
 pub use self::random::SimRandom;

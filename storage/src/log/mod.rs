@@ -28,6 +28,7 @@ mod direct;
 mod disk_state;
 mod eviction;
 mod flush;
+pub(crate) mod forgotten;
 mod incarnation;
 mod index;
 mod members;

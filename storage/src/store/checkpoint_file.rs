@@ -100,7 +100,11 @@ pub(super) fn decode(
 /// When the file cannot be read, or is not a whole checkpoint of this version.
 pub fn inspect_checkpoint(path: &Path) -> Result<CheckpointHead, StorageError> {
     let file = Bytes::from(std::fs::read(path).map_err(StorageError::io("read", path))?);
-    decode_head(&file).map(|(head, ..)| head).map_err(unreadable(path))
+    head_of(path, &file)
+}
+
+pub(super) fn head_of(path: &Path, file: &Bytes) -> Result<CheckpointHead, StorageError> {
+    decode_head(file).map(|(head, ..)| head).map_err(unreadable(path))
 }
 
 fn unreadable(path: &Path) -> impl Fn(CodecError) -> StorageError + Copy {

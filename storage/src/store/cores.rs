@@ -139,7 +139,7 @@ pub(super) async fn write_count(disk: &dyn Disk, log_dirs: &[PathBuf], cores: us
     Ok(())
 }
 
-async fn names_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
+pub(super) async fn names_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
     match disk.read_dir(dir).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         names => names.map_err(StorageError::io("list", dir)),

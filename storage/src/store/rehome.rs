@@ -27,7 +27,7 @@ use crate::wal::{Wal, WalConfig};
 
 const MARKER: &str = "complete";
 /// The entries that one core's replay keeps in memory. Those of all cores are held at the same time.
-const REPLAY_BYTES: usize = 4 << 20;
+pub(super) const REPLAY_BYTES: usize = 4 << 20;
 /// Files that one core's replay keeps open.
 const OPEN_FILES_MAX: usize = 32;
 
@@ -220,7 +220,7 @@ async fn write(disk: &dyn Disk, path: &Path, parts: Vec<Bytes>) -> Result<(), St
 }
 
 /// The number of staged cores, or `None` without the marker.
-async fn staged_cores(disk: &dyn Disk, staging: &Path) -> Result<Option<usize>, StorageError> {
+pub(super) async fn staged_cores(disk: &dyn Disk, staging: &Path) -> Result<Option<usize>, StorageError> {
     let marker = staging.join(MARKER);
     match disk.read_file(&marker).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

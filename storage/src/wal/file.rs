@@ -44,8 +44,19 @@ impl WalFile {
         let mode = OpenMode { write: true, create_new: false, durable_writes: true };
         let handle = disk.open(&path, mode).await.map_err(StorageError::io("open", &path))?;
         handle.await_earlier_writes().await.map_err(StorageError::io("take over", &path))?;
+        Self::measure(number, path, handle).await
+    }
+
+    async fn measure(number: u64, path: PathBuf, handle: Rc<dyn DiskFile>) -> Result<Rc<Self>, StorageError> {
         let len = handle.len().await.map_err(StorageError::io("measure", &path))?;
         Ok(Rc::new(Self { number, path, handle, zeroed_bytes: Cell::new(len - len % BLOCK_SIZE_BYTES as u64) }))
+    }
+
+    /// Opens a file that this process may not own. Unacknowledged writes of a killed process may still land in it.
+    pub(crate) async fn open_to_read(disk: &dyn Disk, dir: &Path, number: u64) -> Result<Rc<Self>, StorageError> {
+        let path = file_path(dir, number);
+        let handle = disk.open(&path, OpenMode::default()).await.map_err(StorageError::io("open", &path))?;
+        Self::measure(number, path, handle).await
     }
 
     /// Renames the file to another number. The name is durable after the directory is synced.

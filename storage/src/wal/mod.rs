@@ -23,6 +23,7 @@ use crate::io::{BLOCK_SIZE_BYTES, Disk};
 use crate::types::WalSequence;
 
 pub mod block;
+pub(crate) mod extent;
 mod file;
 mod filler;
 mod frame;
@@ -114,7 +115,8 @@ impl Wal {
         replay: &mut dyn FnMut(WalSequence, WalRecord),
     ) -> Result<Self, StorageError> {
         config.check();
-        let state = open::open(&*disk, &config, from, replay).await?;
+        let mut state = open::open(&*disk, &config, from, replay).await?;
+        state.covered = from;
         let shared =
             Shared { disk, config, state: RefCell::new(state), writer: Bell::default(), filler: Bell::default() };
         Ok(Self { shared: Rc::new(shared) })

@@ -100,7 +100,7 @@ async fn create_dir(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-struct Found {
+pub(super) struct Found {
     last_sequence: WalSequence,
     last_block: u64,
     /// The files with records after the checkpoint, oldest first.
@@ -110,7 +110,7 @@ struct Found {
 
 /// A file's first block, if it has the file's number.
 #[derive(Clone, Copy)]
-struct First {
+pub(super) struct First {
     header: BlockHeader,
     /// Its first frame is the start of a record.
     starts_record: bool,
@@ -118,13 +118,13 @@ struct First {
 
 impl First {
     /// Whether earlier files are unneeded if the checkpoint covers the records up to `from`.
-    fn reaches_back_to(&self, from: WalSequence) -> bool {
+    pub(super) fn reaches_back_to(&self, from: WalSequence) -> bool {
         let first = WalSequence(self.header.first_sequence);
         first <= from || (first == from.next() && self.starts_record)
     }
 }
 
-async fn recover(
+pub(super) async fn recover(
     files: &[Rc<WalFile>],
     from: WalSequence,
     sink: &mut dyn FnMut(WalSequence, WalRecord),
@@ -146,7 +146,7 @@ async fn recover(
     }
 }
 
-async fn first_block(file: &Rc<WalFile>) -> Result<Option<First>, StorageError> {
+pub(super) async fn first_block(file: &Rc<WalFile>) -> Result<Option<First>, StorageError> {
     let found = Scanner::new(file).block(0).await?;
     Ok(found
         .ok()

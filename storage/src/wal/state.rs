@@ -22,6 +22,8 @@ pub(crate) struct State {
     /// The last record that is not a hint. Later records alone cause no write.
     pub(crate) last_required: WalSequence,
     pub(crate) durable: WalSequence,
+    /// The last record that a durable checkpoint covers.
+    pub(crate) covered: WalSequence,
     pub(crate) waiters: Waiters,
     pub(crate) flush_wanted: bool,
     pub(crate) closed: bool,
@@ -104,6 +106,7 @@ impl State {
             gather: Gather::new(last_sequence),
             last_required: last_sequence,
             durable: last_sequence,
+            covered: WalSequence::ZERO,
             waiters: Waiters::default(),
             flush_wanted: false,
             closed: false,
@@ -175,6 +178,7 @@ impl State {
     }
 
     pub(crate) fn trim(&mut self, sequence: WalSequence) {
+        self.covered = sequence;
         while self.sealed.front().is_some_and(|oldest| oldest.last_sequence <= sequence) {
             self.recycled.extend(self.sealed.pop_front().map(|oldest| oldest.file));
         }

@@ -114,6 +114,7 @@ impl Run {
         let used = content.iter().rposition(|byte| *byte != 0).map_or(content.len(), |last| last + 1);
         self.model.seen.note(Count::CorruptNodeFiles);
         self.flip_bit(at, &path, 0..used);
+        self.machines[at].past.has_forgotten = true;
         let refuses = self.machines[at].try_start().is_err()
             || self.machines[at].live.as_mut().is_some_and(|process| {
                 process.go_on(None);

@@ -3,6 +3,7 @@
 mod clocks;
 mod copies;
 mod corruption;
+mod forgetting;
 mod losses;
 mod room;
 
@@ -13,6 +14,7 @@ use thalweg_storage::io::sim::SimRandom;
 
 pub(super) use self::clocks::WrongClocks;
 pub(super) use self::corruption::Corruption;
+pub(super) use self::forgetting::Past;
 use super::model::Verdict;
 use super::process::{SimCore, Tear};
 use super::run::{HOSTS, Run};

@@ -89,6 +89,12 @@ impl Generations {
         RaftIndex(if is_kept { 0 } else { self.joined_at() })
     }
 
+    /// The `votes_from` of a controller's log that is created now. It tells a later log on the kept node from the kept
+    /// one.
+    pub fn admission_of_new_log(&self, me: NodeId) -> RaftIndex {
+        RaftIndex(if self.votes_from(me) == RaftIndex::ZERO { self.joined_at() } else { 0 })
+    }
+
     /// Agrees to a recovery. The error is the generation of a competing one.
     pub(super) fn promise(&self, generation: Generation, now: Instant) -> Result<(), Generation> {
         let mut promised = self.promised.lock().unwrap_or_else(PoisonError::into_inner);

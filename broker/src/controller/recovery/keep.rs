@@ -15,6 +15,7 @@ use super::generations::PROMISE_TIME;
 use super::survey::{self, Answers, CHANGES_MAX, Change, MetadataHere};
 use super::{Lineage, MetadataHost};
 use crate::controller::{Controller, GROUP, changes_in};
+use crate::replication::forgetting::has_forgotten;
 use crate::replication::recovery::forced;
 
 /// The limit on the log entries scanned for recent changes.
@@ -36,6 +37,7 @@ pub async fn describe(host: &impl MetadataHost) -> MetadataHere {
         leader: leader.filter(|node| host.is_node_up(*node)).map(|node| node.0),
         voters: [members.voters, members.voters_outgoing].iter().map(|ids| nodes(ids)).collect(),
         changes: last_changes(host, last).await,
+        has_forgotten: has_forgotten(host, GROUP),
     }
 }
 
@@ -93,7 +95,13 @@ pub async fn report(host: &impl MetadataHost) -> MetadataReport {
 pub async fn keep_here(host: &impl MetadataHost) -> Result<(), String> {
     let (me, generations) = (host.replicas().node, host.generations());
     if !is_recovering(host) {
-        if host.metadata_controller().map(|controller| controller.image().level) < Some(ClusterLevel::FULL_NODES) {
+        let is_loaded = host.metadata_controller().is_some_and(|controller| controller.applied.get().is_some());
+        if has_forgotten(host, GROUP) && !is_loaded {
+            return Err(format!("node {me} has not read what is left of its metadata: check its log"));
+        }
+        let level = host.metadata_controller().map(|controller| controller.image().level);
+        // An accepted loss may include the command that raised the level.
+        if level < Some(ClusterLevel::FULL_NODES) && !host.replicas().gate.is_loss_accepted() {
             return Err(
                 "the cluster level belongs to an older release without metadata recovery: bring the lost nodes back"
                     .to_owned(),
@@ -143,6 +151,9 @@ async fn begin_generation(host: &impl MetadataHost, generation: Generation) {
     host.store_lineage(lineage).await;
     host.generations().adopt(lineage);
     host.announce_generation();
+    if let Err(error) = host.store().waive_admission(GROUP).await {
+        return host.fail_storage(error);
+    }
     if let Some(controller) = host.metadata_controller() {
         controller.generation.raise();
     }
@@ -160,7 +171,10 @@ pub fn is_recovering(host: &impl MetadataHost) -> bool {
 
 fn began_here(host: &impl MetadataHost) -> bool {
     let own = host.generations().own();
-    !own.is_first() && own.node == host.replicas().node.0
+    // The kept node may have forgotten or lost the kept log since.
+    let is_kept_log =
+        || host.store().log(GROUP).is_some_and(|log| log.borrow().descriptor().votes_from == RaftIndex::ZERO);
+    !own.is_first() && own.node == host.replicas().node.0 && is_kept_log()
 }
 
 /// Lets Raft apply the committed changes of members after a start. Until then, an unfinished recovery looks finished.

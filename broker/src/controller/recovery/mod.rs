@@ -7,6 +7,7 @@
 //! `survey` and `generations` decide, and are sans-IO. `keep` and `rejoin` carry the decisions out on the first core,
 //! through a [`MetadataHost`]. The broker and the simulation implement that trait.
 
+mod forgotten;
 mod generations;
 mod keep;
 mod rejoin;
@@ -59,6 +60,7 @@ pub fn hear(host: &impl MetadataHost, generation: Generation) {
 /// Adopts higher generations, and completes this node's own recovery. Runs once the controller is loaded.
 pub async fn run(host: impl MetadataHost) {
     let Some(controller) = host.metadata_controller() else { return };
+    forgotten::replace(&host, controller).await;
     keep::await_members(&host).await;
     let mut seen = 0;
     while !host.is_stopping() {

@@ -21,6 +21,9 @@ pub struct MetadataHere {
     pub(super) voters: Vec<Vec<i32>>,
     /// The newest last.
     pub(super) changes: Vec<Change>,
+    /// The copy does not vote.
+    #[serde(default)]
+    pub(super) has_forgotten: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -65,8 +68,9 @@ pub(super) fn check_needed(answers: &Answers, own: Generation) -> Result<(), Str
         ));
     }
     let Some((_, newest)) = there().max_by_key(|(_, other)| other.end()) else { return Ok(()) };
+    let may_vote = |answer: &Option<MetadataHere>| answer.as_ref().is_none_or(|there| !there.has_forgotten);
     let has_majority = |voters: &Vec<i32>| {
-        let up = voters.iter().filter(|voter| answers.contains_key(voter)).count();
+        let up = voters.iter().filter(|voter| answers.get(voter).is_some_and(may_vote)).count();
         up > voters.len() / 2 || voters.is_empty()
     };
     if newest.voters.iter().all(has_majority) {

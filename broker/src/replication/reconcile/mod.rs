@@ -32,6 +32,10 @@ impl<H: ReplicaHost> Local for H {
         self.directory_id()
     }
 
+    fn has_forgotten(&self, group: GroupId) -> bool {
+        super::forgetting::has_forgotten(self, group)
+    }
+
     fn owns(&self, group: GroupId) -> bool {
         ReplicaHost::owns(self, group)
     }
@@ -212,6 +216,9 @@ async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
         lost_log_term: Term::ZERO,
         incarnation: if is_kept { Incarnation::ZERO } else { info.recovery.incarnation },
     };
+    if is_kept {
+        host.store().set_orphan_aside(&descriptor.dir).await?;
+    }
     let log = lifecycle::create(host, group, descriptor).await?;
     if is_kept {
         // No replica survived, and an operator chose to continue without records.

@@ -17,6 +17,7 @@ const NO_DIRECTORY: Uuid = Uuid::max();
 pub(super) trait Local {
     fn node(&self) -> NodeId;
     fn directory(&self) -> Uuid;
+    fn has_forgotten(&self, group: GroupId) -> bool;
     fn owns(&self, group: GroupId) -> bool;
     /// The incarnation of the group's log, open or not.
     fn incarnation(&self, group: GroupId) -> Option<Incarnation>;
@@ -165,7 +166,11 @@ fn differences(before: &ClusterImage, image: &ClusterImage) -> (BTreeSet<GroupId
 /// The step for an existing log of incarnation `own`.
 fn change_for(info: Option<&PartitionInfo>, own: Incarnation, local: &impl Local) -> Change {
     let (Some(info), me) = (info, local.node().0) else { return Change::Remove };
+    let has_forgotten = local.has_forgotten(info.group);
     match (info.replicas.contains(&me), own < info.recovery.incarnation) {
+        // Such a log may be the last copy, until a majority without it has admitted its replacement.
+        (true, _) if has_forgotten && info.may_open(me, local.directory()).is_none() => Change::Fence,
+        (true, false) if has_forgotten => Change::Remove,
         (true, false) => Change::Configure,
         (true, true) if info.is_recovered_from(me, local.directory()) => Change::Recover,
         (true, true) => Change::SetAside(Aside::Fenced(info.recovery.incarnation)),

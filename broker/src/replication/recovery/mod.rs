@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, MEMBER_COMMANDS_MAX};
-use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Limit};
 
@@ -83,6 +83,15 @@ pub async fn recover(
         }
     };
     host.within(time_max, elected).await.ok_or(Refusal::NotElected)
+}
+
+/// The command that continues a partition from what this core has of it, which may be nothing.
+pub(super) fn keep_here(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Option<Command> {
+    if image.level < ClusterLevel::INCARNATIONS {
+        return None;
+    }
+    let me = host.replicas().node.0;
+    choice::command(image, group, me, &[(me, holding(host, group))]).ok()
 }
 
 /// Runs the unclean elections while this core leads the controller's group.
@@ -157,7 +166,6 @@ fn next_command(
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
-    use thalweg_model::metadata::ClusterLevel;
     use uuid::Uuid;
 
     use super::*;

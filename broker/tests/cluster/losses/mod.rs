@@ -3,6 +3,7 @@
 pub(super) mod damaged;
 mod damaged_log;
 mod dead_drive;
+mod forgotten;
 mod full_node;
 mod last_resort;
 mod lost_majority;

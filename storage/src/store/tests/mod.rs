@@ -25,6 +25,7 @@ mod failed_sync;
 mod golden;
 mod late_writes;
 mod life;
+mod losses;
 mod members;
 mod migration;
 mod moving;

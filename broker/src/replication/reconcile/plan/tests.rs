@@ -25,6 +25,10 @@ impl Local for Node {
         DIRECTORY
     }
 
+    fn has_forgotten(&self, _: GroupId) -> bool {
+        false
+    }
+
     fn owns(&self, _: GroupId) -> bool {
         true
     }

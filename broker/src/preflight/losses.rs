@@ -1,0 +1,121 @@
+//! Runs the [`Inquiry`] on this host's drives, and words its outcome for the operator.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+use thalweg_model::config::Config;
+use thalweg_storage::dirs::LOCK_FILE;
+use thalweg_storage::io::direct_disk;
+use thalweg_storage::log::LogDescriptor;
+use uuid::Uuid;
+
+use super::Identity;
+use super::meta::{Life, Meta};
+use crate::controller::LOG_TOPIC;
+use crate::cores::run_alone;
+use crate::drives::wal_dir;
+use crate::replication::forgetting::{Inquiry, NewRun, Premises, Witness};
+
+/// Begins the node's run. A node that has forgotten takes another directory id, and keeps what is left.
+///
+/// # Errors
+/// If the node has forgotten records that no other node has, or a drive fails.
+pub fn begin_run(config: &Config, identity: &mut Identity) -> Result<Arc<Witness>, String> {
+    let inquiry = inquire(premises(config, identity))?;
+    if let Some(loss) = inquiry.loss() {
+        if inquiry.needs_acceptance() {
+            return Err(format!(
+                "{loss}. Acknowledged records may be missing, and no other node has all of them. Put the drive or the \
+                 files back, and start again. To continue with what is left, run the same command once with \
+                 --accept-data-loss"
+            ));
+        }
+        tracing::error!(
+            "{loss}. The replicas there may have forgotten records, and vote again only after they are rebuilt"
+        );
+        identity.wal_dirs = wal_dir::make_writable(std::mem::take(&mut identity.wal_dirs))?;
+        identity.directory_id = change_directory_id(config, identity.directory_id)?;
+        identity.directory_before_lost_cores = None;
+    }
+
+    let first_dir = config.log_dirs.first().cloned().unwrap_or_default();
+    let controller = LogDescriptor {
+        topic_id: *Uuid::from_u128(1).as_bytes(),
+        topic: LOG_TOPIC.to_owned(),
+        dir: controller_dir(config).unwrap_or_else(|| first_dir.join(format!("{LOG_TOPIC}-0"))),
+        ..LogDescriptor::default()
+    };
+    let run = NewRun {
+        id: Uuid::new_v4().as_u64_pair().1,
+        directory: identity.directory_id,
+        cores: config.cores,
+        controller,
+        unflushed_bytes: config.unwritten_bytes_max_per_core(),
+    };
+    let begun = run_alone(async move { inquiry.begin_run(&direct_disk(), run).await })?;
+    begun.map(Arc::new).map_err(|error| format!("cannot prepare the data directories: {error}"))
+}
+
+/// `--accept-data-loss`. Returns the message for the operator.
+///
+/// # Errors
+/// If a drive fails.
+pub fn accept_loss(config: &Config, identity: &Identity) -> Result<String, String> {
+    let inquiry = inquire(Premises { is_accepting: true, ..premises(config, identity) })?;
+    let message = match inquiry.loss() {
+        Some(loss) => format!("{loss}.\nThe loss is accepted. The next start continues with what is left."),
+        None if inquiry.is_copy() => {
+            "These files are a copy. The next start votes without waiting for the peers that are down.".to_owned()
+        }
+        None => return Ok("Nothing is missing, so there is no loss to accept.".to_owned()),
+    };
+
+    let accepted = run_alone(async move { inquiry.accept(direct_disk().as_ref()).await })?;
+    accepted.map(|()| message).map_err(|error| error.to_string())
+}
+
+fn inquire(premises: Premises) -> Result<Inquiry, String> {
+    let opened = run_alone(async move { Inquiry::open(direct_disk().as_ref(), premises).await })?;
+    opened.map_err(|error| format!("the data of the last run cannot be read: {error}"))
+}
+
+fn premises(config: &Config, identity: &Identity) -> Premises {
+    // Only a single node records its cluster before its cores start.
+    let has_met_peers =
+        identity.cluster.as_ref().is_some_and(|cluster| cluster.founders.len() > 1 || cluster.joined_at > 0);
+    Premises {
+        log_dirs: config.log_dirs.clone(),
+        lost_dirs: config.lost_dirs.clone(),
+        is_alone: config.founds_alone(),
+        has_run: has_met_peers || controller_dir(config).is_some(),
+        is_accepting: false,
+        place: place(config),
+    }
+}
+
+fn controller_dir(config: &Config) -> Option<PathBuf> {
+    config.log_dirs.iter().map(|dir| dir.join(format!("{LOG_TOPIC}-0"))).find(|dir| dir.is_dir())
+}
+
+/// The inode and the birth time of a file that the node never replaces. No program that copies files keeps them.
+fn place(config: &Config) -> Option<u64> {
+    let file = config.log_dirs.first()?.join(LOCK_FILE).metadata().ok()?;
+    let birth = file.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    Some(file.ino().rotate_left(32) ^ birth.as_nanos() as u64)
+}
+
+/// The id rises and the life keeps its number. After a crash between two directories, the next start therefore
+/// completes the change, and takes no directory for one that was absent.
+fn change_directory_id(config: &Config, before: Uuid) -> Result<Uuid, String> {
+    let step = u128::from(Uuid::new_v4().as_u64_pair().1);
+    let id = Uuid::from_u128(before.as_u128().wrapping_add(step));
+
+    for dir in &config.log_dirs {
+        let mut meta = Meta::read(dir)?.unwrap_or_else(|| Meta::new(config));
+        meta.set_life(Life { id, ..meta.life().unwrap_or_default() });
+        meta.write(dir)?;
+    }
+    Ok(id)
+}

@@ -1,0 +1,106 @@
+//! A core as the host of [`crate::replication::forgetting`], and what the operator sees of it.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use thalweg_model::CoreId;
+use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
+use thalweg_protocol::NodeId;
+use thalweg_protocol::admin::Concern;
+use thalweg_reactor::{join_all, sleep};
+use thalweg_storage::io::direct_disk;
+use thalweg_storage::store::Store;
+use thalweg_storage::store::losses::ReachWriter;
+
+use crate::cluster::question::{Question, Reply};
+use crate::cores::{Core, Shared};
+use crate::drives;
+use crate::errors::fatal;
+use crate::replication::forgetting::{self, Contradiction, Runs, WitnessHost};
+
+const SUBJECT: &str = "forgotten records";
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+const REPORTS_BETWEEN_LINES: u64 = 30;
+
+impl WitnessHost for Rc<Core> {
+    async fn tell_runs(&self, node: NodeId, runs: Runs) -> Option<Result<(), Contradiction>> {
+        let question = Question::Runs { node: self.shared.config.node_id.0, runs };
+        match self.ask_question(node, question, PEER_ANSWER_TIME_MAX).await.ok()? {
+            Reply::Contradicted(contradiction) => Some(Err(contradiction)),
+            // An older release refuses the question.
+            Reply::Done | Reply::Refused(_) => Some(Ok(())),
+            _ => None,
+        }
+    }
+
+    fn restart(&self) {
+        // A node that was asked to stop finds the proof at its next start.
+        if !self.shared.is_leaving() {
+            fatal(&drives::start_anew());
+        }
+    }
+}
+
+/// Answers [`Question::Runs`].
+pub(crate) fn hear_runs(shared: &Shared, node: NodeId, runs: &Runs) -> Reply {
+    let contradiction = shared.witness.as_ref().and_then(|witness| witness.hear(node, runs).err());
+    contradiction.map_or(Reply::Done, Reply::Contradicted)
+}
+
+/// Gives a core's write-ahead log its identity, before any replica opens.
+pub(crate) async fn begin(shared: &Shared, id: CoreId, store: &Store) -> Option<ReachWriter> {
+    let begun = ReachWriter::begin(store, shared.witness.as_ref()?.unused_wal_id(id.0)).await;
+    Some(begun.unwrap_or_else(|error| fatal(&format!("core {} cannot open its storage: {error}", id.0))))
+}
+
+/// Must precede the core's first Raft message.
+pub(crate) fn start(core: &Rc<Core>, reach: Option<ReachWriter>) {
+    let Some((witness, reach)) = core.shared.witness.as_ref().zip(reach) else { return };
+    core.replicas.gate.guard(witness);
+
+    core.in_background(forgetting::keep_reach(Rc::clone(core), core.id.0, reach));
+    core.in_background(forgetting::recover_sole_copies(Rc::clone(core), direct_disk()));
+    if core.id == CoreId::FIRST {
+        core.in_background(forgetting::tell_peers(Rc::clone(core)));
+        core.in_background(forgetting::keep_memory(Rc::clone(core), direct_disk()));
+        core.in_background(report(Rc::clone(core)));
+    }
+}
+
+/// Reports the replicas that do not vote. Only a start adds to them, so it ends with the last one.
+async fn report(core: Rc<Core>) {
+    let shared = &core.shared;
+    for round in 0_u64.. {
+        sleep(REPORT_INTERVAL).await;
+        let awaited = shared.witness.as_ref().map(|witness| witness.awaited_peers()).unwrap_or_default();
+        let count = count_forgotten(&core).await;
+        shared.metrics.forgotten_replicas.set(count as u64);
+
+        let message = if !awaited.is_empty() {
+            format!(
+                "its files are a copy, so it votes only after nodes {awaited:?} have checked their age: start them, or \
+                 stop this node and run `thalwegd --accept-data-loss` with its settings"
+            )
+        } else if count > 0 {
+            format!(
+                "{count} replicas may have forgotten records, and wait for leaders to rebuild them: start the other \
+                 nodes, or see `thalweg cluster recover --metadata` and `thalweg cluster recover`"
+            )
+        } else {
+            return shared.concerns.clear(SUBJECT);
+        };
+
+        if round.is_multiple_of(REPORTS_BETWEEN_LINES) {
+            tracing::warn!("this node withholds votes: {message}");
+        }
+        shared.concerns.raise(Concern { subject: SUBJECT.to_owned(), message, is_ailment: true });
+    }
+}
+
+async fn count_forgotten(first: &Rc<Core>) -> usize {
+    let count_on = |core: Rc<Core>| {
+        let logs = core.store.logs();
+        std::future::ready(logs.iter().filter(|log| log.borrow().descriptor().has_forgotten()).count())
+    };
+    join_all(first.cores().map(|id| first.on(id, count_on))).await.into_iter().flatten().sum()
+}

@@ -1,0 +1,222 @@
+//! The steps before any store opens: [`Inquiry::open`], and then [`Inquiry::begin_run`].
+//!
+//! Between them, the host of a node that has forgotten makes another directory id durable. The evidence stays until the
+//! salvage is complete, so a crash repeats these steps.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use thalweg_storage::StorageError;
+use thalweg_storage::io::Disk;
+use thalweg_storage::log::LogDescriptor;
+use thalweg_storage::store::losses::{CoreReport, Examination, Finding, Salvage, Scrutiny, Slots, examine, salvage};
+use uuid::Uuid;
+
+use super::runs::{Memory, Run, Runs};
+use super::witness::{Beginning, Witness};
+
+const RUNS: &str = "runs";
+/// Both get the same value in turn, so a torn write or a flipped bit leaves one.
+const RUN_SLOTS: usize = 2;
+pub(super) const PEERS: &str = "peers";
+/// Holds a peer's proof until the salvage is complete.
+pub(super) const OUTDATED: &str = "outdated";
+pub(super) const ACCEPTED: &str = "loss-accepted";
+
+/// A write-ahead log of the default size covers less. Without an accepted loss, other nodes have the batches.
+const ACCEPTED_READ_ON_MAX_BYTES: usize = 512 << 20;
+
+/// What the host knows of a node before it starts.
+pub struct Premises {
+    pub log_dirs: Vec<PathBuf>,
+    pub lost_dirs: Vec<PathBuf>,
+    /// Its settings name no other node.
+    pub is_alone: bool,
+    /// Something outside `thalweg/` shows that its cores have run.
+    pub has_run: bool,
+    /// An operator is about to accept a loss, so damaged files count as one.
+    pub is_accepting: bool,
+    /// Differs in a copy of the files.
+    pub place: Option<u64>,
+}
+
+pub struct NewRun {
+    /// No earlier process of the node had it.
+    pub id: u64,
+    pub directory: Uuid,
+    pub cores: usize,
+    /// For a node whose controller's log is gone.
+    pub controller: LogDescriptor,
+    /// The memory of one core for unflushed entries.
+    pub unflushed_bytes: usize,
+}
+
+/// What a node's files say about its past.
+pub struct Inquiry {
+    premises: Premises,
+    /// `thalweg/` in the first data directory.
+    home: PathBuf,
+    examination: Examination,
+    runs: Option<Runs>,
+    memory: Memory,
+    is_accepted: bool,
+}
+
+impl Inquiry {
+    /// Changes no file.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn open(disk: &dyn Disk, premises: Premises) -> Result<Self, StorageError> {
+        let home = premises.log_dirs.first().cloned().unwrap_or_default().join("thalweg");
+        let is_accepted = read(disk, &home.join(ACCEPTED)).await?.is_some();
+        let memory = read(disk, &home.join(PEERS)).await?.and_then(|text| decode(&text)).unwrap_or_default();
+
+        let mut stored = Vec::new();
+        for log_dir in &premises.log_dirs {
+            stored.extend(Slots::read(disk, &log_dir.join("thalweg").join(RUNS)).await?);
+        }
+        let runs = stored.iter().filter_map(|text| decode::<Runs>(text)).max_by_key(|runs| runs.current.number);
+
+        let scrutiny = Scrutiny {
+            // With runs, each core that has started has a record of its reach.
+            has_run: premises.has_run && runs.is_none(),
+            reports_missing_cores: premises.is_alone && premises.lost_dirs.is_empty(),
+            reports_damage: is_accepted || premises.is_accepting,
+        };
+        let mut examination = examine(disk, &premises.log_dirs, scrutiny).await?;
+
+        if let Some(proof) = read(disk, &home.join(OUTDATED)).await? {
+            for core in &mut examination.cores {
+                core.finding.get_or_insert(Finding::Outdated(String::from_utf8_lossy(&proof).into_owned()));
+            }
+        }
+        Ok(Self { premises, home, examination, runs, memory, is_accepted })
+    }
+
+    fn losses(&self) -> impl Iterator<Item = (&CoreReport, &Finding)> {
+        self.examination.cores.iter().filter_map(|core| Some((core, core.finding.as_ref()?)))
+    }
+
+    /// What the node has forgotten, in one line.
+    pub fn loss(&self) -> Option<String> {
+        let (core, finding) = self.losses().next()?;
+        let first = format!("{}: {finding}", core.dir.display());
+        Some(match self.losses().count() {
+            1 => first,
+            count => format!("{first} ({count} cores are affected)"),
+        })
+    }
+
+    /// Whether the node must not start, because no other node has some of the forgotten records.
+    pub fn needs_acceptance(&self) -> bool {
+        let is_single = self.premises.is_alone && self.memory.peers.is_empty();
+        !self.is_accepted && self.losses().any(|(core, _)| is_single || core.has_sole_copies)
+    }
+
+    /// Whether the node has peers, and its files are not those that it last ran with.
+    pub fn is_copy(&self) -> bool {
+        let places = self.memory.place.zip(self.premises.place);
+        !self.memory.peers.is_empty() && places.is_some_and(|(before, now)| before != now)
+    }
+
+    /// Lets the next start continue with what is left.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn accept(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        disk.create_dir_all(&self.home).await.map_err(StorageError::io("create", &self.home))?;
+        let path = self.home.join(ACCEPTED);
+        disk.replace_file(&path, Bytes::new()).await.map_err(StorageError::io("write", &path))
+    }
+
+    /// Salvages the cores that have forgotten, and records the run.
+    ///
+    /// # Errors
+    /// When the disk fails or is full.
+    pub async fn begin_run(self, disk: &Rc<dyn Disk>, new: NewRun) -> Result<Witness, StorageError> {
+        if self.loss().is_some() {
+            self.salvage(disk, &new).await?;
+        }
+
+        let is_blank = !self.examination.is_partial && self.losses().count() == self.examination.cores.len();
+        let is_copy = self.is_copy() && !is_blank && !self.is_accepted;
+        let last_number = self.runs.as_ref().map_or(0, |runs| runs.current.number).max(self.examination.highest_run());
+        let run = Run { number: last_number + 1, id: new.id, directory: new.directory, progress: 0 };
+        let is_outdated = self.losses().any(|(_, finding)| matches!(finding, Finding::Outdated(_)));
+        let runs = match self.runs {
+            Some(runs) if !is_blank && !is_outdated => runs.followed_by(run, self.examination.progress()),
+            _ => Runs::only(run),
+        };
+
+        for log_dir in &self.premises.log_dirs {
+            let dir = log_dir.join("thalweg");
+            disk.create_dir_all(&dir).await.map_err(StorageError::io("create", &dir))?;
+            let slots = Slots::open(disk.as_ref(), &dir.join(RUNS), RUN_SLOTS).await?;
+            for slot in 0..RUN_SLOTS {
+                slots.write(slot, &encode(&runs)).await?;
+            }
+        }
+        remove(disk.as_ref(), &self.home, OUTDATED).await?;
+
+        let beginning = Beginning {
+            home: self.home,
+            runs,
+            place: self.premises.place,
+            is_blank,
+            is_copy,
+            is_accepted: self.is_accepted,
+        };
+        Ok(Witness::new(beginning, self.memory, new.cores))
+    }
+
+    async fn salvage(&self, disk: &Rc<dyn Disk>, new: &NewRun) -> Result<(), StorageError> {
+        assert!(!self.needs_acceptance(), "a sole copy is salvaged only after an operator has accepted its loss");
+        let keeps_directory = self.runs.as_ref().is_some_and(|runs| runs.current.directory == new.directory);
+        assert!(!keeps_directory, "a node that has forgotten takes another directory id first");
+
+        let how = Salvage {
+            log_dirs: self.premises.log_dirs.clone(),
+            lost_dirs: self.premises.lost_dirs.clone(),
+            controller: new.controller.clone(),
+            read_on_max_bytes: if self.is_accepted { ACCEPTED_READ_ON_MAX_BYTES } else { new.unflushed_bytes },
+            // Metadata that has forgotten a topic would let another take its name.
+            sets_orphans_aside: self.is_accepted && self.premises.is_alone && !self.examination.is_partial,
+        };
+        salvage(disk, &self.examination.cores, &how).await
+    }
+}
+
+async fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Bytes>, StorageError> {
+    match disk.read_file(path).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).map_err(StorageError::io("read", path)),
+    }
+}
+
+pub(super) async fn remove(disk: &dyn Disk, dir: &Path, name: &str) -> Result<(), StorageError> {
+    let path = dir.join(name);
+    match disk.remove_file(&path).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(StorageError::io("remove", &path)(error)),
+        Ok(()) => disk.sync_dir(dir).await.map_err(StorageError::sync(dir)),
+    }
+}
+
+/// A line of JSON, and a line with its checksum.
+pub(super) fn encode(value: &impl Serialize) -> Bytes {
+    let json = serde_json::to_string(value).expect("numbers and ids are valid JSON");
+    format!("{json}\n{:08x}\n", crc32c::crc32c(json.as_bytes())).into()
+}
+
+/// Ignores later lines, which a longer text may have left. A torn text proves nothing.
+fn decode<T: DeserializeOwned>(text: &[u8]) -> Option<T> {
+    let mut lines = text.split(|byte| *byte == b'\n');
+    let json = lines.next()?;
+    let checksum = format!("{:08x}", crc32c::crc32c(json));
+    if lines.next()? == checksum.as_bytes() { serde_json::from_slice(json).ok() } else { None }
+}

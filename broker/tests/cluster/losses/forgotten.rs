@@ -1,0 +1,209 @@
+//! A node with missing or older files votes for no stale peer, and a sole copy starts only after its loss is accepted.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use thalweg_testkit::{Broker, Cluster, Options, eventually, scratch_dir, soon, try_operate};
+
+use crate::cluster::client::{create_topic, leader, producer, read, send};
+use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
+
+/// One on each core.
+const TOPICS: [&str; 2] = ["a", "b"];
+
+fn options() -> Options {
+    Options::default().cores(2).property("thalweg.balance.enable", false).property("thalweg.wal.file.bytes", 4 << 20)
+}
+
+fn write(bootstrap: &str, value: &str) {
+    let producer = producer(bootstrap);
+    for topic in TOPICS {
+        send(&producer, topic, 0, value);
+    }
+}
+
+fn fill(bootstrap: &str, replicas: i32) {
+    TOPICS.iter().for_each(|topic| create_topic(bootstrap, topic, 1, replicas));
+    write(bootstrap, "early");
+}
+
+#[track_caller]
+fn assert_values(bootstrap: &str, values: &[&str]) {
+    for topic in TOPICS {
+        leader(bootstrap, topic, 0, -1);
+        assert_eq!(read(bootstrap, topic, 0), values, "{topic}");
+    }
+}
+
+#[track_caller]
+fn await_health(node: &Broker) {
+    eventually(|| try_operate(node.bootstrap(), "cluster health").map_err(|error| error + &node.log_tail()));
+}
+
+fn wal(node: &Broker, core: usize) -> PathBuf {
+    node.data_dir().join(format!("thalweg/core-{core}/wal"))
+}
+
+fn remove_wals(node: &Broker) {
+    (0..2).for_each(|core| fs::remove_dir_all(wal(node, core)).unwrap());
+}
+
+fn copy(from: &Path, to: &Path) {
+    _ = fs::remove_dir_all(to);
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}
+
+#[track_caller]
+fn assert_refuses(node: &mut Broker, reason: &str) {
+    node.try_restart().unwrap_err();
+    let log = node.log();
+    let last = log.lines().last().unwrap();
+    assert!(last.contains(reason) && last.contains("--accept-data-loss"), "{last}");
+}
+
+fn accept_loss(node: &Broker) -> String {
+    let output = node.command().arg("--accept-data-loss").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Node 2 suffers `accident` after it has acknowledged records that node 3 lacks, and the two start without node 1.
+fn forget_beside_a_stale_peer(cluster: &mut Cluster, accident: impl FnOnce(&Broker), sign: &str) {
+    write(&cluster.bootstrap(), "late");
+    cluster.node(2).kill9();
+    cluster.node(1).kill9();
+    accident(cluster.get(2));
+
+    cluster.node(2).spawn();
+    cluster.node(3).spawn();
+    cluster.get(2).await_log(sign);
+    cluster.get(3).await_log("the controller has no leader");
+
+    cluster.node(1).spawn();
+    cluster.await_ready();
+    await_health(cluster.get(2));
+    cluster.get(2).await_metric("thalweg_forgotten_replicas", 0);
+    assert_values(&cluster.bootstrap(), &["early", "late"]);
+}
+
+#[test]
+fn a_node_without_its_write_ahead_logs_elects_no_stale_peer() {
+    let mut cluster = Cluster::start::<3>(options());
+    fill(&cluster.bootstrap(), 3);
+    cluster.node(2).stop();
+    cluster.node(2).restart();
+    cluster.node(3).stop();
+
+    // The loss must be found before the groups move to other cores.
+    cluster.node(2).options_mut().cores = Some(1);
+    forget_beside_a_stale_peer(&mut cluster, remove_wals, "the write-ahead log is missing or empty");
+}
+
+#[test]
+fn a_node_from_an_older_copy_elects_no_stale_peer() {
+    let mut cluster = Cluster::start::<3>(options());
+    let older = scratch_dir();
+    fill(&cluster.bootstrap(), 3);
+    let memory = cluster.get(2).data_dir().join("thalweg/peers");
+    let knows_both = |text: String| text.contains("\"1\":") && text.contains("\"3\":");
+    soon(|| fs::read_to_string(&memory).is_ok_and(knows_both).then_some(()));
+
+    cluster.node(3).stop();
+    cluster.node(2).stop();
+    copy(&cluster.get(2).data_dir(), older.path());
+    cluster.node(2).restart();
+    let seen = || fs::read_to_string(cluster.get(1).data_dir().join("thalweg/peers")).unwrap();
+    soon(|| seen().contains("\"2\":{\"last\":{\"number\":2").then_some(()));
+
+    forget_beside_a_stale_peer(&mut cluster, |node| copy(older.path(), &node.data_dir()), "only after nodes [1]");
+    assert!(cluster.get(2).log().contains("node 1 proves that these files are an older copy"));
+}
+
+#[test]
+fn a_cluster_that_loses_all_write_ahead_logs_is_recovered_from_what_is_left() {
+    let mut cluster = Cluster::start::<3>(options());
+    fill(&cluster.bootstrap(), 3);
+    await_health(cluster.get(1));
+    cluster.nodes.iter_mut().rev().for_each(Broker::stop);
+    cluster.nodes.iter().for_each(remove_wals);
+    cluster.nodes.iter_mut().for_each(Broker::spawn);
+
+    let first = cluster.get(1).bootstrap().to_owned();
+    cluster.get(1).await_log("3 replicas may have forgotten records");
+    eventually(|| try_operate(&first, "cluster recover --metadata --keep 1 --execute"));
+    cluster.await_ready();
+    for topic in TOPICS {
+        eventually(|| try_operate(&first, &format!("cluster recover {topic}:0 --keep 1 --execute")));
+    }
+    await_health(cluster.get(1));
+    write(&first, "late");
+
+    // The node that was kept must not continue alone when it forgets again.
+    cluster.node(1).kill9();
+    fs::remove_dir_all(cluster.get(1).data_dir().join("thalweg")).unwrap();
+    cluster.node(1).restart();
+    await_health(cluster.get(1));
+    assert_values(&first, &["early", "late"]);
+}
+
+#[test]
+fn a_single_node_starts_only_with_its_log_or_after_the_loss_is_accepted() {
+    let mut node = Broker::start(options());
+    let away = scratch_dir();
+    fill(node.bootstrap(), 1);
+    node.stop();
+    assert!(accept_loss(&node).contains("Nothing is missing"));
+    node.restart();
+    write(node.bootstrap(), "late");
+    node.kill9();
+
+    copy(&wal(&node, 1), away.path());
+    fs::remove_dir_all(wal(&node, 1)).unwrap();
+    assert_refuses(&mut node, "core-1: the write-ahead log is missing or empty");
+    copy(away.path(), &wal(&node, 1));
+    node.restart();
+    assert_values(node.bootstrap(), &["early", "late"]);
+
+    node.stop();
+    remove_wals(&node);
+    assert!(accept_loss(&node).contains("The loss is accepted"));
+    node.restart();
+    write(node.bootstrap(), "last");
+    assert_values(node.bootstrap(), &["early", "late", "last"]);
+    await_health(&node);
+
+    // An acceptance counts once. Without any state, the segments stay under other names.
+    node.stop();
+    assert!(!node.data_dir().join("thalweg/loss-accepted").exists());
+    fs::remove_dir_all(node.data_dir().join("thalweg")).unwrap();
+    assert_refuses(&mut node, "core-0: the directory is missing");
+    accept_loss(&node);
+    node.restart();
+    write(node.bootstrap(), "anew");
+    assert_values(node.bootstrap(), &["anew"]);
+    assert!(node.data_dir().join(format!("a-0.{:032}-stray/{:020}.log", 0, 0)).exists());
+}
+
+#[test]
+fn a_partition_with_one_replica_stops_its_node_until_the_loss_is_accepted() {
+    let mut cluster = Cluster::start::<3>(options());
+    fill(&cluster.bootstrap(), 1);
+    for topic in TOPICS {
+        assert_eq!(reassign_topic(cluster.node(1), topic, Some(&[1])), 0);
+        await_replicas_of(cluster.node(1), topic, &[1]);
+    }
+    let node = cluster.node(1);
+    // The slot's head and the log's identity take 30 bytes, and this is the second flag after them.
+    let knows_sole_copy = || fs::read(node.data_dir().join("thalweg/reach-1")).unwrap().get(31) == Some(&1);
+    soon(|| knows_sole_copy().then_some(()));
+
+    node.stop();
+    fs::remove_dir_all(wal(node, 1)).unwrap();
+    assert_refuses(node, "core-1: the write-ahead log is missing or empty");
+    accept_loss(node);
+    node.restart();
+    write(node.bootstrap(), "late");
+    assert_values(node.bootstrap(), &["early", "late"]);
+    await_health(node);
+}

@@ -1,0 +1,25 @@
+//! Finds out whether a core has forgotten durable records, and keeps what is left of it (ADR 0046).
+//!
+//! | file | job |
+//! |---|---|
+//! | `identity` | names a write-ahead log, in its directory and beside its checkpoint |
+//! | `reach` | records how far a running core's log and checkpoint reach |
+//! | `examine` | compares both with the files, before any store opens |
+//! | `salvage` | turns the remains of a core into a checkpoint of logs that never vote |
+
+mod examine;
+mod identity;
+mod reach;
+mod salvage;
+mod slots;
+
+pub use self::examine::{CoreReport, Examination, Finding, Scrutiny, examine};
+pub use self::identity::WalId;
+pub use self::reach::ReachWriter;
+pub use self::salvage::{Salvage, salvage};
+pub use self::slots::Slots;
+
+const CHECKPOINT: &str = "checkpoint";
+/// Replaces the checkpoint once the write-ahead log is cleared.
+const SALVAGED: &str = "checkpoint.salvaged";
+const WAL: &str = "wal";

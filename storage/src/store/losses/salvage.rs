@@ -1,0 +1,275 @@
+//! Turns the remains of a core that has forgotten into a checkpoint with an empty write-ahead log. Its logs keep their
+//! records for a recovery, and never vote again.
+//!
+//! The core's state changes only after `checkpoint.salvaged` is durable. After a crash, that file is itself a finding.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use super::examine::is_invalid;
+use super::{CHECKPOINT, CoreReport, Finding, SALVAGED, WAL, WalId};
+use crate::dirs::Renames;
+use crate::error::StorageError;
+use crate::io::Disk;
+use crate::log::forgotten::{LOST_SUFFIX, has_directory_of_other_topic, read_on};
+use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog, parse_file_name};
+use crate::store::checkpoint_file::CheckpointWriter;
+use crate::store::cores::names_in;
+use crate::store::deleter::name_aside;
+use crate::store::open::{Replay, Replayed};
+use crate::store::rehome::{Lost, REPLAY_BYTES, recover};
+use crate::store::{Owners, Store, StoreConfig};
+use crate::types::{GroupId, RaftIndex, WalSequence};
+use crate::wal::extent::WalFiles;
+use crate::wal::{WalConfig, WalRecord};
+
+pub struct Salvage {
+    pub log_dirs: Vec<PathBuf>,
+    pub lost_dirs: Vec<PathBuf>,
+    /// The first core gets this log if it has none for the controller. The node would otherwise create one that votes.
+    pub controller: LogDescriptor,
+    /// The limit, for each core, on the batches that are taken from segments after the end of their logs.
+    pub read_on_max_bytes: usize,
+    /// Partition directories that no log names become `-stray` directories.
+    pub sets_orphans_aside: bool,
+}
+
+/// The records of a write-ahead log that a reading applies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Applied {
+    All,
+    CreationsAndRemovals,
+    Nothing,
+}
+
+/// Salvages each core with a finding. Must run alone, before any store opens.
+///
+/// # Errors
+/// When the disk fails or is full.
+pub async fn salvage(disk: &Rc<dyn Disk>, cores: &[CoreReport], how: &Salvage) -> Result<(), StorageError> {
+    for core in cores.iter().filter(|core| core.finding == Some(Finding::Interrupted)) {
+        install(disk.as_ref(), &core.dir, false).await?;
+    }
+
+    let mut used = BTreeSet::new();
+    for core in cores.iter().filter(|core| core.finding.is_none()) {
+        let intact = read(disk, core, how, Applied::CreationsAndRemovals).await?;
+        used.extend(intact.replayed.logs.values().chain(&intact.replayed.removed).map(directory_name));
+    }
+
+    for core in cores.iter().filter(|core| core.finding.is_some()) {
+        salvage_core(disk, core, how, &mut used).await?;
+    }
+
+    if how.sets_orphans_aside {
+        for log_dir in &how.log_dirs {
+            let names = names_in(disk.as_ref(), log_dir).await?;
+            for name in names.iter().filter(|name| is_partition(name) && !used.contains(name.as_os_str())) {
+                set_aside(disk.as_ref(), &log_dir.join(name)).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// `used` has the names of the directories that other cores' logs have, and gains those of this core.
+async fn salvage_core(
+    disk: &Rc<dyn Disk>,
+    core: &CoreReport,
+    how: &Salvage,
+    used: &mut BTreeSet<OsString>,
+) -> Result<(), StorageError> {
+    let mut remains = match read_remains(disk, core, how).await {
+        Err(error) if is_invalid(&error) => read(disk, core, how, Applied::Nothing).await?,
+        remains => remains?,
+    };
+
+    if core.core == 0 {
+        remains.replayed.logs.entry(GroupId::CONTROLLER).or_insert_with(|| {
+            let shared = CoreShared::new(Rc::clone(disk), CoreLimits::default(), CacheShare::default());
+            let log = PartitionLog::new(GroupId::CONTROLLER, how.controller.clone(), Rc::default(), shared);
+            Rc::new(RefCell::new(log))
+        });
+    }
+
+    let renames = Renames::read(disk.as_ref(), &how.log_dirs).await?;
+    let mut checkpoint = CheckpointWriter::new(WalSequence::ZERO, core.core);
+    let mut budget_bytes = how.read_on_max_bytes;
+    let mut logs: Vec<LogRef> = remains.replayed.logs.into_values().collect();
+    logs.sort_by_key(|log| log.borrow().group());
+    for log in &logs {
+        // The forgotten records may have deleted this topic, and another may have its name.
+        let is_partition = log.borrow().group() != GroupId::CONTROLLER;
+        if is_partition && has_directory_of_other_topic(log).await || !used.insert(directory_name(log)) {
+            continue;
+        }
+        log.borrow_mut().set_votes_from(LogDescriptor::NEVER_VOTES);
+        read_on(log, &mut budget_bytes).await?;
+        // The rehoming that follows applies them to all cores.
+        renames.revert(Rc::make_mut(&mut log.borrow_mut().descriptor));
+        checkpoint.add(&log.borrow());
+    }
+
+    disk.create_dir_all(&core.dir).await.map_err(StorageError::io("create", &core.dir))?;
+    for parent in core.dir.ancestors().skip(1).take(2) {
+        disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
+    }
+    let path = core.dir.join(SALVAGED);
+    disk.replace_file_with_parts(&path, checkpoint.finish()).await.map_err(StorageError::io("write", &path))?;
+    install(disk.as_ref(), &core.dir, remains.has_all_records).await
+}
+
+struct Remains {
+    replayed: Replayed,
+    /// The write-ahead log has no record that the logs lack.
+    has_all_records: bool,
+}
+
+async fn read_remains(disk: &Rc<dyn Disk>, core: &CoreReport, how: &Salvage) -> Result<Remains, StorageError> {
+    match core.finding {
+        Some(Finding::ForeignLog) => read(disk, core, how, Applied::Nothing).await,
+        // Only here may the replay flush: the segments hold no batch that the write-ahead log lacks.
+        Some(Finding::Outdated(_)) => {
+            let lost = Lost { dirs: how.lost_dirs.clone(), cores: None };
+            let owners = Owners::read(disk.as_ref(), &how.log_dirs).await?;
+            let replayed = recover(disk, core.core, &core.dir, &how.log_dirs, &lost, &owners, REPLAY_BYTES).await?;
+            Ok(Remains { replayed, has_all_records: true })
+        }
+        _ => read(disk, core, how, Applied::All).await,
+    }
+}
+
+/// Reads a core's logs. A core with a finding is read as far as its files are valid.
+async fn read(
+    disk: &Rc<dyn Disk>,
+    core: &CoreReport,
+    how: &Salvage,
+    applied: Applied,
+) -> Result<Remains, StorageError> {
+    let config = StoreConfig {
+        core: core.core,
+        log_dirs: how.log_dirs.clone(),
+        lost_dirs: how.lost_dirs.clone(),
+        wal: WalConfig::new(core.dir.join(WAL)),
+        ..StoreConfig::default()
+    };
+    let is_tolerated = |error: &StorageError| core.finding.is_some() && is_invalid(error);
+    let shared = CoreShared::new(Rc::clone(disk), config.limits(), CacheShare::default());
+    let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
+    replay.renames = Renames::read(disk.as_ref(), &how.log_dirs).await?;
+    let from = match replay.load_checkpoint(&config).await {
+        Err(error) if is_tolerated(&error) => WalSequence::ZERO,
+        loaded => loaded?,
+    };
+
+    let mut has_all_records = applied == Applied::All;
+    if applied != Applied::Nothing {
+        let mut apply = |_, record: WalRecord| {
+            use WalRecord::{Cleared, Create, Remove};
+            if applied == Applied::All || matches!(record, Create { .. } | Remove { .. } | Cleared { .. }) {
+                replay.apply(record);
+            }
+        };
+        let names = names_in(disk.as_ref(), &config.wal.dir).await?;
+        match WalFiles::open(disk.as_ref(), &config.wal.dir, &names).await?.read(from, &mut apply).await {
+            Err(error) if is_tolerated(&error) => has_all_records = false,
+            read => read?,
+        }
+    }
+
+    replay.forget_migrated(&Owners::read(disk.as_ref(), &how.log_dirs).await?, core.core);
+    replay.locate(&config).await?;
+    let replayed = replay.finish()?;
+    if core.finding.is_some() {
+        replayed.load_referenced().await?;
+    }
+    Ok(Remains { replayed, has_all_records })
+}
+
+/// Empties the write-ahead log, and makes the salvaged checkpoint the core's. May be interrupted and repeated.
+async fn install(disk: &dyn Disk, core_dir: &Path, has_all_records: bool) -> Result<(), StorageError> {
+    let is_salvaged = names_in(disk, core_dir).await?.iter().any(|name| name == Path::new(SALVAGED));
+    assert!(is_salvaged, "{} is cleared before it is salvaged", core_dir.display());
+
+    for dir in [&core_dir.join(WAL), core_dir] {
+        let names = names_in(disk, dir).await?;
+        for name in &names {
+            let path = dir.join(name);
+            if WalFiles::is_file(name) && !has_all_records {
+                let kept = path.with_extension(format!("wal.{LOST_SUFFIX}"));
+                tracing::warn!(file = %kept.display(), "this file may have records that cannot be replayed: delete it when no partition lacks any");
+                disk.rename(&path, &kept).await.map_err(StorageError::io("rename", &path))?;
+            } else if WalFiles::is_file(name) || WalId::parse(name).is_some() {
+                disk.remove_file(&path).await.map_err(StorageError::io("remove", &path))?;
+            }
+        }
+        if !names.is_empty() {
+            disk.sync_dir(dir).await.map_err(StorageError::sync(dir))?;
+        }
+    }
+
+    let salvaged = core_dir.join(SALVAGED);
+    disk.rename(&salvaged, &core_dir.join(CHECKPOINT)).await.map_err(StorageError::io("rename", &salvaged))?;
+    disk.sync_dir(core_dir).await.map_err(StorageError::sync(core_dir))
+}
+
+fn directory_name(log: &LogRef) -> OsString {
+    log.borrow().descriptor().dir.file_name().unwrap_or_default().to_owned()
+}
+
+/// Recognises `<topic>-<partition>`.
+fn is_partition(name: &Path) -> bool {
+    let parts = name.to_str().and_then(|name| name.rsplit_once('-'));
+    parts.is_some_and(|(_, partition)| partition.parse::<u32>().is_ok())
+}
+
+/// Gives a directory with segments a name that no replica takes.
+async fn set_aside(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+    let names = disk.read_dir(dir).await.unwrap_or_default();
+    if !names.iter().any(|name| parse_file_name(name).is_some()) {
+        return Ok(());
+    }
+
+    // The group is unknown, so its place in the name serves as a counter.
+    let named = |number| dir.with_file_name(name_aside(dir, GroupId(number), "stray"));
+    let mut number = 0;
+    while disk.read_dir(&named(number)).await.is_ok() {
+        number += 1;
+    }
+    let aside = named(number);
+
+    tracing::warn!(dir = %aside.display(), "no log names these records, so they are kept aside; read them with `thalweg log dump`");
+    disk.rename(dir, &aside).await.map_err(StorageError::io("rename", dir))?;
+    let parent = dir.parent().unwrap_or(dir);
+    disk.sync_dir(parent).await.map_err(StorageError::sync(parent))
+}
+
+impl Store {
+    /// Keeps the segments that a lost log has left under the name of `dir`, which [`Self::create`] would delete.
+    ///
+    /// # Errors
+    /// When the disk fails or is full.
+    pub async fn set_orphan_aside(&self, dir: &Path) -> Result<(), StorageError> {
+        self.finish_removals().await?;
+        for log_dir in &self.inner.config.log_dirs {
+            set_aside(self.inner.shared.disk.as_ref(), &log_dir.join(dir.file_name().unwrap_or_default())).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets a log vote from now on, because its group continues from it alone.
+    ///
+    /// # Errors
+    /// When the disk fails or is full.
+    pub async fn waive_admission(&self, group: GroupId) -> Result<(), StorageError> {
+        let Some(log) = self.log(group) else { return Ok(()) };
+        if log.borrow().descriptor().votes_from == RaftIndex::ZERO {
+            return Ok(());
+        }
+        log.borrow_mut().set_votes_from(RaftIndex::ZERO);
+        self.inner.checkpoint().await
+    }
+}

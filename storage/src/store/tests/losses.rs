@@ -1,0 +1,237 @@
+//! Missing, foreign and older files of a core are found, crashes are not mistaken for them, and the rest is kept.
+
+use futures::FutureExt as _;
+use futures::executor::block_on;
+
+use super::*;
+use crate::io::Disk as _;
+use crate::store::losses::{Examination, Finding, ReachWriter, Salvage, Scrutiny, WalId, examine, salvage};
+
+const CORE: &str = "/data/thalweg/core-0";
+const WAL: &str = "/data/thalweg/core-0/wal";
+const CHECKPOINT: &str = "/data/thalweg/core-0/checkpoint";
+
+fn examined(sim: &SimDisk) -> Examination {
+    block_on(examine(sim, &config().log_dirs, Scrutiny::default())).unwrap()
+}
+
+fn finding(sim: &SimDisk) -> Option<Finding> {
+    examined(sim).cores.pop()?.finding
+}
+
+fn append(running: &mut Running, batches: u64) {
+    let log = running.store.log(GroupId(1)).unwrap_or_else(|| running.create(1));
+    for _ in 0..batches {
+        running.store.persist_entry(GroupId(1), batch(&log, 1, 2, 5000));
+    }
+    running.settle();
+    let last = log.borrow().last_index();
+    log.borrow_mut().commit(last);
+    running.settle();
+}
+
+/// One process, which takes a checkpoint after 5 batches and is killed after 60 more. Those fill three files. Without
+/// an identity it leaves the files of release 0.3.0.
+fn run_once(sim: &SimDisk, id: Option<u64>) {
+    let mut running = Running::open(sim);
+    let store = running.store.clone();
+    let reach = id.map(|random| running.run(ReachWriter::begin(&store, WalId { run: 1, random })).unwrap());
+
+    append(&mut running, 5);
+    running.run(store.checkpoint()).unwrap();
+    append(&mut running, 60);
+    if let Some(mut reach) = reach {
+        running.run(reach.update(None)).unwrap();
+    }
+    drop(running);
+    sim.kill();
+}
+
+struct Disks {
+    now: SimDisk,
+    older: SimDisk,
+}
+
+fn two_runs(id: Option<u64>) -> Disks {
+    let now = SimDisk::new(1);
+    run_once(&now, id);
+    let older = now.snapshot();
+    run_once(&now, id);
+    assert_eq!(finding(&now), None);
+    Disks { now, older }
+}
+
+fn wal_file(sim: &SimDisk, place: usize) -> PathBuf {
+    Path::new(WAL).join(&block_on(sim.read_dir(Path::new(WAL))).unwrap()[place])
+}
+
+fn remove(sim: &SimDisk, path: impl AsRef<Path>) {
+    sim.restore(&SimDisk::new(0), path.as_ref());
+}
+
+fn truncate(sim: &SimDisk, path: &Path) {
+    block_on(sim.replace_file(path, sim.content(path).unwrap()[..8192].to_vec().into())).unwrap();
+}
+
+async fn salvage_all(sim: &SimDisk, examination: Examination) {
+    let how = Salvage {
+        log_dirs: config().log_dirs,
+        lost_dirs: Vec::new(),
+        controller: descriptor(0),
+        read_on_max_bytes: usize::MAX,
+        sets_orphans_aside: true,
+    };
+    salvage(&sim.disk(), &examination.cores, &how).await.unwrap();
+}
+
+/// The batches that the salvaged store serves.
+fn kept(sim: &SimDisk) -> Option<u64> {
+    assert_eq!(finding(sim), None);
+    let mut running = Running::open(sim);
+    assert!(running.store.log(GroupId::CONTROLLER).is_some());
+    assert!(running.recovered.iter().all(|group| group.descriptor.has_forgotten()));
+
+    let log = running.store.log(GroupId(1))?;
+    running.settle();
+    running.run(read_all(&log));
+    Some(log.borrow().high_watermark().0 as u64 / 2)
+}
+
+#[test]
+fn every_loss_of_a_cores_files_is_found_and_the_flushed_batches_are_kept() {
+    type Accident = fn(&Disks);
+    let accidents: [(Accident, &str); 9] = [
+        (|disks| remove(&disks.now, WAL), "NoLog"),
+        (|disks| remove(&disks.now, wal_file(&disks.now, 0)), "NoFile"),
+        (|disks| remove(&disks.now, wal_file(&disks.now, 1)), "NoFile"),
+        (|disks| remove(&disks.now, wal_file(&disks.now, 2)), "NoFile"),
+        (|disks| truncate(&disks.now, &wal_file(&disks.now, 2)), "ShortFile"),
+        (|disks| disks.now.restore(&disks.older, Path::new(WAL)), "NoFile"),
+        (|disks| disks.now.restore(&two_runs(Some(2)).now, Path::new(WAL)), "ForeignLog"),
+        (|disks| disks.now.restore(&disks.older, Path::new(CHECKPOINT)), "OlderCheckpoint"),
+        (|disks| disks.now.restore(&disks.older, Path::new(CORE)), "OlderCheckpoint"),
+    ];
+    for (accident, expected) in accidents {
+        let disks = two_runs(Some(1));
+        accident(&disks);
+        let found = format!("{:?}", finding(&disks.now));
+        assert!(found.contains(expected), "{found} instead of {expected}");
+
+        block_on(salvage_all(&disks.now, examined(&disks.now)));
+        // The last batch ends in a fragment, which only memory held.
+        assert_eq!(kept(&disks.now), Some(129), "{expected}");
+    }
+}
+
+#[test]
+fn segments_without_a_checkpoint_are_set_aside() {
+    let sim = two_runs(Some(1)).now;
+    remove(&sim, CHECKPOINT);
+    assert_eq!(finding(&sim), Some(Finding::NoCheckpoint));
+
+    block_on(salvage_all(&sim, examined(&sim)));
+    assert_eq!(kept(&sim), None);
+    assert!(sim.content(Path::new(&format!("/data/t-1.{:032}-stray/{:020}.log", 0, 0))).is_some());
+}
+
+#[test]
+fn the_checkpoint_of_an_older_release_vouches_for_its_log() {
+    let Disks { now, older } = two_runs(None);
+    let newer = now.snapshot();
+    now.restore(&older, Path::new(WAL));
+    assert!(matches!(finding(&now), Some(Finding::OlderLog { .. })));
+    remove(&now, WAL);
+    assert_eq!(finding(&now), Some(Finding::NoLog));
+    remove(&newer, CHECKPOINT);
+    assert!(matches!(finding(&newer), Some(Finding::Gap { .. })));
+}
+
+#[test]
+fn an_older_release_and_another_number_of_cores_lead_to_no_finding() {
+    let sim = two_runs(Some(1)).now;
+    run_once(&sim, None);
+    assert_eq!(finding(&sim), None);
+
+    for cores in [2, 1] {
+        block_on(rehome(sim.disk(), &config().log_dirs, cores, &Lost::default())).unwrap();
+        assert!(examined(&sim).cores.iter().all(|core| core.finding.is_none()));
+        assert_eq!(examined(&sim).progress(), None);
+    }
+    run_once(&sim, Some(2));
+    assert_eq!(finding(&sim), None);
+}
+
+/// Polls `work` at most `turns` times. Returns whether it has finished.
+fn interrupt(sim: &SimDisk, turns: u64, work: impl Future) -> bool {
+    sim.change_faults(|faults| faults.one_at_a_time = true);
+    let mut work = Box::pin(work);
+    let has_finished = (0..turns).any(|_| (&mut work).now_or_never().is_some());
+    sim.change_faults(|faults| faults.one_at_a_time = false);
+    has_finished
+}
+
+#[test]
+fn a_power_cut_at_any_turn_of_a_salvage_leaves_no_log_that_votes() {
+    let harmed = two_runs(Some(1)).now;
+    remove(&harmed, wal_file(&harmed, 2));
+
+    for turns in 0..1000 {
+        let sim = harmed.snapshot();
+        let has_finished = interrupt(&sim, turns, salvage_all(&sim, examined(&sim)));
+        sim.power_cut();
+
+        block_on(salvage_all(&sim, examined(&sim)));
+        assert_eq!(kept(&sim), Some(129), "after {turns} turns");
+        if has_finished {
+            return;
+        }
+    }
+    panic!("the salvage does not end");
+}
+
+#[test]
+fn no_kill_or_power_cut_looks_like_a_loss() {
+    for seed in 0..20 {
+        let sim = SimDisk::new(seed);
+        let mut random = SimRandom::new(seed);
+        sim.change_faults(|faults| faults.write_delay_polls_max = 4);
+        let durable = Cell::new(0);
+
+        for run in 1..30 {
+            let turns_max = if random.one_in(2) { 50 } else { 400 };
+            interrupt(&sim, random.below(turns_max), write_for_ever(&sim, run, &durable));
+            if random.one_in(2) {
+                sim.kill()
+            } else {
+                sim.power_cut()
+            }
+
+            assert_eq!(finding(&sim), None, "seed {seed}, run {run}");
+            assert!(examined(&sim).progress().unwrap_or(0) >= durable.get(), "seed {seed}, run {run}");
+        }
+    }
+}
+
+async fn write_for_ever(sim: &SimDisk, run: u64, durable: &Cell<u64>) {
+    let wal = WalConfig { file_size_bytes: 16 << 10, block_size_max_bytes: 8 << 10, files_max: 4, ..config().wal };
+    let (store, _) = Store::open(sim.disk(), StoreConfig { wal, ..config() }).await.unwrap();
+    let mut reach = ReachWriter::begin(&store, WalId { run, random: 7 }).await.unwrap();
+
+    let mut random = SimRandom::new(run);
+    let work = async {
+        loop {
+            match random.below(4) {
+                0 => store.checkpoint().await.unwrap(),
+                1 => reach.update(None).await.unwrap(),
+                _ => {
+                    let entry = batch_at(RaftIndex(1), KafkaOffset::ZERO, 1, 1, random.below(9000) as usize);
+                    store.wal().append(&WalRecord::Entry { group: GroupId(9), entry });
+                    store.wal().flush();
+                }
+            }
+            durable.set(store.wal().durable().0);
+            crate::io::sim::polls(1 + random.below(12)).await;
+        }
+    };
+    futures::future::select(Box::pin(store.wal().run()), Box::pin(work)).await;
+}
