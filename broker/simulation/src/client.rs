@@ -138,7 +138,7 @@ impl Client {
         model: &mut Model,
     ) -> Result<Option<(i64, Receiver<Outcome>)>, String> {
         let partition =
-            host.partition(self.history.group).filter(|it| it.borrow().incarnation() == self.history.incarnation);
+            host.partition(self.history.group).filter(|open| History::of(&open.borrow().log.borrow()) == self.history);
         let Some(partition) = partition else { return Ok(None) };
         let (mut partition, now) = (partition.borrow_mut(), host.clock.get().wall);
         if partition.leads() {

@@ -61,6 +61,14 @@ pub(super) enum Fault {
     IgnoredGenerations,
     /// After a recovery of the metadata, a node creates its missing replicas as if they had never existed.
     TrustedSeats,
+    /// Partitions' messages pass between generations of the metadata.
+    MixedGenerations,
+    /// A node that has rejoined lets its replicas talk before it has screened them.
+    UnscreenedReplicas,
+    /// Replicas of a lost line of the metadata are deleted.
+    DeletedStrays,
+    /// A cut log without a snapshot is applied to empty metadata.
+    MissingSnapshots,
     /// A migration needs space for the list of owners when it can no longer turn back.
     UnstagedOwners,
     /// A cached batch is acknowledged when a majority has received it.
@@ -96,6 +104,10 @@ const ALL: [Fault; 36] = [
     Fault::UnrestoredReplicas,
     Fault::IgnoredGenerations,
     Fault::TrustedSeats,
+    Fault::MixedGenerations,
+    Fault::UnscreenedReplicas,
+    Fault::DeletedStrays,
+    Fault::MissingSnapshots,
     Fault::UnstagedOwners,
     Fault::MajorityReceipts,
     Fault::Storage(PlantedBug::ConfirmedReferences),
@@ -134,8 +146,13 @@ impl Fault {
             Self::UncomparedClocks | Self::Storage(PlantedBug::RememberedCutoffs) => &["which nobody asked for"],
             Self::UncorrectedDates => &["after a corrected clock"],
             Self::SnapshotsWithoutProducers => &["is refused at sequence", "ends with"],
-            Self::IgnoredGenerations => &["raft group 0 rejected a message", "commits something else"],
+            Self::IgnoredGenerations => {
+                &["raft group 0 rejected a message", "commits something else", "hears another line"]
+            }
             Self::TrustedSeats => &["votes as a founder again"],
+            Self::MixedGenerations | Self::UnscreenedReplicas => &["hears another line"],
+            Self::DeletedStrays => &["deletes the records of a lost line"],
+            Self::MissingSnapshots => &["has another image"],
             Self::UnstagedOwners => &["owners.next"],
             Self::MajorityReceipts => &["is lost, although only"],
             Self::Storage(PlantedBug::ConfirmedReferences) => &["starts with damage"],

@@ -213,7 +213,7 @@ impl Run {
                 }
                 process.report(&mut self.model)?;
             }
-            let history = History { group, incarnation: info.recovery.incarnation };
+            let history = current_history(&image, group).unwrap();
             self.model.concludes(history)?;
             self.check_truncations(history)?;
         }

@@ -6,14 +6,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use thalweg_broker::controller::GROUP;
+use thalweg_broker::controller::recovery::Subject;
+use thalweg_broker::controller::{GROUP, snapshot};
 use thalweg_broker::partition::Host;
 use thalweg_broker::replication::recovery::Holding;
 use thalweg_broker::replication::snapshots::Offer;
 use thalweg_broker::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
 use thalweg_model::config::Config;
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
-use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_model::metadata::{ClusterImage, Command, Generation};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange, node_id, raft_id};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
@@ -28,6 +29,7 @@ use super::model::{History, Observation};
 use super::network::{Answer, Payload, Question};
 use super::process::{DATA_DIR, SPARE_DIR, SimCore};
 use super::run::FOUNDERS;
+use super::seen::Count;
 
 /// After this time a request fails, as it does when its connection breaks.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -143,7 +145,8 @@ impl ReplicaHost for SimCore {
             snapshot.data = Offer::Empty { next_offset, producers: ProducerState::default() }.encode();
         }
         if let Some(to) = node_id(message.to) {
-            self.say(to, Payload::Raft(group, Box::new(message)));
+            let history = if group == GROUP { None } else { self.history(group) };
+            self.say(to, Payload::Raft(group, Box::new(message), history));
         }
     }
 
@@ -162,6 +165,9 @@ impl ReplicaHost for SimCore {
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<(), String> {
+        if !self.generations.may_send(Subject::Partitions) {
+            return Err("not screened".to_owned());
+        }
         let leader = self.controller_leader.get().ok_or("no controller")?;
         let Some(Answer::Applied(version)) = self.ask_peer(leader, Question::Commands(commands)).await else {
             return Err("no response".to_owned());
@@ -186,12 +192,21 @@ impl ReplicaHost for SimCore {
         }
     }
 
-    fn offer_controller_snapshot(&self, _follower: u64) {
-        unreachable!("the controller's log is never cut here");
+    fn offer_controller_snapshot(&self, follower: u64) {
+        snapshot::offer(self, follower);
     }
 
-    fn install_controller_snapshot(&self, _: &GroupSnapshot) -> KafkaOffset {
-        unreachable!("the controller's log is never cut here");
+    fn install_controller_snapshot(&self, installed: &GroupSnapshot) -> KafkaOffset {
+        self.observe(Observation::Counted(Count::SnapshotTransfers));
+        snapshot::adopt(self, installed)
+    }
+
+    fn note_screened(&self, generation: Generation) {
+        // That bug falsifies the image's generation.
+        let generation = if self.birth.fault == Fault::TrustedSeats { self.generations.own() } else { generation };
+        if self.generations.note_screened(generation, self.birth.cores) {
+            self.must_reconnect.set(true);
+        }
     }
 
     fn notify(&self, group: GroupId, event: Event<'_>) {

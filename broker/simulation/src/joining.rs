@@ -1,9 +1,11 @@
 //! The controller's group on a simulated host: its log, joins as in `cluster/join.rs`, and its [`MetadataHost`].
 
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
 
-use thalweg_broker::controller::recovery::{self, Generations, Lineage, MetadataHere, MetadataHost};
+use thalweg_broker::controller::recovery::{self, Generations, Lineage, MetadataHere, MetadataHost, Subject};
+use thalweg_broker::controller::snapshot::{self, LoadError, SnapshotHost};
 use thalweg_broker::controller::{Controller, GROUP, LOG_TOPIC};
 use thalweg_broker::replication::ready::propose_members;
 use thalweg_broker::replication::{ReplicaHost as _, lifecycle};
@@ -13,12 +15,18 @@ use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::{Member, MemberChange, MembershipChange, raft_id};
 use thalweg_raft_types::{RaftIndex, Term};
 use thalweg_storage::StorageError;
+use thalweg_storage::io::Disk;
+use thalweg_storage::io::sim::polls;
 use thalweg_storage::log::LogDescriptor;
 
 use super::faults::Fault;
+use super::model::Observation;
 use super::network::{Answer, Question};
-use super::process::SimCore;
+use super::process::{Node, SimCore};
 use super::run::{FOUNDERS, Run};
+use super::seen::Count;
+
+pub(super) const CONTROLLER_DIR: &str = "/data/controller";
 
 /// Enough for all other hosts to join at once.
 pub(super) const JOIN_TIME_MAX: Duration = Duration::from_secs(3);
@@ -73,7 +81,7 @@ impl SimCore {
             let descriptor = LogDescriptor {
                 topic_id: [1; 16],
                 topic: LOG_TOPIC.into(),
-                dir: PathBuf::from("/data/controller"),
+                dir: PathBuf::from(CONTROLLER_DIR),
                 voters: self.first_controllers().voters,
                 created: self.timestamp(),
                 votes_from: self.generations.admission_of_new_log(self.birth.node),
@@ -85,8 +93,16 @@ impl SimCore {
     }
 
     pub(super) async fn load_controller(&self) {
-        let loaded = self.controller.load(&self.store.log(GROUP).unwrap(), KafkaOffset::ZERO).await;
-        self.load_error.replace(loaded.err().map(|error| error.to_string()));
+        let log = self.store.log(GROUP).unwrap();
+        match snapshot::load(self).await {
+            Ok(()) if log.borrow().log_start_offset() == KafkaOffset::ZERO => {}
+            Ok(()) => self.observe(Observation::Counted(Count::SnapshotStarts)),
+            Err(LoadError::NoSnapshot { start, .. }) if self.birth.fault == Fault::MissingSnapshots => {
+                self.controller.load(&log, start).await.unwrap();
+            }
+            Err(LoadError::Storage(error)) => self.fail_storage(error),
+            Err(error) => drop(self.load_error.replace(Some(error.to_string()))),
+        }
     }
 
     /// Answers a host that missed a recovery of the metadata.
@@ -102,6 +118,29 @@ impl SimCore {
             None
         };
         self.within(JOIN_TIME_MAX, admitted).await?
+    }
+}
+
+impl Node {
+    /// Whether this host sends or accepts a message of this generation.
+    pub(super) fn lets_pass(&self, subject: Subject, generation: Generation) -> bool {
+        match (self.birth.fault, subject) {
+            (Fault::MixedGenerations, Subject::Partitions) => true,
+            (Fault::UnscreenedReplicas, Subject::Partitions) => generation == self.generations.own(),
+            _ => self.generations.accepts(subject, generation),
+        }
+    }
+}
+
+impl SnapshotHost for SimCore {
+    fn snapshot_disk(&self) -> Rc<dyn Disk> {
+        self.disk.disk()
+    }
+
+    async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        // Leaves time for other events.
+        polls(self.next_id() % 8).await;
+        work()
     }
 }
 
@@ -126,7 +165,9 @@ impl MetadataHost for SimCore {
         self.sleep(RAFT_TICK_INTERVAL).await;
     }
 
-    fn announce_generation(&self) {}
+    fn announce_generation(&self) {
+        self.must_reconnect.set(true);
+    }
 
     async fn reopen_controller(&self) {
         match self.create_controller_log().await {

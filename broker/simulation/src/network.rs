@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use thalweg_broker::controller::recovery::{Lineage, MetadataHere};
+use thalweg_broker::controller::recovery::{Lineage, MetadataHere, Subject};
 use thalweg_broker::peer::Life;
 use thalweg_broker::replication::Request;
 use thalweg_broker::replication::forgetting::{Contradiction, Runs};
@@ -17,11 +17,13 @@ use thalweg_raft_types::GroupId;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::coordinators::{MarkerFate, MarkerOrder};
+use super::model::History;
 
 /// The messages that the broker's `peer` module carries between nodes.
 #[derive(Clone)]
 pub(super) enum Payload {
-    Raft(GroupId, Box<PeerMessage>),
+    /// Only the model reads the history of the sender's replica.
+    Raft(GroupId, Box<PeerMessage>, Option<History>),
     Pulse(Life),
     /// A request and its response share an id.
     Question(u64, Question),
@@ -29,6 +31,19 @@ pub(super) enum Payload {
     Notices(Vec<LeaderNotice>),
     Mark(MarkerOrder),
     Marked(MarkerFate),
+}
+
+impl Payload {
+    pub(super) fn subject(&self) -> Subject {
+        match self {
+            Self::Raft(group, ..) => Subject::of(*group),
+            Self::Question(_, Question::Commands(_)) => Subject::Metadata,
+            Self::Question(_, Question::Replica(_) | Question::Holding(_)) | Self::Notices(_) | Self::Mark(_) => {
+                Subject::Partitions
+            }
+            _ => Subject::Cluster,
+        }
+    }
 }
 
 #[derive(Clone)]
@@ -136,6 +151,11 @@ impl Network {
         // The sender may be told twice, which is harmless.
         self.lossy.retain(|(_, to)| *to != host);
         (from, to)
+    }
+
+    /// Closes a host's connections.
+    pub(super) fn reconnect(&mut self, hosts: &[NodeId], host: NodeId) {
+        self.lossy.extend(links(hosts).filter(|(from, to)| *from == host || *to == host));
     }
 
     pub(super) fn heal(&mut self) {

@@ -162,7 +162,7 @@ impl Operator {
             configs.extend(cached());
             configs.extend(random.one_in(4).then(|| ("flush.messages".to_owned(), "5".to_owned())));
         }
-        if hazards.loses_majorities && !hazards.loses_controller && random.one_in(2) {
+        if hazards.loses_majorities && random.one_in(2) {
             configs.insert("unclean.leader.election.enable".to_owned(), "true".to_owned());
         }
         Command::CreateTopic {

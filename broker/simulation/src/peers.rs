@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use thalweg_broker::controller::{GROUP, recovery};
+use thalweg_broker::controller::{GROUP, recovery, snapshot};
 use thalweg_broker::peer::{Life, PeerState};
 use thalweg_broker::replication::notices::LeaderNotice;
 use thalweg_broker::replication::recovery::{Holding, holding};
@@ -14,7 +14,7 @@ use thalweg_raft_types::GroupId;
 
 use super::clock::Reading;
 use super::faults::Fault;
-use super::model::Verdict;
+use super::model::{Observation, Verdict};
 use super::network::{Answer, Payload, Question};
 use super::process::{Process, SimCore};
 use super::run::HOSTS;
@@ -57,8 +57,17 @@ impl Process {
             if node.birth.fault == Fault::IgnoredGenerations { node.generations.own() } else { generation };
         recovery::hear(node, generation);
         match payload {
-            Payload::Raft(GROUP, _) if !node.generations.is_shared_with(generation) => {}
-            Payload::Raft(group, message) => self.owner(group).receive_message(from, group, *message)?,
+            _ if !node.lets_pass(payload.subject(), generation) => {}
+            Payload::Raft(GROUP, message, _) if message.snapshot.is_some() => {
+                node.was_offered_snapshot.set(true);
+                snapshot::receive(node, *message);
+            }
+            Payload::Raft(group, message, history) => {
+                history
+                    .into_iter()
+                    .for_each(|history| node.observe(Observation::Heard(history, node.generations.own())));
+                self.owner(group).receive_message(from, group, *message)?;
+            }
             Payload::Pulse(life) => self.hear(from, life),
             Payload::Question(id, question) => self.answer(from, id, question),
             Payload::Answer(id, answer) => {

@@ -19,10 +19,12 @@ use thalweg_broker::controller::{self, Controller, GROUP};
 use thalweg_broker::partition::PartitionRef;
 use thalweg_broker::peer::{Life, Liveness};
 use thalweg_broker::replication::forgetting::Witness;
-use thalweg_broker::replication::{ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair, rewind};
+use thalweg_broker::replication::{
+    ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair, rewind, screening,
+};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
-use thalweg_protocol::{NodeId, TimestampMs};
+use thalweg_protocol::{KafkaOffset, NodeId, TimestampMs};
 use thalweg_raft::{GroupReady, MultiRaft, RaftConfig};
 use thalweg_raft_types::{GroupId, HardState, Limit, Term};
 use thalweg_reactor::Signal;
@@ -35,10 +37,11 @@ use uuid::Uuid;
 
 use super::clock::Reading;
 use super::coordinators::Shards;
-use super::disturbances::Past;
+use super::disturbances::{Past, SnapshotFaults};
 use super::faults::Fault;
 use super::model::{History, Model, Observation, Verdict, View};
 use super::network::{Answer, Envelope, Network, Payload};
+use super::run::HOSTS;
 
 /// What a process knows from its start on.
 #[derive(Clone, Copy)]
@@ -97,6 +100,11 @@ pub(super) struct Node {
     pub(super) failure: RefCell<Option<StorageError>>,
     /// A request to recover the metadata from this node is in flight.
     pub(super) is_keeping: Cell<bool>,
+    /// The next turn closes this host's connections.
+    pub(super) must_reconnect: Cell<bool>,
+    pub(super) was_offered_snapshot: Cell<bool>,
+    /// The offset at which the model last checked the controller's image.
+    checked_offset: Cell<Option<KafkaOffset>>,
     pub(super) tear: Cell<Tear>,
     /// Why the controller's log could not be loaded.
     pub(super) load_error: RefCell<Option<String>>,
@@ -154,6 +162,9 @@ impl Deref for CoreState {
 
 impl Node {
     pub(super) fn say(&self, to: NodeId, payload: Payload) {
+        if !self.lets_pass(payload.subject(), self.generations.own()) {
+            return;
+        }
         self.outbox.borrow_mut().push(Envelope {
             from: self.birth.node,
             generation: self.generations.own(),
@@ -267,8 +278,14 @@ impl SimCore {
     fn show(&self, group: GroupId, model: &mut Model) -> Verdict {
         let node = self.birth.node;
         if group == GROUP {
-            // Until its recovery is applied, a generation may have commands that the previous one never committed.
             let image = self.controller.image();
+            let applied = self.controller.applied_offset();
+            if self.checked_offset.replace(applied) != applied
+                && let Some(applied) = applied
+            {
+                model.lines.check_image(node, self.generations.own(), applied, &image)?;
+            }
+            // Until its recovery is applied, a generation may have commands that the previous one never committed.
             return if image.generation == self.generations.own() { model.decides(node, &image) } else { Ok(()) };
         }
         let Some(partition) = self.partition(group) else { return Ok(()) };
@@ -314,7 +331,11 @@ impl Process {
         let opened: Vec<_> = (0..birth.cores).map(open).collect::<Result<_, _>>()?;
         let node = Rc::new(Node {
             birth,
-            config: Arc::new(Config { node_id: birth.node, ..CONFIG.clone() }),
+            config: Arc::new(Config {
+                node_id: birth.node,
+                metadata_snapshot_bytes: SnapshotFaults::new(birth.seed).interval_bytes,
+                ..CONFIG.clone()
+            }),
             disk: disk.clone(),
             controller: Controller::new(birth.node, KnownLevels::OURS),
             generations: Generations::of(birth.lineage),
@@ -333,6 +354,9 @@ impl Process {
             requests: RefCell::default(),
             failure: RefCell::default(),
             is_keeping: Cell::default(),
+            must_reconnect: Cell::default(),
+            was_offered_snapshot: Cell::default(),
+            checked_offset: Cell::default(),
             tear: Cell::default(),
             load_error: RefCell::default(),
             observations: RefCell::default(),
@@ -385,8 +409,16 @@ impl Process {
         let core = self.first().clone();
         self.finish(core.create_controller_log())?;
         core.spawn(recovery::run_unclean_elections(core.clone()));
+        let cores = self.cores.clone();
         self.first().spawn(async move {
             core.load_controller().await;
+            if core.controller.applied_offset().is_none() {
+                return;
+            }
+            if core.birth.fault != Fault::TrustedSeats {
+                cores.iter().for_each(|each| screening::screen(each, &core.controller.image()));
+            }
+            core.spawn(controller::snapshot::run(core.clone()));
             controller::recovery::run(core).await;
         });
         Ok(())
@@ -443,6 +475,9 @@ impl Process {
             core.send_notices();
         }
         let node = self.first();
+        if node.must_reconnect.take() {
+            network.reconnect(&HOSTS, node.birth.node);
+        }
         node.outbox.take().into_iter().for_each(|envelope| network.send(envelope));
         self.report(model)?;
         if node.tear.get() == Tear::Done {

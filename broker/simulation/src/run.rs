@@ -14,13 +14,13 @@ use thalweg_storage::io::sim::SimRandom;
 
 use super::client::Client;
 use super::committer::Committer;
-use super::disturbances::{Corruption, Hazards, WrongClocks};
+use super::disturbances::{Corruption, Hazards, SnapshotFaults, WrongClocks};
 use super::draw::{Draw, Feature};
 use super::faults::Fault;
 use super::joining::{Asked, restore_voters, take_in};
 use super::links::{Services, is_unlinked};
 use super::machine::Machine;
-use super::model::{History, Model, Verdict};
+use super::model::{History, Model, Origin, Verdict};
 use super::network::{Envelope, Network, Payload, Question};
 use super::operator::{Cleanup, Operator};
 use super::process::{Process, SimCore};
@@ -54,6 +54,7 @@ pub(super) struct Run {
     fault: Fault,
     pub(super) hazards: Hazards,
     pub(super) corruption: Corruption,
+    pub(super) snapshots: SnapshotFaults,
     pub(super) steps: usize,
     /// No turn is postponed.
     pub(super) is_calm: bool,
@@ -83,6 +84,7 @@ impl Run {
             model: Model::default(),
             hazards: Hazards::choose(&mut random),
             corruption: Corruption::default(),
+            snapshots: SnapshotFaults::new(seed),
             steps: 0,
             is_calm: false,
             random,
@@ -104,6 +106,7 @@ impl Run {
         let at = self.below(HOSTS.len());
         self.start_copy(at)?;
         self.crash_while_cached(at)?;
+        self.disturb_snapshots(at)?;
         // Disturbances are rare enough to leave time for an election between two.
         match self.random.below(1000) {
             0..340 if self.random.below(5) < self.machines[at].clock.speed => self.tick(at),
@@ -161,7 +164,7 @@ impl Run {
             10..16 => self.fetch(at),
             16 => self.clean_up(at),
             17 => self.delete_records(),
-            18 if !self.hazards.loses_controller => self.operate(),
+            18 => self.operate(),
             _ => Ok(()),
         }
     }
@@ -474,7 +477,13 @@ pub(super) fn unlinked_groups(image: &ClusterImage) -> Vec<GroupId> {
 }
 
 pub(super) fn current_history(image: &ClusterImage, group: GroupId) -> Option<History> {
-    image.partition_of_group(group).map(|info| History { group, incarnation: info.recovery.incarnation })
+    let (name, index) = image.groups.get(&group)?;
+    let topic = image.topic(name)?;
+    let info = topic.partition(*index)?;
+
+    let founders: Vec<u64> = info.founders.iter().map(|node| thalweg_raft::raft_id(NodeId(*node))).collect();
+    let origin = Origin::of(topic.id.as_bytes(), *index, &founders);
+    Some(History { group, origin, incarnation: info.recovery.incarnation })
 }
 
 /// Runs one cluster, and returns its counts.
@@ -483,6 +492,7 @@ pub(super) fn run(draw: &Draw) -> Result<Seen, String> {
     let mut run = draw.cluster(seed);
     let needs = fault.needs();
     needs.force_hazards(&mut run);
+    run.split_metadata(seed, fault)?;
     let mut clocks = WrongClocks::draw(seed, fault, run.hazards);
     for _ in 0..STEPS {
         clocks.iter_mut().for_each(|clocks| clocks.disturb(&mut run));

@@ -36,6 +36,16 @@ pub(super) enum Count {
     CorruptNodeFiles,
     Recoveries,
     MetadataRecoveries,
+    /// Runs that began with two lines of the metadata.
+    SplitMetadata,
+    /// Replicas with records that were set aside after a recovery of the metadata.
+    Strays,
+    /// Starts of the controller from a snapshot and a cut log.
+    SnapshotStarts,
+    /// Snapshots of the controller that a follower installed.
+    SnapshotTransfers,
+    /// Starts with missing or damaged snapshots of the controller.
+    HarmedSnapshots,
     Migrations,
     /// Copies of a host that were started beside it.
     Copies,
@@ -70,7 +80,7 @@ pub(super) enum Count {
 }
 
 /// The least number of each event in 100 runs.
-const RATES_MIN: [(Count, usize); 32] = [
+const RATES_MIN: [(Count, usize); 37] = [
     (Count::Exposures, 200),
     (Count::LostCached, 1),
     (Count::Acknowledged, 2000),
@@ -91,6 +101,11 @@ const RATES_MIN: [(Count, usize); 32] = [
     (Count::CorruptNodeFiles, 2),
     (Count::Recoveries, 10),
     (Count::MetadataRecoveries, 3),
+    (Count::SplitMetadata, 3),
+    (Count::Strays, 3),
+    (Count::SnapshotStarts, 200),
+    (Count::SnapshotTransfers, 30),
+    (Count::HarmedSnapshots, 30),
     (Count::Migrations, 200),
     (Count::Copies, 20),
     (Count::Topics, 200),

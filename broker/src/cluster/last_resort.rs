@@ -51,7 +51,7 @@ fn left_replica(node: i32, holding: Holding, current: Incarnation) -> LeftReplic
         Holding::Nothing => LeftState::Missing,
         Holding::Log(end) if end.is_on_dead_drive => LeftState::OnDeadDrive,
         Holding::Log(end) if end.is_damaged => LeftState::Damaged,
-        Holding::Log(end) if end.incarnation < current.0 => LeftState::Fenced,
+        Holding::Log(end) if end.incarnation != current.0 => LeftState::Fenced,
         Holding::Log(_) => LeftState::Intact,
     };
     let end = if let Holding::Log(end) = holding { Some(end) } else { None };

@@ -1,4 +1,4 @@
-//! A core as the host of [`crate::controller::recovery`], and the requests of `cluster recover --metadata`.
+//! A core as the host of [`crate::controller::recovery`] and of snapshots, and the requests of `cluster recover --metadata`.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -13,13 +13,16 @@ use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::MetadataReport;
 use thalweg_reactor::{join_all, unblock};
+use thalweg_storage::io::{Disk, direct_disk};
 
 use super::question::{Joining, Question, Reply};
 use crate::controller::recovery::{self, Generations, Lineage, MetadataHere, MetadataHost};
+use crate::controller::snapshot::SnapshotHost;
 use crate::controller::{Controller, GROUP};
 use crate::cores::Core;
 use crate::errors::fatal;
 use crate::preflight;
+use crate::replication::screening;
 
 /// The interval between checks for a metadata leader.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,8 +49,7 @@ impl MetadataHost for Rc<Core> {
     }
 
     fn announce_generation(&self) {
-        // The controller's Raft messages use this core's connections.
-        self.peers.introduce_anew();
+        self.cores().for_each(|target| self.tell(target, |core| core.peers.introduce_anew()));
     }
 
     async fn reopen_controller(&self) {
@@ -97,7 +99,26 @@ impl MetadataHost for Rc<Core> {
     }
 }
 
+impl SnapshotHost for Rc<Core> {
+    fn snapshot_disk(&self) -> Rc<dyn Disk> {
+        direct_disk()
+    }
+
+    async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        unblock(work).await
+    }
+}
+
 impl Core {
+    /// Screens the replicas with the local metadata at a start, so that they need no controller to replicate.
+    pub(crate) fn screen_replicas(self: &Rc<Self>) {
+        let Some(controller) = &self.controller else { return };
+        for target in self.cores() {
+            let image = controller.image();
+            self.tell(target, move |core| screening::screen(&core, &image));
+        }
+    }
+
     /// Updates the metrics for a leaderless controller and for recoveries. Runs on the first core.
     pub(crate) async fn run_metadata_watch(self: Rc<Self>) {
         let mut was_led = true;

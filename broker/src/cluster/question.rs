@@ -20,7 +20,7 @@ use super::identity::ClusterIdentity;
 use super::share::{ShareQuestion, ShareReply};
 use super::transactions::{Marking, Vouching};
 use super::voters::Placing;
-use crate::controller::recovery::{self, MetadataHere};
+use crate::controller::recovery::{self, MetadataHere, Subject};
 use crate::controller::{ControllerError, QuorumState};
 use crate::cores::Core;
 use crate::metrics::{Backlog, Position};
@@ -127,6 +127,28 @@ impl Joining {
 }
 
 impl Question {
+    fn subject(&self) -> Subject {
+        match self {
+            Self::Hello
+            | Self::Join(_)
+            | Self::Metadata
+            | Self::Promise(_)
+            | Self::KeepMetadata
+            | Self::Quorum
+            | Self::Runs { .. }
+            | Self::Date => Subject::Cluster,
+            Self::Leaders(_)
+            | Self::Vouch(_)
+            | Self::Mark(_)
+            | Self::Share(_)
+            | Self::Elect(_)
+            | Self::Load(_)
+            | Self::Ends(_)
+            | Self::Backlogs(_) => Subject::Partitions,
+            _ => Subject::Metadata,
+        }
+    }
+
     /// Non-members may send only `Hello` and `Join`, so the envelope marks these two outside the JSON.
     fn into_request(self) -> Result<PeerRequest, AskError> {
         let text = serde_json::to_vec(&self).map_err(|error| AskError::Malformed(error.to_string()))?.into();
@@ -172,6 +194,9 @@ impl Core {
         question: Question,
         time_max: Duration,
     ) -> Result<Reply, AskError> {
+        if !self.shared.generations.may_send(question.subject()) {
+            return Err(AskError::Busy);
+        }
         Reply::from_response(self.ask(node, question.into_request()?, time_max).await?)
     }
 
@@ -186,10 +211,13 @@ impl Core {
     }
 
     /// Decodes a peer's JSON request, handles it and encodes the response.
-    pub(crate) async fn answer_request(self: &Rc<Self>, request: &PeerRequest) -> PeerResponse {
+    pub(crate) async fn answer_request(self: &Rc<Self>, request: &PeerRequest, sender: Generation) -> PeerResponse {
         let Some(question) = Question::from_request(request) else {
             return PeerResponse::Refused("unknown or malformed request".to_owned());
         };
+        if !self.shared.generations.accepts(question.subject(), sender) {
+            return PeerResponse::Busy;
+        }
         let reply = Rc::clone(self).answer_question(question).await;
         match serde_json::to_vec(&reply) {
             Ok(text) => PeerResponse::Answer(text.into()),

@@ -7,7 +7,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 /// A failure to read the controller's log: a bug, a damaged drive or an unsupported cluster level.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum LogError {
+pub enum LogError {
     #[error(transparent)]
     Record(#[from] RecordError),
     #[error("a record at offset {0} has no value")]
@@ -31,7 +31,7 @@ pub(super) fn batch(command: &Command, now: TimestampMs) -> Result<BytesMut, Log
 }
 
 /// The offset after a batch, and the batch's commands.
-pub(super) fn commands(batch: &[u8]) -> Result<(KafkaOffset, Vec<Command>), LogError> {
+pub fn commands(batch: &[u8]) -> Result<(KafkaOffset, Vec<Command>), LogError> {
     let view = BatchView::first(batch)?;
     let mut commands = Vec::new();
     for record in view.records(BATCH_SIZE_MAX_BYTES)? {

@@ -2,13 +2,13 @@
 //!
 //! It runs on the first core, with group 0. Other cores reach it through the mesh.
 
-mod log;
+pub mod log;
 mod propose;
 mod publish;
 mod quorum;
 pub mod recovery;
 pub mod secrets;
-mod snapshot;
+pub mod snapshot;
 mod told;
 
 use std::cell::{Cell, RefCell};
@@ -53,10 +53,14 @@ pub struct Controller {
     received: RefCell<Option<snapshot::Snapshot>>,
     /// Whether a snapshot is being written.
     saving: Cell<bool>,
+    /// Whether a snapshot is being encoded for a follower.
+    offering: Cell<bool>,
     /// The image of a discarded log, which the cores still use.
     former: RefCell<Option<ClusterImage>>,
     /// Raised when this node starts a metadata recovery or learns that it missed one.
     generation: Signal,
+    /// Whether this node is storing the generation of its own recovery.
+    is_beginning: Cell<bool>,
 }
 
 impl Controller {
@@ -73,8 +77,10 @@ impl Controller {
             receiving: Cell::default(),
             received: RefCell::default(),
             saving: Cell::default(),
+            offering: Cell::default(),
             former: RefCell::default(),
             generation: Signal::default(),
+            is_beginning: Cell::default(),
         }
     }
 
@@ -143,6 +149,11 @@ impl Controller {
         while self.image.borrow().version < version {
             seen = self.changed.wait(seen).await;
         }
+    }
+
+    /// The offset after the last command in the image; `None` until the log is loaded.
+    pub fn applied_offset(&self) -> Option<KafkaOffset> {
+        self.applied.get()
     }
 
     pub fn image(&self) -> Arc<ClusterImage> {

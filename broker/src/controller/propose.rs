@@ -77,6 +77,7 @@ impl Core {
     ) -> Result<(Vec<Applied>, u64), ControllerError> {
         let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
         let mut may_be_applied = false;
+        let generation = self.shared.generations.own();
         loop {
             let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
             let proposed = match leader {
@@ -96,10 +97,12 @@ impl Core {
                 Err(ControllerError::NotController) => {}
                 other => return other,
             }
-            if Instant::now() >= until || self.shared.is_stopping() {
+            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+            // The commands were derived from metadata that a recovery may have lost.
+            let is_outdated = self.shared.generations.own() != generation;
+            if is_outdated || Instant::now() >= until || self.shared.is_stopping() {
                 return Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController });
             }
-            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
     }
 

@@ -10,7 +10,7 @@ use thalweg_reactor::join_all;
 use thalweg_storage::log::LogRef;
 
 use super::quorum::{Look, QuorumState};
-use super::{Controller, GROUP};
+use super::{Controller, GROUP, snapshot};
 use crate::cores::Core;
 use crate::errors::fatal;
 use crate::partition::replay::{ReplayError, replay};
@@ -38,9 +38,7 @@ impl Core {
     /// Loads the newest snapshot, then applies the committed log after it.
     pub(crate) async fn load_controller(self: &Rc<Self>) {
         let Some(controller) = &self.controller else { return };
-        let Some(log) = self.store.log(GROUP) else { return };
-        let from = self.begin_with_snapshot(controller).await;
-        if let Err(error) = controller.load(&log, from).await {
+        if let Err(error) = snapshot::load(self).await {
             if crate::replication::forgetting::has_forgotten(self, GROUP) {
                 return tracing::warn!(%error, "cannot read what is left of this node's metadata");
             }

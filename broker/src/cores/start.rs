@@ -252,6 +252,7 @@ impl Core {
             return;
         }
         self.load_controller().await;
+        self.screen_replicas();
         self.in_background(crate::controller::recovery::run(Rc::clone(self)));
         self.shared.status.set("waiting for a majority of the controller's voters");
         let clients = self.register_with_patience(doors.clients).await;
@@ -263,7 +264,7 @@ impl Core {
         // Publish only after catching up. A partial image would make the cores delete replicas created later in the
         // log.
         self.in_background(Rc::clone(self).run_publisher());
-        self.in_background(Rc::clone(self).run_snapshots());
+        self.in_background(crate::controller::snapshot::run(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_levels());
         self.in_background(crate::controller::secrets::run_encryption(Rc::clone(self)));
         self.in_background(tokens::run_token_expiry(Rc::clone(self)));

@@ -183,7 +183,7 @@ impl Partition {
         self.leadership = Arc::clone(&info.leadership);
         self.replicas.clone_from(&info.replicas);
         self.replicas_expected = (info.replicas.len() - info.adding.len()).max(info.kept_of.len());
-        self.is_recovering = !info.kept_of.is_empty() || self.incarnation() != info.recovery.incarnation;
+        self.is_recovering = !info.kept_of.is_empty();
         self.publish_leader();
     }
 

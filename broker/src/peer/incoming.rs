@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, RaftError};
 use thalweg_raft_types::GroupId;
@@ -9,9 +10,9 @@ use thalweg_raft_types::GroupId;
 use super::liveness::{Life, PeerState};
 use super::request::{PeerRequest, PeerResponse};
 use crate::append::own;
-use crate::controller::GROUP;
+use crate::controller::recovery::Subject;
+use crate::controller::{GROUP, snapshot};
 use crate::cores::Core;
-use crate::replication::forgetting;
 
 /// The sender of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -20,6 +21,8 @@ pub struct Asker {
     pub life: Life,
     /// Whether it belongs to this node's cluster. Others ask [`PeerRequest::Hello`] and [`PeerRequest::Join`] only.
     pub is_member: bool,
+    /// The generation of its metadata.
+    pub generation: Generation,
 }
 
 impl Core {
@@ -28,9 +31,8 @@ impl Core {
     /// # Errors
     /// [`RaftError::BadMessage`] closes the connection that it came over; others are late or early messages.
     pub(crate) fn peer_message(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
-        if group == GROUP && message.snapshot.is_some() && forgetting::admits(self, group, message.from) {
-            let core = Rc::clone(self);
-            thalweg_reactor::spawn(async move { core.receive_metadata(message).await }).detach();
+        if group == GROUP && message.snapshot.is_some() {
+            snapshot::receive(self, message);
             return Ok(());
         }
         self.receive_message(group, message)
@@ -45,8 +47,9 @@ impl Core {
     pub(crate) async fn answer(self: &Rc<Self>, asker: Asker, request: PeerRequest) -> PeerResponse {
         match request {
             PeerRequest::Hello(_) | PeerRequest::Join(_) | PeerRequest::Question(_) => {
-                self.answer_request(&request).await
+                self.answer_request(&request, asker.generation).await
             }
+            _ if !self.shared.generations.accepts(Subject::Partitions, asker.generation) => PeerResponse::Busy,
             PeerRequest::Replica(request) => self.answer_for_replica(asker.node, request).await,
             PeerRequest::Kafka(request) => own::answer(self, request).await,
         }

@@ -145,14 +145,15 @@ impl Lane {
 pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
     let mut seen = 0;
     loop {
+        // Read before anything is queued, so that no message travels under a later generation than its own.
+        let Some(announced) = peers.upgrade().map(|peers| peers.shared.generations.own()) else { return };
         while lane.is_empty() {
             seen = lane.filled.wait(seen).await;
         }
         let Some(peers) = peers.upgrade() else { return };
         lane.outbox.borrow_mut().connecting();
-        let announced = peers.shared.generations.own();
         match reach(&peers, &lane).await {
-            // The peer would drop the controller's messages on this connection, and those in the queue are outdated.
+            // The peer would drop the messages on this connection, and those in the queue are outdated.
             Ok(_) if announced != peers.shared.generations.own() => lane.broke(&peers),
             Ok((wire, facts)) => {
                 lane.traffic.connects.add(1);

@@ -19,13 +19,14 @@ use super::frame::{self, Frame, FrameError, Kind};
 use super::handshake::Purpose;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Progress, Wire};
+use crate::controller::recovery::Subject;
 use crate::cores::Core;
 
 /// Why a request got no response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AskError {
     /// The request had no effect.
-    #[error("too many requests to the node are in flight")]
+    #[error("too many requests to the node are in flight, or a node is adopting recovered metadata")]
     Busy,
     /// The request had no effect.
     #[error("{0}")]
@@ -126,6 +127,9 @@ impl Core {
         request: PeerRequest,
         time_max: Duration,
     ) -> Result<PeerResponse, AskError> {
+        if !self.shared.generations.may_send(Subject::of(group)) {
+            return Err(AskError::Busy);
+        }
         self.ask_core(to, CoreId(self.peers.owner_at(to, group)), request, time_max).await
     }
 

@@ -40,7 +40,7 @@ pub enum PeerResponse {
     Answer(Bytes),
     /// A one-line reason. The request had no effect.
     Refused(String),
-    /// Too many requests are in flight. The request had no effect.
+    /// Too many requests are in flight, or the nodes' generations differ. The request had no effect.
     Busy,
 }
 

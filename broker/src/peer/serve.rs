@@ -18,7 +18,7 @@ use super::handshake::Facts;
 use super::incoming::Asker;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Wire};
-use crate::controller::GROUP;
+use crate::controller::recovery::Subject;
 use crate::cores::Core;
 use crate::net::{TlsSession, Transport};
 use crate::settings;
@@ -167,10 +167,7 @@ async fn take_messages(core: &Rc<Core>, caller: &Caller, messages: Vec<(GroupId,
         if message.from != from || message.to != to {
             return Err(Closed::Misdirected);
         }
-        // Controller messages pass only between nodes of the current generation.
-        if group != GROUP || core.shared.generations.is_shared_with(caller.facts.generation) {
-            take_message(core, caller, group, message)?;
-        }
+        take_message(core, caller, group, message)?;
         if number % MESSAGES_BEFORE_YIELD == MESSAGES_BEFORE_YIELD - 1 {
             yield_now().await;
         }
@@ -180,7 +177,11 @@ async fn take_messages(core: &Rc<Core>, caller: &Caller, messages: Vec<(GroupId,
 
 fn take_message(core: &Rc<Core>, caller: &Caller, group: GroupId, message: PeerMessage) -> Result<(), Closed> {
     let (sender, lane) = (caller.facts.id(), caller.lane);
+    let generation = caller.facts.generation;
     let step = move |core: &Rc<Core>, message| {
+        if !core.shared.generations.accepts(Subject::of(group), generation) {
+            return Ok(());
+        }
         if let Some((from_core, _)) = lane.filter(|_| core.partition(group).is_some()) {
             core.peers.heard_from(sender, group, from_core);
         }
@@ -225,7 +226,12 @@ fn answer(core: &Rc<Core>, caller: &Rc<Caller>, id: u64, request: PeerRequest) -
     caller.answering.set(caller.answering.get() + 1);
     let (core, caller) = (Rc::clone(core), Rc::clone(caller));
     spawn(async move {
-        let asker = Asker { node: caller.facts.id(), life: caller.facts.life(), is_member: caller.is_kin };
+        let asker = Asker {
+            node: caller.facts.id(),
+            life: caller.facts.life(),
+            is_member: caller.is_kin,
+            generation: caller.facts.generation,
+        };
         let response = core.answer(asker, request).await;
         caller.answering.set(caller.answering.get() - 1);
         caller.reply(frame::plain(Kind::Response, id, response.encode()));

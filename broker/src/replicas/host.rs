@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use thalweg_model::config::Config;
 use thalweg_model::limits::{PEER_ANSWER_TIME_MAX, PIECE_ANSWER_TIME_MAX};
-use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_model::metadata::{ClusterImage, Command, Generation};
 use thalweg_model::state_memory::Kind;
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange};
@@ -19,7 +19,8 @@ use thalweg_storage::store::Store;
 use uuid::Uuid;
 
 use crate::cluster::question::{Question, Reply};
-use crate::controller::GROUP;
+use crate::controller::recovery::Subject;
+use crate::controller::{GROUP, snapshot};
 use crate::cores::{Core, PRODUCER_BYTES};
 use crate::drives;
 use crate::partition::Host;
@@ -127,7 +128,9 @@ impl ReplicaHost for Rc<Core> {
     }
 
     fn send(&self, group: GroupId, message: PeerMessage) {
-        self.peers.send(group, message);
+        if self.shared.generations.may_send(Subject::of(group)) {
+            self.peers.send(group, message);
+        }
     }
 
     async fn request(&self, node: NodeId, request: Request) -> Result<Bytes, Unanswered> {
@@ -154,6 +157,9 @@ impl ReplicaHost for Rc<Core> {
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<(), String> {
+        if !self.shared.generations.may_send(Subject::Partitions) {
+            return Err("this node is adopting recovered metadata: try again".to_owned());
+        }
         let outcomes = self.change_all(commands).await.map_err(|error| error.to_string())?;
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(|rejection| rejection.to_string()))
     }
@@ -178,12 +184,17 @@ impl ReplicaHost for Rc<Core> {
     }
 
     fn offer_controller_snapshot(&self, follower: u64) {
-        let core = Rc::clone(self);
-        self.spawn(async move { core.offer_metadata(follower).await });
+        snapshot::offer(self, follower);
     }
 
-    fn install_controller_snapshot(&self, snapshot: &GroupSnapshot) -> KafkaOffset {
-        self.adopt_metadata(snapshot)
+    fn install_controller_snapshot(&self, installed: &GroupSnapshot) -> KafkaOffset {
+        snapshot::adopt(self, installed)
+    }
+
+    fn note_screened(&self, generation: Generation) {
+        if self.shared.generations.note_screened(generation, self.shared.cores) {
+            self.cores().for_each(|target| self.tell(target, |core| resume_partitions(&core)));
+        }
     }
 
     fn notify(&self, group: GroupId, event: Event<'_>) {
@@ -210,6 +221,16 @@ impl ReplicaHost for Rc<Core> {
                 self.peers.forget_group(group);
             }
         }
+    }
+}
+
+/// Makes up for the messages and notices that were dropped until this node had screened its replicas.
+fn resume_partitions(core: &Core) {
+    // The end of a connection wakes the peer's quiescent groups.
+    core.peers.introduce_anew();
+    for node in core.peers.live() {
+        core.peer_missed(node);
+        core.tell_all_leaders(node);
     }
 }
 

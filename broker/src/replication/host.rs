@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::{Either, select};
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_model::metadata::{ClusterImage, Command, Generation};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, RoleChange};
 use thalweg_raft_types::{GroupId, LogEntry, RaftIndex};
@@ -73,6 +73,8 @@ pub trait ReplicaHost: Host + Clone + 'static {
     fn offer_controller_snapshot(&self, follower: u64);
     /// Replaces the controller's image with a snapshot, and returns the offset at which its log continues.
     fn install_controller_snapshot(&self, snapshot: &GroupSnapshot) -> KafkaOffset;
+    /// Reports that this core has [screened](super::screening) its replicas with an image of this generation.
+    fn note_screened(&self, generation: Generation);
     /// Reports an event after the partition has handled it.
     fn notify(&self, group: GroupId, event: Event<'_>);
 
@@ -127,6 +129,9 @@ impl Request {
     /// # Errors
     /// The reason for a refusal.
     pub async fn answer(self, host: &impl ReplicaHost, asker: NodeId) -> Result<Bytes, String> {
+        if host.replicas().screening.foreign(self.group()).is_some() {
+            return Err("this node's replica belongs to metadata that a recovery has lost".to_owned());
+        }
         match self {
             Self::Piece(piece) => super::shipments::read_piece(host, asker, piece).await,
             Self::Range(range) => super::repair::read_range(host, range).await,

@@ -31,11 +31,14 @@ pub async fn create(
 }
 
 /// Starts Raft for a log whose entries and hard state are durable. A sole voter campaigns at once. A log that must be
-/// rewound opens after that.
+/// rewound opens after that, and a [foreign](super::screening) one stays closed.
 pub fn open(host: &impl ReplicaHost, log: LogRef) {
     let (group, descriptor) = (log.borrow().group(), Rc::clone(log.borrow().descriptor()));
     // The controller's group opens without taking part, because a recovery of the metadata starts from Raft's state.
     if descriptor.has_forgotten() && group != GroupId::CONTROLLER {
+        return;
+    }
+    if host.replicas().screening.foreign(group).is_some() {
         return;
     }
     if log.borrow().must_rewind() {
@@ -100,6 +103,7 @@ pub fn fence(host: &impl ReplicaHost, group: GroupId, known: Incarnation) {
     if let Some(own) = own.filter(|own| *own < known) {
         tracing::warn!(%group, %own, %known, "the partition was recovered without this replica, which stops");
         close(host, group);
+        host.replicas().screening.note_fenced(group);
     }
 }
 

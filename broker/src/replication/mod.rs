@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | `reconcile` | `plan`: which replicas to create, remove, fence or recover | `reconcile` |
 //! | `forgetting` | `runs`: whether a node is older than its peers remember | `start` and `tasks` |
+//! | `screening` | `judge`: which replicas belong to a lost line of the metadata | `screen` |
 //! | `members` | `steps`: the next membership change | `members` |
 //! | `repair` | `schedule` and `search`: which replica to repair, and which peer to ask | `repair` |
 //! | `shipments` | `outgoing`: which shipments to pack, offer and discard | `send` and `receive` |
@@ -37,6 +38,7 @@ pub mod recovery;
 pub mod remote;
 pub mod repair;
 pub mod rewind;
+pub mod screening;
 pub mod shipments;
 pub mod snapshots;
 
@@ -77,6 +79,7 @@ pub struct ReplicaSet {
     repairs: RefCell<repair::Schedule>,
     shipments: shipments::Shipments,
     rewinds: rewind::Rewinds,
+    screening: screening::Screening,
 }
 
 impl ReplicaSet {
@@ -98,6 +101,7 @@ impl ReplicaSet {
             repairs: RefCell::default(),
             shipments: shipments::Shipments::default(),
             rewinds: rewind::Rewinds::default(),
+            screening: screening::Screening::default(),
         }
     }
 

@@ -131,4 +131,15 @@ fn the_cluster_goes_on_from_snapshots_of_its_metadata() {
     create_topic(&bootstrap, "last", 1, 4);
     send(&producer(&bootstrap), "last", 0, "it goes on");
     assert_eq!(topics(cluster.nodes[3].bootstrap()).len(), 102);
+
+    // A cut log without its snapshots is no empty cluster. Another node's snapshot fills the gap.
+    cluster.node(2).kill9();
+    snapshots(cluster.node(2)).iter().for_each(|path| std::fs::remove_file(path).unwrap());
+    assert!(cluster.node(2).try_restart().is_err());
+    assert!(cluster.node(2).log().contains("no snapshot reaches that offset"), "{}", cluster.node(2).log_tail());
+
+    let copied = snapshots(cluster.node(3)).pop().unwrap();
+    std::fs::copy(&copied, log_dir(cluster.node(2)).join(copied.file_name().unwrap())).unwrap();
+    cluster.node(2).restart();
+    assert_eq!(topics(cluster.node(2).bootstrap()).len(), 102);
 }

@@ -94,7 +94,8 @@ impl ClusterImage {
                 })
             }
             Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term } => {
-                let (version, is_same_directory) = (self.version, self.directory_of(node_id) == directory_id);
+                let version = self.advance_to_incarnation_of(node_id);
+                let is_same_directory = self.directory_of(node_id) == directory_id;
                 self.change_partition(id, partition, |info| {
                     if info.assigned == assigned && is_same_directory {
                         info.recover(node_id, directory_id, Term(term), version);
@@ -109,7 +110,9 @@ impl ClusterImage {
                     }
                 })
             }
-            Command::GoOnAlone { generation, voted } => Ok(self.go_on_alone(generation, &voted)),
+            Command::GoOnAlone { generation, voted, agreed_group } => {
+                Ok(self.go_on_alone(generation, &voted, agreed_group))
+            }
             Command::FinishReassignment { id, partition, assigned } => {
                 self.change_partition(id, partition, |info| info.finish(assigned))
             }

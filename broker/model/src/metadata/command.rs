@@ -107,6 +107,9 @@ pub enum Command {
     GoOnAlone {
         generation: Generation,
         voted: Vec<i32>,
+        /// The last group id that the kept node knew to be committed. Requires cluster level 6.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        agreed_group: Option<u64>,
     },
     /// `assignments` lists the replicas of each partition, by partition index.
     CreateTopic {

@@ -1,10 +1,13 @@
 //! Generations: forced recoveries of the metadata after a lost majority.
+//!
+//! A recovery forks the metadata into two *lines*: the kept one, and the one that the lost nodes committed. Both give
+//! out group ids and incarnations.
 
 use serde::{Deserialize, Serialize};
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::GroupId;
+use thalweg_raft_types::{GroupId, Incarnation};
 
-use super::{Broker, ClusterImage, Outcome, PartitionInfo};
+use super::{Broker, ClusterImage, ClusterLevel, Outcome, PartitionInfo};
 
 /// The default is the generation of a cluster without any forced recovery.
 ///
@@ -40,6 +43,19 @@ impl Generation {
         (parsed.number > 0 && parsed.is_possible()).then_some(parsed)
     }
 
+    /// The start of this generation's versions and group ids. The ranges have the order of the generations, so two
+    /// recoveries that know nothing of each other share no number.
+    fn range_start(self) -> u64 {
+        let number = u64::from(self.number).min(RANGED_NUMBER_MAX);
+        let node = u16::try_from(self.node).unwrap_or(u16::MAX);
+        number << 48 | u64::from(node) << 32
+    }
+
+    /// Separates the producer ids of such recoveries. They must stay below [`super::OWN_PRODUCER_IDS`].
+    fn producer_ids_skipped(self) -> i64 {
+        i64::from(self.node % 251) << 24
+    }
+
     /// Encodes the generation as one number with the same ordering.
     pub fn pack(self) -> u64 {
         u64::from(self.number) << 32 | u64::from(self.node.cast_unsigned())
@@ -61,46 +77,101 @@ impl std::fmt::Display for Generation {
 /// this many, so that none is reused.
 const UNSEEN_MAX: u32 = u32::MAX;
 
+/// Keeps the ranges of generations below 2^63.
+const RANGED_NUMBER_MAX: u64 = 1 << 14;
+
+/// An incarnation equals its kept node's id modulo this prime. [`UNSEEN_MAX`] has room for a million recoveries.
+const INCARNATION_MODULUS: u64 = 4093;
+
 /// The point from which a recovery continued. Commands that the lost nodes committed after it are missing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fork {
     version: u64,
     group: u64,
+    /// The kept log had the groups after this one only in its uncommitted end. Absent below cluster level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    agreed_group: Option<u64>,
+    /// The start of the generation's range. Absent below cluster level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    range_start: Option<u64>,
 }
 
 impl Fork {
-    /// Whether the group can only have been created in the lost history.
-    fn lost(&self, group: GroupId) -> bool {
-        (self.group + 1..=self.group + u64::from(UNSEEN_MAX)).contains(&group.0)
+    /// The value from which a counter continues after this fork.
+    fn resume(&self, counter: u64) -> u64 {
+        (counter + u64::from(UNSEEN_MAX)).max(self.range_start.unwrap_or(0))
+    }
+
+    fn may_have_lost(&self, group: GroupId) -> bool {
+        let agreed = self.agreed_group.unwrap_or(self.group);
+        group.0 > agreed && group.0 <= self.resume(self.group)
     }
 }
 
 impl ClusterImage {
+    /// The highest group id that was given out or skipped.
+    pub fn last_group(&self) -> GroupId {
+        GroupId(self.next_group)
+    }
+
+    /// Whether a lost line may have given out this group id.
+    pub fn may_be_lost_group(&self, group: GroupId) -> bool {
+        self.forks.iter().any(|fork| fork.may_have_lost(group))
+    }
+
+    /// Whether a lost line may have started this incarnation.
+    pub fn may_be_lost_incarnation(&self, incarnation: Incarnation) -> bool {
+        let precedes = |fork: &Fork| incarnation.0 <= fork.resume(fork.version);
+        incarnation > Incarnation::ZERO && self.forks.last().is_some_and(precedes)
+    }
+
     /// Whether an unassigned replica on `node` may result from commands that only the lost nodes had. It may then hold
     /// the only remaining copy of its records.
     pub fn may_be_lost_history(&self, group: GroupId, node: i32) -> bool {
         let is_moved = |info: &PartitionInfo| {
             !info.replicas.contains(&node) && self.forks.last().is_some_and(|fork| info.assigned <= fork.version)
         };
-        self.forks.iter().any(|fork| fork.lost(group)) || self.partition_of_group(group).is_some_and(is_moved)
+        self.may_be_lost_group(group) || self.partition_of_group(group).is_some_and(is_moved)
     }
 
     /// Whether commands that only the lost nodes had may have removed this assigned replica from `node`. Its group may
     /// then rely on votes and acknowledgements that the node has forgotten.
     pub fn may_have_been_removed(&self, info: &PartitionInfo, node: i32) -> bool {
         let is_before = |fork: &Fork| info.group.0 <= fork.group && info.recovery.incarnation.0 <= fork.version;
-        self.generation.node != node && self.forks.iter().any(is_before)
+        // The kept node has seen no lost command of its own recovery, unless its log lacked an earlier one.
+        let has_all_forks = self.forks.len() as u64 == u64::from(self.generation.number);
+        let own_forks = usize::from(self.generation.node == node && has_all_forks);
+        self.forks.iter().rev().skip(own_forks).any(is_before)
+    }
+
+    /// Skips to the next version that stands for `node`, and returns it. Two lines that recover a partition from
+    /// different nodes thus start different incarnations.
+    pub(super) fn advance_to_incarnation_of(&mut self, node: i32) -> u64 {
+        if self.level >= ClusterLevel::IDENTITIES {
+            let wanted = u64::from(node.unsigned_abs()) % INCARNATION_MODULUS;
+            let found = self.version % INCARNATION_MODULUS;
+            self.version += (wanted + INCARNATION_MODULUS - found) % INCARNATION_MODULUS;
+        }
+        self.version
     }
 
     /// Starts a new generation after the controller lost its majority.
-    pub(super) fn go_on_alone(&mut self, generation: Generation, voted: &[i32]) -> Outcome {
+    pub(super) fn go_on_alone(&mut self, generation: Generation, voted: &[i32], agreed_group: Option<u64>) -> Outcome {
         if generation > self.generation {
+            let mut fork = Fork { version: self.version, group: self.next_group, agreed_group, range_start: None };
+            let mut producer_ids_skipped = i64::from(UNSEEN_MAX);
+            if self.level >= ClusterLevel::IDENTITIES {
+                fork.range_start = Some(generation.range_start());
+                producer_ids_skipped += generation.producer_ids_skipped();
+            }
+
             self.generation = generation;
-            self.forks.push(Fork { version: self.version, group: self.next_group });
-            self.version += u64::from(UNSEEN_MAX);
-            self.next_group += u64::from(UNSEEN_MAX);
-            self.next_producer_id = self.next_producer_id.saturating_add(i64::from(UNSEEN_MAX));
+            self.forks.push(fork);
+            self.version = fork.resume(self.version);
+            self.next_group = fork.resume(self.next_group);
+            self.next_producer_id = self.next_producer_id.saturating_add(producer_ids_skipped);
+
             for broker in self.brokers.clone().values().filter(|broker| voted.contains(&broker.node_id)) {
                 let owed = Broker { is_owed_vote: true, ..Broker::clone(broker) };
                 self.brokers.insert(broker.node_id, owed.into());
@@ -132,6 +203,47 @@ mod tests {
         assert_eq!(generation(1, 7).next(NodeId(2)), generation(2, 2));
     }
 
+    fn image_at(level: ClusterLevel) -> ClusterImage {
+        ClusterImage { level, version: 20, next_group: 7, ..ClusterImage::default() }
+    }
+
+    #[test]
+    fn recoveries_from_different_nodes_start_different_incarnations() {
+        let incarnations = |level| [1, 2, 20, 1001].map(|node| image_at(level).advance_to_incarnation_of(node));
+        assert_eq!(incarnations(ClusterLevel::IDENTITIES), [4094, 4095, 20, 1001]);
+        assert_eq!(incarnations(ClusterLevel::INCARNATIONS), [20; 4], "older logs replay as they were applied");
+    }
+
+    #[test]
+    fn concurrent_recoveries_share_no_numbers() {
+        let [lower, higher] = [1, 2].map(|node| {
+            let mut image = image_at(ClusterLevel::IDENTITIES);
+            image.go_on_alone(generation(1, node), &[], Some(5));
+            image
+        });
+
+        assert!(higher.may_be_lost_group(GroupId(lower.next_group + 1_000_000)));
+        assert!(higher.may_be_lost_incarnation(Incarnation(lower.version + 1_000_000)));
+        assert!(higher.next_producer_id > lower.next_producer_id + 1_000_000 && !higher.has_had_links());
+
+        let groups = [5, 6, higher.next_group + 1].map(GroupId);
+        assert_eq!(groups.map(|group| higher.may_be_lost_group(group)), [false, true, false]);
+    }
+
+    #[test]
+    fn a_fork_has_these_bytes() {
+        let text = |level, agreed_group| {
+            let mut image = image_at(level);
+            image.go_on_alone(generation(1, 2), &[], agreed_group);
+            serde_json::to_string(&image.forks).unwrap_or_default()
+        };
+        assert_eq!(text(ClusterLevel::INCARNATIONS, None), r#"[{"version":20,"group":7}]"#);
+        assert_eq!(
+            text(ClusterLevel::IDENTITIES, Some(5)),
+            r#"[{"version":20,"group":7,"agreed_group":5,"range_start":281483566645248}]"#
+        );
+    }
+
     #[test]
     fn numbers_that_lost_nodes_may_have_given_out_are_not_used_again() {
         let mut image = ClusterImage::default();
@@ -146,7 +258,7 @@ mod tests {
             assert!(image.apply(register).is_ok());
         }
         let before = image.clone();
-        let command = Command::GoOnAlone { generation: generation(1, 1), voted: vec![2, 3, 9] };
+        let command = Command::GoOnAlone { generation: generation(1, 1), voted: vec![2, 3, 9], agreed_group: None };
         for _ in 0..2 {
             assert_eq!(image.apply(command.clone()), Ok(Outcome::Done), "also when it is said twice");
         }

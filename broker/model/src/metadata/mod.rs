@@ -40,7 +40,7 @@ use crate::config::client_metrics::Subscriptions;
 /// The cluster's metadata at one point of the controller's log.
 #[derive(Clone, Default)]
 pub struct ClusterImage {
-    /// Counts the commands applied: a larger version is newer.
+    /// Rises with each applied command. Recoveries skip values.
     pub version: u64,
     /// By name, in order.
     pub topics: OrdMap<Arc<str>, Arc<Topic>>,

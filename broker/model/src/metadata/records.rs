@@ -288,10 +288,10 @@ impl ClusterImage {
     pub fn keep_leadership_of(&mut self, known: &Self) {
         let kept = |topic: &Arc<Topic>| {
             let mut topic = Topic::clone(topic);
-            for info in &mut topic.partitions {
-                if let Some(known) =
-                    known.partition_of_group(info.group).filter(|known| known.recovery == info.recovery)
-                {
+            // Another line of the metadata may have given the same group ids to another topic.
+            let known = known.topic_by_id(topic.id).into_iter().flat_map(|known| &known.partitions);
+            for (info, known) in topic.partitions.iter_mut().zip(known) {
+                if known.group == info.group && known.founders == info.founders && known.recovery == info.recovery {
                     info.leadership = Arc::clone(&known.leadership);
                 }
             }

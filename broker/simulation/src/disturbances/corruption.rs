@@ -157,7 +157,7 @@ impl Run {
 }
 
 /// The files below `dir` that are not empty, with their contents.
-fn files(disk: &SimDisk, dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+pub(super) fn files(disk: &SimDisk, dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut paths: Vec<PathBuf> =
         block_on(disk.disk().read_dir(dir)).unwrap_or_default().into_iter().map(|name| dir.join(name)).collect();
     paths.sort();

@@ -5,13 +5,13 @@ use std::time::Duration;
 use thalweg_broker::controller::{self, GROUP};
 use thalweg_broker::replication::recovery::Refusal;
 use thalweg_broker::replication::{ReplicaHost as _, recovery};
-use thalweg_model::metadata::{ClusterLevel, Command, Generation, PartitionInfo};
+use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
 
 use crate::machine::Machine;
-use crate::model::{History, Verdict};
+use crate::model::Verdict;
 use crate::operator::INTERNAL;
 use crate::process::Process;
 use crate::run::{FOUNDERS, HOSTS, Run, user_groups};
@@ -115,28 +115,19 @@ impl Run {
         self.hazards.loses_controller && self.is_any_absent()
     }
 
-    /// Runs `cluster recover --metadata`, once in a run and perhaps prematurely. The kept log may lack any number of
-    /// commands. It has none that the others have replaced (docs/reference/known-issues.md), and has the internal
-    /// topics.
-    fn recover_metadata(&mut self, at: usize) {
-        let has_begun = |machine: &Machine| match &machine.live {
-            Some(process) => {
-                process.first().is_keeping.get() || !process.first().stored_lineage.get().generation.is_first()
-            }
-            None => machine.lineage.is_some_and(|lineage| !lineage.generation.is_first()),
-        };
-        if !self.hazards.loses_controller || self.machines.iter().any(has_begun) {
+    /// Runs `cluster recover --metadata`, perhaps prematurely, repeatedly, and on both sides of a cut. The kept log may
+    /// lack any commands, and have others in their place. It has the internal topics, or the coordinators' promises end.
+    pub(super) fn recover_metadata(&mut self, at: usize) {
+        let Some(core) = self.machines[at].live.as_ref().map(|process| process.first().clone()) else { return };
+        if !self.hazards.loses_controller || core.is_keeping.get() {
             return;
         }
-        let Some(core) = self.machines[at].live.as_ref().map(|process| process.first().clone()) else { return };
-        let Some(log) = core.store.log(GROUP) else { return };
-        let (first, log, image) = (Generation::default(), log.borrow(), core.controller.image());
-        let is_prefix = self.model.is_entry_committed(History::of_metadata(first), log.last_index(), log.last_term());
+        let image = core.controller.image();
         let internal = image.topics.values().filter(|topic| topic.internal).flat_map(|topic| &topic.partitions);
         let exists =
             |info: &&PartitionInfo| info.replicas.iter().all(|node| self.model.has_replica(NodeId(*node), info.group));
         let is_needed = core.controller_leader.get().is_none_or(|leader| core.is_node_down(leader));
-        if is_prefix && is_needed && internal.filter(exists).count() == INTERNAL.len() {
+        if is_needed && internal.filter(exists).count() == INTERNAL.len() {
             core.is_keeping.set(true);
             let host = core.clone();
             core.spawn(async move {
@@ -163,12 +154,9 @@ impl Run {
         }
     }
 
-    fn recover(&mut self, at: usize) {
+    pub(super) fn recover(&mut self, at: usize) {
         let Some(core) = self.machines[at].live.as_ref().map(|process| process.first().clone()) else { return };
         let image = core.metadata();
-        if self.hazards.loses_controller && image.generation.is_first() {
-            return;
-        }
         for info in user_groups(&image).into_iter().filter_map(|group| image.partition_of_group(group)) {
             if !recovery::has_leader(&core, info) {
                 let (host, group) = (core.clone(), info.group);

@@ -6,6 +6,8 @@ mod corruption;
 mod forgetting;
 mod losses;
 mod room;
+mod snapshots;
+mod split;
 
 use thalweg_broker::partition::Partition;
 use thalweg_model::metadata::ClusterLevel;
@@ -15,6 +17,7 @@ use thalweg_storage::io::sim::SimRandom;
 pub(super) use self::clocks::WrongClocks;
 pub(super) use self::corruption::Corruption;
 pub(super) use self::forgetting::Past;
+pub(super) use self::snapshots::SnapshotFaults;
 use super::model::Verdict;
 use super::process::{SimCore, Tear};
 use super::run::{HOSTS, Run};
@@ -34,7 +37,7 @@ pub(super) struct Hazards {
     pub(super) corrupts: bool,
     /// Partitions are recovered from a single replica.
     pub(super) loses_majorities: bool,
-    /// The metadata is recovered too, before any partition.
+    /// The metadata is recovered too.
     pub(super) loses_controller: bool,
     /// The cluster starts at this level, and is upgraded during the run.
     pub(super) first_level: ClusterLevel,
@@ -53,7 +56,8 @@ impl Hazards {
             loses_drives: !loses_majorities && !corrupts,
             corrupts: !loses_majorities && corrupts,
             loses_majorities,
-            loses_controller: loses_majorities && random.one_in(2),
+            // Below that level, two lines of the metadata can start the same incarnation.
+            loses_controller: loses_majorities && random.one_in(2) && first_level >= ClusterLevel::IDENTITIES,
             first_level,
         }
     }

@@ -64,6 +64,7 @@ impl Run {
             }
             return Ok(());
         };
+        self.leave_room_for_snapshot(at);
         let (core, is_full) = (&cores[0], cores.iter().any(|core| core.store.is_disk_full()));
         let is_known = is_full && !core.metadata().may_lead(core.birth.node);
         let leads: Vec<GroupId> = cores.iter().flat_map(|core| core.transferable()).map(|(group, _)| group).collect();

@@ -66,6 +66,17 @@ fn corrupts_any_byte(hazards: &Hazards) -> bool {
 }
 
 impl Fault {
+    pub(crate) fn needs_two_lines(self) -> bool {
+        matches!(
+            self,
+            Self::IgnoredGenerations
+                | Self::TrustedSeats
+                | Self::MixedGenerations
+                | Self::UnscreenedReplicas
+                | Self::DeletedStrays
+        )
+    }
+
     pub(crate) fn needs(self) -> Needs {
         let usual = Needs { features: Features::default(), hazards: |_| true, opening: None, frequent: Vec::new() };
         match self {
@@ -92,7 +103,7 @@ impl Fault {
             Self::IgnoredIncarnations | Self::UnrestoredReplicas => {
                 usual.hazards(|hazards| hazards.loses_majorities && !hazards.loses_controller)
             }
-            Self::IgnoredGenerations | Self::TrustedSeats => usual.hazards(|hazards| hazards.loses_controller),
+            _ if self.needs_two_lines() => usual.hazards(|hazards| hazards.loses_controller),
             Self::LocalDeletes => {
                 usual.hazards(has_incarnations).without(Feature::Compaction).every(50, |run, _| run.delete_records())
             }

@@ -1,25 +1,27 @@
 //! The properties that must hold in every run. The tests give each check a violation.
 
 mod cached;
+mod lines;
 mod records;
 #[cfg(test)]
 mod tests;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::rc::Rc;
 
 use bytes::Bytes;
 use thalweg_model::metadata::{ClusterImage, Generation};
 use thalweg_protocol::records::Marker;
-use thalweg_protocol::{LeaderEpoch, NodeId, ProducerId, TimestampMs};
+use thalweg_protocol::{LeaderEpoch, NodeId, PartitionIndex, ProducerId, TimestampMs};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Rewind, Term};
 use thalweg_storage::log::PartitionLog;
 
 pub(super) use self::records::{BatchName, Read, Records, name};
 pub(super) use self::view::View;
 use super::operator::Cleanup;
+use super::run::current_history;
 use super::seen::{Count, Seen};
 
 pub(super) type Verdict = Result<(), String>;
@@ -28,17 +30,32 @@ pub(super) type Verdict = Result<(), String>;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct History {
     pub(super) group: GroupId,
+    pub(super) origin: Origin,
     pub(super) incarnation: Incarnation,
+}
+
+/// Distinguishes the partitions to which two lines of the metadata gave one group id.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Origin(u64);
+
+impl Origin {
+    pub(super) fn of(topic_id: &[u8; 16], partition: PartitionIndex, founders: &[u64]) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (topic_id, partition.0, founders).hash(&mut hasher);
+        Self(hasher.finish())
+    }
 }
 
 impl History {
     pub(super) fn of(log: &PartitionLog) -> Self {
-        Self { group: log.group(), incarnation: log.descriptor().incarnation }
+        let descriptor = log.descriptor();
+        let origin = Origin::of(&descriptor.topic_id, descriptor.partition, &descriptor.voters);
+        Self { group: log.group(), origin, incarnation: descriptor.incarnation }
     }
 
     /// Each generation of the controller's log is a history.
     pub(super) fn of_metadata(generation: Generation) -> Self {
-        Self { group: GroupId::CONTROLLER, incarnation: Incarnation(generation.pack()) }
+        Self { group: GroupId::CONTROLLER, origin: Origin(0), incarnation: Incarnation(generation.pack()) }
     }
 }
 
@@ -60,6 +77,11 @@ pub(super) enum Observation {
     Migrated,
     /// The log with this creation time was removed or set aside. A crash can undo that.
     Removed(History, TimestampMs),
+    /// Reconciliation with an image of this generation removed records without keeping them as a stray.
+    Discarded(History, Generation),
+    /// A host of this generation passed a message of this history to its replica.
+    Heard(History, Generation),
+    Counted(Count),
 }
 
 /// A transaction whose outcome its producer has learned.
@@ -106,12 +128,13 @@ pub(super) struct Model {
     replicas: BTreeMap<(NodeId, GroupId), (History, i64)>,
     removed: BTreeMap<(NodeId, History), TimestampMs>,
     uncommitted: BTreeMap<(NodeId, GroupId), Vec<Bytes>>,
-    leaders: BTreeMap<(GroupId, LeaderEpoch), NodeId>,
+    leaders: BTreeMap<GroupId, BTreeSet<(LeaderEpoch, History, NodeId)>>,
+    pub(super) lines: lines::Lines,
     ended: Vec<Transaction>,
     /// The controller's images, by version.
     images: BTreeMap<u64, Rc<ClusterImage>>,
     expiring: Vec<GroupId>,
-    cleanups: BTreeMap<GroupId, Cleanup>,
+    cleanups: BTreeMap<Origin, Cleanup>,
     /// The partitions that a link has copied into. Their log starts follow their source's.
     mirrored: BTreeSet<GroupId>,
     /// The partitions that began with records from the remote store. `links/restores.rs` checks their reads.
@@ -141,6 +164,17 @@ impl Model {
                 self.uncommitted.remove(&(host, history.group));
                 self.removed.insert((host, history), created);
             }
+            Observation::Discarded(history, generation) => {
+                if self.lines.is_foreign(generation, history) && !self.lines.has_deleted(generation, history) {
+                    return Err(format!("host {host} deletes the records of a lost line, in {history:?}"));
+                }
+            }
+            Observation::Heard(history, generation) => {
+                if self.lines.is_foreign(generation, history) {
+                    return Err(format!("host {host} of generation {generation} hears another line, in {history:?}"));
+                }
+            }
+            Observation::Counted(what) => self.seen.note(what),
             Observation::Migrated => self.seen.note(Count::Migrations),
         }
         Ok(())
@@ -160,6 +194,7 @@ impl Model {
     /// The first replica of a later incarnation is the survivor of a recovery. It must keep all that it had committed.
     fn enter(&mut self, host: NodeId, history: History) -> &mut Facts {
         let before = self.replicas.get(&(host, history.group)).copied();
+        let before = before.filter(|(earlier, _)| earlier.origin == history.origin);
         if let Some((earlier, committed)) = before.filter(|_| !self.histories.contains_key(&history)) {
             let earlier = &self.histories[&earlier];
             let kept = earlier.acknowledged.iter().filter(|(_, offset)| **offset < committed);
@@ -185,6 +220,9 @@ impl Model {
 
     /// A committed entry never changes.
     fn commits(&mut self, host: NodeId, history: History, entries: Vec<LogEntry>, high_watermark: i64) -> Verdict {
+        if history.group == GroupId::CONTROLLER {
+            self.lines.commit(host, Generation::unpack(history.incarnation.0), &entries);
+        }
         let facts = self.advance(host, history, high_watermark);
         for entry in entries {
             if *facts.entries.entry(entry.index).or_insert_with(|| entry.clone()) != entry {
@@ -230,7 +268,7 @@ impl Model {
 
     /// A read returns the committed records, and names exactly the aborted ones.
     fn reads(&mut self, host: NodeId, history: History, read: &Read) -> Verdict {
-        let is_compacted = self.cleanup(history.group) == Cleanup::Compaction;
+        let is_compacted = self.cleanup_of(history) == Cleanup::Compaction;
         let facts = self.enter(host, history);
         let is_exposed = |batch: &&Bytes| facts.cached.uncommitted().any(|exposed| exposed == *batch);
         let committed = read.batches.len() - read.batches.iter().rev().take_while(is_exposed).count();
@@ -254,7 +292,7 @@ impl Model {
         if is_recreated && view.votes_from == RaftIndex::ZERO {
             return Err(format!("host {host} has removed its replica of {history:?}, and votes as a founder again"));
         }
-        let may_delete = self.cleanup(history.group) == Cleanup::Retention
+        let may_delete = self.cleanup_of(history) == Cleanup::Retention
             || [&self.mirrored, &self.restored].iter().any(|set| set.contains(&history.group));
         let facts = self.advance(host, history, view.high_watermark);
         if facts.views.is_empty() {
@@ -284,10 +322,14 @@ impl Model {
     }
 
     pub(super) fn cleanup(&self, group: GroupId) -> Cleanup {
-        if self.expiring.contains(&group) {
+        current_history(&self.image(), group).map_or(Cleanup::Never, |history| self.cleanup_of(history))
+    }
+
+    fn cleanup_of(&self, history: History) -> Cleanup {
+        if self.expiring.contains(&history.group) {
             return Cleanup::Retention;
         }
-        self.cleanups.get(&group).copied().unwrap_or(Cleanup::Never)
+        self.cleanups.get(&history.origin).copied().unwrap_or(Cleanup::Never)
     }
 
     /// All hosts have the same image at the same version.
@@ -295,7 +337,8 @@ impl Model {
         let first = self.images.entry(image.version).or_insert_with(|| {
             tracing::debug!(%host, version = image.version, groups = ?image.groups, "the metadata changes");
             for topic in image.topics.values() {
-                self.cleanups.extend(topic.partitions.iter().map(|info| (info.group, Cleanup::of(topic))));
+                let histories = topic.partitions.iter().filter_map(|info| current_history(image, info.group));
+                self.cleanups.extend(histories.map(|history| (history.origin, Cleanup::of(topic))));
                 self.mirrored.extend(topic.mirror.iter().flat_map(|_| &topic.partitions).map(|info| info.group));
                 self.restored.extend(topic.origin.iter().flat_map(|_| &topic.partitions).map(|info| info.group));
             }
@@ -337,12 +380,17 @@ impl Model {
     /// has been deposed without knowing.
     pub(super) fn serves(&mut self, host: NodeId, history: History, epoch: LeaderEpoch, view: &View) -> Verdict {
         let group = history.group;
-        let leader = *self.leaders.entry((group, epoch)).or_insert(host);
-        if leader != host {
-            return Err(format!("{group} is served by {leader} and {host} in epoch {epoch}"));
+        let leaders = self.leaders.entry(group).or_default();
+
+        let mut is_deposed = false;
+        for (other_epoch, other, leader) in leaders.iter().rev().take_while(|(other_epoch, ..)| *other_epoch >= epoch) {
+            if *other_epoch == epoch && *leader != host && !self.lines.are_apart(history, *other) {
+                return Err(format!("{group} is served by {leader} and {host} in epoch {epoch}"));
+            }
+            is_deposed |= *other_epoch > epoch && !self.lines.are_apart(history, *other);
         }
-        let later = (Bound::Excluded((group, epoch)), Bound::Included((group, LeaderEpoch(i32::MAX))));
-        if self.leaders.range(later).next().is_some() {
+        leaders.insert((epoch, history, host));
+        if is_deposed {
             return Ok(());
         }
         let Facts { acknowledged_end, answered_start, .. } = *self.facts(history);
@@ -375,10 +423,6 @@ impl Model {
     pub(super) fn ended(&mut self, transaction: Transaction) {
         self.seen.add(Count::Transactions, transaction.written.len() > 1);
         self.ended.push(transaction);
-    }
-
-    pub(super) fn is_entry_committed(&self, history: History, index: RaftIndex, term: Term) -> bool {
-        self.histories.get(&history).and_then(|facts| facts.entries.get(&index)).is_some_and(|entry| entry.term == term)
     }
 
     /// The committed batches of each of the group's histories, the latest last.
@@ -426,9 +470,11 @@ impl Model {
         if !facts.acknowledged.is_empty() {
             facts.records.holds(&facts.acknowledged).map_err(|what| format!("{history:?} has {what}"))?;
         }
-        // A recovery may lose batches and markers, and a deleted partition gets no markers.
-        let is_whole =
-            history.incarnation == Incarnation::ZERO && !self.was_deleted(history.group) && facts.rewound.is_empty();
+        // A recovery in any line may lose batches and markers, and a deleted partition gets no markers.
+        let is_whole = history.incarnation == Incarnation::ZERO
+            && !self.was_deleted(history.group)
+            && !self.lines.has_rival(history)
+            && facts.rewound.is_empty();
         for transaction in self.ended.iter().filter(|_| is_whole) {
             let told = if transaction.commit { Marker::Commit } else { Marker::Abort };
             for (_, offset) in transaction.written.iter().filter(|(group, _)| *group == history.group) {

@@ -11,7 +11,7 @@ use crate::clock::BEGIN;
 const A: NodeId = NodeId(0);
 const B: NodeId = NodeId(1);
 const PRODUCER: ProducerId = ProducerId(7);
-const FIRST: History = History { group: GroupId(1), incarnation: Incarnation::ZERO };
+const FIRST: History = History { group: GroupId(1), origin: Origin(1), incarnation: Incarnation::ZERO };
 const RECOVERED: History = History { incarnation: Incarnation(9), ..FIRST };
 
 fn view(last_stable_offset: i64, end: i64) -> View {
@@ -129,7 +129,7 @@ fn a_read_skips_only_records_that_compaction_may_remove() {
     let read = |batches: &[Bytes]| Read { batches: batches.to_vec(), ..Read::default() };
     model.reads(A, FIRST, &read(&all)).unwrap();
     model.reads(A, FIRST, &read(&all[1..])).unwrap_err();
-    model.cleanups.insert(FIRST.group, Cleanup::Compaction);
+    model.cleanups.insert(FIRST.origin, Cleanup::Compaction);
     model.reads(A, FIRST, &read(&all[1..])).unwrap();
     model.reads(A, FIRST, &read(&all[2..])).unwrap_err();
     model.reads(A, FIRST, &read(&[batch(0, 0, b"c", false)])).unwrap_err();

@@ -26,7 +26,7 @@ pub(super) async fn replace(host: &impl MetadataHost, controller: &Controller) {
     while has_forgotten(host, GROUP) && !host.is_stopping() {
         match host.ask_to_join(host.generations().heard()).await {
             // A recovery may have begun meanwhile.
-            Some(lineage) if lineage.generation >= host.generations().heard() => {
+            Some(lineage) if lineage.generation >= host.generations().heard() && !controller.is_beginning.get() => {
                 return start_over(host, controller, lineage).await;
             }
             _ => host.sleep(CONTROLLER_SEARCH_INTERVAL).await,

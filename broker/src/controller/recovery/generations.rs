@@ -3,13 +3,14 @@
 //! Each recovery from a lost majority starts a higher generation. Nodes store theirs in `meta.properties` and send it
 //! in the handshake. A node that sees a higher one ignores its controller group and rejoins the cluster.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
-use thalweg_raft_types::RaftIndex;
+use thalweg_raft_types::{GroupId, RaftIndex};
 
 /// After agreeing to one recovery, a node refuses others for this long.
 pub(super) const PROMISE_TIME: Duration = Duration::from_secs(30);
@@ -25,13 +26,35 @@ pub struct Lineage {
     pub joined_at: u64,
 }
 
-/// A running node's [`Lineage`]. Written by the first core, read by all.
+/// The subject of a message between nodes, which decides between which generations it may pass.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Subject {
+    /// Finding, joining and recovering the cluster, and comparing clocks. Passes between any nodes.
+    Cluster,
+    /// Passes within the highest known generation.
+    Metadata,
+    /// Passes within one generation, between nodes that have [screened](crate::replication::screening) their replicas.
+    Partitions,
+}
+
+impl Subject {
+    /// The subject of a group's Raft messages.
+    pub fn of(group: GroupId) -> Self {
+        if group == GroupId::CONTROLLER { Self::Metadata } else { Self::Partitions }
+    }
+}
+
+/// A running node's [`Lineage`]. Shared by all cores.
 #[derive(Default)]
 pub struct Generations {
     /// The generation of the local metadata.
     own: AtomicU64,
     /// The highest generation that any node has reported.
     heard: AtomicU64,
+    /// The highest generation with which all cores have screened their replicas.
+    screened: AtomicU64,
+    /// The number of cores that have done so, by generation.
+    screened_cores: Mutex<BTreeMap<Generation, usize>>,
     joined_at: AtomicU64,
     promised: Mutex<Option<(Generation, Instant)>>,
 }
@@ -72,9 +95,31 @@ impl Generations {
         self.heard() > self.own()
     }
 
-    /// Whether a node with metadata of this generation belongs to the same controller's group.
-    pub fn is_shared_with(&self, generation: Generation) -> bool {
-        generation == self.own() && !self.is_outlived()
+    pub fn may_send(&self, subject: Subject) -> bool {
+        self.accepts(subject, self.own())
+    }
+
+    /// Whether a message from a node of the generation `sender` counts here.
+    pub fn accepts(&self, subject: Subject, sender: Generation) -> bool {
+        match subject {
+            Subject::Cluster => true,
+            Subject::Metadata => sender == self.own() && !self.is_outlived(),
+            Subject::Partitions => sender == self.own() && sender.pack() == self.screened.load(Ordering::Acquire),
+        }
+    }
+
+    /// Records that one of the node's `cores` has screened its replicas. Returns whether it was the last.
+    pub fn note_screened(&self, generation: Generation, cores: usize) -> bool {
+        let mut screened_cores = self.screened_cores.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = screened_cores.entry(generation).or_default();
+        *count += 1;
+        assert!(*count <= cores, "a core has screened its replicas twice in generation {generation}");
+
+        let is_last = *count == cores;
+        if is_last {
+            self.screened.fetch_max(generation.pack(), Ordering::Release);
+        }
+        is_last
     }
 
     pub fn joined_at(&self) -> u64 {
@@ -117,6 +162,25 @@ mod tests {
 
     fn generation(number: u32, node: i32) -> Generation {
         Generation { number, node }
+    }
+
+    #[test]
+    fn partitions_are_silent_from_a_rejoin_until_all_cores_have_screened() {
+        let generations = Generations::default();
+        let lost = Generation::default();
+        let kept = generation(1, 4);
+        let accepted = || [lost, kept].map(|sender| generations.accepts(Subject::Partitions, sender));
+
+        generations.hear(kept);
+        assert_eq!(accepted(), [true, false]);
+
+        generations.adopt(Lineage { generation: kept, ..Lineage::default() });
+        assert!(!generations.note_screened(kept, 2));
+        assert_eq!(accepted(), [false, false]);
+        assert!(generations.may_send(Subject::Metadata) && !generations.may_send(Subject::Partitions));
+
+        assert!(generations.note_screened(kept, 2));
+        assert_eq!(accepted(), [false, true]);
     }
 
     #[test]

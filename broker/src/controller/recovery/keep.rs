@@ -14,7 +14,7 @@ use thalweg_storage::log::read_entries;
 use super::generations::PROMISE_TIME;
 use super::survey::{self, Answers, CHANGES_MAX, Change, MetadataHere};
 use super::{Lineage, MetadataHost};
-use crate::controller::{Controller, GROUP, changes_in};
+use crate::controller::{Controller, GROUP, changes_in, snapshot};
 use crate::replication::forgetting::has_forgotten;
 use crate::replication::recovery::forced;
 
@@ -107,6 +107,9 @@ pub async fn keep_here(host: &impl MetadataHost) -> Result<(), String> {
                     .to_owned(),
             );
         }
+        if snapshot::is_ahead_of_log(host) {
+            return Err(format!("the metadata log of node {me} ends before its snapshot: choose another node"));
+        }
         // Read first, so that a concurrent request cannot start a second generation.
         let known = generations.heard();
         let (answers, _) = ask_all(host).await;
@@ -117,7 +120,7 @@ pub async fn keep_here(host: &impl MetadataHost) -> Result<(), String> {
         let others = answers.keys().filter(|node| **node != me.0);
         let promises = join_all(others.map(|node| host.ask_promise(NodeId(*node), generation))).await;
         promises.into_iter().collect::<Result<(), String>>()?;
-        begin_generation(host, generation).await;
+        begin_generation(host, generation).await?;
     }
     let led = async {
         while is_recovering(host) && !host.is_stopping() {
@@ -145,18 +148,31 @@ pub fn promise(host: &impl MetadataHost, generation: Generation) -> Result<(), S
     })
 }
 
-async fn begin_generation(host: &impl MetadataHost, generation: Generation) {
+/// Excludes a rejoin. A node that discarded its metadata would otherwise make all others discard theirs.
+async fn begin_generation(host: &impl MetadataHost, generation: Generation) -> Result<(), String> {
+    let generations = host.generations();
+    let controller = host.metadata_controller().ok_or("this core has no metadata")?;
+    let has_metadata = !generations.is_outlived() && controller.applied.get().is_some();
+    if !has_metadata
+        || generations.own().next(host.replicas().node) != generation
+        || controller.is_beginning.replace(true)
+    {
+        return Err(format!("another recovery is in progress on node {}: check the state again", generation.node));
+    }
+
     tracing::warn!(%generation, "forced metadata recovery from this node: changes that it lacks are lost");
-    let lineage = Lineage { generation, ..host.generations().lineage() };
+    let lineage = Lineage { generation, ..generations.lineage() };
     host.store_lineage(lineage).await;
-    host.generations().adopt(lineage);
+    generations.adopt(lineage);
     host.announce_generation();
     if let Err(error) = host.store().waive_admission(GROUP).await {
-        return host.fail_storage(error);
+        host.fail_storage(error.clone());
+        return Err(error.to_string());
     }
-    if let Some(controller) = host.metadata_controller() {
-        controller.generation.raise();
-    }
+
+    controller.is_beginning.set(false);
+    controller.generation.raise();
+    Ok(())
 }
 
 /// Whether a generation began on this node, and the log does not have all its entries yet.
@@ -196,13 +212,19 @@ pub fn may_propose(host: &impl MetadataHost, commands: &[Command]) -> bool {
 /// Takes leadership and commits the recovery, unless a higher generation appears.
 pub(super) async fn lead(host: &impl MetadataHost) {
     let (generation, me) = (host.generations().own(), raft_id(host.replicas().node));
+    // A snapshot of the former leader must be installed or removed before this log continues.
+    while host.metadata_controller().is_some_and(|controller| controller.receiving.get()) {
+        host.sleep(ELECTIONS_SETTLE_INTERVAL).await;
+    }
     // The first attempt makes Raft forget the other members, before the log records their removal.
     let members = host.replicas().raft.borrow().membership(GROUP).unwrap_or_default();
     let voters: BTreeSet<u64> =
         members.voters.into_iter().chain(members.voters_outgoing).filter(|id| *id != me).collect();
     let lost: Vec<u64> = voters.iter().copied().chain(members.learners).filter(|id| *id != me).collect();
     let voted = voters.into_iter().filter_map(node_id).map(|node| node.0).collect();
-    let command = Command::GoOnAlone { generation, voted };
+    let committed = host.metadata_controller().map(Controller::image).unwrap_or_default();
+    let agreed_group = (committed.level >= ClusterLevel::IDENTITIES).then_some(committed.last_group().0);
+    let command = Command::GoOnAlone { generation, voted, agreed_group };
     while !host.generations().is_outlived() && !host.is_stopping() {
         // Both entries go into one write, so a log has both or neither.
         if forced::lead_alone(host, GROUP, Term::ZERO).await.is_some() && forced::remove_members(host, GROUP, &lost) {

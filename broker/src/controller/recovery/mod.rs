@@ -10,6 +10,7 @@
 mod forgotten;
 mod generations;
 mod keep;
+mod readmit;
 mod rejoin;
 mod state;
 mod survey;
@@ -17,7 +18,7 @@ mod survey;
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::NodeId;
 
-pub use self::generations::{Generations, Lineage};
+pub use self::generations::{Generations, Lineage, Subject};
 pub use self::keep::{describe, is_recovering, keep_here, may_propose, promise, report};
 pub use self::survey::MetadataHere;
 use super::Controller;
@@ -62,9 +63,12 @@ pub async fn run(host: impl MetadataHost) {
     let Some(controller) = host.metadata_controller() else { return };
     forgotten::replace(&host, controller).await;
     keep::await_members(&host).await;
+    host.spawn(readmit::run(host.clone()));
     let mut seen = 0;
     while !host.is_stopping() {
-        if host.generations().is_outlived() {
+        if controller.is_beginning.get() {
+            seen = controller.generation.wait(seen).await;
+        } else if host.generations().is_outlived() {
             rejoin::rejoin(&host, controller).await;
         } else if is_recovering(&host) {
             keep::lead(&host).await;

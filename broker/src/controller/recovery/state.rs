@@ -9,11 +9,11 @@ use crate::controller::Controller;
 use crate::replication::ReplicaHost;
 
 impl Controller {
-    /// Discards the applied state. No snapshot write is in flight when this returns.
+    /// Discards the applied state. No work on a snapshot is in flight when this returns.
     pub(super) async fn discard(&self, host: &impl ReplicaHost) {
         self.applied.set(None);
         self.leadership_lost();
-        while self.saving.get() || self.receiving.get() {
+        while self.saving.get() || self.receiving.get() || self.offering.get() {
             host.sleep(CONTROLLER_SEARCH_INTERVAL).await;
         }
         self.unsaved_bytes.set(0);

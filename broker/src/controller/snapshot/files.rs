@@ -11,14 +11,11 @@ use thalweg_protocol::KafkaOffset;
 use thalweg_storage::io::Disk;
 use thalweg_storage::log::LogPoint;
 
-use super::format::Snapshot;
-
 const SUFFIX: &str = "checkpoint";
-const KEPT: usize = 2;
 
 /// A directory with snapshots.
 #[derive(Clone)]
-pub(in crate::controller) struct SnapshotFiles {
+pub(super) struct SnapshotFiles {
     disk: Rc<dyn Disk>,
     dir: PathBuf,
 }
@@ -38,16 +35,16 @@ fn parse_name(name: &Path) -> Option<KafkaOffset> {
 }
 
 impl SnapshotFiles {
-    pub(in crate::controller) fn new(disk: Rc<dyn Disk>, dir: PathBuf) -> Self {
+    pub(super) fn new(disk: Rc<dyn Disk>, dir: PathBuf) -> Self {
         Self { disk, dir }
     }
 
-    pub(in crate::controller) fn dir(&self) -> &Path {
+    pub(super) fn dir(&self) -> &Path {
         &self.dir
     }
 
     /// The newest first.
-    async fn list(&self) -> io::Result<Vec<(KafkaOffset, PathBuf)>> {
+    pub(super) async fn list(&self) -> io::Result<Vec<(KafkaOffset, PathBuf)>> {
         let names = match self.disk.read_dir(&self.dir).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             names => names?,
@@ -59,35 +56,35 @@ impl SnapshotFiles {
     }
 
     /// Writes a snapshot atomically and durably.
-    pub(in crate::controller) async fn write(&self, point: LogPoint, bytes: Bytes) -> io::Result<()> {
+    pub(super) async fn write(&self, point: LogPoint, bytes: Bytes) -> io::Result<()> {
         self.disk.replace_file(&self.dir.join(name_of(point)), bytes).await
     }
 
-    /// The newest valid snapshot and its bytes. Invalid ones are logged and skipped.
-    pub(in crate::controller) async fn newest(&self) -> io::Result<Option<(Snapshot, Bytes)>> {
-        for (_, path) in self.list().await? {
-            let bytes = self.disk.read_file(&path).await?;
-            let read = bytes.clone();
-            match thalweg_reactor::unblock(move || Snapshot::decode(&read)).await {
-                Ok(snapshot) => return Ok(Some((snapshot, bytes))),
-                Err(error) => {
-                    tracing::error!(
-                        "{}: this snapshot of the cluster's metadata cannot be read: {error}",
-                        path.display()
-                    );
-                }
-            }
-        }
-        Ok(None)
+    pub(super) async fn read(&self, path: &Path) -> io::Result<Bytes> {
+        self.disk.read_file(path).await
     }
 
-    /// Removes all but the two newest snapshots. If there are two, returns the older one's offset: the log before it
-    /// can be deleted.
-    pub(in crate::controller) async fn prune(&self) -> io::Result<Option<KafkaOffset>> {
-        let found = self.list().await?;
-        for (_, path) in found.iter().skip(KEPT) {
+    /// Removes a snapshot durably.
+    pub(super) async fn remove(&self, point: LogPoint) -> io::Result<()> {
+        self.disk.remove_file(&self.dir.join(name_of(point))).await?;
+        self.disk.sync_dir(&self.dir).await
+    }
+
+    /// Gives a snapshot a name that no start loads, durably.
+    pub(super) async fn set_aside(&self, point: LogPoint) -> io::Result<()> {
+        let name = name_of(point);
+        self.disk.rename(&self.dir.join(&name), &self.dir.join(format!("{name}.lost"))).await?;
+        self.disk.sync_dir(&self.dir).await
+    }
+
+    /// Removes the snapshots before `newest`, except the last of them. Returns that one's offset: the log before it can
+    /// be deleted. Later files do not count, because the log may never reach them.
+    pub(super) async fn prune(&self, newest: LogPoint) -> io::Result<Option<KafkaOffset>> {
+        let mut found = self.list().await?;
+        found.retain(|(offset, _)| *offset < newest.next_offset);
+        for (_, path) in found.iter().skip(1) {
             self.disk.remove_file(path).await?;
         }
-        Ok(found.get(KEPT - 1).map(|(offset, _)| *offset))
+        Ok(found.first().map(|(offset, _)| *offset))
     }
 }

@@ -179,14 +179,14 @@ fn a_power_cut_at_any_moment_leaves_the_newest_that_was_written_or_the_one_befor
         let mut start = None;
         for offset in [10, 20, 30] {
             block_on(files().write(point(offset), bytes(offset))).unwrap();
-            start = block_on(files().prune()).unwrap();
+            start = block_on(files().prune(point(offset))).unwrap();
         }
         assert_eq!(start, Some(KafkaOffset(20)));
         // The next one is cut short after some steps.
         let next = files();
         let mut writing = Box::pin(async {
             next.write(point(40), bytes(40)).await.unwrap();
-            next.prune().await.unwrap()
+            next.prune(point(40)).await.unwrap()
         });
         let waker = futures::task::noop_waker();
         let mut done = false;
@@ -195,7 +195,8 @@ fn a_power_cut_at_any_moment_leaves_the_newest_that_was_written_or_the_one_befor
         }
         drop(writing);
         sim.power_cut();
-        let (found, _) = block_on(files().newest()).unwrap().unwrap();
+        let (_, newest) = block_on(files().list()).unwrap().remove(0);
+        let found = Snapshot::decode(&sim.content(&newest).unwrap()).unwrap();
         let offset = found.point.next_offset.0;
         assert!(offset == 40 || (offset == 30 && !done), "seed {seed}: {offset}");
         assert_eq!(records(&found.image), records(&image_of(history())));
@@ -203,14 +204,14 @@ fn a_power_cut_at_any_moment_leaves_the_newest_that_was_written_or_the_one_befor
 }
 
 #[test]
-fn a_newest_one_that_is_damaged_leaves_the_one_before() {
+fn snapshots_ahead_of_the_log_do_not_displace_those_that_it_needs() {
     let sim = SimDisk::new(1);
     let files = SnapshotFiles::new(sim.disk(), PathBuf::from("/d"));
     block_on(sim.disk().create_dir_all(files.dir())).unwrap();
-    for offset in [10, 20] {
+    for offset in [10, 20, 80, 90] {
         let snapshot = Snapshot { point: point(offset), image: image_of(history()) };
         block_on(files.write(point(offset), snapshot.encode(NOW).unwrap())).unwrap();
     }
-    assert!(sim.rot(&files.dir().join("00000000000000000020-0000000003.checkpoint"), 100, 1));
-    assert_eq!(block_on(files.newest()).unwrap().unwrap().0.point, point(10));
+    assert_eq!(block_on(files.prune(point(20))).unwrap(), Some(KafkaOffset(10)));
+    assert_eq!(block_on(files.list()).unwrap().len(), 4);
 }

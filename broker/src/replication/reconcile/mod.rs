@@ -5,6 +5,7 @@
 
 mod plan;
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
@@ -20,7 +21,7 @@ use uuid::Uuid;
 pub use self::plan::Plan;
 pub(super) use self::plan::Reconciler;
 use self::plan::{Change, Local};
-use super::{ReplicaHost, in_sync, lifecycle, members, messages};
+use super::{ReplicaHost, in_sync, lifecycle, members, messages, screening};
 use crate::partition::remote::first_point;
 
 impl<H: ReplicaHost> Local for H {
@@ -40,12 +41,12 @@ impl<H: ReplicaHost> Local for H {
         ReplicaHost::owns(self, group)
     }
 
-    fn incarnation(&self, group: GroupId) -> Option<Incarnation> {
-        self.store().log(group).map(|log| log.borrow().descriptor().incarnation)
+    fn descriptor(&self, group: GroupId) -> Option<Rc<LogDescriptor>> {
+        self.store().log(group).map(|log| Rc::clone(log.borrow().descriptor()))
     }
 
-    fn topic_id(&self, group: GroupId) -> Option<Uuid> {
-        self.store().log(group).map(|log| Uuid::from_bytes(log.borrow().descriptor().topic_id))
+    fn is_fenced(&self, group: GroupId) -> bool {
+        self.replicas().screening.is_fenced(group)
     }
 
     fn groups(&self) -> Vec<GroupId> {
@@ -65,6 +66,7 @@ pub fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
         host.store().replicate_log_starts();
         host.store().raise_to_level_5();
     }
+    screening::screen(host, &image);
     host.replicas().reconciler.borrow_mut().plan(image, host)
 }
 
@@ -80,8 +82,13 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
         match change {
             Change::SetAside(reason) => aside.push((group, reason)),
             Change::Remove => remove(host, image, group),
-            Change::Fence => {}
+            Change::Fence => replicas.screening.note_fenced(group),
+            Change::Reopen => {
+                replicas.screening.release(group);
+                recovered.push(group);
+            }
             Change::Recover => {
+                replicas.screening.release(group);
                 begin_incarnation(host, image, group);
                 recovered.push(group);
             }
@@ -91,6 +98,9 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     recovered.extend(replicas.restarts.take());
     reopen(host, image, recovered).await;
     set_aside(host, aside).await;
+    for (group, _) in plan.changes.iter().filter(|(group, _)| host.store().log(*group).is_none()) {
+        replicas.screening.release(*group);
+    }
     if plan.before.brokers != image.brokers {
         // A node may have lost its replicas.
         replicas.groups_where(|partition| partition.leads()).into_iter().for_each(|group| members::note(host, group));
@@ -120,7 +130,7 @@ pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
 
 fn remove(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
     match image.partition_of_group(group) {
-        Some(info) if Local::incarnation(host, group) < Some(info.recovery.incarnation) => {
+        Some(info) if host.descriptor(group).is_some_and(|log| log.incarnation < info.recovery.incarnation) => {
             tracing::warn!(%group, "removing a replica from before the partition's recovery");
         }
         Some(_) => tracing::info!(%group, "removing a replica that was reassigned to another node"),

@@ -1,14 +1,18 @@
 //! Decides what a core does with its replicas when the image changes. Sans-IO.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo, Seat, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
 use uuid::Uuid;
+
+use crate::replication::screening::{Foreign, judge};
 
 /// A directory id that no node has.
 const NO_DIRECTORY: Uuid = Uuid::max();
@@ -19,9 +23,10 @@ pub(super) trait Local {
     fn directory(&self) -> Uuid;
     fn has_forgotten(&self, group: GroupId) -> bool;
     fn owns(&self, group: GroupId) -> bool;
-    /// The incarnation of the group's log, open or not.
-    fn incarnation(&self, group: GroupId) -> Option<Incarnation>;
-    fn topic_id(&self, group: GroupId) -> Option<Uuid>;
+    /// The descriptor of the group's log, open or not.
+    fn descriptor(&self, group: GroupId) -> Option<Rc<LogDescriptor>>;
+    /// Whether the log was closed because of its incarnation.
+    fn is_fenced(&self, group: GroupId) -> bool;
     /// The groups that have logs.
     fn groups(&self) -> Vec<GroupId>;
 }
@@ -32,8 +37,10 @@ pub(super) enum Change {
     /// Remove the replica, but keep its files under another name.
     SetAside(Aside),
     Remove,
-    /// Close a replica of an earlier incarnation, and keep its log in case the kept replica fails too.
+    /// Close a replica of another incarnation, and keep its log in case the current replicas fail.
     Fence,
+    /// Open a replica that only a lost line of the metadata had fenced.
+    Reopen,
     /// Start the image's incarnation from this replica.
     Recover,
     /// Apply the topic's settings and replicas.
@@ -62,6 +69,11 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Whether the logs may stem from a lost line of the metadata. This also holds after each start.
+    fn crosses_recovery(&self) -> bool {
+        self.before.generation < self.image.generation
+    }
+
     pub fn creates_replicas(&self) -> bool {
         !self.creations.is_empty()
     }
@@ -95,34 +107,69 @@ impl Reconciler {
         let mut plan =
             Plan { before, image, deleted_topics, changes: Vec::new(), creations: Vec::new(), lost: Vec::new() };
         for group in groups.into_iter().filter(|group| local.owns(*group)) {
-            let (me, info) = (local.node().0, plan.image.partition_of_group(group));
-            let change = local.incarnation(group).map(|own| match change_for(info, own, local) {
-                _ if is_other_history && is_of_other_topic(&plan.image, group, local) => Change::SetAside(Aside::Stray),
-                Change::Remove if is_other_history && plan.image.may_be_lost_history(group, me) => {
-                    Change::SetAside(Aside::Stray)
-                }
-                change => change,
-            });
-            plan.changes.extend(change.map(|change| (group, change)));
-            let distrusted = self.distrusted.remove(&group);
-            let is_missing = matches!(change, None | Some(Change::Remove | Change::SetAside(_)));
-            let Some((info, seat)) = info.filter(|_| is_missing).and_then(|info| Some((info, *info.seat(me)?))) else {
-                continue;
-            };
-            let place = (seat, info.recovery.incarnation);
-            let is_suspect = is_other_history && plan.image.may_have_been_removed(info, me);
-            if (is_suspect || distrusted == Some(place)) && info.may_open(me, local.directory()).is_some() {
-                self.distrusted.insert(group, place);
-                continue;
-            }
-            match obstacle(&plan.image, info, local) {
-                None => plan.creations.push(group),
-                Some(Obstacle::Lost) => plan.lost.push(group),
-                Some(Obstacle::Absent) => drop(self.postponed.insert(group)),
-                Some(Obstacle::NotAdmitted) => {}
-            }
+            self.plan_group(&mut plan, group, local);
         }
         plan
+    }
+
+    fn plan_group(&mut self, plan: &mut Plan, group: GroupId, local: &impl Local) {
+        let image = Arc::clone(&plan.image);
+        let info = image.partition_of_group(group);
+        let me = local.node().0;
+
+        let distrusted = self.distrusted.remove(&group);
+        let is_still_distrusted = distrusted.is_some() && distrusted == info.and_then(|info| place_of(info, me));
+        let may_have_voted = plan.crosses_recovery() && info.is_some_and(|info| image.may_have_been_removed(info, me));
+        let is_suspect = is_still_distrusted || may_have_voted;
+
+        let Some(log) = local.descriptor(group) else {
+            self.plan_creation(plan, group, is_suspect, local);
+            return;
+        };
+
+        let change = match (info, judge(&image, group, &log)) {
+            (Some(_), Some(Foreign::Partition)) => {
+                // This log has occupied the group id, so the node has never voted in the image's group.
+                self.plan_creation(plan, group, false, local);
+                Change::SetAside(Aside::Stray)
+            }
+            (Some(info), Some(Foreign::Incarnation)) => {
+                // A recovery can keep this log until a current leader has admitted its replacement.
+                let is_suspect = is_suspect || plan.crosses_recovery();
+                let is_replaced = self.plan_creation(plan, group, is_suspect, local);
+                let may_be_kept = !is_replaced && info.holders().contains(&me);
+                if may_be_kept { Change::Fence } else { Change::SetAside(Aside::Stray) }
+            }
+            (None, _) | (_, None) => {
+                let change = change_after_recoveries(plan, group, log.incarnation, local);
+                if matches!(change, Change::Remove | Change::SetAside(_)) {
+                    self.plan_creation(plan, group, is_suspect, local);
+                }
+                change
+            }
+        };
+        plan.changes.push((group, change));
+    }
+
+    /// Plans a replica if the image assigns one. Returns whether it is created now. A suspect node may have used its
+    /// seat before, and waits for another.
+    fn plan_creation(&mut self, plan: &mut Plan, group: GroupId, is_suspect: bool, local: &impl Local) -> bool {
+        let me = local.node().0;
+        let Some(info) = plan.image.partition_of_group(group) else { return false };
+        let Some(place) = place_of(info, me) else { return false };
+        if is_suspect && info.may_open(me, local.directory()).is_some() {
+            self.distrusted.insert(group, place);
+            return false;
+        }
+
+        let obstacle = obstacle(&plan.image, info, local);
+        match obstacle {
+            None => plan.creations.push(group),
+            Some(Obstacle::Lost) => plan.lost.push(group),
+            Some(Obstacle::Absent) => drop(self.postponed.insert(group)),
+            Some(Obstacle::NotAdmitted) => {}
+        }
+        obstacle.is_none()
     }
 
     /// Commands that mark the distrusted replicas as lost. Their leaders then rebuild them, as after a wipe.
@@ -158,7 +205,9 @@ fn differences(before: &ClusterImage, image: &ClusterImage) -> (BTreeSet<GroupId
         groups.extend(old.into_iter().chain(new).flat_map(|topic| &topic.partitions).map(|info| info.group));
         // Comparing ids is not enough: a creation retried after a deletion has the same topic id but other groups.
         let first_group = |topic: &Arc<Topic>| topic.partitions.first().map(|info| info.group);
-        deleted.extend(old.filter(|old| new.is_none_or(|new| first_group(new) != first_group(old))).cloned());
+        deleted.extend(
+            old.filter(|old| new.is_none_or(|new| new.id != old.id || first_group(new) != first_group(old))).cloned(),
+        );
     }
     (groups, deleted)
 }
@@ -184,10 +233,24 @@ fn is_complete(info: &PartitionInfo) -> bool {
     info.kept_of.is_empty() && !info.is_reassigning()
 }
 
-/// Two histories of the metadata may have given one group id to different topics.
-fn is_of_other_topic(image: &ClusterImage, group: GroupId, local: &impl Local) -> bool {
-    let topic = image.groups.get(&group).and_then(|(name, _)| image.topic(name));
-    topic.is_some_and(|topic| Some(topic.id) != local.topic_id(group))
+/// Like [`change_for`], but deletes no records that only a lost line of the metadata may account for.
+fn change_after_recoveries(plan: &Plan, group: GroupId, own: Incarnation, local: &impl Local) -> Change {
+    let image = &plan.image;
+    let info = image.partition_of_group(group);
+    let is_lost_incarnation =
+        image.may_be_lost_incarnation(own) && info.is_some_and(|info| info.recovery.incarnation != own);
+    let is_lost_replica = plan.crosses_recovery() && image.may_be_lost_history(group, local.node().0);
+
+    match change_for(info, own, local) {
+        Change::Remove | Change::SetAside(_) if is_lost_incarnation => Change::SetAside(Aside::Stray),
+        Change::Remove if is_lost_replica => Change::SetAside(Aside::Stray),
+        Change::Configure if plan.crosses_recovery() && local.is_fenced(group) => Change::Reopen,
+        change => change,
+    }
+}
+
+fn place_of(info: &PartitionInfo, node: i32) -> Option<(Seat, Incarnation)> {
+    Some((*info.seat(node)?, info.recovery.incarnation))
 }
 
 /// Whether a fenced log on `node` may be deleted, because its replacement is complete or its topic was deleted. If a

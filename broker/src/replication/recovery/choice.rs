@@ -75,8 +75,9 @@ pub(super) fn choose(
     let is_eligible = |node: i32| has_incarnations || info.replicas.contains(&node);
     let Some(node) = wanted else {
         // A replica that is still copying the records from before the recovery may have fewer than a fenced one.
+        // A higher incarnation belongs to a lost line of the metadata.
         let is_current =
-            |end: LogEnd| end.incarnation >= info.recovery.incarnation.0 && end.term >= info.recovery.term.0;
+            |end: LogEnd| end.incarnation == info.recovery.incarnation.0 && end.term >= info.recovery.term.0;
         let rank = |end: LogEnd| (!end.is_on_dead_drive, is_current(end), end.term, end.index, !end.is_damaged);
         // Ties go to the first in the replica list.
         let best = logs(holdings).filter(|(node, _)| is_eligible(*node)).min_by_key(|(_, end)| Reverse(rank(*end)));
@@ -164,6 +165,7 @@ mod tests {
     #[test]
     fn the_most_recent_log_is_kept() {
         assert_eq!(chosen([log(0, 2, 9), log(0, 3, 5), Holding::Unknown], None), Ok(2));
+        assert_eq!(chosen([log(7, 10_002, 9), log(0, 3, 5), Holding::Unknown], None), Ok(2), "not of a lost line");
         assert_eq!(chosen([Holding::Unknown, log(0, 1, 1), log(0, 1, 1)], None), Ok(2));
         assert_eq!(chosen([Holding::Nothing; 3], None), Err(Refusal::NoReplica));
     }

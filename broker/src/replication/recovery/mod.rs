@@ -20,6 +20,7 @@ use thalweg_raft_types::{GroupId, Incarnation, Limit};
 use self::choice::UncleanElections;
 pub use self::choice::{Holding, LogEnd, Refusal};
 use self::restore::Restoration;
+use super::screening::Foreign;
 use super::{ReplicaHost, reconcile};
 
 /// The interval between checks of the recoveries in progress.
@@ -31,6 +32,10 @@ const UNCLEAN_INTERVAL: Duration = Duration::from_secs(5);
 /// What this core has of a group. A fenced replica counts.
 pub fn holding(host: &impl ReplicaHost, group: GroupId) -> Holding {
     let Some(log) = host.store().log(group) else { return Holding::Nothing };
+    if host.replicas().screening.foreign(group) == Some(Foreign::Partition) {
+        // The log is about to be set aside.
+        return Holding::Unknown;
+    }
     let log = log.borrow();
     Holding::Log(LogEnd {
         term: log.term_at(log.last_index()).unwrap_or_default().0,
@@ -149,13 +154,8 @@ fn next_command(
     image: &ClusterImage,
     info: &PartitionInfo,
 ) -> Option<Command> {
-    let (group, me) = (info.group, host.replicas().node.0);
+    let group = info.group;
     let own = host.replicas().with(group, |partition| partition.serves().then(|| partition.incarnation()))??;
-    // `image` may have become older than this replica while the caller waited.
-    if own > info.recovery.incarnation && image.version == host.metadata().version {
-        // A recovery of the metadata has lost this incarnation. Its leader has all its records.
-        return choice::command(image, group, me, &[(me, holding(host, group))]).ok();
-    }
     let replicas = restoration.target(image, info).filter(|_| own == info.recovery.incarnation)?;
     let (name, index) = image.groups.get(&group)?;
     let (id, partition) = (image.topic(name)?.id, index.0);

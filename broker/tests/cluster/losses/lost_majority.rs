@@ -15,13 +15,13 @@ use crate::cluster::quorum::await_quorum;
 const ALONE: &str = "alone";
 const SHARED: &str = "shared";
 
-fn report(node: &Broker) -> MetadataReport {
+pub(super) fn report(node: &Broker) -> MetadataReport {
     let AdminReply::Metadata(report) = ask(node.bootstrap(), &AdminRequest::Metadata) else { panic!("no report") };
     report
 }
 
 /// Kafka's code and what was said, where it was refused.
-fn keep(at: &Broker, node: i32) -> Result<(), String> {
+pub(super) fn keep(at: &Broker, node: i32) -> Result<(), String> {
     match ask(at.bootstrap(), &AdminRequest::KeepMetadata { node }) {
         AdminReply::Done => Ok(()),
         AdminReply::Refused { message, .. } => Err(message),
@@ -29,7 +29,7 @@ fn keep(at: &Broker, node: i32) -> Result<(), String> {
     }
 }
 
-fn await_that(what: &str, node: &Broker, is_so: impl Fn() -> bool) {
+pub(super) fn await_that(what: &str, node: &Broker, is_so: impl Fn() -> bool) {
     let until = Instant::now() + PATIENCE;
     while !is_so() {
         assert!(Instant::now() < until, "{what}:\n{}", node.log_tail());
@@ -38,7 +38,7 @@ fn await_that(what: &str, node: &Broker, is_so: impl Fn() -> bool) {
 }
 
 /// Elections end, and leaders step down that have lost the others.
-fn await_nobody_leads(node: &Broker) {
+pub(super) fn await_nobody_leads(node: &Broker) {
     let until = Instant::now() + PATIENCE;
     loop {
         let found = report(node);

@@ -6,6 +6,7 @@ mod dead_drive;
 mod forgotten;
 mod full_node;
 mod last_resort;
+mod lost_lines;
 mod lost_majority;
 mod truncation;
 pub(super) mod wiped;

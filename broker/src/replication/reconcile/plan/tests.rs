@@ -14,6 +14,7 @@ struct Node {
     image: ClusterImage,
     reconciler: Reconciler,
     logs: BTreeMap<GroupId, Incarnation>,
+    is_fenced: bool,
 }
 
 impl Local for Node {
@@ -33,12 +34,14 @@ impl Local for Node {
         true
     }
 
-    fn incarnation(&self, group: GroupId) -> Option<Incarnation> {
-        self.logs.get(&group).copied()
+    fn descriptor(&self, group: GroupId) -> Option<Rc<LogDescriptor>> {
+        let incarnation = *self.logs.get(&group)?;
+        let voters = [1, 2, 3].map(|node| thalweg_raft::raft_id(NodeId(node))).to_vec();
+        Some(Rc::new(LogDescriptor { topic_id: *TOPIC.as_bytes(), voters, incarnation, ..LogDescriptor::default() }))
     }
 
-    fn topic_id(&self, _: GroupId) -> Option<Uuid> {
-        Some(TOPIC)
+    fn is_fenced(&self, _: GroupId) -> bool {
+        self.is_fenced
     }
 
     fn groups(&self) -> Vec<GroupId> {
@@ -48,8 +51,13 @@ impl Local for Node {
 
 impl Node {
     fn new(id: i32) -> Self {
-        let mut node =
-            Self { id, image: ClusterImage::default(), reconciler: Reconciler::default(), logs: BTreeMap::new() };
+        let mut node = Self {
+            id,
+            image: ClusterImage::default(),
+            reconciler: Reconciler::default(),
+            logs: BTreeMap::new(),
+            is_fenced: false,
+        };
         node.after([Command::RaiseLevel { level: ClusterLevel::INCARNATIONS }, register(1), register(2), register(3)]);
         node
     }
@@ -89,7 +97,7 @@ fn register(node_id: i32) -> Command {
 }
 
 fn recover_metadata() -> Command {
-    Command::GoOnAlone { generation: Generation { number: 1, node: 1 }, voted: Vec::new() }
+    Command::GoOnAlone { generation: Generation { number: 1, node: 1 }, voted: Vec::new(), agreed_group: Some(0) }
 }
 
 fn create() -> Command {
@@ -142,12 +150,67 @@ fn a_replica_that_is_missing_after_a_recovery_of_the_metadata_rejoins_its_group(
 }
 
 #[test]
-fn a_log_whose_group_belongs_to_another_topic_in_the_recovered_metadata_is_set_aside() {
-    let mut node = Node::new(2);
-    node.logs.insert(GROUP, Incarnation::ZERO);
-    let (name, configs) = ("other".to_owned(), BTreeMap::new());
-    let other = Command::CreateTopic { name, id: Uuid::max(), internal: false, assignments: vec![vec![2]], configs };
-    assert_eq!(node.after([other, recover_metadata()]), (vec![Change::SetAside(Aside::Stray)], vec![]));
+fn a_log_whose_group_id_the_recovered_metadata_gave_to_another_partition_is_set_aside() {
+    let topic = |id, replicas| Command::CreateTopic {
+        name: "t".to_owned(),
+        id,
+        internal: false,
+        assignments: vec![replicas],
+        configs: BTreeMap::new(),
+    };
+    let other = Uuid::max();
+    let cases = [
+        (vec![topic(other, vec![1, 2, 3]), recover_metadata()], vec![GROUP]),
+        (vec![topic(TOPIC, vec![2]), recover_metadata()], vec![GROUP]),
+        (vec![topic(other, vec![2]), recover_metadata(), Command::DeleteTopic { id: other }], vec![]),
+    ];
+
+    for (commands, creations) in cases {
+        let mut node = Node::new(2);
+        node.logs.insert(GROUP, Incarnation::ZERO);
+        assert_eq!(node.after(commands), (vec![Change::SetAside(Aside::Stray)], creations));
+    }
+}
+
+/// Node 2, after a lost line of the metadata has recovered the partition from it.
+fn with_lost_incarnation() -> Node {
+    let mut node = Node::with_replica(2);
+    node.logs.insert(GROUP, Incarnation(50));
+    node
+}
+
+#[test]
+fn a_log_of_a_lost_incarnation_is_set_aside_when_its_replacement_is_admitted() {
+    let mut node = with_lost_incarnation();
+    assert_eq!(node.after([recover_metadata()]), (vec![Change::Fence], vec![]));
+
+    let report = node.reconciler.report_distrusted(NodeId(2));
+    assert_eq!(node.after(report), (vec![Change::Fence], vec![]));
+
+    let reseat = Command::ReseatReplica { id: TOPIC, partition: 0, node_id: 2, directory_id: DIRECTORY };
+    let [_, admit] = restore();
+    assert_eq!(node.after([reseat, admit]), (vec![Change::SetAside(Aside::Stray)], vec![GROUP]));
+}
+
+#[test]
+fn a_log_of_a_lost_incarnation_can_be_kept() {
+    let mut node = with_lost_incarnation();
+    node.after([recover_metadata()]);
+    assert_eq!(node.after([node.recover_from(2)]), (vec![Change::Recover], vec![]));
+}
+
+#[test]
+fn a_log_of_a_lost_incarnation_outlives_a_recovery_from_another_node() {
+    let mut node = with_lost_incarnation();
+    let steps = node.after([recover_metadata(), node.recover_from(1)].into_iter().chain(restore()));
+    assert_eq!(steps, (vec![Change::SetAside(Aside::Stray)], vec![GROUP]));
+}
+
+#[test]
+fn a_replica_that_only_a_lost_line_fenced_opens_again() {
+    let mut node = Node::with_replica(2);
+    node.is_fenced = true;
+    assert_eq!(node.after([recover_metadata()]), (vec![Change::Reopen], vec![]));
 }
 
 #[test]
