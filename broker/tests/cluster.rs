@@ -13,6 +13,7 @@ mod forming;
 mod leaders;
 mod levels;
 mod listeners;
+mod log_end;
 mod losses;
 mod members;
 mod metadata;

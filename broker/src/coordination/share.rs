@@ -21,6 +21,7 @@ use crate::cores::{Core, SHARE_PARTITION_BYTES};
 use crate::errors;
 use crate::partition::EpochCheck;
 use crate::replication::log_start::delete_records;
+use crate::replication::served_end::{ServedEnd, await_commits};
 use crate::shards::share_partitions::{Hosted, joined};
 use crate::shards::{Coordinators, Hosted as HostedShard};
 
@@ -154,12 +155,20 @@ impl Core {
         self.share_state(&hosted.key, read).await?.ok_or(ErrorCode::CoordinatorNotAvailable)
     }
 
-    async fn share_start(&self, group: GroupId, reset: ShareReset) -> Result<i64, ErrorCode> {
+    async fn share_start(self: &Rc<Self>, group: GroupId, reset: ShareReset) -> Result<i64, ErrorCode> {
+        /// The member retries if cached records take longer to be committed.
+        const COMMIT_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(5);
+
         let partition = self.partition_here(group)?;
-        let (log, start, end) = {
-            let partition = partition.borrow();
-            (Rc::clone(&partition.log), partition.log_start_offset(), partition.committed_offset())
-        };
+        let log = Rc::clone(&partition.borrow().log);
+        let served = ServedEnd::of(partition);
+        await_commits(self, std::slice::from_ref(&served), COMMIT_TIME_MAX).await;
+        if !served.is_committed() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+
+        let start = log.borrow().log_start_offset();
+        let end = served.offset.max(start);
         match reset {
             ShareReset::Earliest => Ok(start.0),
             ShareReset::Latest => Ok(end.0),

@@ -13,12 +13,15 @@ use thalweg_storage::StorageError;
 use thalweg_storage::log::{FlushMode, flush};
 
 use super::ReplicaHost;
+use super::served_end::{ServedEnd, await_commits};
 use crate::shards::Hosted;
 use crate::shards::drive::{self, ShardHost};
 
 /// The markers in progress get this long to finish.
 const SETTLE_TIME_MAX: Duration = Duration::from_millis(500);
 const SETTLE_INTERVAL: Duration = Duration::from_millis(1);
+/// Cached records get this long to be committed. A partition that takes longer is cut before them.
+const CACHED_COMMIT_TIME_MAX: Duration = Duration::from_millis(300);
 
 /// Gives the loaded shard of a partition that this core serves.
 pub trait CutHost: ReplicaHost + ShardHost<TransactionShard> {
@@ -55,7 +58,11 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
                     survey.groups.extend(offsets.unwrap_or_default());
                 }
             }
-            topics.iter().flat_map(|topic| here(topic)).for_each(|group| report(host, group, true, &mut survey));
+            let replicas: Vec<GroupId> = topics.iter().flat_map(|topic| here(topic)).collect();
+            let partitions = replicas.iter().filter_map(|group| host.replicas().get(*group));
+            let ends: Vec<ServedEnd> = partitions.map(ServedEnd::of).collect();
+            await_commits(host, &ends, CACHED_COMMIT_TIME_MAX).await;
+            replicas.into_iter().for_each(|group| report(host, group, true, &mut survey));
         }
         CutStep::Release { id } => {
             for group in here(STATE_TOPIC) {

@@ -39,6 +39,7 @@ pub mod remote;
 pub mod repair;
 pub mod rewind;
 pub mod screening;
+pub(crate) mod served_end;
 pub mod shipments;
 pub mod snapshots;
 

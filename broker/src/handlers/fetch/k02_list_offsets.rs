@@ -132,7 +132,7 @@ async fn find(core: Rc<Core>, group: GroupId, question: Question) -> Result<Foun
     // The uploads of a topic that is only backed up are no tier.
     let (is_tiered, local_start) = (partition.borrow().config.remote_storage_enable, log.borrow().local_start_offset());
     let remote_end = Some(log.borrow().remote().end()).filter(|end| is_tiered && *end > start);
-    match question.timestamp {
+    let answer = match question.timestamp {
         LATEST => Ok(at(end, epoch)),
         EARLIEST => Ok(written_at(start)),
         EARLIEST_LOCAL => Ok(written_at(local_start)),
@@ -146,7 +146,13 @@ async fn find(core: Rc<Core>, group: GroupId, question: Question) -> Result<Foun
             found(thalweg_storage::log::lookup_timestamp(&log, TimestampMs(timestamp)).await, end)
         }
         _ => Err(ErrorCode::UnsupportedVersion),
+    };
+
+    // A leader that was deposed during a lookup no longer shows its cached records.
+    if partition.borrow().leader_epoch() != epoch {
+        return Err(ErrorCode::NotLeaderOrFollower);
     }
+    answer
 }
 
 type Lookup = Result<Option<(TimestampMs, KafkaOffset, LeaderEpoch)>, thalweg_storage::StorageError>;

@@ -367,7 +367,7 @@ pub async fn ends_here(core: &Rc<Core>, of: &[TopicIndex]) -> Vec<i64> {
         async move {
             let Ok(group) = found else { return -1 };
             let end = core.on(core.owner(group), move |core: Rc<Core>| async move {
-                let end = |partition: &mut Partition| partition.serves().then(|| partition.committed_offset().0);
+                let end = |partition: &mut Partition| partition.serves().then(|| partition.high_watermark().0);
                 core.with_partition(group, end).flatten()
             });
             end.await.ok().flatten().unwrap_or(-1)

@@ -1,4 +1,4 @@
-//! Offset lookups by timestamp, for ListOffsets.
+//! Offset lookups by timestamp, for ListOffsets. They cover the records below the high watermark, as a fetch does.
 
 use bytes::Bytes;
 use thalweg_protocol::records::{BatchHeader, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, Record};
@@ -8,6 +8,7 @@ use super::piece::{Scan, SegmentView};
 use crate::error::StorageError;
 use crate::log::index::lookup::{offset_before, seek};
 use crate::log::scrub::survey_after_failure;
+use crate::log::tail::TailEntry;
 use crate::log::{FileKind, LogRef, PartitionLog, file_path, remote};
 
 const SCAN_CHUNK_BYTES: usize = 64 << 10;
@@ -15,7 +16,7 @@ const SCAN_CHUNK_BYTES: usize = 64 << 10;
 /// A record's timestamp, offset and leader epoch.
 pub type TimestampedOffset = (TimestampMs, KafkaOffset, LeaderEpoch);
 
-/// The first committed record with a timestamp at or after `at` (`UnifiedLog.fetchOffsetByTimestamp`).
+/// The first record with a timestamp at or after `at` (`UnifiedLog.fetchOffsetByTimestamp`).
 ///
 /// # Errors
 /// When the disk fails or a segment is damaged.
@@ -148,7 +149,7 @@ fn place_of(record: &Record, header: &BatchHeader) -> (TimestampMs, KafkaOffset)
     (record.timestamp, header.base_offset.plus(i64::from(record.offset_delta)))
 }
 
-/// The first record with the largest timestamp among the readable, committed records
+/// The first record with the largest timestamp among the readable records
 /// (`ListOffsetsRequest.MAX_TIMESTAMP`, KIP-734).
 ///
 /// # Errors
@@ -180,7 +181,7 @@ async fn newest_left(log: &LogRef, log_start: KafkaOffset) -> Result<TimestampMs
         let mut readable = log.segments.iter().filter(|segment| segment.content.next_offset > log_start);
         let first = readable.next().map(|segment| log.view(segment));
         let of_others = readable.map(|segment| segment.content.max_timestamp);
-        let in_memory = log.committed_batches().map(|(header, batch)| newest_from(&header, batch, log_start));
+        let in_memory = log.served_batches().map(|(header, batch)| newest_from(&header, batch, log_start));
         (first, of_others.chain(in_memory.filter_map(Result::ok)).max().unwrap_or(TimestampMs::NONE))
     };
     let newest = match first {
@@ -228,11 +229,11 @@ pub(in crate::log) fn newest_from(
 }
 
 impl PartitionLog {
-    /// The newest committed timestamp, or -1. Includes the deleted records of a partly deleted segment or batch.
+    /// The newest timestamp, or -1. Includes the deleted records of a partly deleted segment or batch.
     fn max_timestamp(&self) -> TimestampMs {
         let readable = self.segments.iter().filter(|segment| segment.content.next_offset > self.log_start);
         let in_segments = readable.map(|segment| segment.content.max_timestamp).max();
-        let in_memory = self.committed_batches().filter(|(header, _)| header.next_offset() > self.log_start);
+        let in_memory = self.served_batches().filter(|(header, _)| header.next_offset() > self.log_start);
         let in_memory = in_memory.map(|(header, _)| header.max_timestamp).max();
         let in_store = self.remote_only().map(|segment| segment.max_timestamp).max();
         in_segments.max(in_memory).max(in_store).unwrap_or(TimestampMs::NONE)
@@ -245,13 +246,25 @@ impl PartitionLog {
 
     /// Committed batches that no segment holds yet.
     pub(in crate::log) fn committed_batches(&self) -> impl Iterator<Item = (BatchHeader, &Bytes)> {
-        let unflushed = self.tail.from(self.flushed.index.next()).take_while(|entry| entry.entry.index <= self.commit);
+        self.unflushed_batches_while(|entry| entry.entry.index <= self.commit)
+    }
+
+    /// Like [`Self::committed_batches`], with the cached batches that consumers already see.
+    fn served_batches(&self) -> impl Iterator<Item = (BatchHeader, &Bytes)> {
+        self.unflushed_batches_while(|entry| entry.next_offset <= self.high_watermark())
+    }
+
+    fn unflushed_batches_while(
+        &self,
+        is_wanted: impl Fn(&TailEntry) -> bool,
+    ) -> impl Iterator<Item = (BatchHeader, &Bytes)> {
+        let unflushed = self.tail.from(self.flushed.index.next()).take_while(move |entry| is_wanted(entry));
         let batches = unflushed.filter(|entry| entry.is_batch());
         batches.filter_map(|entry| BatchHeader::parse(&entry.entry.data).ok().map(|header| (header, &entry.entry.data)))
     }
 
     fn lookup_in_memory(&self, at: TimestampMs) -> Result<Option<TimestampedOffset>, StorageError> {
-        for (header, batch) in self.committed_batches().filter(|(header, _)| header.max_timestamp >= at) {
+        for (header, batch) in self.served_batches().filter(|(header, _)| header.max_timestamp >= at) {
             self.check_read(header.base_offset)?;
             // Batches that pass `check_read` were validated before they were appended.
             if let Ok(Some(found)) = first_record(&header, batch, self.log_start, |time| time >= at) {
