@@ -80,6 +80,8 @@ impl Core {
             offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
             offsets_retention_check_interval_ms: config.offsets_retention_check_interval_ms,
             batch_size_max_bytes: self.batch_size_max_bytes(group),
+            // Followers refuse an entry above the first, and the write-ahead log always has room for the second.
+            regex_batch_size_max_bytes: config.socket_request_max_bytes.min(config.wal_file_bytes as usize),
             consumer: consumer_config(&config.group_consumer),
             share: share_config(&config.share),
             streams: streams_config(&config.streams),

@@ -29,6 +29,7 @@ use crate::replicas::Recovery;
 use crate::replication::forgetting::Witness;
 use crate::security::sasl::{Kerberos, ProviderKeys};
 use crate::security::tls;
+use crate::security::token_index::TokenIndex;
 use crate::service_manager::StartStatus;
 use crate::services::Services;
 use crate::telemetry::Telemetry;
@@ -91,6 +92,7 @@ pub struct Shared {
     /// The keys of the identity providers that sign clients' bearer tokens.
     pub provider_keys: ProviderKeys,
     pub kerberos: Kerberos,
+    pub(crate) token_index: TokenIndex,
     /// Of the data directories and the write-ahead log's, as at the start.
     pub encryption: BTreeMap<PathBuf, Encryption>,
     pub ignored_settings: Vec<Ignored>,
@@ -219,6 +221,7 @@ impl Shared {
             provider_keys: ProviderKeys::default(),
             kerberos: Kerberos::default(),
             ignored_settings: Vec::new(),
+            token_index: TokenIndex::default(),
             encryption: BTreeMap::new(),
             recovery: Recovery::default(),
             quotas: Accounts::new(config.quota_windows, config.controller_quota_burst),

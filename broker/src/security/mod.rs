@@ -5,4 +5,5 @@ pub mod acl;
 pub(crate) mod renewal;
 pub mod sasl;
 pub mod tls;
+pub(crate) mod token_index;
 pub mod tokens;

@@ -12,7 +12,6 @@ use super::classic::static_member::Replaced;
 use super::classic::sync::Assigned;
 use super::classic::{CommittedOffset, Group};
 use super::consumer::{ConsumerRecord, Kind};
-use super::context::GroupConfig;
 use super::effect::{AppendToken, Effect, Errand, Response};
 use super::offsets::fetch::ParkedFetch;
 use super::record::{GroupRecord, MemberRecord, OffsetKey, Record};
@@ -123,10 +122,10 @@ impl Appends {
         &mut self,
         changes: Vec<Change>,
         completion: Completion,
-        config: &GroupConfig,
+        size_max_bytes: usize,
         now: TimestampMs,
     ) -> Option<Effect> {
-        self.open_for(None, changes, completion, config, now)
+        self.open_for(None, changes, completion, size_max_bytes, now)
     }
 
     /// Like [`Self::open`], optionally within a transaction.
@@ -135,11 +134,11 @@ impl Appends {
         transaction: Option<Transaction>,
         mut changes: Vec<Change>,
         completion: Completion,
-        config: &GroupConfig,
+        size_max_bytes: usize,
         now: TimestampMs,
     ) -> Option<Effect> {
         let producer = transaction.map(|transaction| (transaction.producer, transaction.epoch));
-        let batch = batch::build(producer, changes.iter().map(Change::to_record), config.batch_size_max_bytes, now);
+        let batch = batch::build(producer, changes.iter().map(Change::to_record), size_max_bytes, now);
         // These can be large, and there is nothing to apply.
         changes.retain(|change| !matches!(change, Change::Group { .. }));
         let pending = PendingAppend { changes, completion, fetches: Vec::new(), replies: Vec::new() };

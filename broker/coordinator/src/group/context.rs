@@ -37,6 +37,9 @@ pub struct GroupConfig {
     pub offsets_retention_check_interval_ms: i64,
     /// `max.message.bytes` of `__consumer_offsets`
     pub batch_size_max_bytes: usize,
+    /// The limit for a consumer group with regular expressions, if it is higher. The cluster's topics decide the size of
+    /// such a group's records, and a topic's creation must not stop the group.
+    pub regex_batch_size_max_bytes: usize,
     /// How long a new member may wait in JoinGroup. It replaces the session timeout, because the member cannot send
     /// heartbeats yet. Kafka's `CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`.
     pub new_member_join_timeout_ms: i32,
@@ -61,6 +64,7 @@ impl Default for GroupConfig {
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1000,
             offsets_retention_check_interval_ms: 600_000,
             batch_size_max_bytes: 1_048_588,
+            regex_batch_size_max_bytes: 64 << 20,
             new_member_join_timeout_ms: 5 * 60 * 1000,
             consumer: ConsumerConfig::default(),
             share: ShareConfig::default(),
@@ -130,7 +134,23 @@ impl Context {
     /// Writes `changes`; see [`Appends::open`]. Returns `false` if the batch is rejected at once, as an oversized one
     /// is.
     pub(crate) fn append(&mut self, changes: Vec<super::append::Change>, completion: Completion) -> bool {
-        let effect = self.appends.open(changes, completion, &self.config, self.date());
+        self.append_up_to(self.config.batch_size_max_bytes, changes, completion)
+    }
+
+    /// The largest batch that a change of this group may write.
+    pub(crate) fn batch_size_max_bytes(&self, group: &super::consumer::ConsumerGroup) -> usize {
+        let for_regexes = if group.resolved.is_empty() { 0 } else { self.config.regex_batch_size_max_bytes };
+        self.config.batch_size_max_bytes.max(for_regexes)
+    }
+
+    /// Like [`Self::append`], with another limit than `max.message.bytes`.
+    pub(crate) fn append_up_to(
+        &mut self,
+        size_max_bytes: usize,
+        changes: Vec<super::append::Change>,
+        completion: Completion,
+    ) -> bool {
+        let effect = self.appends.open(changes, completion, size_max_bytes, self.date());
         if let Some(Effect::Append { batch, .. }) = &effect {
             self.added_bytes += batch.len();
         }
@@ -146,7 +166,13 @@ impl Context {
         transaction: super::append::Transaction,
         completion: Completion,
     ) {
-        let opened = self.appends.open_for(Some(transaction), changes, completion, &self.config, self.date());
+        let opened = self.appends.open_for(
+            Some(transaction),
+            changes,
+            completion,
+            self.config.batch_size_max_bytes,
+            self.date(),
+        );
         self.effects.extend(opened);
     }
 

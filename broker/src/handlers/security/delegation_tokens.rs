@@ -48,17 +48,16 @@ impl Asking {
     }
 
     /// The token with this secret.
-    pub(super) fn find(&self, context: &Context, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
+    pub(super) async fn find(&self, context: &Context, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
         let settings = self.settings()?;
         let image = context.core.image();
-        let mut tokens = image.security.tokens.values();
-        let found = tokens.find(|token| settings.is_secret_of(&token.token_id, hmac));
-        found.map(|token| DelegationToken::clone(token)).ok_or(ErrorCode::DelegationTokenNotFound)
+        let found = context.core.shared.token_index.find(&image.security.tokens, settings, hmac).await;
+        found.ok_or(ErrorCode::DelegationTokenNotFound)
     }
 
     /// Like [`Self::find`], and checks that the client may renew and expire the token.
-    pub(super) fn find_own(&self, context: &Context, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
-        let token = self.find(context, hmac)?;
+    pub(super) async fn find_own(&self, context: &Context, hmac: &[u8]) -> Result<DelegationToken, ErrorCode> {
+        let token = self.find(context, hmac).await?;
         if token.may_be_renewed_by(&self.principal) { Ok(token) } else { Err(ErrorCode::DelegationTokenOwnerMismatch) }
     }
 }
@@ -71,7 +70,10 @@ pub(super) async fn audited(
     change: impl Future<Output = Result<i64, ErrorCode>>,
 ) -> Result<i64, ErrorCode> {
     let asking = Asking::new(context).ok().filter(|_| is_client_known(context));
-    let token = asking.and_then(|asking| asking.find(context, hmac).ok());
+    let token = match asking {
+        Some(asking) => asking.find(context, hmac).await.ok(),
+        None => None,
+    };
     let entry = Entry::new(action, "token", token.as_ref().map_or("", |token| &token.token_id));
     let changed = change.await;
     context.audit(match changed {

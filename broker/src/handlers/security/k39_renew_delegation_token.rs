@@ -30,10 +30,10 @@ async fn renew(context: &Context, request: &RenewDelegationTokenRequest) -> Resu
     }
     let asking = Asking::new(context)?;
     let now_ms = context.core.wall_clock().0;
-    if asking.find(context, &request.hmac)?.has_expired(now_ms) {
+    if asking.find(context, &request.hmac).await?.has_expired(now_ms) {
         return Err(ErrorCode::DelegationTokenExpired);
     }
-    let token = asking.find_own(context, &request.hmac)?;
+    let token = asking.find_own(context, &request.hmac).await?;
     let time_max_ms = asking.settings()?.expiry_time_ms;
     let time_ms = if request.renew_period_ms > 0 { request.renew_period_ms.min(time_max_ms) } else { time_max_ms };
     let expiry_timestamp_ms = token.max_timestamp_ms.min(now_ms.saturating_add(time_ms));

@@ -20,18 +20,21 @@ use crate::dispatch::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 
+/// Each token costs a hash, so the core serves other requests in between.
+const TOKENS_PER_TURN: usize = 128;
+
 pub(crate) async fn handle(
     context: Context,
     request: DescribeDelegationTokenRequest,
 ) -> DescribeDelegationTokenResponse {
     let response = DescribeDelegationTokenResponse::default();
-    match describe(&context, request) {
+    match describe(&context, request).await {
         Ok(tokens) => response.with_tokens(tokens),
         Err(code) => response.with_error_code(code.code()),
     }
 }
 
-fn describe(
+async fn describe(
     context: &Context,
     request: DescribeDelegationTokenRequest,
 ) -> Result<Vec<DescribedDelegationToken>, ErrorCode> {
@@ -51,8 +54,16 @@ fn describe(
                 || context.is_allowed(Operation::DescribeTokens, ResourceType::User, &token.owner))
     };
     let image = context.core.image();
-    let shown = image.security.tokens.values().filter(|token| is_shown(token));
-    Ok(shown.map(|token| told(context.version, token, settings.hmac(&token.token_id))).collect())
+    let mut described = Vec::new();
+    for (position, token) in image.security.tokens.values().enumerate() {
+        if is_shown(token) {
+            described.push(told(context.version, token, settings.hmac(&token.token_id)));
+        }
+        if (position + 1).is_multiple_of(TOKENS_PER_TURN) {
+            thalweg_reactor::yield_now().await;
+        }
+    }
+    Ok(described)
 }
 
 fn told(version: i16, token: &DelegationToken, hmac: Vec<u8>) -> DescribedDelegationToken {

@@ -9,15 +9,10 @@ use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::config::Terms;
 use super::draft::Draft;
-use super::group::ConsumerGroup;
 use super::member::{Member, MemberMetadata, Partitions};
 use super::reconcile::{Situation, reconcile};
-use super::record::{ConsumerRecord, ResolvedRegex};
 use super::refusal::Refusal;
 use super::{regex, target};
-
-/// Batches topics created in quick succession into one refresh (Kafka's `REGEX_BATCH_REFRESH_MIN_INTERVAL_MS`).
-const REGEX_REFRESH_INTERVAL_MS_MIN: i64 = 10_000;
 
 /// Applies the metadata and owned partitions reported by `member`, which may be new.
 pub(crate) fn advance(
@@ -29,80 +24,25 @@ pub(crate) fn advance(
 ) -> Result<(), Refusal> {
     // Epoch 0 means that the group does not exist yet.
     let is_new = draft.group.epoch.epoch == 0;
-    let subscription_changed = update_subscription(draft, member, metadata, terms)?;
-    let rematched = refresh_regexes(draft, terms)?;
+    let subscription_changed = update_subscription(draft, member, metadata);
+    let rematched = regex::resolve::refresh(draft, &member.id, terms)?;
     update_epoch(draft, is_new || subscription_changed || rematched, terms);
     update_target(draft, terms);
     step(draft, &member.id, subscription_changed, owned, terms)
 }
 
 /// Returns whether the member's subscription changed.
-fn update_subscription(
-    draft: &mut Draft,
-    member: &Member,
-    metadata: MemberMetadata,
-    terms: &Terms,
-) -> Result<bool, Refusal> {
+fn update_subscription(draft: &mut Draft, member: &Member, metadata: MemberMetadata) -> bool {
     let topics_changed = member.metadata.topics != metadata.topics;
     let regex_changed = member.metadata.regex != metadata.regex;
     let known = draft.group.member(&member.id).is_some();
-    if let Some(regex) = metadata.regex().filter(|regex| regex_changed && !draft.group.resolved.contains_key(*regex)) {
-        // Reject an invalid expression before writing any record.
-        regex::compile(regex)?;
-    }
     if !known || *member.metadata != metadata {
         draft.write_metadata(&member.id, Rc::new(metadata));
     }
-    if regex_changed {
-        if let Some(old) = member.metadata.regex() {
-            draft.drop_unused(old.clone());
-        }
-        resolve_missing(draft, terms)?;
+    if regex_changed && let Some(old) = member.metadata.regex() {
+        draft.drop_unused(old.clone());
     }
-    Ok(topics_changed || regex_changed)
-}
-
-/// Resolves the regular expressions that have no result yet.
-fn resolve_missing(draft: &mut Draft, terms: &Terms) -> Result<(), Refusal> {
-    let missing: Vec<StrBytes> =
-        draft.group.regexes.keys().filter(|regex| !draft.group.resolved.contains_key(*regex)).cloned().collect();
-    for regex in missing {
-        resolve(draft, &regex, terms)?;
-    }
-    Ok(())
-}
-
-/// Resolves one regular expression. Returns whether the matching topics changed.
-fn resolve(draft: &mut Draft, regex: &StrBytes, terms: &Terms) -> Result<bool, Refusal> {
-    let topics = regex::matches(&regex::compile(regex)?, terms.visible_names());
-    let changed = draft.group.resolved.get(regex).is_none_or(|resolved| resolved.topics != topics);
-    let version = i64::try_from(terms.cluster.topics_version()).unwrap_or(i64::MAX);
-    let resolved = ResolvedRegex { topics, version, resolved_at: terms.now.date };
-    draft.write(ConsumerRecord::Regex(regex.clone(), Some(Rc::new(resolved))));
-    Ok(changed)
-}
-
-/// Resolves the expressions again to pick up created and deleted topics. Returns whether any result changed.
-fn refresh_regexes(draft: &mut Draft, terms: &Terms) -> Result<bool, Refusal> {
-    if !regexes_are_due(&draft.group, terms) {
-        return Ok(false);
-    }
-    let regexes: Vec<StrBytes> = draft.group.regexes.keys().cloned().collect();
-    let mut changed = false;
-    for regex in regexes {
-        changed |= resolve(draft, &regex, terms)?;
-    }
-    Ok(changed)
-}
-
-fn regexes_are_due(group: &ConsumerGroup, terms: &Terms) -> bool {
-    let of_members = |of: fn(&ResolvedRegex) -> i64| group.resolved.values().map(move |resolved| of(resolved));
-    let Some(last) = of_members(|resolved| resolved.resolved_at.0).max() else { return false };
-    // A date from a clock that was ahead must not postpone the refresh.
-    let waited_ms = terms.now.date.0.saturating_sub(last).saturating_abs();
-    let oldest = of_members(|resolved| resolved.version).min().unwrap_or(0);
-    let outdated = u64::try_from(oldest).unwrap_or(0) < terms.cluster.topics_version();
-    (outdated && waited_ms > REGEX_REFRESH_INTERVAL_MS_MIN) || waited_ms > terms.config.regex_refresh_interval_ms
+    topics_changed || regex_changed
 }
 
 /// Bumps the group epoch if `changed` is set or the subscribed topics' metadata changed.

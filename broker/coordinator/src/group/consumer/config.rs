@@ -87,9 +87,8 @@ pub(crate) struct Terms {
 }
 
 impl Terms {
-    /// Topics that the client may describe.
-    pub(crate) fn visible_names(&self) -> impl Iterator<Item = &str> {
-        self.cluster.names().filter(|name| self.rights.allow(Operation::Describe, ResourceType::Topic, name))
+    pub(crate) fn may_describe(&self, topic: &str) -> bool {
+        self.rights.allow(Operation::Describe, ResourceType::Topic, topic)
     }
 }
 

@@ -52,6 +52,8 @@ pub(crate) struct ConsumerGroup {
     /// Subscriber counts by regular expression.
     pub(crate) regexes: OrdMap<StrBytes, usize>,
     pub(crate) resolved: OrdMap<StrBytes, Rc<ResolvedRegex>>,
+    /// The number of results in `resolved` that have each topic.
+    pub(super) matched: OrdMap<StrBytes, usize>,
     /// The owner of each partition, including partitions pending revocation.
     owners: HashMap<(Uuid, i32), StrBytes>,
     /// The topics version at which [`GroupEpoch::metadata_hash`] was last computed. Not persisted.
@@ -109,17 +111,11 @@ impl ConsumerGroup {
 
     /// All subscribed topics, including the matches of resolved regular expressions.
     pub(crate) fn subscribed(&self) -> BTreeSet<StrBytes> {
-        let named = self.topics.keys().cloned();
-        let matched = self.resolved.iter().filter(|(regex, _)| self.regexes.contains_key(*regex));
-        named.chain(matched.flat_map(|(_, resolved)| resolved.topics.iter().cloned())).collect()
+        self.topics.keys().chain(self.matched.keys()).cloned().collect()
     }
 
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
-        self.topics.contains_key(topic.as_bytes())
-            || self
-                .resolved
-                .iter()
-                .any(|(regex, resolved)| self.regexes.contains_key(regex) && resolved.topics.contains(topic.as_bytes()))
+        self.topics.contains_key(topic.as_bytes()) || self.matched.contains_key(topic.as_bytes())
     }
 
     /// The topics that one member subscribes to.
@@ -148,10 +144,7 @@ impl ConsumerGroup {
             ConsumerRecord::TargetEpoch(epoch) => self.target_epoch = epoch.unwrap_or_default(),
             ConsumerRecord::Target(id, Some(target)) => drop(self.target.insert(id.clone(), Rc::clone(target))),
             ConsumerRecord::Target(id, None) => drop(self.target.remove(id)),
-            ConsumerRecord::Regex(regex, Some(resolved)) => {
-                drop(self.resolved.insert(regex.clone(), Rc::clone(resolved)));
-            }
-            ConsumerRecord::Regex(regex, None) => drop(self.resolved.remove(regex)),
+            ConsumerRecord::Regex(regex, resolved) => self.set_resolved(regex, resolved.as_ref()),
             ConsumerRecord::Kept(kept) => self.kept = kept.clone(),
             ConsumerRecord::Member(id, Some(metadata)) => {
                 let current = self.member(id).map(|member| member.current.clone()).unwrap_or_default();
@@ -168,6 +161,22 @@ impl ConsumerGroup {
                 let metadata = Rc::clone(&member.metadata);
                 self.put(Member { id: id.clone(), metadata, current });
             }
+        }
+    }
+
+    fn set_resolved(&mut self, regex: &StrBytes, resolved: Option<&Rc<ResolvedRegex>>) {
+        let before = match resolved {
+            Some(resolved) => self.resolved.insert(regex.clone(), Rc::clone(resolved)),
+            None => self.resolved.remove(regex),
+        };
+        let before = before.unwrap_or_default();
+        let after = resolved.cloned().unwrap_or_default();
+
+        for topic in before.topics.difference(&after.topics) {
+            discount(&mut self.matched, topic);
+        }
+        for topic in after.topics.difference(&before.topics) {
+            *self.matched.entry(topic.clone()).or_default() += 1;
         }
     }
 

@@ -16,6 +16,9 @@ const MEMBER_BYTES: usize = 2 * (size_of::<Member>() + 256) + size_of::<MemberMe
 const ASSIGNED_TOPIC_BYTES: usize = 512;
 const ASSIGNED_PARTITION_BYTES: usize = 256;
 
+/// The count of a topic that regular expressions match, in both tables.
+const MATCHED_TOPIC_BYTES: usize = 128;
+
 fn size_of_name(name: &StrBytes) -> usize {
     2 * size_of::<StrBytes>() + name.len()
 }
@@ -43,7 +46,8 @@ impl ConsumerGroup {
         let members = self.members.values().map(|member| Size { bytes: size_of_member(member), parts: 1 });
         let targets = self.target.values().map(|target| size_of_partitions(target));
         let resolved = self.resolved.keys().map(|regex| self.size_of_resolved(regex));
-        members.chain(targets).chain(resolved).sum()
+        let matched = Size { bytes: self.matched.len() * MATCHED_TOPIC_BYTES, parts: 0 };
+        members.chain(targets).chain(resolved).chain([matched]).sum()
     }
 
     /// The size of a regular expression and its matching topics.

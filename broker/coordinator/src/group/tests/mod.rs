@@ -12,6 +12,7 @@ mod limits;
 mod memory;
 mod mixed_walk;
 mod print;
+mod regexes;
 mod share;
 mod streams;
 mod streams_walk;

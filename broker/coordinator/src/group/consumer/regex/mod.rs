@@ -3,6 +3,7 @@
 
 pub(super) mod re2;
 pub(super) mod re2_class;
+pub(super) mod resolve;
 
 use std::collections::BTreeSet;
 
