@@ -143,6 +143,14 @@ groups:
           summary: Node {{ $labels.instance }} runs without {{ $value }} of its data directories.
           runbook: monitoring/runbooks.md#thalwegdrivedead
 
+      - alert: ThalwegDriveStalled
+        expr: thalweg_drive_stalled == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Drive {{ $labels.dir }} on {{ $labels.instance }} hangs or is very slow.
+          runbook: monitoring/runbooks.md#thalwegdrivestalled
+
       - alert: ThalwegDriveSlow
         expr: dir:thalweg_durable_write_seconds:p90_5m > 0.1
         for: 5m

@@ -36,6 +36,7 @@ ROUNDS: list[list[Scenario]] = [
     [nodes.wrong_clock],
     [drives.rotten_byte],
     [drives.mistaken_settings],
+    [drives.hanging_drive],
     [drives.dead_drive],
     [nodes.lost_nodes],
 ]

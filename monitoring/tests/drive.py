@@ -53,6 +53,15 @@ class Drive:
         self._mount()
 
     @contextmanager
+    def hanging(self) -> Iterator[None]:
+        """Writes neither end nor fail."""
+        run("fsfreeze", "--freeze", self.root)
+        try:
+            yield
+        finally:
+            run("fsfreeze", "--unfreeze", self.root)
+
+    @contextmanager
     def throttled(self, pid: int, writes_per_second: int) -> Iterator[None]:
         """Limits the writes of a process, with either version of control groups."""
         if (CGROUPS / "blkio").exists():

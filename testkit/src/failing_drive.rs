@@ -1,4 +1,4 @@
-//! A drive whose writes and syncs fail on demand: a file system image with an injected error.
+//! A drive whose writes and syncs fail or hang on demand: a file system image with an injected error.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -48,6 +48,13 @@ impl FailingDrive {
         fs::write(Path::new("/sys/fs/ext4").join(device).join("trigger_fs_error"), "a test").unwrap();
     }
 
+    /// Writes neither end nor fail until the result is dropped. A process that waits for one cannot be killed.
+    #[must_use]
+    pub fn hang(&self) -> impl Drop {
+        run("fsfreeze", &[Path::new("--freeze"), &self.mounted]);
+        Frozen(&self.mounted)
+    }
+
     /// It works again, with what was synced. Nobody may use it.
     pub fn mend(&self) {
         let until = Instant::now() + PATIENCE;
@@ -63,6 +70,14 @@ impl FailingDrive {
 impl Drop for FailingDrive {
     fn drop(&mut self) {
         let _ = Command::new("umount").arg("-l").arg(&self.mounted).status();
+    }
+}
+
+struct Frozen<'a>(&'a Path);
+
+impl Drop for Frozen<'_> {
+    fn drop(&mut self) {
+        let _ = Command::new("fsfreeze").arg("--unfreeze").arg(self.0).status();
     }
 }
 

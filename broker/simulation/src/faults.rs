@@ -37,6 +37,10 @@ pub(super) enum Fault {
     BelievedSyncs,
     /// A host with a full drive keeps its leaderships.
     KeptLeaders,
+    /// A host whose drive hangs or crawls keeps its leaderships.
+    HangingLeaders,
+    /// A host with a slow drive takes all other hosts' drives for quick.
+    UncomparedDrives,
     /// Replicas on a dead drive stay as they are.
     LeftDamaged,
     /// A damaged follower discards its whole log.
@@ -76,7 +80,7 @@ pub(super) enum Fault {
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 36] = [
+const ALL: [Fault; 42] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
@@ -91,6 +95,8 @@ const ALL: [Fault; 36] = [
     Fault::LateWrites,
     Fault::BelievedSyncs,
     Fault::KeptLeaders,
+    Fault::HangingLeaders,
+    Fault::UncomparedDrives,
     Fault::LeftDamaged,
     Fault::DiscardedLogs,
     Fault::IgnoredIncarnations,
@@ -137,6 +143,8 @@ impl Fault {
             Self::LateWrites => &["write-ahead log is damaged"],
             Self::BelievedSyncs => &["cannot load the controller's log"],
             Self::KeptLeaders => &["has no room, and still leads"],
+            Self::HangingLeaders => &["and no other serves"],
+            Self::UncomparedDrives => &["flaps while all drives"],
             Self::LeftDamaged | Self::DiscardedLogs | Self::UnmarkedAbsences | Self::UnrestoredReplicas => {
                 &["does not become healthy", "a reassignment does not finish"]
             }

@@ -48,6 +48,7 @@ impl Run {
         })?;
         (0..HOSTS.len()).try_for_each(|at| self.scrub(at))?;
         self.until("the cluster does not become healthy", |run| Ok(run.is_healthy()))?;
+        self.try_slow_drives()?;
         self.write_everywhere()?;
         self.until("the replicas do not converge", |run| Ok(run.is_healthy()))?;
         self.check_logs()?;
@@ -60,6 +61,7 @@ impl Run {
 
     pub(super) fn end_faults(&mut self) {
         self.network.heal();
+        self.release_drives();
         self.is_calm = true;
         for machine in &mut self.machines {
             machine.slow_down(0);

@@ -101,6 +101,7 @@ impl SimCore {
                 self.controller.load(&log, start).await.unwrap();
             }
             Err(LoadError::Storage(error)) => self.fail_storage(error),
+            Err(_) if log.borrow().descriptor().has_forgotten() => {}
             Err(error) => drop(self.load_error.replace(Some(error.to_string()))),
         }
     }

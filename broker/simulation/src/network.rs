@@ -10,6 +10,7 @@ use thalweg_broker::replication::Request;
 use thalweg_broker::replication::forgetting::{Contradiction, Runs};
 use thalweg_broker::replication::notices::LeaderNotice;
 use thalweg_broker::replication::recovery::Holding;
+use thalweg_broker::replication::slow_drives::DriveReport;
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::PeerMessage;
@@ -56,6 +57,7 @@ pub(super) enum Question {
         start: u64,
         runs: Runs,
     },
+    Drives(DriveReport),
     /// For the controller's leader.
     Commands(Vec<Command>),
     Metadata,
@@ -70,6 +72,7 @@ pub(super) enum Answer {
     Holding(Holding),
     Date(TimestampMs),
     Heard(Result<(), Contradiction>),
+    Drives(DriveReport),
     /// The image version that includes the commands.
     Applied(u64),
     Metadata(MetadataHere),

@@ -32,6 +32,7 @@ impl Process {
         node.clock.set(clock);
         let later = node.timers.borrow_mut().split_off(&(clock.ticks + 1, 0));
         node.timers.replace(later).into_values().for_each(|sleeper| _ = sleeper.send(()));
+        node.drives.brake.tick();
         self.check_liveness();
         self.publish_image();
         for core in &self.cores {
@@ -104,6 +105,7 @@ impl Process {
                 Question::Date => Some(Answer::Date(core.clock.get().wall)),
                 Question::Commands(commands) => core.propose_commands(&commands).await.map(Answer::Applied),
                 Question::Runs { runs, .. } => core.hear_runs(asker, &runs),
+                Question::Drives(report) => Some(core.answer_drives(asker, report)),
                 Question::Metadata => Some(Answer::Metadata(recovery::describe(&core).await)),
                 Question::Promise(generation) => Some(Answer::Promise(recovery::promise(&core, generation))),
                 Question::Join(generation) => Some(Answer::Joined(core.admit(asker, generation).await)),

@@ -38,6 +38,7 @@ use uuid::Uuid;
 use super::clock::Reading;
 use super::coordinators::Shards;
 use super::disturbances::{Past, SnapshotFaults};
+use super::disturbances::slow_drives::ProcessDrives;
 use super::faults::Fault;
 use super::model::{History, Model, Observation, Verdict, View};
 use super::network::{Answer, Envelope, Network, Payload};
@@ -76,6 +77,7 @@ pub(super) struct Node {
     pub(super) birth: Birth,
     pub(super) config: Arc<Config>,
     pub(super) disk: SimDisk,
+    pub(super) drives: ProcessDrives,
     pub(super) controller: Controller,
     pub(super) generations: Generations,
     /// Outlives the process.
@@ -327,7 +329,8 @@ impl Process {
             let dir = Path::new(SPARE_DIR).join("thalweg");
             pool.run_until(disk.disk().create_dir_all(&dir)).map_err(StorageError::io("create", &dir))?;
         }
-        let open = |core| pool.run_until(Store::open(disk.disk(), store_config(birth, core)));
+        let drives = ProcessDrives::new();
+        let open = |core| pool.run_until(Store::open(disk.with_brake(&drives.brake), store_config(birth, core)));
         let opened: Vec<_> = (0..birth.cores).map(open).collect::<Result<_, _>>()?;
         let node = Rc::new(Node {
             birth,
@@ -337,6 +340,7 @@ impl Process {
                 ..CONFIG.clone()
             }),
             disk: disk.clone(),
+            drives,
             controller: Controller::new(birth.node, KnownLevels::OURS),
             generations: Generations::of(birth.lineage),
             stored_lineage: Cell::new(birth.lineage),
@@ -397,6 +401,7 @@ impl Process {
         core.spawn(core.clone().run_reconciliation(self.cores.clone()));
         core.spawn(members::run(core.clone()));
         core.spawn(rewind::run(core.clone()));
+        core.watch_drives();
         if core.birth.fault != Fault::UnrestoredReplicas {
             core.spawn(recovery::run(core.clone()));
         }
@@ -435,6 +440,8 @@ impl Process {
 
     /// Runs the process until `future` is done, and frees its drive if that waits for space.
     pub(super) fn finish<T>(&mut self, future: impl Future<Output = T>) -> T {
+        // No time passes here.
+        self.first().drives.brake.set(None);
         let mut future = pin!(future);
         for _ in 0..10 {
             if let Either::Left((result, _)) = self.pool.run_until(select(future.as_mut(), pin!(polls(STUCK_POLLS)))) {

@@ -14,6 +14,7 @@ use thalweg_storage::io::sim::SimRandom;
 
 use super::client::Client;
 use super::committer::Committer;
+use super::disturbances::slow_drives::SlowDrives;
 use super::disturbances::{Corruption, Hazards, SnapshotFaults, WrongClocks};
 use super::draw::{Draw, Feature};
 use super::faults::Fault;
@@ -48,6 +49,7 @@ pub(super) struct Run {
     pub(super) operator: Operator,
     /// Set while one of two sites heals on its own.
     pub(super) services: Option<Services>,
+    pub(super) slow_drives: SlowDrives,
     pub(super) network: Network,
     pub(super) model: Model,
     pub(super) random: SimRandom,
@@ -81,6 +83,7 @@ impl Run {
             operator: Operator::default(),
             services: None,
             network: Network::default(),
+            slow_drives: SlowDrives::new(seed, fault),
             model: Model::default(),
             hazards: Hazards::choose(&mut random),
             corruption: Corruption::default(),
@@ -103,6 +106,7 @@ impl Run {
 
     pub(super) fn step(&mut self) -> Verdict {
         self.steps += 1;
+        self.vary_drive_speeds();
         let at = self.below(HOSTS.len());
         self.start_copy(at)?;
         self.crash_while_cached(at)?;

@@ -26,6 +26,10 @@ pub(super) enum Count {
     /// Hosts with a full drive that transferred all their leaders.
     Reliefs,
     DeadDrives,
+    /// Leaderships that left a drive which hung or crawled.
+    SlowLeaders,
+    /// Times that all drives were slow together.
+    CommonStalls,
     Wipes,
     /// Hosts with missing or older files.
     Forgettings,
@@ -80,7 +84,7 @@ pub(super) enum Count {
 }
 
 /// The least number of each event in 100 runs.
-const RATES_MIN: [(Count, usize); 37] = [
+const RATES_MIN: [(Count, usize); 39] = [
     (Count::Exposures, 200),
     (Count::LostCached, 1),
     (Count::Acknowledged, 2000),
@@ -93,6 +97,8 @@ const RATES_MIN: [(Count, usize); 37] = [
     (Count::RoomsMade, 1),
     (Count::Reliefs, 10),
     (Count::DeadDrives, 10),
+    (Count::SlowLeaders, 15),
+    (Count::CommonStalls, 3),
     (Count::Wipes, 5),
     (Count::Forgettings, 5),
     (Count::TopicsOnWipedHosts, 1),

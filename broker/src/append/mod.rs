@@ -66,7 +66,8 @@ pub(crate) fn execute(
     let (began, (sender, part)) = (Instant::now(), oneshot::channel());
     // A task of its own, because the connection polls a request only after it has answered the earlier ones.
     let queued = async move {
-        let turn = core.replicas.admission.wait(&core.store, began + timeout.max(ADMISSION_TIME_MIN)).await;
+        let leads_any = || items.iter().any(|item| core.replicas.leads(item.group));
+        let turn = core.replicas.admission.wait(&core.store, began + timeout.max(ADMISSION_TIME_MIN), leads_any).await;
         let admitted = if turn.is_some() && !core.shared.is_stopping() { admitted } else { Admitted::Never };
         let appended = append(core, items, acks, timeout.saturating_sub(began.elapsed()), admitted);
         drop(turn);

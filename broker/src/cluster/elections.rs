@@ -79,14 +79,14 @@ impl Core {
         }
     }
 
-    /// Whether `to` is another node that is up, allowed to lead, in sync and a voter.
+    /// Whether `to` is another node that is up, allowed to lead, on quick drives, in sync and a voter.
     pub(super) fn may_take_over(&self, group: GroupId, to: NodeId) -> bool {
         let votes = || {
             let members = self.replicas.raft.borrow().membership(group).unwrap_or_default();
             members.voters.contains(&raft_id(to))
         };
         let may_lead = to != self.shared.config.node_id && self.is_up(to) && self.image().may_lead(to);
-        may_lead && self.keeps_up(group, to) && votes()
+        may_lead && !self.replicas.avoids(to) && self.keeps_up(group, to) && votes()
     }
 
     pub(super) fn keeps_up(&self, group: GroupId, node: NodeId) -> bool {

@@ -28,6 +28,7 @@ use crate::peer::{AskError, PeerRequest, PeerResponse};
 use crate::replication::forgetting::{Contradiction, Runs};
 use crate::replication::notices::LeaderNotice;
 use crate::replication::recovery::LogEnd;
+use crate::replication::slow_drives::DriveReport;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -55,6 +56,11 @@ pub enum Question {
     Admin(AdminRequest),
     /// Change a node's role in the controller's group. Sent to its leader.
     Place(Placing),
+    /// Take the sender's report on its drives, and return the receiver's.
+    Drives {
+        node: i32,
+        report: DriveReport,
+    },
     /// Get the log ends of these groups.
     Ends(Vec<u64>),
     /// Check the sender's runs against what the receiver has seen of them, and remember the current one.
@@ -90,6 +96,7 @@ pub enum Reply {
     /// Milliseconds of Unix time.
     Date(i64),
     Load(NodeLoad),
+    Drives(DriveReport),
     Admin(AdminReply),
     /// Groups that this node does not know yet.
     Unknown(Vec<u64>),
@@ -136,6 +143,7 @@ impl Question {
             | Self::KeepMetadata
             | Self::Quorum
             | Self::Runs { .. }
+            | Self::Drives { .. }
             | Self::Date => Subject::Cluster,
             Self::Leaders(_)
             | Self::Vouch(_)
@@ -270,6 +278,7 @@ impl Core {
                 Reply::Codes(vec![placed.unwrap_or(ErrorCode::NotController).code()])
             }
             Question::Runs { node, runs } => crate::replicas::forgetting::hear_runs(&self.shared, NodeId(node), &runs),
+            Question::Drives { node, report } => Reply::Drives(self.shared.drives.answer(NodeId(node), report)),
             Question::Ends(groups) => self.log_ends(groups).await,
             Question::Backlogs(positions) => Reply::Backlogs(crate::metrics::backlogs_here(&self, positions).await),
             Question::SecretsKey => Reply::SecretsKey(self.shared.config.secret_keys.first().map(|key| key.id.clone())),

@@ -161,7 +161,7 @@ impl Core {
 
         let partition = self.partition_here(group)?;
         let log = Rc::clone(&partition.borrow().log);
-        let served = ServedEnd::of(partition);
+        let served = ServedEnd::of(Rc::clone(&partition));
         await_commits(self, std::slice::from_ref(&served), COMMIT_TIME_MAX).await;
         if !served.is_committed() {
             return Err(ErrorCode::NotLeaderOrFollower);

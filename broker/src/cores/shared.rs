@@ -25,7 +25,7 @@ use crate::controller::recovery::Generations;
 use crate::metrics::Metrics;
 use crate::peer::{Directory, NodeSecrets};
 use crate::preflight::Identity;
-use crate::replicas::Recovery;
+use crate::replicas::{Recovery, WatchedDrives};
 use crate::replication::forgetting::Witness;
 use crate::security::sasl::{Kerberos, ProviderKeys};
 use crate::security::tls;
@@ -98,6 +98,7 @@ pub struct Shared {
     pub ignored_settings: Vec<Ignored>,
     /// The rate limits for lagging replicas.
     pub recovery: Recovery,
+    pub(crate) drives: WatchedDrives,
     /// The quota usage of clients.
     pub quotas: Accounts,
     /// The budget for state that clients create on this node.
@@ -224,6 +225,7 @@ impl Shared {
             token_index: TokenIndex::default(),
             encryption: BTreeMap::new(),
             recovery: Recovery::default(),
+            drives: WatchedDrives::new(&config),
             quotas: Accounts::new(config.quota_windows, config.controller_quota_burst),
             state_memory: StateMemory::new(config.remembered_bytes()),
             cache_share: CacheShare::default(),

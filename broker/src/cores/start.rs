@@ -1,11 +1,12 @@
 //! Node startup: opens each core's storage, starts elections, reads the controller's log and registers the node.
 
 use std::net::TcpListener;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use futures::future::LocalBoxFuture;
+use futures::future::{LocalBoxFuture, select};
 use rustix::thread::{CpuSet, sched_getaffinity};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
@@ -24,7 +25,7 @@ use crate::controller::{ControllerError, GROUP, LOG_TOPIC};
 use crate::errors::fatal;
 use crate::metrics::Recorder;
 use crate::preflight::explain_ring_error;
-use crate::replicas::forgetting;
+use crate::replicas::{WatchedDrives, forgetting};
 use crate::replication::{self, lifecycle};
 use crate::security::{renewal, tokens};
 use crate::traces::{Tracer, start_exporter};
@@ -125,7 +126,8 @@ where
 async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>, first: Option<(Listeners, Guest)>) {
     let drives: Vec<_> =
         shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone(), shared.cores))).collect();
-    let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone())).await;
+    let backlogs = WatchedDrives::backlogs(&shared.config, id);
+    let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone(), backlogs.clone())).await;
     store.set_date_check(shared.clock.date_check());
     let reach = forgetting::begin(&shared, id, &store).await;
     let (mesh, receivers) = Mesh::new(id, ends);
@@ -136,6 +138,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
     forgetting::start(&core, reach);
     core.run_mesh(receivers);
     core.run_background();
+    WatchedDrives::start(&core, backlogs);
     if let Some((doors, guest)) = first {
         core.lead_the_way(doors).await;
         core.in_background(guest(Rc::clone(&core)));
@@ -352,7 +355,7 @@ impl Core {
             sleep(stop::LOOK_INTERVAL).await;
         }
         self.leave().await;
-        self.stop().await;
+        select(pin!(self.stop()), pin!(self.shared.drives.exit_if_hanging())).await;
     }
 }
 

@@ -32,6 +32,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     series.add(Metric::process_start_time_seconds, &[], shared.metrics.started.0);
     report_resources(series);
     report_open_files(series, shared);
+    shared.drives.report_metrics(series);
     report_state_memory(series, &shared.state_memory);
     report_settings(series, config);
     report_security(series, shared, config);

@@ -98,6 +98,9 @@ metrics! {
         drive_operation_seconds: Histogram[dir, operation],
             "Latency of file operations: durable_write, write, read, sync. The rate of the sum is the mean queue depth";
         drive_operations_in_flight: Gauge[dir], "File operations that the kernel has not completed";
+        drive_delay_seconds: Gauge[dir],
+            "Longest response time of a drive in the last 3 s, from its checks and its operations in flight";
+        drive_stalled: Gauge[dir], "1 if a drive hangs or crawls while another node's are quicker, or has hung for 15 s";
         drive_written_bytes_total: Counter[dir], "Bytes written, for all purposes";
         drive_read_bytes_total: Counter[dir], "Bytes read, for all purposes";
         disk_full: Gauge[core], "1 if a drive has too little space for more records";

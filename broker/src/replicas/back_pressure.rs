@@ -1,10 +1,14 @@
 //! Back-pressure: Produce requests wait on their owner, in order, while its unflushed records fill their budget. Each
 //! keeps its part of the request budget meanwhile, so the connections stop reading when that is used up too.
 
-use std::time::Instant;
+use std::pin::pin;
+use std::time::{Duration, Instant};
 
-use thalweg_reactor::{Budget, Permit, Signal, within};
+use futures::future::{Either, select};
+use thalweg_reactor::{Budget, Permit, Signal, sleep, within};
 use thalweg_storage::store::Store;
+
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) struct Admission {
     /// Held by the first waiting request.
@@ -29,7 +33,10 @@ impl Admission {
     }
 
     /// Waits for room, or until the deadline. Later requests wait until the permit is dropped.
-    pub(crate) async fn wait(&self, store: &Store, deadline: Instant) -> Option<Permit> {
+    ///
+    /// The wait also ends once the core leads none of the request's partitions. A hanging drive never makes room, and
+    /// the producer must turn to the next leader.
+    pub(crate) async fn wait(&self, store: &Store, deadline: Instant, leads_any: impl Fn() -> bool) -> Option<Permit> {
         let admitted = async {
             let turn = self.turn.take(1).await;
             while !store.has_room_for_producers() {
@@ -37,7 +44,17 @@ impl Admission {
             }
             turn
         };
-        within(deadline.saturating_duration_since(Instant::now()), admitted).await
+        let deposed = async {
+            while leads_any() {
+                sleep(LEADER_CHECK_INTERVAL).await;
+            }
+        };
+
+        let time_max = deadline.saturating_duration_since(Instant::now());
+        match within(time_max, select(pin!(admitted), pin!(deposed))).await? {
+            Either::Left((turn, _)) => Some(turn),
+            Either::Right(_) => None,
+        }
     }
 
     /// Called when memory may have been freed.

@@ -17,8 +17,10 @@ mod sizes;
 mod state;
 mod throttle;
 mod turn;
+mod watched_drives;
 
 pub use self::moves::move_replica;
 pub use self::sizes::{FutureSize, LogSize};
 pub(crate) use self::state::Replicas;
 pub use self::throttle::Recovery;
+pub(crate) use self::watched_drives::WatchedDrives;

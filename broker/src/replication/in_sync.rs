@@ -69,7 +69,7 @@ fn voters(raft: &MultiRaft, group: GroupId) -> Option<(Membership, Vec<(u64, Raf
     (!matched.is_empty()).then_some((members, matched))
 }
 
-/// The best other voter to lead: a live one, and if possible in sync, eligible and with all committed entries.
+/// The best other voter to lead: a live one, and if possible on quick drives, eligible, up to date and in sync.
 pub fn successor(host: &impl ReplicaHost, group: GroupId) -> Option<NodeId> {
     let (replicas, image) = (host.replicas(), host.metadata());
     let (raft, in_sync) = (replicas.raft.borrow(), replicas.with(group, |partition| partition.in_sync())?);
@@ -77,7 +77,8 @@ pub fn successor(host: &impl ReplicaHost, group: GroupId) -> Option<NodeId> {
     let others = raft.matched(group).into_iter().filter(|(id, _)| voters.contains(id));
     let others = others.filter_map(|(id, matched)| Some((node_id(id)?, matched)));
     let rank = |(node, matched): &(NodeId, RaftIndex)| {
-        (*matched >= committed && image.may_lead(*node), in_sync.contains(&node.0), *matched)
+        let is_ready = *matched >= committed && image.may_lead(*node);
+        (is_ready, !replicas.avoids(*node), in_sync.contains(&node.0), *matched)
     };
     others.filter(|(node, _)| *node != replicas.node && host.is_node_up(*node)).max_by_key(rank).map(|(node, _)| node)
 }

@@ -13,9 +13,10 @@
 //! | `repair` | `schedule` and `search`: which replica to repair, and which peer to ask | `repair` |
 //! | `shipments` | `outgoing`: which shipments to pack, offer and discard | `send` and `receive` |
 //! | `migration` | `plan` and `migrator`: which replica moves to another core, and in which steps | the host |
+//! | `slow_drives` | `gauge`, `watch` and `heir`: which leaderships leave a slow node | `slow_drives` |
 //! | `recovery` | `choice` and `restore`: which replica to keep, and where to rebuild the others | `recovery` |
 //!
-//! A host spawns the `run` tasks of `members`, `repair`, `recovery` and `rewind`, and calls [`tick`].
+//! A host spawns the `run` tasks of `members`, `repair`, `recovery`, `rewind` and `slow_drives`, and calls [`tick`].
 //! `mirror` and `cut` carry out what the crate `thalweg-link` decides, and `pace` makes bulk copies yield to producers.
 //! `remote` does the same for `thalweg-remote`.
 
@@ -41,6 +42,7 @@ pub mod rewind;
 pub mod screening;
 pub(crate) mod served_end;
 pub mod shipments;
+pub mod slow_drives;
 pub mod snapshots;
 
 use std::cell::{Cell, RefCell};
@@ -71,6 +73,8 @@ pub struct ReplicaSet {
     pub pace: pace::Pace,
     pub peer_reads: peer_reads::PeerReads,
     pub gate: forgetting::Gate,
+    /// This core's copy of the state of the node's drives and its peers'.
+    pub drives: RefCell<slow_drives::Outlook>,
     /// The cluster level in the last reconciled image, if there was one.
     level: Cell<Option<ClusterLevel>>,
     /// Closed replicas that the next reconciliation opens again.
@@ -95,6 +99,7 @@ impl ReplicaSet {
             pace: pace::Pace::default(),
             peer_reads: peer_reads::PeerReads::new(store.limits().unflushed_bytes),
             gate: forgetting::Gate::default(),
+            drives: RefCell::default(),
             level: Cell::default(),
             restarts: RefCell::default(),
             reconciler: RefCell::default(),

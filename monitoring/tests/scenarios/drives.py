@@ -1,4 +1,4 @@
-"""Drives that are slow, full, corrupt or dead."""
+"""Drives that are slow, hanging, full, corrupt or dead."""
 
 import signal
 import time
@@ -29,6 +29,15 @@ def slow_drive(site: Site) -> None:
         for alert in (slow, produce, replication):
             alert.ends()
     thalweg("topic delete clicks payments")
+
+
+def hanging_drive(site: Site) -> None:
+    node = site.nodes[3]
+    drive = node.drives[1]
+    stalled = site.alert("DriveStalled", instance=node.instance, dir=str(drive.data))
+    with drive.hanging():
+        stalled.fires()
+    stalled.ends()
 
 
 def filling_drive(site: Site) -> None:

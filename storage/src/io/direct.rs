@@ -17,6 +17,7 @@ use futures::future::LocalBoxFuture;
 use thalweg_protocol::TimestampMs;
 use thalweg_reactor::{AlignedBuffer, File, sleep, unblock};
 
+use super::backlog::{Backlog, InFlight};
 use super::descriptors::{on_worker, with_retries};
 use super::meter::{DriveMeter, Operation};
 use super::{BLOCK_SIZE_BYTES, Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len};
@@ -26,16 +27,17 @@ const READ_SIZE_MAX_BYTES: usize = 4 << 20;
 
 /// The file systems of this host, through the reactor of the calling thread.
 pub fn direct_disk() -> Rc<dyn Disk> {
-    metered_disk(Vec::new())
+    metered_disk(Vec::new(), Vec::new())
 }
 
-/// Like [`direct_disk`], and each meter measures the files in its directory.
-pub fn metered_disk(meters: Vec<Rc<DriveMeter>>) -> Rc<dyn Disk> {
-    Rc::new(DirectDisk { meters, elsewhere: Rc::new(DriveMeter::new(PathBuf::new(), 1)) })
+/// Like [`direct_disk`], and each meter and backlog measures the files in its directory.
+pub fn metered_disk(meters: Vec<Rc<DriveMeter>>, backlogs: Vec<Rc<Backlog>>) -> Rc<dyn Disk> {
+    Rc::new(DirectDisk { meters, backlogs, elsewhere: Rc::new(DriveMeter::new(PathBuf::new(), 1)) })
 }
 
 struct DirectDisk {
     meters: Vec<Rc<DriveMeter>>,
+    backlogs: Vec<Rc<Backlog>>,
     /// For files in other directories. It is never read.
     elsewhere: Rc<DriveMeter>,
 }
@@ -50,12 +52,13 @@ impl DirectDisk {
 impl Disk for DirectDisk {
     fn open<'a>(&'a self, path: &'a Path, mode: OpenMode) -> LocalBoxFuture<'a, io::Result<Rc<dyn DiskFile>>> {
         async move {
+            let backlog = Backlog::of(&self.backlogs, path).cloned();
             let (meter, path) = (Rc::clone(self.meter(path)), path.to_path_buf());
             let file = File::new(on_worker(move || open(&path, mode)).await?);
             // Durable writes delay acknowledgements, so they are submitted at once.
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
             let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
-            Ok(Rc::new(DirectFile { file, meter, write }) as Rc<dyn DiskFile>)
+            Ok(Rc::new(DirectFile { file, meter, backlog, write }) as Rc<dyn DiskFile>)
         }
         .boxed_local()
     }
@@ -161,12 +164,18 @@ fn options(mode: OpenMode, flags: i32) -> fs::OpenOptions {
 struct DirectFile {
     file: File,
     meter: Rc<DriveMeter>,
+    backlog: Option<Rc<Backlog>>,
     /// The kind of this file's writes.
     write: Operation,
 }
 
 impl DirectFile {
+    fn in_flight(&self) -> Option<InFlight<'_>> {
+        self.backlog.as_deref().map(Backlog::begin)
+    }
+
     async fn write_metered(&self, position: u64, buffer: DmaBuffer) -> io::Result<()> {
+        let _in_flight = self.in_flight();
         let (_timed, len) = (self.meter.begin(self.write), buffer.len());
         write(&self.file, position, buffer).await.inspect(|()| self.meter.note_written(len))
     }
@@ -203,6 +212,7 @@ impl DiskFile for DirectFile {
 
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {
         async move {
+            let _in_flight = self.in_flight();
             let _timed = self.meter.begin(Operation::Read);
             read(&self.file, position, len).await.inspect(|bytes| self.meter.note_read(bytes.len()))
         }
@@ -211,6 +221,7 @@ impl DiskFile for DirectFile {
 
     fn fdatasync(&self) -> LocalBoxFuture<'_, io::Result<()>> {
         async {
+            let _in_flight = self.in_flight();
             let _timed = self.meter.begin(Operation::Sync);
             self.file.fdatasync().await
         }

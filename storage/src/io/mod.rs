@@ -16,7 +16,9 @@ use futures::future::LocalBoxFuture;
 use thalweg_protocol::TimestampMs;
 use thalweg_reactor::AlignedBuffer;
 
+mod backlog;
 mod blocking;
+mod canary;
 pub mod descriptors;
 mod direct;
 mod links;
@@ -24,6 +26,8 @@ mod meter;
 mod queue;
 pub mod sim;
 
+pub use self::backlog::Backlog;
+pub use self::canary::Canary;
 pub use self::direct::{direct_disk, metered_disk};
 pub use self::links::{HostLinks, Links, Lock};
 pub use self::meter::{DriveMeter, DriveUsage};

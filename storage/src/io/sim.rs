@@ -21,12 +21,14 @@ use self::medium::{InodeId, Medium};
 use super::{Disk, DiskFile, DiskSpace, DmaBuffer, OpenMode, PlantedBug};
 use crate::time::after;
 
+mod brake;
 mod links;
 mod medium;
 mod names;
 mod random;
 mod snapshot;
 
+pub use self::brake::{Access, Brake, Slowness};
 pub use self::links::{Tree, TreeEntry};
 pub use self::random::SimRandom;
 
@@ -70,12 +72,18 @@ pub struct SimFaults {
 /// The simulated disk. Clones are the same disk.
 #[derive(Clone)]
 pub struct SimDisk {
+    brake: Rc<Brake>,
     medium: Rc<RefCell<Medium>>,
 }
 
 impl SimDisk {
     pub fn new(seed: u64) -> Self {
-        Self { medium: Rc::new(RefCell::new(Medium::new(seed))) }
+        Self { medium: Rc::new(RefCell::new(Medium::new(seed))), brake: Rc::default() }
+    }
+
+    /// A handle to this disk whose operations wait for `brake`.
+    pub fn with_brake(&self, brake: &Rc<Brake>) -> Rc<dyn Disk> {
+        Rc::new(Self { medium: Rc::clone(&self.medium), brake: Rc::clone(brake) })
     }
 
     pub fn disk(&self) -> Rc<dyn Disk> {
@@ -150,6 +158,7 @@ impl SimDisk {
         action: impl FnOnce(&mut Medium) -> io::Result<T> + 'a,
     ) -> LocalBoxFuture<'a, io::Result<T>> {
         async move {
+            self.brake.pass(path, Access::Write).await;
             let result = self.medium.borrow_mut().at(path).and_then(action);
             pause(&self.medium).await;
             result
@@ -169,7 +178,8 @@ impl Disk for SimDisk {
         self.run_at(path, move |medium| {
             let inode = medium.open(path, mode.create_new)?;
             let (path, power_cuts) = (path.to_path_buf(), medium.power_cuts);
-            let file = SimFile { medium: Rc::clone(&self.medium), path, inode, power_cuts, mode };
+            let brake = Rc::clone(&self.brake);
+            let file = SimFile { brake, medium: Rc::clone(&self.medium), path, inode, power_cuts, mode };
             Ok(Rc::new(file) as Rc<dyn DiskFile>)
         })
     }
@@ -248,6 +258,7 @@ impl Disk for SimDisk {
 }
 
 struct SimFile {
+    brake: Rc<Brake>,
     medium: Rc<RefCell<Medium>>,
     /// The path at the time of opening.
     path: PathBuf,
@@ -273,6 +284,7 @@ impl DiskFile for SimFile {
             assert!(self.mode.write || self.mode.create_new, "write into a file opened for reading");
             let (write, delay) = self.medium(|medium| medium.begin_write(self.inode, position, buffer))?;
             polls(delay).await;
+            self.brake.pass(&self.path, Access::Write).await;
             let result = self.medium(|medium| medium.finish_write(write, self.mode.durable_writes));
             pause(&self.medium).await;
             result
@@ -281,11 +293,16 @@ impl DiskFile for SimFile {
     }
 
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {
-        async move { self.medium(|medium| medium.read(self.inode, position, len)) }.boxed_local()
+        async move {
+            self.brake.pass(&self.path, Access::Read).await;
+            self.medium(|medium| medium.read(self.inode, position, len))
+        }
+        .boxed_local()
     }
 
     fn fdatasync(&self) -> LocalBoxFuture<'_, io::Result<()>> {
         async move {
+            self.brake.pass(&self.path, Access::Write).await;
             let result = self.medium(|medium| medium.sync(self.inode));
             pause(&self.medium).await;
             result

@@ -8,6 +8,7 @@ mod losses;
 mod room;
 mod snapshots;
 mod split;
+pub(super) mod slow_drives;
 
 use thalweg_broker::partition::Partition;
 use thalweg_model::metadata::ClusterLevel;

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use futures::future::ready;
 
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_all, unblock};
 
 use super::loads::{NodeLoad, PartitionLoad, Space};
 use crate::controller::GROUP;
@@ -17,7 +17,8 @@ use crate::replicas::Replicas;
 pub(crate) async fn measure_load(core: &Rc<Core>) -> NodeLoad {
     let measured = core.cores().map(|id| core.on(id, |other| ready(measure_partitions(&other.replicas))));
     let partitions = join_all(measured).await.into_iter().flatten().flatten();
-    NodeLoad { space: space(&core.shared.config.log_dirs), partitions: partitions.collect() }
+    let dirs = core.shared.config.log_dirs.clone();
+    NodeLoad { space: unblock(move || space(&dirs)).await, partitions: partitions.collect() }
 }
 
 /// Omits empty partitions that have received no requests.
@@ -31,7 +32,7 @@ fn measure_partitions(replicas: &Replicas) -> Vec<PartitionLoad> {
     measured.filter(|load| load.size_bytes > 0 || load.requests > 0).collect()
 }
 
-/// Several directories may be on one device.
+/// Several directories may be on one device. Blocks.
 fn space(dirs: &[impl AsRef<Path>]) -> Space {
     let by_device = dirs.iter().filter_map(|dir| {
         let device = std::fs::metadata(dir).ok()?.dev();

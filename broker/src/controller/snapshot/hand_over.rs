@@ -11,8 +11,7 @@ use super::{Snapshot, SnapshotHost, capture, files_beside, reaches};
 use crate::controller::recovery::is_recovering;
 use crate::controller::{Controller, GROUP};
 use crate::errors::fatal;
-use crate::replication::forgetting;
-use crate::replication::snapshots;
+use crate::replication::{forgetting, snapshots};
 
 /// Why a transfer failed. The leader repeats it.
 #[derive(Debug, thiserror::Error)]

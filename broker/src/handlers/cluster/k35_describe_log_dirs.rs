@@ -19,7 +19,7 @@ use thalweg_protocol::messages::describe_log_dirs_response::{
 };
 use thalweg_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_all, unblock};
 
 use crate::dispatch::Context;
 use crate::handlers::topics;
@@ -53,7 +53,8 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
         let dir = StrBytes::from_string(absolute(dir).display().to_string());
         DescribeLogDirsResult::default().with_error_code(ErrorCode::KafkaStorageError.code()).with_log_dir(dir)
     });
-    let results = by_dir.into_iter().map(|(dir, replicas)| describe(&dir, replicas)).chain(offline);
+    let describe_all = move || by_dir.into_iter().map(|(dir, replicas)| describe(&dir, replicas)).collect::<Vec<_>>();
+    let results = unblock(describe_all).await.into_iter().chain(offline);
     DescribeLogDirsResponse::default().with_results(results.collect())
 }
 
@@ -81,6 +82,7 @@ pub(crate) fn absolute(dir: &Path) -> PathBuf {
     std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned())
 }
 
+/// Blocks.
 fn describe(dir: &Path, replicas: Replicas) -> DescribeLogDirsResult {
     let (code, total, free) = match rustix::fs::statvfs(dir) {
         Ok(space) => (ErrorCode::None, space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize),

@@ -48,7 +48,8 @@ pub fn closer_replica(core: &Core, partition: &Partition, reader: &Reader, from:
     }
     let matched = core.replicas.raft.borrow().matched(partition.group);
     let log = partition.log.borrow();
-    let candidates = closer.into_iter().map(NodeId).filter(|node| core.is_up(*node)).filter_map(|node| {
+    let is_fit = |node: &NodeId| core.is_up(*node) && !core.replicas.avoids(*node);
+    let candidates = closer.into_iter().map(NodeId).filter(is_fit).filter_map(|node| {
         let (_, index) = matched.iter().find(|(id, _)| *id == raft_id(node))?;
         log.is_held_up_to(from, *index).then_some((*index, node))
     });

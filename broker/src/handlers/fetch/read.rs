@@ -294,7 +294,8 @@ fn look_at(core: &Rc<Core>, item: &Item, order: &Order) -> Result<Found, ErrorCo
     partition.borrow_mut().watchers.add(&order.changes, item.slot);
     let (partition, wanted) = (partition.borrow(), &item.wanted);
     let believed = EpochCheck(LeaderEpoch(wanted.current_leader_epoch));
-    if order.reader.takes_any_replica {
+    // A follower on slow drives falls behind, so its consumers return to the leader.
+    if order.reader.takes_any_replica && !core.replicas.drives.borrow().own.stands_back {
         partition.check_replica(believed)?;
     } else {
         partition.check_leader(believed)?;

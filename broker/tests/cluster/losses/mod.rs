@@ -5,6 +5,7 @@ mod damaged_log;
 mod dead_drive;
 mod forgotten;
 mod full_node;
+mod hanging_drive;
 mod last_resort;
 mod lost_lines;
 mod lost_majority;

@@ -1,0 +1,99 @@
+//! A drive stops completing writes, without an error. The simulation checks the deadline, crawling drives and reads.
+
+use std::path::Path;
+
+use thalweg_testkit::{Broker, Cluster, FailingDrive, Options, eventually, have, scratch_dir, soon, try_operate};
+
+use crate::cluster::client::{create_topic, leader, producer, read, send};
+use crate::cluster::moves::reassign::reassign_topic;
+
+const TOPIC: &str = "hangs";
+
+fn options() -> Options {
+    Options::default()
+        .cores(2)
+        .property("thalweg.wal.file.bytes", 4 << 20)
+        .property("thalweg.balance.enable", false)
+        .property("leader.imbalance.check.interval.seconds", 1)
+}
+
+fn await_leader_1(cluster: &Cluster) {
+    soon(|| (leader(cluster.get(2).bootstrap(), TOPIC, 0, -1) == 1).then_some(()));
+}
+
+/// `setting` makes node 1 use the first directory, which hangs. The second is on a healthy drive.
+fn leaderships_leave_and_return(options: Options, setting: impl Fn(&Path, &Path) -> String) {
+    if !have("hanging-drive", FailingDrive::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let drive = FailingDrive::mount(dir.path());
+    let hanging_dir = drive.path().join("data");
+    let own = setting(&hanging_dir, &dir.path().join("healthy"));
+    let cluster = Cluster::start_with::<3>(options, |id| if id == 1 { vec![own.clone()] } else { Vec::new() });
+    let bootstrap = cluster.bootstrap();
+    let other = cluster.get(2).bootstrap();
+
+    create_topic(&bootstrap, TOPIC, 1, 3);
+    soon(|| (reassign_topic(cluster.get(2), TOPIC, Some(&[1, 2, 3])) == 0).then_some(()));
+    await_leader_1(&cluster);
+    let writer = producer(&bootstrap);
+    send(&writer, TOPIC, 0, "before");
+
+    let hang = drive.hang();
+    cluster.get(1).await_metric("thalweg_leaders", 0);
+    cluster.get(1).await_metric("thalweg_metadata_leader", 0);
+    send(&writer, TOPIC, 0, "during");
+    cluster.get(1).await_metric(&format!("thalweg_drive_stalled{{dir=\"{}\"}}", hanging_dir.display()), 1);
+    cluster.get(1).await_log("hangs or is very slow");
+    soon(|| try_operate(other, "cluster health").err());
+
+    drop(hang);
+    await_leader_1(&cluster);
+    send(&writer, TOPIC, 0, "after");
+    assert_eq!(read(&bootstrap, TOPIC, 0), ["before", "during", "after"]);
+    eventually(|| try_operate(other, "cluster health"));
+}
+
+#[test]
+fn a_node_whose_drive_hangs_leads_nothing_until_it_recovers() {
+    leaderships_leave_and_return(options(), |hanging, _| format!("log.dirs={}", hanging.display()));
+}
+
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn only_the_drive_of_the_write_ahead_log_hangs_under_write_caching() {
+    let options = options().property("thalweg.write.caching", true);
+    leaderships_leave_and_return(options, |hanging, _| format!("thalweg.wal.dir={}", hanging.display()));
+}
+
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn only_a_drive_without_a_write_ahead_log_hangs() {
+    let both = |hanging: &Path, healthy: &Path| format!("log.dirs={},{}", healthy.display(), hanging.display());
+    leaderships_leave_and_return(options().cores(1), both);
+}
+
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn a_sole_replica_keeps_serving_and_its_stop_does_not_wait_for_ever() {
+    if !have("hanging-drive", FailingDrive::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let drive = FailingDrive::mount(dir.path());
+    let mut broker = Broker::start(options().property("log.dirs", drive.path().join("data").display()));
+    create_topic(broker.bootstrap(), TOPIC, 1, 1);
+    send(&producer(broker.bootstrap()), TOPIC, 0, "before");
+
+    let hang = drive.hang();
+    soon(|| (broker.metric("thalweg_drive_stalled") == 1).then_some(()));
+    assert_eq!(leader(broker.bootstrap(), TOPIC, 0, -1), 1);
+    broker.signal(thalweg_testkit::Signal::Term);
+    soon(|| broker.log().contains("cannot stop cleanly").then_some(()));
+
+    drop(hang);
+    broker.kill9();
+    broker.restart();
+    assert_eq!(read(broker.bootstrap(), TOPIC, 0), ["before"]);
+}
