@@ -37,8 +37,8 @@ use uuid::Uuid;
 
 use super::clock::Reading;
 use super::coordinators::Shards;
-use super::disturbances::{Past, SnapshotFaults};
 use super::disturbances::slow_drives::ProcessDrives;
+use super::disturbances::{Past, SnapshotFaults};
 use super::faults::Fault;
 use super::model::{History, Model, Observation, Verdict, View};
 use super::network::{Answer, Envelope, Network, Payload};

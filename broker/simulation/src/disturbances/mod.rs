@@ -6,9 +6,9 @@ mod corruption;
 mod forgetting;
 mod losses;
 mod room;
+pub(super) mod slow_drives;
 mod snapshots;
 mod split;
-pub(super) mod slow_drives;
 
 use thalweg_broker::partition::Partition;
 use thalweg_model::metadata::ClusterLevel;
