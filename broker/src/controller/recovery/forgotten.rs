@@ -38,7 +38,13 @@ async fn keep_sole_copy(host: impl MetadataHost) {
     if host.settings().rpc_listener.is_some() {
         host.sleep(PEERS_TIME).await;
     }
+
     while has_forgotten(&host, GROUP) && lifecycle::is_sole_voter(&host, GROUP) {
+        // Learners have the metadata too, and a recovery makes them discard it. Only an operator may choose that.
+        if host.replicas().gate.witness().is_some_and(|witness| witness.has_peers()) {
+            tracing::warn!("peers may have more of the metadata: `thalweg cluster recover --metadata` compares them");
+            return;
+        }
         if let Err(why) = keep_here(&host).await {
             tracing::warn!("cannot continue from what is left of the metadata: {why}");
         }

@@ -88,6 +88,11 @@ impl Witness {
         peers.memory.peers.keys().copied().filter(|node| !peers.confirming.contains(&NodeId(*node))).collect()
     }
 
+    /// Whether this node remembers another member of its cluster.
+    pub fn has_peers(&self) -> bool {
+        !self.peers().memory.peers.is_empty()
+    }
+
     pub(super) fn note_durable(&self, core: usize, durable: WalSequence) {
         if let Some(sequence) = self.sequences.get(core) {
             sequence.store(durable.0, Ordering::Relaxed);

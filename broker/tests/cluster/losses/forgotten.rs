@@ -41,6 +41,12 @@ fn await_health(node: &Broker) {
     eventually(|| try_operate(node.bootstrap(), "cluster health").map_err(|error| error + &node.log_tail()));
 }
 
+/// Waits until the node has stored what it has seen of this peer.
+fn await_memory_of(node: &Broker, peer: i32) {
+    let file = node.data_dir().join("thalweg/peers");
+    soon(|| fs::read_to_string(&file).ok().filter(|text| text.contains(&format!("\"{peer}\":"))));
+}
+
 fn wal(node: &Broker, core: usize) -> PathBuf {
     node.data_dir().join(format!("thalweg/core-{core}/wal"))
 }
@@ -105,9 +111,8 @@ fn a_node_from_an_older_copy_elects_no_stale_peer() {
     let mut cluster = Cluster::start::<3>(options());
     let older = scratch_dir();
     fill(&cluster.bootstrap(), 3);
-    let memory = cluster.get(2).data_dir().join("thalweg/peers");
-    let knows_both = |text: String| text.contains("\"1\":") && text.contains("\"3\":");
-    soon(|| fs::read_to_string(&memory).is_ok_and(knows_both).then_some(()));
+    await_memory_of(cluster.get(2), 1);
+    await_memory_of(cluster.get(2), 3);
 
     cluster.node(3).stop();
     cluster.node(2).stop();
@@ -206,4 +211,26 @@ fn a_partition_with_one_replica_stops_its_node_until_the_loss_is_accepted() {
     write(node.bootstrap(), "late");
     assert_values(node.bootstrap(), &["early", "late"]);
     await_health(node);
+}
+
+#[test]
+fn a_sole_voter_that_has_forgotten_does_not_outlive_the_metadata_of_its_peers() {
+    let mut cluster = Cluster::start::<1>(options());
+    cluster.prepare_another().spawn();
+    cluster.await_ready();
+    fill(&cluster.bootstrap(), 2);
+    await_memory_of(cluster.get(1), 2);
+
+    cluster.node(1).kill9();
+    remove_wals(cluster.get(1));
+    accept_loss(cluster.get(1));
+    cluster.node(1).spawn();
+    cluster.get(1).await_log("peers may have more of the metadata");
+
+    let second = cluster.get(2).bootstrap();
+    eventually(|| try_operate(second, "cluster recover --metadata --keep 2 --execute"));
+    for topic in TOPICS {
+        eventually(|| try_operate(second, &format!("cluster recover {topic}:0 --keep 2 --execute")));
+    }
+    assert_values(second, &["early"]);
 }
