@@ -223,7 +223,9 @@ impl Core {
         let Some(question) = Question::from_request(request) else {
             return PeerResponse::Refused("unknown or malformed request".to_owned());
         };
-        if !self.shared.generations.accepts(question.subject(), sender) {
+        // `recovery::hear` must first pardon the kept node.
+        let is_early = matches!(question, Question::Runs { .. }) && sender > self.shared.generations.heard();
+        if is_early || !self.shared.generations.accepts(question.subject(), sender) {
             return PeerResponse::Busy;
         }
         let reply = Rc::clone(self).answer_question(question).await;

@@ -50,6 +50,12 @@ pub trait MetadataHost: ReplicaHost {
 
 /// Records a peer's generation.
 pub fn hear(host: &impl MetadataHost, generation: Generation) {
+    if generation > host.generations().own()
+        && let Some(witness) = host.replicas().gate.witness()
+    {
+        witness.pardon(NodeId(generation.node));
+    }
+
     if host.generations().hear(generation)
         && host.generations().is_outlived()
         && let Some(controller) = host.metadata_controller()

@@ -107,6 +107,14 @@ impl Memory {
         Ok(())
     }
 
+    /// Takes the peer's next account as it is. Runs count from 1, so none claims run 0.
+    pub(super) fn pardon(&mut self, node: i32) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.last.number = 0;
+            peer.former_directories.clear();
+        }
+    }
+
     pub(super) fn differs_only_in_progress(&self, other: &Self) -> bool {
         let id = |peer: &Peer| peer.last.id;
         self.place == other.place && self.peers.values().map(id).eq(other.peers.values().map(id))

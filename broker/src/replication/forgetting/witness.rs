@@ -74,6 +74,11 @@ impl Witness {
         self.peers().memory.hear(node.0, runs)
     }
 
+    /// An operator has continued the cluster from this peer's files, whatever their age.
+    pub fn pardon(&self, node: NodeId) {
+        self.peers().memory.pardon(node.0);
+    }
+
     /// A peer's proof that this node has forgotten.
     pub fn proof(&self) -> Option<&str> {
         self.proof.get().map(String::as_str)

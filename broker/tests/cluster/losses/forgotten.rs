@@ -234,3 +234,34 @@ fn a_sole_voter_that_has_forgotten_does_not_outlive_the_metadata_of_its_peers() 
     }
     assert_values(second, &["early"]);
 }
+
+#[test]
+fn returning_nodes_do_not_undo_a_recovery_from_an_accepted_copy() {
+    let mut cluster = Cluster::start::<3>(options());
+    let older = scratch_dir();
+    let first = cluster.get(1).bootstrap().to_owned();
+    fill(&first, 3);
+    await_health(cluster.get(1));
+    await_memory_of(cluster.get(1), 2);
+    cluster.node(1).stop();
+    copy(&cluster.get(1).data_dir(), older.path());
+    cluster.node(1).restart();
+    let seen = || fs::read_to_string(cluster.get(2).data_dir().join("thalweg/peers")).unwrap();
+    soon(|| seen().contains("\"1\":{\"last\":{\"number\":2").then_some(()));
+
+    cluster.nodes.iter_mut().for_each(Broker::kill9);
+    copy(older.path(), &cluster.get(1).data_dir());
+    accept_loss(cluster.get(1));
+    cluster.node(1).spawn();
+    eventually(|| try_operate(&first, "cluster recover --metadata --keep 1 --execute"));
+    for topic in TOPICS {
+        eventually(|| try_operate(&first, &format!("cluster recover {topic}:0 --keep 1 --execute")));
+    }
+    write(&first, "late");
+
+    cluster.node(2).spawn();
+    cluster.node(3).spawn();
+    cluster.await_ready();
+    await_health(cluster.get(1));
+    assert_values(&first, &["early", "late"]);
+}
