@@ -74,5 +74,7 @@ async fn cut_log(host: &impl SnapshotHost, start: KafkaOffset) -> Result<(), Sto
     let Some(log) = host.store().log(GROUP) else { return Ok(()) };
     // `start` is committed, so this can fail only harmlessly: a log replaced meanwhile starts later.
     let _ = host.store().persist_log_start(GROUP, start);
+    // Without its write-ahead log, an earlier checkpoint would need the deleted segments and reach no snapshot.
+    host.store().checkpoint().await?;
     host.store().check_retention_of(&log, host.timestamp()).await
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use thalweg_testkit::{Broker, Cluster, Options, eventually, scratch_dir, soon, try_operate};
 
 use crate::cluster::client::{create_topic, leader, producer, read, send};
+use crate::cluster::metadata::{create_many, is_cut};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
 
 /// One on each core.
@@ -264,4 +265,25 @@ fn returning_nodes_do_not_undo_a_recovery_from_an_accepted_copy() {
     cluster.await_ready();
     await_health(cluster.get(1));
     assert_values(&first, &["early", "late"]);
+}
+
+#[test]
+fn metadata_whose_log_was_cut_outlasts_the_write_ahead_log() {
+    let options = options().property("metadata.log.max.record.bytes.between.snapshots", 4096);
+    let mut node = Broker::start(options.property("log.segment.delete.delay.ms", 0));
+    fill(node.bootstrap(), 1);
+    node.stop();
+    node.restart();
+    let mut numbers = 0..;
+    soon(|| {
+        create_many(node.bootstrap(), numbers.by_ref().take(10).map(|number| format!("filler-{number}")));
+        is_cut(&node).then_some(())
+    });
+
+    node.kill9();
+    remove_wals(&node);
+    accept_loss(&node);
+    node.restart();
+    assert_values(node.bootstrap(), &["early"]);
+    try_operate(node.bootstrap(), "topic describe filler-0").unwrap();
 }
