@@ -13,6 +13,7 @@ use super::path_file;
 use super::wal_choice::{Candidate, Owner, choose};
 use crate::error::StorageError;
 use crate::io::{Disk, Links, Lock, PlantedBug};
+use crate::log::forgotten::is_lost;
 use crate::log::remove_dir;
 use crate::store::{Lost, rehome};
 
@@ -150,7 +151,9 @@ impl WalDirs {
         for log in before.values().filter(|log| has_prefix(log) && !after.contains(*log)) {
             // The rehoming has put its records into checkpoints.
             assert!(self.is_writable(log), "{} is not this node's", log.display());
-            remove_dir(files.disk, log).await?;
+            if !files.named(log, "").await?.iter().any(|file| is_lost(file)) {
+                remove_dir(files.disk, log).await?;
+            }
             self.held.remove(log);
         }
 

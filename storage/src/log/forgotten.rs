@@ -16,6 +16,10 @@ use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 pub(crate) const LOST_SUFFIX: &str = "lost";
 const READ_BYTES: usize = 256 << 10;
 
+pub(crate) fn is_lost(file: &Path) -> bool {
+    file.extension().is_some_and(|suffix| suffix == LOST_SUFFIX)
+}
+
 impl LogDescriptor {
     /// The `votes_from` of a log that may lack any vote and any entry. No commit index reaches it.
     pub const NEVER_VOTES: RaftIndex = RaftIndex(u64::MAX);

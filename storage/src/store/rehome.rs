@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::checkpoint_file::CheckpointWriter;
 use super::cores::{
-    LostCores, REBUILD_ADVICE, core_dir, find_cores, find_missing, note_count, parse_count, write_count,
+    LostCores, REBUILD_ADVICE, core_dir, find_cores, find_missing, names_in, note_count, parse_count, write_count,
 };
 use super::open::{FirstPass, Replay, Replayed};
 use super::returned::{forget_taken, take_wanted};
@@ -21,6 +21,7 @@ use super::{Owners, StoreConfig};
 use crate::dirs::{Renames, commit_paths, record_paths, stage_paths};
 use crate::error::StorageError;
 use crate::io::{Disk, PlantedBug};
+use crate::log::forgotten::is_lost;
 use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogRef, remove_dir, sync_files};
 use crate::types::WalSequence;
 use crate::wal::{Wal, WalConfig};
@@ -228,10 +229,27 @@ pub(super) async fn staged_cores(disk: &dyn Disk, staging: &Path) -> Result<Opti
     }
 }
 
+/// Moves a write-ahead log, or its link, out of its core's directory if a salvage has left files there.
+async fn keep_lost_files(disk: &dyn Disk, core: &Path) -> Result<(), StorageError> {
+    let wal = core.join("wal");
+    if !names_in(disk, &wal).await?.iter().any(|name| is_lost(name)) {
+        return Ok(());
+    }
+
+    let parent = core.parent().unwrap_or(core);
+    let taken = names_in(disk, parent).await?;
+    let mut names = (0..=taken.len()).map(|number| PathBuf::from(format!("wal-{number}.lost")));
+    let kept = parent.join(names.find(|name| !taken.contains(name)).unwrap_or_default());
+    tracing::warn!(dir = %kept.display(), "the files with records that cannot be replayed move here");
+    disk.rename(&wal, &kept).await.map_err(StorageError::io("rename", &wal))?;
+    disk.sync_dir(parent).await.map_err(StorageError::sync(parent))
+}
+
 /// Replaces the cores' directories with the staged state, if the marker exists. May be interrupted and repeated.
 async fn install_staged(disk: &dyn Disk, staging: &Path, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
     let Some(cores) = staged_cores(disk, staging).await? else { return remove_dir(disk, staging).await };
     for (_, dir) in find_cores(disk, log_dirs).await? {
+        keep_lost_files(disk, &dir).await?;
         remove_dir(disk, &dir).await?;
         let parent = dir.parent().unwrap_or(&dir);
         disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;

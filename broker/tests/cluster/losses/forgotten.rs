@@ -287,3 +287,26 @@ fn metadata_whose_log_was_cut_outlasts_the_write_ahead_log() {
     assert_values(node.bootstrap(), &["early"]);
     try_operate(node.bootstrap(), "topic describe filler-0").unwrap();
 }
+
+#[test]
+fn unreadable_files_of_a_write_ahead_log_outlast_a_change_of_the_cores() {
+    let mut node = Broker::start(options().cores(1));
+    fill(node.bootstrap(), 1);
+    node.stop();
+    node.restart();
+    ["rotten", "stranded", "last"].iter().for_each(|value| write(node.bootstrap(), value));
+    node.kill9();
+    for file in fs::read_dir(wal(&node, 0)).unwrap().map(|entry| entry.unwrap().path()) {
+        let mut bytes = fs::read(&file).unwrap();
+        if let Some(at) = bytes.windows(6).position(|window| window == b"rotten") {
+            bytes[at] ^= 1;
+            fs::write(file, bytes).unwrap();
+        }
+    }
+
+    node.options_mut().cores = Some(2);
+    accept_loss(&node);
+    node.restart();
+    let search = Command::new("grep").args(["-rq", "--include=*.lost", "stranded"]).arg(node.data_dir()).status();
+    assert!(search.unwrap().success(), "{}", node.log_tail());
+}
