@@ -295,7 +295,7 @@ fn look_at(core: &Rc<Core>, item: &Item, order: &Order) -> Result<Found, ErrorCo
     let (partition, wanted) = (partition.borrow(), &item.wanted);
     let believed = EpochCheck(LeaderEpoch(wanted.current_leader_epoch));
     // A follower on slow drives falls behind, so its consumers return to the leader.
-    if order.reader.takes_any_replica && !core.replicas.drives.borrow().own.stands_back {
+    if order.reader.takes_any_replica && !core.replicas.drives.borrow().refuses_consumers {
         partition.check_replica(believed)?;
     } else {
         partition.check_leader(believed)?;

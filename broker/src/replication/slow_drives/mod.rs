@@ -14,6 +14,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::CoreId;
+use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
 use thalweg_raft::node_id;
 use thalweg_raft_types::GroupId;
@@ -91,7 +92,7 @@ pub async fn run_hand_over(host: impl DriveHost, core: CoreId, backlogs: Vec<Rc<
     let mut retries = BTreeMap::new();
     loop {
         host.sleep(ROUND_INTERVAL).await;
-        let outlook = host.with_watch(|watch| {
+        let mut outlook = host.with_watch(|watch| {
             watch.note_operation_ages(core, backlogs.iter().map(|backlog| ROUND_INTERVAL * backlog.look()));
             watch.outlook(host.instant())
         });
@@ -102,7 +103,18 @@ pub async fn run_hand_over(host: impl DriveHost, core: CoreId, backlogs: Vec<Rc<
             retries.clear();
         }
 
+        // A leader of an older release redirects consumers even to a node that stands back.
+        let is_heeded = host.metadata().level >= ClusterLevel::IDENTITIES;
+        let refuses_consumers = if is_heeded { outlook.own.stands_back } else { outlook.own.delay.hangs() };
+        outlook.refuses_consumers = refuses_consumers;
+
         let before = replicas.drives.replace(outlook);
+        if refuses_consumers && !before.refuses_consumers {
+            // A fetch session looks only at partitions that change, and none does on a hanging drive.
+            for group in replicas.groups_where(|partition| !partition.leads()) {
+                replicas.with(group, |partition| partition.watchers.wake());
+            }
+        }
         if before.peers_standing_back.iter().any(|node| !replicas.avoids(*node)) {
             host.peer_recovered();
         }

@@ -42,6 +42,8 @@ pub enum PeerDrives {
 #[derive(Clone, Default, Debug)]
 pub struct Outlook {
     pub own: DriveReport,
+    /// This core's followers send their consumers to the leaders.
+    pub refuses_consumers: bool,
     /// Only the peers with a current report.
     pub(super) peers: BTreeMap<NodeId, PeerDrives>,
     pub(super) peers_standing_back: Vec<NodeId>,
