@@ -316,8 +316,8 @@ impl Config {
             cores: self.cores,
             wal_files_per_core: self.wal_files_max,
             listeners_and_locks: self.listeners.len()
-                + self.log_dirs.len()
-                + if self.wal_dir.is_some() { self.cores } else { 0 },
+                + 2 * self.log_dirs.len()
+                + if self.wal_dir.is_some() { self.cores + 1 } else { 0 },
             has_peers: self.rpc_listener.is_some(),
             has_registry: self.registry.listener.is_some(),
             has_console: self.console.listener.is_some(),

@@ -6,6 +6,8 @@ use super::{PEER_HANDSHAKES_MAX, PEER_STRANGERS_MAX, QUOTA_CONNECTIONS_HELD_MAX,
 const PROCESS_FILES: usize = 48;
 /// A core's ring, its duplicate for messages, and its eventfd.
 const REACTOR_FILES: usize = 3;
+/// A core's records of its reach, on up to two drives.
+const REACH_FILES: usize = 2;
 /// A service's connection is a socket pair, and may be relayed to a peer.
 const FILES_PER_SERVICE_CONNECTION: usize = 3;
 
@@ -21,7 +23,7 @@ const STORE_CONNECTIONS_MAX: usize = 1024;
 pub struct FileNeeds {
     pub cores: usize,
     pub wal_files_per_core: usize,
-    /// Kafka listeners and locked directories.
+    /// Kafka listeners, locked directories, and the files that time the drives.
     pub listeners_and_locks: usize,
     pub has_peers: bool,
     pub has_registry: bool,
@@ -32,7 +34,7 @@ pub struct FileNeeds {
 impl FileNeeds {
     /// The descriptors that stay open whatever the load.
     pub const fn fixed(&self) -> usize {
-        PROCESS_FILES + self.listeners_and_locks + self.cores * (REACTOR_FILES + self.wal_files_per_core)
+        PROCESS_FILES + self.listeners_and_locks + self.cores * (REACTOR_FILES + REACH_FILES + self.wal_files_per_core)
     }
 }
 
