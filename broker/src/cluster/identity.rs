@@ -70,7 +70,8 @@ impl ClusterIdentity {
     /// The initial voters and learners of the controller's group on this node. A node that joined starts as a learner,
     /// even if its id belonged to a founder.
     pub fn first_members(&self, node: NodeId) -> (Vec<u64>, Vec<u64>) {
-        let joined = self.joined_at > 0;
+        // A group needs a voter, so a sole founder stays one. Its `votes_from` holds it back, as in a partition.
+        let joined = self.joined_at > 0 && self.founders.iter().any(|one| one.node_id != node.0);
         let founders = self.founders.iter().map(|one| NodeId(one.node_id));
         let voters = founders.filter(|one| !joined || *one != node).map(raft_id).collect();
         (voters, if joined { vec![raft_id(node)] } else { Vec::new() })

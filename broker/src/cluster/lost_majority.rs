@@ -79,7 +79,9 @@ impl MetadataHost for Rc<Core> {
     async fn ask_to_join(&self, wanted: Generation) -> Option<Lineage> {
         let me = self.shared.hello();
         let directory = &self.shared.directory;
-        let known = directory.nodes().into_iter().filter_map(|node| HostPort::parse(&directory.get(node)?).ok());
+        // Metadata that has forgotten may lack all of the present nodes.
+        let nodes = directory.nodes().into_iter().chain(self.peers.live());
+        let known = nodes.filter_map(|node| HostPort::parse(&directory.get(node)?).ok());
         let all: BTreeSet<String> =
             known.chain(self.shared.config.bootstrap_servers.clone()).map(|server| server.to_string()).collect();
         let others = all.into_iter().filter(|server| *server != me.address);

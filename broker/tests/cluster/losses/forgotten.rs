@@ -234,6 +234,7 @@ fn a_sole_voter_that_has_forgotten_does_not_outlive_the_metadata_of_its_peers() 
         eventually(|| try_operate(second, &format!("cluster recover {topic}:0 --keep 2 --execute")));
     }
     assert_values(second, &["early"]);
+    await_health(cluster.get(2));
 }
 
 #[test]
