@@ -125,8 +125,8 @@ pub fn failure_advice(config: &Config, core: usize, error: &StorageError) -> Str
         );
     }
     format!(
-        "; to continue without it, move {dir} away and start again: this core's replicas are then rebuilt from other \
-         nodes, and partitions without another replica are lost"
+        "; to continue with what is left, run the same command once with --accept-data-loss. If you move {dir} away \
+         and start again instead, partitions without another replica are lost"
     )
 }
 
