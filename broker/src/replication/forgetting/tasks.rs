@@ -27,14 +27,15 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Records how far this core's write-ahead log reaches.
 pub async fn keep_reach(host: impl ReplicaHost, core: usize, mut writer: ReachWriter) {
     let Some(witness) = host.replicas().gate.witness() else { return };
-    let mut counted_version = None;
+    let mut counted_state = None;
     let mut has_sole_partitions = None;
 
     loop {
         witness.note_durable(core, host.store().wal().durable());
 
-        let version = host.metadata().version;
-        if host.replicas().is_reconciled() && counted_version.replace(version) != Some(version) {
+        // A migration changes the replicas of two cores, and not the metadata.
+        let state = (host.metadata().version, host.replicas().partitions.borrow().len());
+        if host.replicas().is_reconciled() && counted_state.replace(state) != Some(state) {
             has_sole_partitions = Some(sole_copies(&host, &host.metadata()).next().is_some());
         }
         let has_sole_metadata = lifecycle::is_sole_voter(&host, GroupId::CONTROLLER);
