@@ -38,7 +38,7 @@ impl<S: Kind> ShardHost<S> for Rc<Core> {
     }
 
     fn read_memory(&self) -> Option<&thalweg_reactor::Budget> {
-        Some(&self.budgets.reads.local)
+        Some(&self.budgets.reads.shards)
     }
 
     fn partition_of(&self, hosted: &Hosted<S>) -> Option<PartitionRef> {

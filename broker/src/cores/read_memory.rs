@@ -9,22 +9,25 @@ const SEARCH_STEP_BYTES: usize = 64 << 10;
 
 /// Owned by the core that reads.
 pub(crate) struct ReadMemory {
-    pub(crate) local: Budget,
+    /// Apart from searches, which a hanging drive can hold up for good.
+    pub(crate) shards: Budget,
+    local: Budget,
     /// For logs that begin in the remote store, so that a slow store delays no other read.
     tiered: Budget,
 }
 
 impl ReadMemory {
     pub(super) fn new(total_bytes: usize) -> Self {
-        Self { local: Budget::new(total_bytes / 2), tiered: Budget::new(total_bytes / 2) }
+        let part = || Budget::new(total_bytes / 3);
+        Self { shards: part(), local: part(), tiered: part() }
     }
 
     pub(crate) fn used_bytes(&self) -> usize {
-        self.local.used_bytes() + self.tiered.used_bytes()
+        self.shards.used_bytes() + self.local.used_bytes() + self.tiered.used_bytes()
     }
 
     pub(crate) fn total_bytes(&self) -> usize {
-        self.local.total_bytes() + self.tiered.total_bytes()
+        self.shards.total_bytes() + self.local.total_bytes() + self.tiered.total_bytes()
     }
 
     /// Waits for the memory of a search through the partition's batches.
