@@ -56,7 +56,7 @@ fn fields(output: &str) -> BTreeSet<String> {
     fn walk(path: &str, value: &Value, found: &mut BTreeSet<String>) {
         let kind = match value {
             Value::Object(fields) => {
-                return fields.iter().for_each(|(key, it)| walk(&format!("{path}.{key}"), it, found));
+                return fields.iter().for_each(|(key, it)| walk(&format!("{path}.{}", name_of(key)), it, found));
             }
             Value::Array(items) => return items.iter().for_each(|item| walk(&format!("{path}[]"), item, found)),
             Value::Null => return,
@@ -69,6 +69,12 @@ fn fields(output: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     serde_json::Deserializer::from_str(output).into_iter().for_each(|value| walk("", &value.unwrap(), &mut found));
     found
+}
+
+/// A key that is a directory or a version is a value, and differs between two runs.
+fn name_of(key: &str) -> &str {
+    let is_version = key.split('.').count() == 3 && key.split('.').all(|part| part.parse::<u32>().is_ok());
+    if key.starts_with('/') || is_version { "*" } else { key }
 }
 
 fn assert_kept(what: &str, before: &BTreeSet<String>, now: &BTreeSet<String>) {
