@@ -233,8 +233,8 @@ fn a_sole_voter_that_has_forgotten_does_not_outlive_the_metadata_of_its_peers() 
     for topic in TOPICS {
         eventually(|| try_operate(second, &format!("cluster recover {topic}:0 --keep 2 --execute")));
     }
-    assert_values(second, &["early"]);
     await_health(cluster.get(2));
+    assert_values(second, &["early"]);
 }
 
 #[test]
@@ -258,6 +258,7 @@ fn returning_nodes_do_not_undo_a_recovery_from_an_accepted_copy() {
     eventually(|| try_operate(&first, "cluster recover --metadata --keep 1 --execute"));
     for topic in TOPICS {
         eventually(|| try_operate(&first, &format!("cluster recover {topic}:0 --keep 1 --execute")));
+        eventually(|| try_operate(&first, &format!("topic alter {topic} --set min.insync.replicas=1")));
     }
     write(&first, "late");
 

@@ -2,10 +2,12 @@
 
 use std::path::Path;
 
+use thalweg_protocol::ErrorCode;
 use thalweg_testkit::{Broker, Cluster, FailingDrive, Options, eventually, have, scratch_dir, soon, try_operate};
 
 use crate::cluster::client::{create_topic, leader, producer, read, send};
 use crate::cluster::moves::reassign::reassign_topic;
+use crate::fetches::consumer::Consumer;
 
 const TOPIC: &str = "hangs";
 
@@ -39,6 +41,7 @@ fn leaderships_leave_and_return(options: Options, setting: impl Fn(&Path, &Path)
     await_leader_1(&cluster);
     let writer = producer(&bootstrap);
     send(&writer, TOPIC, 0, "before");
+    let mut session = Consumer::new(cluster.get(1).bootstrap(), TOPIC, 1).idle();
 
     let hang = drive.hang();
     cluster.get(1).await_metric("thalweg_leaders", 0);
@@ -47,6 +50,8 @@ fn leaderships_leave_and_return(options: Options, setting: impl Fn(&Path, &Path)
     cluster.get(1).await_metric(&format!("thalweg_drive_stalled{{dir=\"{}\"}}", hanging_dir.display()), 1);
     cluster.get(1).await_log("hangs or is very slow");
     soon(|| try_operate(other, "cluster health").err());
+    let refusal = ErrorCode::NotLeaderOrFollower.code();
+    soon(|| session.fetch(100).into_values().find(|partition| partition.error_code == refusal));
 
     drop(hang);
     await_leader_1(&cluster);
