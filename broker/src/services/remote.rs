@@ -8,7 +8,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::remote::{StoreReply, StoreRequest};
-use thalweg_reactor::{join_all, spawn};
+use thalweg_reactor::{join_all, spawn, yield_now};
 use thalweg_remote::service::Job;
 use thalweg_remote::{Error, Inventory};
 use thalweg_storage::log::{LogRef, Warmth, warm_up};
@@ -84,6 +84,8 @@ pub(crate) fn awaits_store(core: &Rc<Core>, log: &LogRef, from: KafkaOffset) -> 
         Warmth::Cold(load) => {
             let (core, group) = (Rc::clone(core), log.borrow().group());
             let task = async move {
+                // The caller has borrowed the partition, and the store may respond before the load first waits.
+                yield_now().await;
                 load.await;
                 core.with_partition(group, |partition| partition.watchers.wake());
             };

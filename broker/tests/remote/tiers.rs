@@ -1,6 +1,8 @@
 //! Tiered topics, as their clients see them.
 
-use thalweg_testkit::{ObjectStore, Server, eventually, scratch_dir};
+use std::process::Command;
+
+use thalweg_testkit::{Need, ObjectStore, Server, eventually, have, scratch_dir};
 
 use super::*;
 use crate::links::site::{send, transact};
@@ -163,4 +165,37 @@ fn a_share_group_reads_from_the_store() {
         offsets.extend(member.fetch(500, 500, &[]).into_iter().flat_map(|it| it.delivered).map(|it| it.offset));
         offsets.clone()
     });
+}
+
+/// Puts all threads on one CPU, where any other thread preempts a core.
+fn let_other_threads_overtake_the_cores(node: &Broker) {
+    let run = |command: &mut Command| command.output().unwrap().status.success();
+    let cpu = rustix::thread::sched_getcpu().to_string();
+    for task in std::fs::read_dir(format!("/proc/{}/task", node.pid())).unwrap().flatten() {
+        let is_core = std::fs::read_to_string(task.path().join("comm")).is_ok_and(|name| name.starts_with("core-"));
+        // A worker may have ended meanwhile.
+        let is_pinned = run(Command::new("taskset").args(["--cpu-list", "--pid", &cpu]).arg(task.file_name()));
+        assert!(is_pinned || !is_core);
+        if !is_core {
+            run(Command::new("chrt").args(["--fifo", "--pid", "1"]).arg(task.file_name()));
+        }
+    }
+}
+
+#[test]
+fn the_store_may_respond_before_a_fetch_waits_for_it() {
+    if !have("priorities", &[Need::tool(&["chrt", "--fifo", "1", "true"], "util-linux, with real-time priorities")]) {
+        return;
+    }
+    let dir = scratch_dir();
+    let (mut node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    site.run(&format!("topic create orders {TIERED} {FOREVER}"));
+    fill(&site, "orders", 0..200);
+    await_local_start(&site, "orders", 170);
+    node.stop();
+    node.restart();
+
+    let_other_threads_overtake_the_cores(&node);
+    assert_eq!(site.read("orders", 0), values(0..200));
+    node.stop();
 }
