@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use thalweg_testkit::{Broker, Cluster, ControlGroup, Options, Program, Signal, Verifier};
-use thalweg_testkit::{eventually, operate, skip, try_operate};
+use thalweg_testkit::{eventually, operate, skip, soon, try_operate};
 
 const BUDGETS: [(&str, u64); 3] = [
     ("thalweg.memory.bytes", 64 << 20),
@@ -82,6 +82,8 @@ fn roll_under_load(outages: &[Outage]) {
     operate(&cluster.bootstrap(), "topic create bulk -p 200 -r 3");
     operate(&cluster.bootstrap(), "topic create verified -p 6 -r 3");
     let verifier = Verifier::start(&cluster.bootstrap(), "verified");
+    // Its start needs every leader.
+    soon(|| cluster.nodes.iter().find(|node| node.metric("thalweg_produced_batches_total") > 50));
 
     for (outage, away) in outages.iter().zip((1..=3_usize).cycle()) {
         match outage {
