@@ -132,7 +132,8 @@ fn copy_first_wal(dir: &Path, to: &Path) -> PathBuf {
     let cores = fs::read_dir(dir.join("thalweg")).unwrap().map(|core| core.unwrap().path().join("wal"));
     let files = cores.filter(|wal| wal.is_dir()).flat_map(|wal| fs::read_dir(wal).unwrap());
     let number = |name: &Path| name.file_name().unwrap().to_owned();
-    for file in files.map(|file| file.unwrap().path()) {
+    let is_log = |file: &PathBuf| file.extension().is_some_and(|suffix| suffix == "wal");
+    for file in files.map(|file| file.unwrap().path()).filter(is_log) {
         let copy = to.join(number(&file));
         fs::copy(&file, &copy).unwrap();
         let blocks = log(&["dump", copy.to_str().unwrap(), "--json"]).ok().matches("\"what\":\"block\"").count();
