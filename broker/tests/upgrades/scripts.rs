@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use thalweg_testkit::{Broker, scratch_dir};
+use thalweg_testkit::{Broker, eventually, scratch_dir};
 
 use super::{Ran, Release, for_each_release};
 
@@ -32,8 +32,9 @@ struct Played {
     settings: BTreeSet<String>,
 }
 
-/// Runs the steps of `script` with one release's command line against a fresh broker of another.
-fn play(script: &Release, commands: &Release, server: &Release) -> Played {
+/// Runs the steps of `script` with one release's command line against a fresh broker of another. The broker must
+/// then have `metrics`.
+fn play(script: &Release, commands: &Release, server: &Release, metrics: &BTreeSet<String>) -> Played {
     let store = scratch_dir();
     let options = if script.has_services() { server.options_with_services(store.path()) } else { server.options() };
     let options = options.property("super.users", "User:ANONYMOUS");
@@ -48,7 +49,13 @@ fn play(script: &Release, commands: &Release, server: &Release) -> Played {
         assert_eq!(ran.code, Some(code), "thalweg {}, thalwegd {}: {line}: {ran:?}", commands.version, server.version);
         results.push(ran);
     }
-    Played { results, metrics: metric_names(&broker), settings: setting_names(&broker) }
+
+    // A scrape reuses a measurement of the groups for up to 10 s.
+    let metrics = eventually(|| {
+        let found = metric_names(&broker);
+        if found.is_superset(metrics) { Ok(found) } else { Err(format!("metrics are gone: {:?}", metrics - &found)) }
+    });
+    Played { results, metrics, settings: setting_names(&broker) }
 }
 
 /// Each field's path and type, over all JSON documents of an output.
@@ -101,9 +108,9 @@ fn setting_names(broker: &Broker) -> BTreeSet<String> {
 fn an_old_script_gets_the_same_results() {
     for_each_release(|release| {
         let (steps, current) = (steps(release), Release::current());
-        let before = play(release, release, release);
+        let before = play(release, release, release, &BTreeSet::new());
         for (commands, server) in [(&current, &current), (release, &current), (&current, release)] {
-            let now = play(release, commands, server);
+            let now = play(release, commands, server, &before.metrics);
             for ((step, expected), found) in steps.iter().zip(&before.results).zip(now.results) {
                 let what = format!("thalweg {}, thalwegd {}: {}", commands.version, server.version, step.line);
                 match step.comparison {
