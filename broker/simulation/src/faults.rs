@@ -29,7 +29,7 @@ pub(super) enum Fault {
     UnaskedPeers,
     /// A host from copied files votes as soon as one peer has no objection.
     TrustedCopies,
-    /// What is left of a log that has forgotten still votes.
+    /// The remains of a log that has forgotten still vote.
     VotingRemains,
     /// A start does not wait for the writes that the previous process left in flight.
     LateWrites,

@@ -35,7 +35,7 @@ const STREAM: u64 = 0x0046_f026_e771;
 /// Enough for an election, or for a peer to hear and store a host's progress.
 const PHASE_ROUNDS: usize = 60;
 
-/// What has happened to a host's files.
+/// The history of a host's files.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Past {
     /// An accident has made it forget.

@@ -72,7 +72,7 @@ pub enum Contradiction {
     FormerDirectory,
 }
 
-/// What this node has seen of its peers.
+/// This node's memory of its peers' runs.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub(super) struct Memory {
     /// Identifies this node's files on their file system. A copy of them has another.

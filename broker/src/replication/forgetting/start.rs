@@ -30,7 +30,7 @@ pub(super) const ACCEPTED: &str = "loss-accepted";
 /// A write-ahead log of the default size covers less. Without an accepted loss, other nodes have the batches.
 const ACCEPTED_READ_ON_MAX_BYTES: usize = 512 << 20;
 
-/// What the host knows of a node before it starts.
+/// The host's facts about a node before it starts.
 pub struct Premises {
     pub log_dirs: Vec<PathBuf>,
     pub lost_dirs: Vec<PathBuf>,
@@ -55,7 +55,7 @@ pub struct NewRun {
     pub unflushed_bytes: usize,
 }
 
-/// What a node's files say about its past.
+/// The evidence in a node's files about its past.
 pub struct Inquiry {
     premises: Premises,
     /// `thalweg/` in the first data directory.

@@ -14,7 +14,7 @@ use thalweg_storage::types::WalSequence;
 
 use super::runs::{Contradiction, Memory, Runs, vouch_for_copy};
 
-/// What the start has found.
+/// The findings of the start.
 pub(super) struct Beginning {
     /// The directory of the node's own files.
     pub(super) home: PathBuf,

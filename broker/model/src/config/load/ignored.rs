@@ -127,7 +127,7 @@ fn identity(key: &str, value: &str, config: &Config) -> Option<Verdict> {
     let is_for =
         |listener: &str| key.to_lowercase().starts_with(&format!("listener.name.{}.", listener.to_lowercase()));
     if list(config, CONTROLLER_LISTENERS).iter().any(|listener| is_for(listener)) {
-        // Nobody can connect there.
+        // No client can connect there.
         return None;
     }
     if let Some(problem) = foreign_plugin(key, value) {
