@@ -259,11 +259,19 @@ fn stalled_uploads_to_the_registry_give_way() {
     const BODY_BYTES: usize = 8 << 20;
     let broker = Broker::start(thalweg_testkit::Options::default().with_registry());
     let head = format!("POST /subjects/s/versions HTTP/1.1\r\nHost: a\r\nContent-Length: {BODY_BYTES}\r\n\r\n");
-    let mut stalled: Vec<_> = (0..8).map(|_| tls_client::tcp(broker.registry())).collect();
-    for stream in &mut stalled {
-        stream.write_all(head.as_bytes()).unwrap();
-        stream.write_all(&vec![b' '; BODY_BYTES - 1]).unwrap();
-        stream.set_nonblocking(true).unwrap();
+    // The oldest connection holds no memory, so only the idle timeout closes it.
+    let mut witness = tls_client::tcp(broker.registry());
+    witness.write_all(head.as_bytes()).unwrap();
+    witness.set_nonblocking(true).unwrap();
+
+    let upload = [head.as_bytes(), &vec![b' '; BODY_BYTES - 1]].concat();
+    let mut stalled = Vec::new();
+    for _ in 0..8 {
+        let mut stream = tls_client::tcp(broker.registry());
+        // An upload may already have to give way to another.
+        if stream.write_all(&upload).is_ok() {
+            stalled.push(stream);
+        }
     }
 
     let body = format!(r#"{{"schema": "\"int\""{}}}"#, " ".repeat(1 << 20));
@@ -271,6 +279,5 @@ fn stalled_uploads_to_the_registry_give_way() {
         Ok((200, _)) => Ok(()),
         other => Err(format!("{other:?}")),
     });
-    // The idle timeout would have closed the oldest one first.
-    assert_eq!(stalled[0].read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+    assert_eq!(witness.read(&mut [0]).unwrap_err().kind(), io::ErrorKind::WouldBlock);
 }
