@@ -80,6 +80,32 @@ fn counts(situation: &Situation, topic: usize) -> [Vec<usize>; 2] {
     [usize::MAX, 1].map(|first| situation.nodes.keys().map(|node| on(node, first)).collect())
 }
 
+/// Sums of squares, for two of the planner's goals.
+#[derive(Clone, Copy)]
+struct Unevenness {
+    topics_leaders: usize,
+    nodes_load: u64,
+}
+
+impl Unevenness {
+    fn of(situation: &Situation) -> Self {
+        let mut leaders = BTreeMap::new();
+        for placed in &situation.partitions {
+            *leaders.entry((placed.topic, placed.replicas[0])).or_insert(0_usize) += 1;
+        }
+
+        Self {
+            topics_leaders: leaders.values().map(|count| count.pow(2)).sum(),
+            nodes_load: situation.nodes.keys().map(|node| led(situation, *node).pow(2)).sum(),
+        }
+    }
+
+    /// A topic is spread even at the cost of the nodes' load.
+    fn gains_on(self, earlier: Self) -> bool {
+        self.topics_leaders < earlier.topics_leaders || self.nodes_load < earlier.nodes_load
+    }
+}
+
 fn range(counts: &[usize]) -> usize {
     counts.iter().max().unwrap_or(&0) - counts.iter().min().unwrap_or(&0)
 }
@@ -327,7 +353,7 @@ proptest! {
     }
 
     /// Noise can take a cluster at the limit beyond it. The moves that follow may use a partition twice, on their way to
-    /// a cluster that is more even without the noise too.
+    /// a cluster whose topics or loads are more even without the noise too.
     #[test]
     fn loads_that_waver_move_nothing_back_in_vain(mut situation in any_situation(), noise in prop::collection::vec(95..=105_u64, 997)) {
         settle(&mut situation, AIMS);
@@ -338,9 +364,9 @@ proptest! {
             }
             for one in plan(situation.clone(), AIMS) {
                 arrive(&mut calm, std::slice::from_ref(&one));
-                let squares: u64 = calm.nodes.keys().map(|node| led(&calm, *node).pow(2)).sum();
-                let earlier = arrivals.insert((one.group, one.to), squares);
-                prop_assert!(earlier.is_none_or(|earlier| squares < earlier), "{:?} came back", one);
+                let unevenness = Unevenness::of(&calm);
+                let earlier = arrivals.insert((one.group, one.to), unevenness);
+                prop_assert!(earlier.is_none_or(|earlier| unevenness.gains_on(earlier)), "{:?} came back", one);
                 arrive(&mut situation, &[one]);
             }
         }
