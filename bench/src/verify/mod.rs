@@ -40,8 +40,8 @@ const SLEEP_MAX: Duration = Duration::from_millis(20);
 pub(crate) fn run(args: &Args) -> Result<()> {
     let run = std::hash::RandomState::new().build_hasher().finish();
     let settings = args.settings(run)?;
-    let leaders = Leaders::prepare(&args.target, args.partitions, args.replication)?;
-    let starts = reader::starts(&leaders)?;
+    let mut leaders = Leaders::prepare(&args.target, args.partitions, args.replication)?;
+    let starts = reader::starts(&mut leaders)?;
     let rules = Rules {
         idempotent: settings.idempotent,
         ordered: settings.idempotent || settings.in_flight == 1,

@@ -269,15 +269,19 @@ fn readable(
 }
 
 /// Each partition's current end offset. Earlier records are not checked. Retries, because a new topic's leaders may not
-/// serve it yet.
-pub(crate) fn starts(leaders: &Leaders) -> Result<Vec<i64>> {
+/// serve it yet, or may change.
+pub(crate) fn starts(leaders: &mut Leaders) -> Result<Vec<i64>> {
     let mut starts = Vec::with_capacity(leaders.partitions());
     let (began, mut backoff) = (Instant::now(), Backoff::default());
     while starts.len() < leaders.partitions() {
         match end_of(leaders, starts.len()) {
             Ok(end) => starts.push(end),
             Err(error) if began.elapsed() > SERVED_WITHIN => return Err(error),
-            Err(_) => backoff.pause(),
+            Err(_) => {
+                backoff.pause();
+                // The next attempt reports a cluster that stays out of reach.
+                leaders.refresh().ok();
+            }
         }
     }
     Ok(starts)
