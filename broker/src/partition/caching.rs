@@ -61,7 +61,8 @@ impl Partition {
         }
         let log = self.log.borrow();
         let records = log.next_offset().since(log.committed_offset()) + i64::from(header.records_count);
-        let age_ms = self.cached.runs.front().map_or(0, |oldest| now.0.saturating_sub(oldest.appended.0).max(0));
+        // A step of the clock in either direction counts as age, and so ends the caching early.
+        let age_ms = self.cached.runs.front().map_or(0, |oldest| (now.0 - oldest.appended.0).abs());
         records < self.config.flush_messages && age_ms < self.config.flush_ms
     }
 
