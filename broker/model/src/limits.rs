@@ -51,7 +51,7 @@ pub const FRAME_GROWTH_MAX_BYTES: usize = 256 * 1024;
 /// Larger frames use a separate budget. Producers send at most 1 MiB by default.
 pub const LARGE_FRAME_BYTES: usize = 2 * 1024 * 1024;
 
-/// How long a request or a response may wait for its client's socket with memory that others need.
+/// The time that a request or a response may wait for its client's socket with memory that others need.
 pub const SOCKET_LEASE: Duration = Duration::from_millis(100);
 /// The same for bytes that cannot be given back, if the budget of slow clients has no room for them.
 pub const SLOW_CLIENT_GRACE: Duration = Duration::from_secs(2);

@@ -39,7 +39,7 @@ pub(super) struct Run {
     fingerprint: u64,
 }
 
-/// Why a run cannot be read again.
+/// The reason why a run cannot be read again.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unreadable {
     #[error("they were deleted, compacted or replaced meanwhile")]

@@ -21,7 +21,7 @@ const REREAD_LEASE: Duration = Duration::from_millis(20);
 /// The longest time between two looks at the budgets.
 const LOOK_INTERVAL_MAX: Duration = Duration::from_millis(400);
 
-/// Why a response cannot be completed.
+/// The reason why a response cannot be completed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Unsent {
     #[error(transparent)]

@@ -89,7 +89,8 @@ mod tests {
 
     #[test]
     fn the_lowest_sequence_of_the_newest_epoch_begins_for_a_while() {
-        let (mut turned_away, now) = (TurnedAway::default(), Instant::now());
+        let mut turned_away = TurnedAway::default();
+        let now = Instant::now();
         for (epoch, sequence) in [(1, 8), (1, 3), (1, 9), (0, 1)] {
             turned_away.note(&batch(7, epoch, sequence), now);
         }

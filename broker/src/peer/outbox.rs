@@ -312,7 +312,8 @@ mod tests {
 
     #[test]
     fn without_a_connection_little_is_kept_and_it_leaves_when_there_is_one() {
-        let (mut outbox, now) = (unconnected(), Instant::now());
+        let mut outbox = unconnected();
+        let now = Instant::now();
         let taken = fill(&mut outbox, 1000, now);
         assert!(taken * 1000 <= PEER_LANE_UNCONNECTED_MAX_BYTES + 2000, "{taken}");
         assert!(outbox.seal(), "there is something to connect for");
@@ -324,7 +325,8 @@ mod tests {
 
     #[test]
     fn what_a_failure_drops_is_told_and_nothing_is_taken_for_a_while() {
-        let (mut outbox, now) = (unconnected(), Instant::now());
+        let mut outbox = unconnected();
+        let now = Instant::now();
         outbox.push(GroupId(3), message(10), now).unwrap();
         outbox.push(GroupId(4), message(10), now).unwrap();
         outbox.connecting();
@@ -348,7 +350,8 @@ mod tests {
 
     #[test]
     fn what_gathered_while_connecting_leaves_in_frames_of_a_bounded_size() {
-        let (mut outbox, now) = (unconnected(), Instant::now());
+        let mut outbox = unconnected();
+        let now = Instant::now();
         let large = message(3 << 20);
         outbox.push(GroupId(1), large.clone(), now).unwrap();
         assert!(outbox.push(GroupId(1), large.clone(), now).is_err());

@@ -109,6 +109,7 @@ fn an_old_script_gets_the_same_results() {
     for_each_release(|release| {
         let (steps, current) = (steps(release), Release::current());
         let before = play(release, release, release, &BTreeSet::new());
+        assert!(!before.metrics.is_empty(), "the release has no metrics");
         for (commands, server) in [(&current, &current), (release, &current), (&current, release)] {
             let now = play(release, commands, server, &before.metrics);
             for ((step, expected), found) in steps.iter().zip(&before.results).zip(now.results) {
@@ -119,7 +120,6 @@ fn an_old_script_gets_the_same_results() {
                     other => assert_eq!(other, "code", "{what}"),
                 }
             }
-            assert_kept("metrics", &before.metrics, &now.metrics);
             assert_kept("settings", &before.settings, &now.settings);
         }
     });

@@ -112,11 +112,9 @@ impl<S: Site> Lead<S> {
                 format!("{topic}-{index}, offsets {} to {}: {error}", segment.base_offset, segment.next_offset)
             })
         });
-        let (mut checks, mut faults, count) = (
-            checks.buffer_unordered(Limit::StoreRequests.of(CONCURRENCY)).enumerate(),
-            Vec::new(),
-            point.segments().count(),
-        );
+        let mut checks = checks.buffer_unordered(Limit::StoreRequests.of(CONCURRENCY)).enumerate();
+        let mut faults = Vec::new();
+        let count = point.segments().count();
         while let Some((done, checked)) = checks.next().await.filter(|_| faults.len() < FAULTS_MAX) {
             self.show(format!("{} of {count} segments are checked", done + 1));
             faults.extend(checked.err());

@@ -91,7 +91,8 @@ impl Remote {
         let io = io.on_thread_start(be_nice).enable_io().enable_time().build().map_err(no_thread)?;
         let settings = broker.host().config().remote.clone();
         let connections = broker.host().config().file_shares().store;
-        let (store, keys) = (Objects::open(&settings, connections, io.handle().clone())?, read_keys(&settings)?);
+        let store = Objects::open(&settings, connections, io.handle().clone())?;
+        let keys = read_keys(&settings)?;
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build().map_err(no_thread)?;
         let ((messages, queued), figures) = (mpsc::unbounded_channel(), Arc::default());

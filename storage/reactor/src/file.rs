@@ -81,7 +81,8 @@ impl File {
     /// # Errors
     /// The kernel's, such as EOPNOTSUPP.
     pub async fn allocate(&self, len: u64) -> io::Result<()> {
-        let (file, from) = (Arc::clone(&self.fd), self.len()?);
+        let file = Arc::clone(&self.fd);
+        let from = self.len()?;
         if from >= len {
             return Ok(());
         }

@@ -17,7 +17,7 @@ pub(crate) type SharedFd = Rc<OwnedFd>;
 /// The same for a file. Worker threads share it, because a duplicate could fail for lack of descriptors.
 pub(crate) type FileFd = Arc<OwnedFd>;
 
-/// How long a transfer on a socket waits.
+/// The condition that ends a transfer on a socket.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Patience {
     /// Fails with EAGAIN if no byte can be transferred.

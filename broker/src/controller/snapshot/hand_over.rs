@@ -13,7 +13,7 @@ use crate::controller::{Controller, GROUP};
 use crate::errors::fatal;
 use crate::replication::{forgetting, snapshots};
 
-/// Why a transfer failed. The leader repeats it.
+/// The cause of a failed transfer. The leader repeats it.
 #[derive(Debug, thiserror::Error)]
 enum TransferError {
     #[error("its {0} bytes are too many to send to a peer")]

@@ -137,7 +137,8 @@ async fn acknowledge_here(
     // A share-partition that this leader has not loaded has no acquired records.
     core.coordination.shares.get(group, &key.group).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let hosted = core.share_partition(group, &key).await?;
-    let (limits, renewal) = (core.share_settings(&key.group).limits, renews.then(|| core.now().monotonic));
+    let limits = core.share_settings(&key.group).limits;
+    let renewal = renews.then(|| core.now().monotonic);
     let change = hosted.with(|share| {
         share.set_limits(limits);
         share.acknowledge(&member, &batches, renewal)

@@ -195,7 +195,8 @@ impl Offsets {
             Ok((group.clone(), is_stored.then_some(wanted)))
         };
         let at_once = Limit::GroupCommits.for_demand(due.len(), GROUPS_IN_FLIGHT_MAX);
-        let (mut outcomes, mut failure) = (stream::iter(due).map(commit).buffer_unordered(at_once), None);
+        let mut outcomes = stream::iter(due).map(commit).buffer_unordered(at_once);
+        let mut failure = None;
         self.active.clear();
         while let Some(outcome) = outcomes.next().await {
             match outcome {
