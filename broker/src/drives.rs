@@ -19,6 +19,7 @@ use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use thalweg_model::config::{Config, ShellSyntax};
 use thalweg_storage::dirs::LOCK_FILE;
 use thalweg_storage::io::{HostLinks, Links as _, direct_disk};
+use thalweg_storage::store::losses::had_sole_copies;
 use thalweg_storage::store::{LostCores, REBUILD_ADVICE, missing_cores};
 use thalweg_storage::{StorageError, is_drive_error};
 
@@ -98,7 +99,7 @@ pub fn lost_cores(config: &Config) -> Result<Option<LostCores>, String> {
         // Perhaps only log.dirs is wrong.
         return Err(format!("{missing}; {REBUILD_ADVICE}"));
     }
-    if config.founds_alone() && config.lost_dirs.is_empty() {
+    if config.lost_dirs.is_empty() && (config.founds_alone() || lacks_sole_copies(config, &missing)?) {
         // No dead drive can return with the cores, and no peer may have their replicas. `preflight::begin_run` decides.
         return Ok(None);
     }
@@ -110,6 +111,13 @@ pub fn lost_cores(config: &Config) -> Result<Option<LostCores>, String> {
     }
     tracing::error!(cores = ?missing.lost, of = missing.of, "the write-ahead logs of these cores are lost: their replicas are rebuilt from other nodes");
     Ok(Some(missing))
+}
+
+fn lacks_sole_copies(config: &Config, missing: &LostCores) -> Result<bool, String> {
+    let dirs = config.log_dirs.clone();
+    let cores = missing.lost.clone();
+    let answer = run_alone(async move { had_sole_copies(direct_disk().as_ref(), &dirs, &cores).await })?;
+    answer.map_err(|error| format!("the data of the last run cannot be read: {error}"))
 }
 
 /// Recovery advice for a core with damaged state. Empty for an I/O error or a newer release's format.
@@ -125,8 +133,8 @@ pub fn failure_advice(config: &Config, core: usize, error: &StorageError) -> Str
         );
     }
     format!(
-        "; to continue with what is left, run the same command once with --accept-data-loss. If you move {dir} away \
-         and start again instead, partitions without another replica are lost"
+        "; to continue with what is left, run the same command once with --accept-data-loss. If all of this core's \
+         partitions have other replicas, you can instead move {dir} away and start again"
     )
 }
 

@@ -20,7 +20,7 @@ use crate::types::GroupId;
 /// The file that lists the groups to adopt, one per line.
 const WANTED: &str = "wanted";
 
-fn aside(log_dir: &Path) -> PathBuf {
+pub(super) fn aside(log_dir: &Path) -> PathBuf {
     log_dir.join("thalweg").join("returned")
 }
 

@@ -86,6 +86,7 @@ impl Inquiry {
             // With runs, each core that has started has a record of its reach.
             has_run: premises.has_run && runs.is_none(),
             reports_missing_cores: premises.is_alone && premises.lost_dirs.is_empty(),
+            reports_missing_sole_copies: premises.lost_dirs.is_empty(),
             reports_damage: is_accepted || premises.is_accepting,
         };
         let mut examination = examine(disk, &premises.log_dirs, scrutiny).await?;

@@ -62,7 +62,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[track_caller]
-fn assert_refuses(node: &mut Broker, reason: &str) {
+pub(crate) fn assert_refuses(node: &mut Broker, reason: &str) {
     node.try_restart().unwrap_err();
     let log = node.log();
     let last = log.lines().last().unwrap();
@@ -191,18 +191,52 @@ fn a_single_node_starts_only_with_its_log_or_after_the_loss_is_accepted() {
     assert!(node.data_dir().join(format!("a-0.{:032}-stray/{:020}.log", 0, 0)).exists());
 }
 
-#[test]
-fn a_partition_with_one_replica_stops_its_node_until_the_loss_is_accepted() {
-    let mut cluster = Cluster::start::<3>(options());
+/// Waits until each record of the core's reach knows of a sole copy. The node must have at most two drives.
+pub(crate) fn await_sole_copy_on(node: &Broker, core: usize) {
+    for dir in node.log_dirs() {
+        let file = dir.join(format!("thalweg/reach-{core}"));
+        // The slot's head and the log's identity take 30 bytes, and this is the second flag after them.
+        soon(|| (fs::read(&file).unwrap().get(31) == Some(&1)).then_some(()));
+    }
+}
+
+/// Three nodes, of which the first has a sole copy on each core.
+fn cluster_with_sole_copies(options: Options) -> Cluster {
+    let mut cluster = Cluster::start::<3>(options);
     fill(&cluster.bootstrap(), 1);
     for topic in TOPICS {
         assert_eq!(reassign_topic(cluster.node(1), topic, Some(&[1])), 0);
         await_replicas_of(cluster.node(1), topic, &[1]);
     }
+    (0..2).for_each(|core| await_sole_copy_on(cluster.get(1), core));
+    cluster
+}
+
+#[test]
+fn a_member_with_sole_copies_waits_for_a_missing_core_or_drive() {
+    let mut cluster = cluster_with_sole_copies(Options { log_dirs: 2, ..options() });
     let node = cluster.node(1);
-    // The slot's head and the log's identity take 30 bytes, and this is the second flag after them.
-    let knows_sole_copy = || fs::read(node.data_dir().join("thalweg/reach-1")).unwrap().get(31) == Some(&1);
-    soon(|| knows_sole_copy().then_some(()));
+    let away = node.dir().join("away");
+    node.stop();
+
+    for (core, drive) in node.log_dirs().into_iter().enumerate() {
+        for missing in [drive.join(format!("thalweg/core-{core}")), drive] {
+            fs::rename(&missing, &away).unwrap();
+            assert_refuses(node, &format!("core-{core}: the directory is missing"));
+            _ = fs::remove_dir_all(&missing);
+            fs::rename(&away, &missing).unwrap();
+        }
+    }
+
+    node.restart();
+    assert_values(node.bootstrap(), &["early"]);
+    await_health(node);
+}
+
+#[test]
+fn a_partition_with_one_replica_stops_its_node_until_the_loss_is_accepted() {
+    let mut cluster = cluster_with_sole_copies(options());
+    let node = cluster.node(1);
 
     node.stop();
     fs::remove_dir_all(wal(node, 1)).unwrap();

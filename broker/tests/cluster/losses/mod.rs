@@ -3,7 +3,7 @@
 pub(super) mod damaged;
 mod damaged_log;
 mod dead_drive;
-mod forgotten;
+pub(super) mod forgotten;
 mod full_node;
 mod hanging_drive;
 mod last_resort;

@@ -7,6 +7,7 @@ use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
 use crate::cluster::losses::damaged::lead;
+use crate::cluster::losses::forgotten::{assert_refuses, await_sole_copy_on};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
 use crate::fetches::consumer::Consumer;
 
@@ -80,4 +81,30 @@ fn a_follower_migrates_and_is_replaced_when_its_new_core_is_lost() {
         lead(cluster.node(2), &bootstrap, topic);
         assert!(read(&bootstrap, topic, 0) == values, "{topic}");
     }
+}
+
+#[test]
+fn a_member_does_not_start_without_the_core_that_a_sole_copy_migrated_to() {
+    let mut cluster = Cluster::start::<3>(options());
+    let bootstrap = cluster.bootstrap();
+    for topic in TOPICS {
+        create_topic(&bootstrap, topic, 1, if BUSY.contains(&topic) { 1 } else { 3 });
+    }
+    for topic in BUSY {
+        assert_eq!(reassign_topic(cluster.node(1), topic, Some(&[1])), 0);
+        await_replicas_of(cluster.node(1), topic, &[1]);
+    }
+    let node = cluster.node(1);
+    let values = write_until_migrated(node, &producer(&bootstrap));
+    await_sole_copy_on(node, 0);
+    node.kill9();
+
+    let core = node.data_dir().join("thalweg/core-0");
+    let away = node.dir().join("away");
+    std::fs::rename(&core, &away).unwrap();
+    assert_refuses(node, "core-0: the directory is missing");
+
+    std::fs::rename(&away, &core).unwrap();
+    node.restart();
+    BUSY.iter().for_each(|topic| assert!(read(&bootstrap, topic, 0) == values, "{topic}"));
 }

@@ -12,9 +12,10 @@ use super::{CHECKPOINT, SALVAGED, WAL, WalId};
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::store::checkpoint_file::head_of;
-use crate::store::cores::{core_dir, find_cores, find_missing, names_in};
+use crate::store::cores::{core_dir, core_named, find_cores, find_missing, names_in};
 use crate::store::open::read_checkpoint;
 use crate::store::rehome::{staged_cores, staging_in};
+use crate::store::returned::aside;
 use crate::types::WalSequence;
 use crate::wal::extent::{Ends, Extent, WalFiles};
 
@@ -60,6 +61,8 @@ pub struct Scrutiny {
     pub has_run: bool,
     /// A missing core is a finding. Otherwise it is left to [`crate::store::missing_cores`].
     pub reports_missing_cores: bool,
+    /// Missing cores are findings if they [`had_sole_copies`].
+    pub reports_missing_sole_copies: bool,
     /// Reads everything, and damage is a finding. Otherwise damage stops the core when it opens.
     pub reports_damage: bool,
 }
@@ -119,7 +122,14 @@ pub async fn examine(disk: &dyn Disk, log_dirs: &[PathBuf], scrutiny: Scrutiny) 
 
     let missing = match find_missing(disk, log_dirs, &found).await? {
         Some(missing) if scrutiny.reports_missing_cores => missing.lost,
-        Some(_) => return Ok(Examination { cores, is_partial: true }),
+        Some(missing) => {
+            let is_reported =
+                scrutiny.reports_missing_sole_copies && had_sole_copies(disk, log_dirs, &missing.lost).await?;
+            if !is_reported {
+                return Ok(Examination { cores, is_partial: true });
+            }
+            missing.lost
+        }
         // The number of cores is gone too. There was at least the first.
         None if found.is_empty() && scrutiny.has_run => vec![0],
         None => Vec::new(),
@@ -129,6 +139,28 @@ pub async fn examine(disk: &dyn Disk, log_dirs: &[PathBuf], scrutiny: Scrutiny) 
         cores.push(CoreReport { finding: Some(Finding::NoCore), ..report });
     }
     Ok(Examination { cores, is_partial: false })
+}
+
+/// Whether one of these missing cores had a replica without another voter, by the records of their reach. A core whose
+/// state is set aside on a returned drive does not count: the node restores its sole copies from there.
+///
+/// # Errors
+/// When the disk fails.
+pub async fn had_sole_copies(disk: &dyn Disk, log_dirs: &[PathBuf], missing: &[usize]) -> Result<bool, StorageError> {
+    for core in missing.iter().copied() {
+        let mut records = Records::default();
+        let mut has_returned = false;
+        for log_dir in log_dirs {
+            records.all.extend(Reach::read(disk, log_dir, core).await?);
+            let returned = names_in(disk, &aside(log_dir)).await?;
+            has_returned |= returned.iter().any(|name| core_named(name) == Some(core));
+        }
+
+        if !has_returned && records.newest().is_some_and(|reach| reach.has_sole_copies) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The end of an examination that did not find a core whole.

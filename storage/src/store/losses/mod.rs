@@ -13,7 +13,7 @@ mod reach;
 mod salvage;
 mod slots;
 
-pub use self::examine::{CoreReport, Examination, Finding, Scrutiny, examine};
+pub use self::examine::{CoreReport, Examination, Finding, Scrutiny, examine, had_sole_copies};
 pub use self::identity::WalId;
 pub use self::reach::ReachWriter;
 pub use self::salvage::{Salvage, salvage};
