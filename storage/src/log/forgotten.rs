@@ -15,6 +15,8 @@ use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 /// Ends the name of a file with records that no log could take.
 pub(crate) const LOST_SUFFIX: &str = "lost";
 const READ_BYTES: usize = 256 << 10;
+/// A greater length counts as damage. Requests have at most 100 MiB by default.
+const BATCH_MAX_BYTES: usize = 128 << 20;
 
 pub(crate) fn is_lost(file: &Path) -> bool {
     file.extension().is_some_and(|suffix| suffix == LOST_SUFFIX)
@@ -66,10 +68,33 @@ pub(crate) async fn has_directory_of_other_topic(log: &LogRef) -> bool {
         return false;
     }
 
-    let content = shared.disk.read_file(&descriptor.dir.join("partition.metadata")).await.unwrap_or_default();
+    topic_id_in(shared.disk.as_ref(), &descriptor.dir).await.is_some_and(|id| id != descriptor.topic_id)
+}
+
+/// The topic that `partition.metadata` names.
+pub(crate) async fn topic_id_in(disk: &dyn Disk, dir: &Path) -> Option<[u8; 16]> {
+    let content = disk.read_file(&dir.join("partition.metadata")).await.unwrap_or_default();
     let text = String::from_utf8_lossy(&content);
-    let id = text.lines().find_map(|line| parse_uuid(line.strip_prefix("topic_id: ")?));
-    id.is_some_and(|id| id != descriptor.topic_id)
+    text.lines().find_map(|line| parse_uuid(line.strip_prefix("topic_id: ")?))
+}
+
+/// Appends the batches at `position` of a segment in another directory: at most `step_bytes`, or one larger batch.
+/// Returns their size, which is zero if no intact batch there continues the log.
+pub(crate) async fn read_step(
+    log: &LogRef,
+    path: &Path,
+    position: u64,
+    step_bytes: usize,
+) -> Result<u64, StorageError> {
+    let disk = Rc::clone(&log.borrow().shared.disk);
+    let file = disk.open(path, OpenMode::default()).await.map_err(StorageError::io("open", path))?;
+    let head = file.read_at(position, BLOCK_SIZE_BYTES).await.map_err(StorageError::io("read", path))?;
+    let Ok(first) = BatchHeader::parse(&head) else { return Ok(0) };
+
+    let granted_bytes = step_bytes.max(first.size_bytes().min(BATCH_MAX_BYTES));
+    let mut left_bytes = granted_bytes;
+    read_segment(disk.as_ref(), log, path, position, &mut left_bytes).await?;
+    Ok((granted_bytes - left_bytes) as u64)
 }
 
 /// Appends the batches that follow the log's end in its segments, within the budget. Segments that remain after the end

@@ -16,6 +16,7 @@ use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
+use thalweg_storage::store::losses::Orphans;
 use uuid::Uuid;
 
 pub use self::plan::Plan;
@@ -227,15 +228,16 @@ async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
         incarnation: if is_kept { Incarnation::ZERO } else { info.recovery.incarnation },
     };
     if is_kept {
-        host.store().set_orphan_aside(&descriptor.dir).await?;
-    }
-    let log = lifecycle::create(host, group, descriptor).await?;
-    if is_kept {
-        // No replica survived, and an operator chose to continue without records.
+        // No log survived. An operator has accepted that loss, or chose to continue without records.
+        let orphans = if host.replicas().gate.is_loss_accepted() { Orphans::Reclaimed } else { Orphans::LeftAside };
+        if !host.store().reclaim_orphan(group, &descriptor, orphans).await? {
+            lifecycle::create(host, group, descriptor).await?;
+        }
         begin_incarnation(host, image, group);
         reopen(host, image, vec![group]).await;
         return Ok(());
     }
+    let log = lifecycle::create(host, group, descriptor).await?;
     lifecycle::open(host, log);
     lifecycle::configure(host, image, group);
     if votes_from == RaftIndex::ZERO && info.replicas.first() == Some(&me) {

@@ -249,6 +249,23 @@ fn a_partition_with_one_replica_stops_its_node_until_the_loss_is_accepted() {
 }
 
 #[test]
+fn sole_copies_that_no_checkpoint_names_continue_with_their_segments() {
+    let mut cluster = cluster_with_sole_copies(options());
+    let node = cluster.node(1);
+    node.stop();
+    for core in 0..2 {
+        fs::remove_dir_all(node.data_dir().join(format!("thalweg/core-{core}"))).unwrap();
+    }
+
+    assert!(accept_loss(node).contains("The loss is accepted"));
+    node.restart();
+    write(node.bootstrap(), "late");
+    node.restart();
+    assert_values(node.bootstrap(), &["early", "late"]);
+    await_health(node);
+}
+
+#[test]
 fn a_sole_voter_that_has_forgotten_does_not_outlive_the_metadata_of_its_peers() {
     let mut cluster = Cluster::start::<1>(options());
     cluster.prepare_another().spawn();

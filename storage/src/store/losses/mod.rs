@@ -6,15 +6,18 @@
 //! | `reach` | records how far a running core's log and checkpoint reach |
 //! | `examine` | compares both with the files, before any store opens |
 //! | `salvage` | turns the remains of a core into a checkpoint of logs that never vote |
+//! | `orphans` | sets aside the segments that no log names, and continues a sole copy from them |
 
 mod examine;
 mod identity;
+mod orphans;
 mod reach;
 mod salvage;
 mod slots;
 
 pub use self::examine::{CoreReport, Examination, Finding, Scrutiny, examine, had_sole_copies};
 pub use self::identity::WalId;
+pub use self::orphans::{Orphans, strays_in};
 pub use self::reach::ReachWriter;
 pub use self::salvage::{Salvage, salvage};
 pub use self::slots::Slots;

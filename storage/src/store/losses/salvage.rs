@@ -10,15 +10,15 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use super::examine::is_invalid;
+use super::orphans::{Orphans, set_aside};
 use super::{CHECKPOINT, CoreReport, Finding, SALVAGED, WAL, WalId};
 use crate::dirs::Renames;
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::log::forgotten::{LOST_SUFFIX, has_directory_of_other_topic, read_on};
-use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog, parse_file_name};
+use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog};
 use crate::store::checkpoint_file::CheckpointWriter;
 use crate::store::cores::names_in;
-use crate::store::deleter::name_aside;
 use crate::store::open::{Replay, Replayed};
 use crate::store::rehome::{Lost, REPLAY_BYTES, recover};
 use crate::store::{Owners, Store, StoreConfig};
@@ -68,7 +68,7 @@ pub async fn salvage(disk: &Rc<dyn Disk>, cores: &[CoreReport], how: &Salvage) -
         for log_dir in &how.log_dirs {
             let names = names_in(disk.as_ref(), log_dir).await?;
             for name in names.iter().filter(|name| is_partition(name) && !used.contains(name.as_os_str())) {
-                set_aside(disk.as_ref(), &log_dir.join(name)).await?;
+                set_aside(disk.as_ref(), &log_dir.join(name), Orphans::Reclaimed).await?;
             }
         }
     }
@@ -226,40 +226,7 @@ fn is_partition(name: &Path) -> bool {
     parts.is_some_and(|(_, partition)| partition.parse::<u32>().is_ok())
 }
 
-/// Gives a directory with segments a name that no replica takes.
-async fn set_aside(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
-    let names = disk.read_dir(dir).await.unwrap_or_default();
-    if !names.iter().any(|name| parse_file_name(name).is_some()) {
-        return Ok(());
-    }
-
-    // The group is unknown, so its place in the name serves as a counter.
-    let named = |number| dir.with_file_name(name_aside(dir, GroupId(number), "stray"));
-    let mut number = 0;
-    while disk.read_dir(&named(number)).await.is_ok() {
-        number += 1;
-    }
-    let aside = named(number);
-
-    tracing::warn!(dir = %aside.display(), "no log names these records, so they are kept aside; read them with `thalweg log dump`");
-    disk.rename(dir, &aside).await.map_err(StorageError::io("rename", dir))?;
-    let parent = dir.parent().unwrap_or(dir);
-    disk.sync_dir(parent).await.map_err(StorageError::sync(parent))
-}
-
 impl Store {
-    /// Keeps the segments that a lost log has left under the name of `dir`, which [`Self::create`] would delete.
-    ///
-    /// # Errors
-    /// When the disk fails or is full.
-    pub async fn set_orphan_aside(&self, dir: &Path) -> Result<(), StorageError> {
-        self.finish_removals().await?;
-        for log_dir in &self.inner.config.log_dirs {
-            set_aside(self.inner.shared.disk.as_ref(), &log_dir.join(dir.file_name().unwrap_or_default())).await?;
-        }
-        Ok(())
-    }
-
     /// Lets a log vote from now on, because its group continues from it alone.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use futures::executor::block_on;
 
 use super::*;
 use crate::io::Disk as _;
-use crate::store::losses::{Examination, Finding, ReachWriter, Salvage, Scrutiny, WalId, examine, salvage};
+use crate::store::losses::{Examination, Finding, Orphans, ReachWriter, Salvage, Scrutiny, WalId, examine, salvage};
 
 const CORE: &str = "/data/thalweg/core-0";
 const WAL: &str = "/data/thalweg/core-0/wal";
@@ -132,6 +132,67 @@ fn segments_without_a_checkpoint_are_set_aside() {
     block_on(salvage_all(&sim, examined(&sim)));
     assert_eq!(kept(&sim), None);
     assert!(sim.content(Path::new(&format!("/data/t-1.{:032}-stray/{:020}.log", 0, 0))).is_some());
+}
+
+/// A disk whose only partition has lost its log, and is a stray with 129 whole batches.
+fn orphaned() -> SimDisk {
+    let sim = two_runs(Some(1)).now;
+    remove(&sim, CHECKPOINT);
+    block_on(salvage_all(&sim, examined(&sim)));
+    sim
+}
+
+fn reclaim(running: &mut Running, descriptor: &LogDescriptor) -> bool {
+    let store = running.store.clone();
+    running.run(store.reclaim_orphan(GroupId(1), descriptor, Orphans::Reclaimed)).unwrap()
+}
+
+#[test]
+fn an_orphan_is_reclaimed_once_and_only_by_its_own_topic() {
+    let sim = orphaned();
+    let mut running = Running::open(&sim);
+    assert!(!reclaim(&mut running, &LogDescriptor { topic_id: [9; 16], ..descriptor(1) }));
+    assert!(reclaim(&mut running, &descriptor(1)));
+    assert_eq!(running.store.unflushed_bytes(), 0);
+    drop(running);
+    sim.power_cut();
+    assert_eq!(kept(&sim), Some(129));
+
+    let mut running = Running::open(&sim);
+    running.store.remove(GroupId(1));
+    assert!(!reclaim(&mut running, &descriptor(1)));
+}
+
+#[test]
+fn a_reclaimed_orphan_starts_at_its_first_segment() {
+    let sim = orphaned();
+    remove(&sim, format!("/data/t-1.{:032}-stray/{:020}.log", 0, 0));
+    let mut running = Running::open(&sim);
+    assert!(reclaim(&mut running, &descriptor(1)));
+
+    // A segment has four batches of two records.
+    assert_eq!(running.store.log(GroupId(1)).unwrap().borrow().log_start_offset(), KafkaOffset(8));
+    drop(running);
+    sim.kill();
+    assert_eq!(kept(&sim), Some(129));
+}
+
+#[test]
+fn an_interrupted_copy_of_an_orphan_is_repeated() {
+    let harmed = orphaned();
+    for turns in [1, 10, 30, 100, 300] {
+        let sim = harmed.snapshot();
+        let running = Running::open(&sim);
+        interrupt(&sim, turns, running.store.reclaim_orphan(GroupId(1), &descriptor(1), Orphans::Reclaimed));
+        drop(running);
+        sim.kill();
+
+        let mut running = Running::open(&sim);
+        assert!(running.store.log(GroupId(1)).is_some() || reclaim(&mut running, &descriptor(1)));
+        drop(running);
+        sim.kill();
+        assert_eq!(kept(&sim), Some(129), "after {turns} turns");
+    }
 }
 
 #[test]

@@ -1,0 +1,242 @@
+//! An orphan is a partition's directory whose log is lost. It becomes a stray. After an accepted loss, its partition
+//! continues from a copy of its batches: a flush in place would truncate the batches that it has not reached.
+//!
+//! **Invariant:** a stray's segments never change, so a crash only repeats the copy.
+
+use std::cell::RefCell;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use bytes::Bytes;
+use thalweg_protocol::KafkaOffset;
+
+use crate::error::StorageError;
+use crate::io::{Disk, OpenMode};
+use crate::log::forgotten::{read_step, topic_id_in};
+use crate::log::{
+    CacheShare, CoreLimits, CoreShared, FileKind, FlushMode, LogDescriptor, LogPoint, LogRef, PartitionLog, file_path,
+    flush, parse_file_name, remove_dir,
+};
+use crate::rope::Rope;
+use crate::store::cores::names_in;
+use crate::store::deleter::name_aside;
+use crate::store::space::reserve_bytes;
+use crate::store::{ParkedLog, Store};
+use crate::types::{GroupId, RaftIndex, Term};
+
+/// The empty file that marks a stray from which its partition may continue. Other strays belong to other histories.
+const RECLAIMABLE: &str = "reclaimable";
+const STEP_MAX_BYTES: usize = 1 << 20;
+const OPEN_FILES_MAX: usize = 8;
+
+/// The fate of orphans after they have become strays.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Orphans {
+    /// Their partitions continue with their batches.
+    Reclaimed,
+    LeftAside,
+}
+
+/// The `-stray` directories of a data directory.
+///
+/// # Errors
+/// When the disk fails.
+pub async fn strays_in(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
+    let names = names_in(disk, log_dir).await?;
+    let strays = names.iter().filter(|name| name.to_string_lossy().ends_with("-stray"));
+    Ok(strays.map(|name| log_dir.join(name)).collect())
+}
+
+/// Gives a directory with segments a name that no replica takes.
+pub(super) async fn set_aside(disk: &dyn Disk, dir: &Path, fate: Orphans) -> Result<(), StorageError> {
+    let names = disk.read_dir(dir).await.unwrap_or_default();
+    if !names.iter().any(|name| parse_file_name(name).is_some()) {
+        return Ok(());
+    }
+    if fate == Orphans::Reclaimed {
+        let mark = dir.join(RECLAIMABLE);
+        disk.replace_file(&mark, Bytes::new()).await.map_err(StorageError::io("write", &mark))?;
+    }
+
+    // The group is unknown, so its place in the name serves as a counter.
+    let named = |number| dir.with_file_name(name_aside(dir, GroupId(number), "stray"));
+    let mut number = 0;
+    while disk.read_dir(&named(number)).await.is_ok() {
+        number += 1;
+    }
+    let aside = named(number);
+
+    tracing::warn!(dir = %aside.display(), "no log names these records, so they are kept aside; read them with `thalweg log dump`");
+    disk.rename(dir, &aside).await.map_err(StorageError::io("rename", dir))?;
+    let parent = dir.parent().unwrap_or(dir);
+    disk.sync_dir(parent).await.map_err(StorageError::sync(parent))
+}
+
+impl Store {
+    /// Keeps the segments that a lost log has left under the descriptor's name, which [`Self::create`] would delete.
+    /// Returns whether the group now has a durable log with their batches. That log votes only in a later incarnation.
+    ///
+    /// # Errors
+    /// When the disk fails or lacks room for the copy. The call may be repeated.
+    ///
+    /// # Panics
+    /// When the group exists.
+    pub async fn reclaim_orphan(
+        &self,
+        group: GroupId,
+        descriptor: &LogDescriptor,
+        fate: Orphans,
+    ) -> Result<bool, StorageError> {
+        assert!(self.log(group).is_none(), "group {group} has a log, so its directory is no orphan");
+        let disk = self.inner.shared.disk.as_ref();
+        self.finish_removals().await?;
+
+        // A directory beside a reclaimable stray is an interrupted copy.
+        let fate = if self.reclaimable_stray(descriptor).await?.is_some() { Orphans::LeftAside } else { fate };
+        for log_dir in &self.inner.config.log_dirs {
+            set_aside(disk, &log_dir.join(descriptor.dir.file_name().unwrap_or_default()), fate).await?;
+        }
+
+        // A restored partition gets its remote segments only while its log is empty.
+        if descriptor.start != LogPoint::default() {
+            return Ok(false);
+        }
+        let Some(stray) = self.reclaimable_stray(descriptor).await? else { return Ok(false) };
+        self.continue_from_stray(group, descriptor, &stray).await?;
+
+        // The mark must not outlast the partition's next records: a later loss would return to this stray.
+        if let Err(error) = remove_mark(disk, &stray).await {
+            tracing::error!(%error, "delete the file `{RECLAIMABLE}` of this stray");
+        }
+        Ok(true)
+    }
+
+    async fn reclaimable_stray(&self, descriptor: &LogDescriptor) -> Result<Option<PathBuf>, StorageError> {
+        let disk = self.inner.shared.disk.as_ref();
+        for log_dir in &self.inner.config.log_dirs {
+            for stray in strays_in(disk, log_dir).await? {
+                if stray.file_stem() == descriptor.dir.file_name()
+                    && disk.read_file(&stray.join(RECLAIMABLE)).await.is_ok()
+                    && topic_id_in(disk, &stray).await == Some(descriptor.topic_id)
+                {
+                    return Ok(Some(stray));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// The log is built outside the store, and joins it as after a migration.
+    async fn continue_from_stray(
+        &self,
+        group: GroupId,
+        descriptor: &LogDescriptor,
+        stray: &Path,
+    ) -> Result<(), StorageError> {
+        let disk = self.inner.shared.disk.as_ref();
+        let dir = descriptor.dir.as_path();
+        let bases = segments_in(disk, stray).await?;
+        check_room(disk, stray, &bases, dir.parent().unwrap_or(dir)).await?;
+
+        if !segments_in(disk, dir).await?.is_empty() {
+            // A failed listing has kept the orphan from being set aside.
+            return Err(StorageError::io("create", dir)(io::Error::from(io::ErrorKind::AlreadyExists)));
+        }
+        disk.create_dir_all(dir).await.map_err(StorageError::io("create", dir))?;
+        let log = self.detached_log(group, descriptor, bases.first().copied().unwrap_or_default());
+        if let Err(error) = self.copy_stray(&log, stray, &bases).await {
+            assert!(self.log(group).is_none(), "only a copy that no log uses is deleted");
+            remove_dir(disk, dir).await?;
+            return Err(error);
+        }
+
+        let mut state = Rope::new();
+        log.borrow().encode_state(&mut state);
+        let taken = self.take_parked(group, ParkedLog(state.into_bytes())).await;
+        self.resume(group);
+        if !matches!(taken, Ok(true)) {
+            // A checkpoint may have the log all the same, so its removal needs a record.
+            self.remove(group);
+            return Err(taken.err().unwrap_or_else(|| no_room_for(stray)));
+        }
+
+        let end_offset = log.borrow().next_offset();
+        tracing::warn!(stray = %stray.display(), %end_offset, "a partition continues with a copy of this stray's records before that offset");
+        Ok(())
+    }
+
+    fn detached_log(&self, group: GroupId, descriptor: &LogDescriptor, first_offset: KafkaOffset) -> LogRef {
+        let limits = CoreLimits { open_files_max: OPEN_FILES_MAX, ..self.limits() };
+        let shared = CoreShared::new(Rc::clone(&self.inner.shared.disk), limits, CacheShare::default());
+        shared.has_level_5.set(self.has_level_5());
+        shared.last_tick.set(self.inner.shared.last_tick.get());
+
+        let mut descriptor = LogDescriptor { votes_from: LogDescriptor::NEVER_VOTES, ..descriptor.clone() };
+        if first_offset > KafkaOffset::ZERO {
+            // One entry stands for the deleted records, so that a later replica starts from a snapshot.
+            descriptor.start = LogPoint { index: RaftIndex(1), term: Term(1), next_offset: first_offset };
+        }
+        let config = Rc::new(self.inner.config.log_config.clone());
+        Rc::new(RefCell::new(PartitionLog::new(group, descriptor, config, shared)))
+    }
+
+    /// Copies the batches before the first gap or damage, and makes them durable.
+    async fn copy_stray(&self, log: &LogRef, stray: &Path, bases: &[KafkaOffset]) -> Result<(), StorageError> {
+        for base in bases.iter().copied() {
+            if base != log.borrow().next_offset() {
+                break;
+            }
+            self.copy_stray_segment(log, &file_path(stray, base, FileKind::Log)).await?;
+        }
+        flush(log, FlushMode::ForCheckpoint).await
+    }
+
+    async fn copy_stray_segment(&self, log: &LogRef, path: &Path) -> Result<(), StorageError> {
+        let step_bytes = self.limits().replay_bytes.min(STEP_MAX_BYTES);
+        let mut position = 0;
+
+        while !self.inner.closing.get() {
+            match read_step(log, path, position, step_bytes).await {
+                Ok(0) => return Ok(()),
+                Ok(read_bytes) => position += read_bytes,
+                Err(error) => {
+                    tracing::error!(%error, "the rest of this stray is not copied");
+                    return Ok(());
+                }
+            }
+            flush(log, FlushMode::FullBlocks).await?;
+            log.borrow_mut().evict_all();
+        }
+        Err(StorageError::WalClosed)
+    }
+}
+
+/// The base offsets, in order.
+async fn segments_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<KafkaOffset>, StorageError> {
+    let names = names_in(disk, dir).await?;
+    let files = names.iter().filter_map(|name| parse_file_name(name));
+    Ok(files.filter(|(_, kind)| *kind == FileKind::Log).map(|(base, _)| base).collect())
+}
+
+/// A copy that filled the drive would stop the writes of all other partitions.
+async fn check_room(disk: &dyn Disk, stray: &Path, bases: &[KafkaOffset], log_dir: &Path) -> Result<(), StorageError> {
+    let space = disk.space(log_dir).await.map_err(StorageError::io("measure", log_dir))?;
+    let mut needed_bytes = reserve_bytes(space);
+    for base in bases {
+        let path = file_path(stray, *base, FileKind::Log);
+        let file = disk.open(&path, OpenMode::default()).await.map_err(StorageError::io("open", &path))?;
+        needed_bytes += file.len().await.map_err(StorageError::io("measure", &path))?;
+    }
+    if needed_bytes <= space.free_bytes { Ok(()) } else { Err(no_room_for(stray)) }
+}
+
+fn no_room_for(stray: &Path) -> StorageError {
+    StorageError::io("copy", stray)(io::Error::from(io::ErrorKind::StorageFull))
+}
+
+async fn remove_mark(disk: &dyn Disk, stray: &Path) -> Result<(), StorageError> {
+    let mark = stray.join(RECLAIMABLE);
+    disk.remove_file(&mark).await.map_err(StorageError::io("remove", &mark))?;
+    disk.sync_dir(stray).await.map_err(StorageError::sync(stray))
+}
