@@ -3,6 +3,7 @@
 
 pub mod encryption;
 mod mounts;
+pub(crate) mod strays;
 pub mod wal_dir;
 pub(crate) mod wal_space;
 

@@ -201,6 +201,7 @@ impl Core {
         if self.id == CoreId::FIRST {
             self.in_background(cluster::run_room(Rc::clone(self)));
             self.in_background(drives::wal_space::watch(Arc::clone(&self.shared)));
+            self.in_background(drives::strays::watch(Arc::clone(&self.shared)));
             self.in_background(Rc::clone(self).run_owed_votes());
             self.in_background(replication::recovery::run_unclean_elections(Rc::clone(self)));
             self.in_background(Rc::clone(self).run_balancer());

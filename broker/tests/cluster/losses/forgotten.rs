@@ -189,6 +189,7 @@ fn a_single_node_starts_only_with_its_log_or_after_the_loss_is_accepted() {
     write(node.bootstrap(), "anew");
     assert_values(node.bootstrap(), &["anew"]);
     assert!(node.data_dir().join(format!("a-0.{:032}-stray/{:020}.log", 0, 0)).exists());
+    soon(|| try_operate(node.bootstrap(), "cluster health").ok().filter(|health| health.contains("stray replicas")));
 }
 
 /// Waits until each record of the core's reach knows of a sole copy. The node must have at most two drives.

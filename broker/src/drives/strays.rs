@@ -1,0 +1,39 @@
+//! Reports the `-stray` directories in health, until an operator has deleted them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use thalweg_protocol::admin::Concern;
+use thalweg_reactor::sleep;
+use thalweg_storage::io::direct_disk;
+use thalweg_storage::store::losses::strays_in;
+
+use crate::cores::Shared;
+
+const INTERVAL: Duration = Duration::from_secs(10);
+const SUBJECT: &str = "stray replicas";
+
+/// Strays are no ailment: they can stay for weeks, and a rolling restart waits for health.
+pub(crate) async fn watch(shared: Arc<Shared>) {
+    let disk = direct_disk();
+    loop {
+        let mut strays = Vec::new();
+        for log_dir in &shared.config.log_dirs {
+            // The logs' own writes report a drive that fails.
+            strays.extend(strays_in(disk.as_ref(), log_dir).await.unwrap_or_default());
+        }
+
+        if let Some(first) = strays.first() {
+            let message = format!(
+                "directories such as {} ({} in all) may hold records that no partition has: read them with \
+                 `thalweg log dump`, and delete them once their partitions have leaders",
+                first.display(),
+                strays.len()
+            );
+            shared.concerns.raise(Concern { subject: SUBJECT.to_owned(), message, is_ailment: false });
+        } else {
+            shared.concerns.clear(SUBJECT);
+        }
+        sleep(INTERVAL).await;
+    }
+}
