@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-pub(super) use self::passes::FirstPass;
+use self::passes::FirstPass;
 use super::checkpoint_file::{self, CheckpointHead};
 use super::compaction::Compactor;
 use super::deleter::Deleter;
@@ -50,16 +50,9 @@ impl Store {
     /// When the disk fails, or its files are damaged or have an unknown version.
     pub async fn open(disk: Rc<dyn Disk>, config: StoreConfig) -> Result<(Self, Vec<RecoveredGroup>), StorageError> {
         let shared = CoreShared::new(disk, config.limits(), config.cache_share.clone());
-        let mut replay = Replay::new(Rc::new(config.log_config.clone()), Rc::clone(&shared));
-        let from = replay.load_checkpoint(&config).await?;
-        let mut records = FirstPass::new(from, &config);
-        let mut take = |sequence, record| records.take(sequence, record);
-        let wal = Wal::open(Rc::clone(&shared.disk), config.wal.clone(), from, &mut take).await?;
         let owners = Owners::read(shared.disk.as_ref(), &config.log_dirs).await?;
-        records.apply_to(&mut replay, &wal, &config, &owners).await?;
-        replay.forget_migrated(&owners, config.core);
-        replay.locate(&config).await?;
-        let replayed = replay.finish()?;
+        let replay = Replay::new(Rc::new(config.log_config.clone()), Rc::clone(&shared));
+        let (wal, replayed) = replay.run(&config, &owners).await?;
         check_owned(&replayed, &owners, &config)?;
         let direct = DirectBytes::default();
         direct.written_bytes.set(replayed.load_referenced().await?);
@@ -167,6 +160,19 @@ impl Replay {
             failed: BTreeMap::new(),
             renames: Renames::default(),
         }
+    }
+
+    /// Recovers a core's logs from its checkpoint and its write-ahead log, which it opens.
+    pub(super) async fn run(mut self, config: &StoreConfig, owners: &Owners) -> Result<(Wal, Replayed), StorageError> {
+        let from = self.load_checkpoint(config).await?;
+        let mut records = FirstPass::new(from, config);
+        let mut take = |sequence, record| records.take(sequence, record);
+        let wal = Wal::open(Rc::clone(&self.shared.disk), config.wal.clone(), from, &mut take).await?;
+        records.apply_to(&mut self, &wal, config, owners).await?;
+
+        self.forget_migrated(owners, config.core);
+        self.locate(config).await?;
+        Ok((wal, self.finish()?))
     }
 
     /// Loads the checkpoint, and returns the last sequence that it covers.

@@ -14,7 +14,7 @@ use super::checkpoint_file::CheckpointWriter;
 use super::cores::{
     LostCores, REBUILD_ADVICE, core_dir, find_cores, find_missing, names_in, note_count, parse_count, write_count,
 };
-use super::open::{FirstPass, Replay, Replayed};
+use super::open::{Replay, Replayed};
 use super::returned::{forget_taken, take_wanted};
 use super::space::reserve_bytes;
 use super::{Owners, StoreConfig};
@@ -24,7 +24,7 @@ use crate::io::{Disk, PlantedBug};
 use crate::log::forgotten::is_lost;
 use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogRef, remove_dir, sync_files};
 use crate::types::WalSequence;
-use crate::wal::{Wal, WalConfig};
+use crate::wal::WalConfig;
 
 const MARKER: &str = "complete";
 /// The entries that one core's replay keeps in memory. Those of all cores are held at the same time.
@@ -180,14 +180,7 @@ pub(super) async fn recover(
     }
     // State that was set aside has missed the rehomings in between.
     replay.renames.is_incomplete |= !dir.parent().is_some_and(|parent| parent.ends_with("thalweg"));
-    let from = replay.load_checkpoint(&config).await?;
-    let mut records = FirstPass::new(from, &config);
-    let mut take = |sequence, record| records.take(sequence, record);
-    let wal = Wal::open(Rc::clone(disk), config.wal.clone(), from, &mut take).await?;
-    records.apply_to(&mut replay, &wal, &config, owners).await?;
-    replay.forget_migrated(owners, core);
-    replay.locate(&config).await?;
-    let replayed = replay.finish()?;
+    let (_wal, replayed) = replay.run(&config, owners).await?;
     replayed.load_referenced().await?;
     // The staged checkpoints rely on the flushes of the replay.
     for log in replayed.logs.values() {

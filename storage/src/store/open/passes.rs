@@ -25,7 +25,7 @@ use crate::wal::{Wal, WalRecord};
 const IN_FLIGHT_MAX: usize = 8;
 
 /// Takes the records while the write-ahead log opens.
-pub(in crate::store) struct FirstPass {
+pub(super) struct FirstPass {
     /// The last record that the checkpoint covers.
     from: WalSequence,
     outlooks: BTreeMap<GroupId, Outlook>,
@@ -35,7 +35,7 @@ pub(in crate::store) struct FirstPass {
 }
 
 impl FirstPass {
-    pub(in crate::store) fn new(from: WalSequence, config: &StoreConfig) -> Self {
+    pub(super) fn new(from: WalSequence, config: &StoreConfig) -> Self {
         Self {
             from,
             outlooks: BTreeMap::new(),
@@ -44,7 +44,7 @@ impl FirstPass {
         }
     }
 
-    pub(in crate::store) fn take(&mut self, sequence: WalSequence, record: WalRecord) {
+    pub(super) fn take(&mut self, sequence: WalSequence, record: WalRecord) {
         self.outlooks.entry(record.group()).or_default().note(sequence, &record);
 
         let Some(records) = &mut self.records else { return };
@@ -60,7 +60,7 @@ impl FirstPass {
     ///
     /// # Errors
     /// When a read fails. A failed flush only keeps its entries in memory.
-    pub(in crate::store) async fn apply_to(
+    pub(super) async fn apply_to(
         self,
         replay: &mut Replay,
         wal: &Wal,
