@@ -5,7 +5,7 @@
 //! state than that prefix (`tests/prefixes.rs`).
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -52,7 +52,7 @@ impl Store {
         let shared = CoreShared::new(disk, config.limits(), config.cache_share.clone());
         let owners = Owners::read(shared.disk.as_ref(), &config.log_dirs).await?;
         let replay = Replay::new(Rc::new(config.log_config.clone()), Rc::clone(&shared));
-        let (wal, replayed) = replay.run(&config, &owners).await?;
+        let (wal, replayed) = replay.run(&config, &owners, Scope::All).await?;
         check_owned(&replayed, &owners, &config)?;
         let direct = DirectBytes::default();
         direct.written_bytes.set(replayed.load_referenced().await?);
@@ -114,6 +114,23 @@ pub(super) async fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<Opti
     }
 }
 
+/// The groups that a replay recovers.
+#[derive(Clone, Copy)]
+pub(super) enum Scope<'a> {
+    All,
+    /// The groups that are wanted from the outdated state on a returned drive.
+    Returned(&'a BTreeSet<GroupId>),
+}
+
+impl Scope<'_> {
+    fn includes(self, group: GroupId) -> bool {
+        match self {
+            Self::All => true,
+            Self::Returned(wanted) => wanted.contains(&group),
+        }
+    }
+}
+
 /// The logs during replay.
 pub(super) struct Replay {
     log_config: Rc<LogConfig>,
@@ -163,13 +180,23 @@ impl Replay {
     }
 
     /// Recovers a core's logs from its checkpoint and its write-ahead log, which it opens.
-    pub(super) async fn run(mut self, config: &StoreConfig, owners: &Owners) -> Result<(Wal, Replayed), StorageError> {
+    pub(super) async fn run(
+        mut self,
+        config: &StoreConfig,
+        owners: &Owners,
+        scope: Scope<'_>,
+    ) -> Result<(Wal, Replayed), StorageError> {
         let from = self.load_checkpoint(config).await?;
         let mut records = FirstPass::new(from, config);
-        let mut take = |sequence, record| records.take(sequence, record);
+        let mut take = |sequence, record: WalRecord| {
+            if scope.includes(record.group()) {
+                records.take(sequence, record);
+            }
+        };
         let wal = Wal::open(Rc::clone(&self.shared.disk), config.wal.clone(), from, &mut take).await?;
         records.apply_to(&mut self, &wal, config, owners).await?;
 
+        self.logs.retain(|group, _| scope.includes(*group));
         self.forget_migrated(owners, config.core);
         self.locate(config).await?;
         Ok((wal, self.finish()?))

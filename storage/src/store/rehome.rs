@@ -14,7 +14,7 @@ use super::checkpoint_file::CheckpointWriter;
 use super::cores::{
     LostCores, REBUILD_ADVICE, core_dir, find_cores, find_missing, names_in, note_count, parse_count, write_count,
 };
-use super::open::{Replay, Replayed};
+use super::open::{Replay, Replayed, Scope};
 use super::returned::{forget_taken, take_wanted};
 use super::space::reserve_bytes;
 use super::{Owners, StoreConfig};
@@ -28,7 +28,7 @@ use crate::wal::WalConfig;
 
 const MARKER: &str = "complete";
 /// The entries that one core's replay keeps in memory. Those of all cores are held at the same time.
-pub(super) const REPLAY_BYTES: usize = 4 << 20;
+const REPLAY_BYTES: usize = 4 << 20;
 /// Files that one core's replay keeps open.
 const OPEN_FILES_MAX: usize = 32;
 
@@ -105,7 +105,7 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     tracing::info!(from = old.len(), to = cores, "the cores or log.dirs changed: moving every group to its new core");
     let (mut logs, mut removed) = (Vec::new(), Vec::new());
     for (core, dir) in &old {
-        let replayed = recover(&disk, *core, dir, log_dirs, lost, &owners, REPLAY_BYTES).await?;
+        let replayed = recover(&disk, *core, dir, log_dirs, lost, &owners, Scope::All).await?;
         logs.extend(replayed.logs.into_values());
         removed.extend(replayed.removed);
     }
@@ -163,8 +163,13 @@ pub(super) async fn recover(
     log_dirs: &[PathBuf],
     lost: &Lost,
     owners: &Owners,
-    replay_bytes: usize,
+    scope: Scope<'_>,
 ) -> Result<Replayed, StorageError> {
+    let replay_bytes = match scope {
+        Scope::All => REPLAY_BYTES,
+        // This replay must not flush: the directories may belong to rebuilt replicas.
+        Scope::Returned(_) => usize::MAX,
+    };
     let config = StoreConfig {
         core,
         log_dirs: log_dirs.to_vec(),
@@ -180,7 +185,7 @@ pub(super) async fn recover(
     }
     // State that was set aside has missed the rehomings in between.
     replay.renames.is_incomplete |= !dir.parent().is_some_and(|parent| parent.ends_with("thalweg"));
-    let (_wal, replayed) = replay.run(&config, owners).await?;
+    let (_wal, replayed) = replay.run(&config, owners, scope).await?;
     replayed.load_referenced().await?;
     // The staged checkpoints rely on the flushes of the replay.
     for log in replayed.logs.values() {

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::cores::{core_named, count_path, find_cores};
+use super::open::Scope;
 use super::owners::{self, Owners};
 use super::rehome::{Lost, recover, staging_in};
 use crate::error::StorageError;
@@ -114,20 +115,20 @@ pub(super) async fn take_wanted(
     let mut logs = Vec::new();
     for aside in log_dirs.iter().map(|log_dir| aside(log_dir)) {
         let file = aside.join(WANTED);
-        let wanted: BTreeSet<u64> = match disk.read_file(&file).await {
+        let wanted: BTreeSet<GroupId> = match disk.read_file(&file).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             read => {
                 let read = read.map_err(StorageError::io("read", &file))?;
-                String::from_utf8_lossy(&read).lines().filter_map(|line| line.parse().ok()).collect()
+                String::from_utf8_lossy(&read).lines().filter_map(|line| line.parse().ok()).map(GroupId).collect()
             }
         };
         let names = disk.read_dir(&aside).await.map_err(StorageError::io("list", &aside))?;
         let owners = Owners::read_file(disk.as_ref(), &aside.join(owners::FILE_NAME)).await?;
         for name in names {
             let Some(core) = core_named(&name) else { continue };
-            // This replay must not flush: the directories may belong to rebuilt replicas.
-            let replayed = recover(disk, core, &aside.join(&name), log_dirs, lost, &owners, usize::MAX).await?;
-            logs.extend(replayed.logs.into_values().filter(|log| wanted.contains(&log.borrow().group().0)));
+            let replayed =
+                recover(disk, core, &aside.join(&name), log_dirs, lost, &owners, Scope::Returned(&wanted)).await?;
+            logs.extend(replayed.logs.into_values());
         }
     }
     Ok(logs)

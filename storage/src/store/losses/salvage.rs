@@ -19,8 +19,8 @@ use crate::log::forgotten::{LOST_SUFFIX, has_directory_of_other_topic, read_on};
 use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog};
 use crate::store::checkpoint_file::CheckpointWriter;
 use crate::store::cores::names_in;
-use crate::store::open::{Replay, Replayed};
-use crate::store::rehome::{Lost, REPLAY_BYTES, recover};
+use crate::store::open::{Replay, Replayed, Scope};
+use crate::store::rehome::{Lost, recover};
 use crate::store::{Owners, Store, StoreConfig};
 use crate::types::{GroupId, RaftIndex, WalSequence};
 use crate::wal::extent::WalFiles;
@@ -135,7 +135,7 @@ async fn read_remains(disk: &Rc<dyn Disk>, core: &CoreReport, how: &Salvage) -> 
         Some(Finding::Outdated(_)) => {
             let lost = Lost { dirs: how.lost_dirs.clone(), cores: None };
             let owners = Owners::read(disk.as_ref(), &how.log_dirs).await?;
-            let replayed = recover(disk, core.core, &core.dir, &how.log_dirs, &lost, &owners, REPLAY_BYTES).await?;
+            let replayed = recover(disk, core.core, &core.dir, &how.log_dirs, &lost, &owners, Scope::All).await?;
             Ok(Remains { replayed, has_all_records: true })
         }
         _ => read(disk, core, how, Applied::All).await,

@@ -1,7 +1,13 @@
 //! A start after a crash keeps only a bounded part of the write-ahead log's entries in memory.
 
+use std::collections::BTreeSet;
+
+use futures::executor::block_on;
+
 use super::*;
 use crate::log::DirectAppends;
+use crate::store::open::Scope;
+use crate::store::rehome::recover;
 
 const GROUP: GroupId = GroupId(1);
 
@@ -93,8 +99,27 @@ fn a_change_of_the_cores_flushes_durably() {
     let sim = SimDisk::new(1);
     let records = crash_after(&sim, |running, log| append_committed(running, log, 120, 40_000));
     for cores in [2, 1] {
-        futures::executor::block_on(rehome(sim.disk(), &config().log_dirs, cores, &Lost::default())).unwrap();
+        block_on(rehome(sim.disk(), &config().log_dirs, cores, &Lost::default())).unwrap();
         sim.power_cut();
     }
     assert_starts_within_budget(&sim, &records);
+}
+
+#[test]
+fn the_replay_of_a_returned_drive_holds_only_the_wanted_groups() {
+    let sim = SimDisk::new(1);
+    crash_after(&sim, |running, log| {
+        append_committed(running, log, 50, 9000);
+        running.filled(2, 3);
+    });
+
+    let disk = sim.disk();
+    let core = Path::new("/data/thalweg/core-0");
+    let wanted = BTreeSet::from([GroupId(2)]);
+    let scope = Scope::Returned(&wanted);
+    let replayed =
+        block_on(recover(&disk, 0, core, &config().log_dirs, &Lost::default(), &Owners::default(), scope)).unwrap();
+
+    assert_eq!(replayed.logs.len(), 1);
+    assert_eq!(replayed.logs[&GroupId(2)].borrow().next_offset(), KafkaOffset(6));
 }
