@@ -47,7 +47,7 @@ pub(super) struct Run {
     transactors: Vec<Transactor>,
     pub(super) sharer: Sharer,
     pub(super) operator: Operator,
-    /// Set while one of two sites heals on its own.
+    /// Set while one of two sites runs on its own.
     pub(super) services: Option<Services>,
     pub(super) slow_drives: SlowDrives,
     pub(super) network: Network,

@@ -19,9 +19,10 @@ use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 
 use super::Hazards;
+use crate::draw::Feature;
 use crate::faults::Fault;
 use crate::model::Verdict;
-use crate::operator::Cleanup;
+use crate::operator::{Cleanup, tiered};
 use crate::run::{HOSTS, Run, current_history};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -145,6 +146,9 @@ impl WrongClocks {
         {
             let mut configs = Cleanup::Never.configs(1000);
             configs.insert("retention.ms".to_owned(), WEEK_MS.to_string());
+            if run.has(Feature::Tiering) {
+                configs.extend(tiered());
+            }
             controller.tell_controller(vec![Command::CreateTopic {
                 name: name.to_owned(),
                 id: Uuid::from_u64_pair(1, self.random.below(u64::MAX)),

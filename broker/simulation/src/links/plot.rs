@@ -1,17 +1,18 @@
 //! The course of a run with two sites. It copies, backs up, restores, fails over, fails back and promotes, as far as
 //! its features go. All faults strike both sites and the store between these steps.
+//! After healing, hosts forget and most clocks go wrong, as in a run with one cluster.
 
 use thalweg_coordinator::share::{Response, STATE_TOPIC as SHARE_TOPIC};
 use thalweg_protocol::link::Stage;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::restores::Backup;
-use super::sites::Sites;
+use super::sites::{Sites, seed_of};
 use super::store::StoreBug;
 use super::{EAST, LinkFault, RESTORED, STORM_STEPS_MAX, TOPICS, WEST};
 use crate::draw::{Draw, Feature, Features};
 use crate::model::Verdict;
-use crate::run::{HOSTS, current_history};
+use crate::run::{HOSTS, Run, current_history};
 use crate::seen::{Count, Seen};
 use crate::sharer;
 
@@ -54,7 +55,7 @@ impl Plot {
 /// Gives the counts also after a failure, which may be a known one.
 pub(crate) fn run(draw: &Draw, seen: &mut Seen) -> Verdict {
     let mut sites = Sites::new(draw);
-    let verdict = sites.play(draw.plot.twist);
+    let verdict = sites.play(draw);
 
     for run in &sites.runs {
         *seen = run.model.seen.clone().and(seen);
@@ -69,12 +70,15 @@ pub(crate) fn run(draw: &Draw, seen: &mut Seen) -> Verdict {
 }
 
 impl Sites {
-    fn play(&mut self, twist: Twist) -> Verdict {
+    fn play(&mut self, draw: &Draw) -> Verdict {
+        let twist = draw.plot.twist;
         let has_link = self.features.has(Feature::Link);
         self.set_up()?;
         if twist == Twist::LostMajorities || self.active == 1 {
             (0..4).try_for_each(|_| self.stormy_stretch())?;
-            return self.heal();
+            self.heal()?;
+            self.outlast_forgetting(draw)?;
+            return self.outlast_wrong_clocks();
         }
         self.stormy_stretch()?;
 
@@ -90,19 +94,23 @@ impl Sites {
         }
         if let Some(backup) = &backup {
             let restored = self.check_restored(backup)?;
+            self.runs[EAST].model.seen.note(Count::Restores);
             let whole = self.check_cut(backup.restoring_site(), RESTORED[0], restored);
             let kind = if backup.restoring_site() == EAST { "mirrors" } else { "originals" };
             whole.map_err(|what| format!("in a backup of the {kind}, {what}"))?;
         }
         self.heal()?;
 
+        self.outlast_forgetting(draw)?;
         if let Some(backup) = &backup {
-            self.check_share_position(backup.restoring_site(), RESTORED[0], "restored")?;
+            // The model does not check the reads of restored topics.
+            self.check_restored(backup)?;
         }
-        if has_link {
-            self.check_share_position(WEST, TOPICS[0], "promoted")?;
-        }
-        Ok(())
+
+        // The positions are read before a month passes. Their known failures must not keep the clocks from their turn.
+        let positions = self.check_share_positions(backup.as_ref());
+        self.outlast_wrong_clocks()?;
+        positions
     }
 
     pub(super) fn set_up(&mut self) -> Verdict {
@@ -215,12 +223,39 @@ impl Sites {
         self.wire.is_cut.set(true);
         for site in 0..self.active {
             // Healing starts processes, and reads from the store.
-            self.runs[site].services = Some(self.services(site));
-            let healed = self.runs[site].heal();
-            self.runs[site].services = None;
-            healed.map_err(|what| format!("at site {site}, {what}"))?;
+            self.run_alone(site, Run::heal)?;
         }
         self.check_lists()
+    }
+
+    /// Healing has stopped the cuts. They resume here, so that collections meet the host that has forgotten.
+    fn outlast_forgetting(&mut self, draw: &Draw) -> Verdict {
+        self.wire.has_backups.set(self.features.has(Feature::Backups));
+        for site in 0..self.active {
+            self.run_alone(site, |run| run.outlast_forgetting(seed_of(draw, site), draw.fault))?;
+        }
+        self.wire.has_backups.set(false);
+        self.check_lists()
+    }
+
+    /// Must come last: a month may pass, in which groups' offsets and transactions' markers rightly expire.
+    fn outlast_wrong_clocks(&mut self) -> Verdict {
+        for site in 0..self.active {
+            if let Some(mut clocks) = self.clocks[site].take() {
+                self.run_alone(site, |run| clocks.conclude(run))?;
+            }
+        }
+        self.check_lists()
+    }
+
+    fn check_share_positions(&mut self, backup: Option<&Backup>) -> Verdict {
+        if let Some(backup) = backup {
+            self.check_share_position(backup.restoring_site(), RESTORED[0], "restored")?;
+        }
+        if self.features.has(Feature::Link) {
+            self.check_share_position(WEST, TOPICS[0], "promoted")?;
+        }
+        Ok(())
     }
 
     /// A share group without a position begins at the end of the log, and so skips its backlog.

@@ -16,7 +16,6 @@ use super::{EAST, RESTORED, STORM_STEPS_MAX, TOPICS};
 use crate::draw::{Draw, Features};
 use crate::model::{Read, Records, Verdict};
 use crate::process::SimCore;
-use crate::seen::Count;
 
 const BACKUP: &str = "kept";
 
@@ -161,7 +160,6 @@ impl Sites {
             }
             restored[at] = records;
         }
-        self.runs[EAST].model.seen.note(Count::Restores);
         Ok(restored)
     }
 

@@ -10,9 +10,9 @@ use super::site::SimSite;
 use super::source::any_core;
 use super::store::SimStore;
 use super::wire::Wire;
-use super::{EAST, TOPICS, Twist};
+use super::{EAST, TOPICS, Twist, WEST};
 use crate::client::Client;
-use crate::disturbances::Hazards;
+use crate::disturbances::{Hazards, WrongClocks};
 use crate::draw::{Draw, Feature, Features};
 use crate::machine::Room;
 use crate::model::Verdict;
@@ -33,6 +33,7 @@ pub(super) struct Sites {
     pub(super) wire: Rc<Wire>,
     pub(super) store: Option<Rc<SimStore>>,
     pub(super) workloads: [Option<Workload>; 2],
+    pub(super) clocks: [Option<WrongClocks>; 2],
 }
 
 pub(super) struct Workload {
@@ -76,10 +77,14 @@ impl Services {
     }
 }
 
+pub(super) const fn seed_of(draw: &Draw, site: usize) -> u64 {
+    2 * draw.seed + site as u64
+}
+
 impl Sites {
     pub(super) fn new(draw: &Draw) -> Self {
         let Draw { seed, features, plot, .. } = *draw;
-        let mut runs = [0, 1].map(|site| draw.cluster(2 * seed + site));
+        let mut runs = [EAST, WEST].map(|site| draw.cluster(seed_of(draw, site)));
         for (site, run) in runs.iter_mut().enumerate() {
             let suits = |hazards: Hazards| match plot.twist {
                 Twist::LostMajorities => hazards.loses_majorities || site != EAST,
@@ -92,6 +97,7 @@ impl Sites {
         }
         runs[1].next_producer = SECOND_PRODUCERS;
         runs[1].sharer.site = 1;
+        let clocks = [EAST, WEST].map(|site| WrongClocks::draw(seed_of(draw, site), draw.fault, runs[site].hazards));
 
         Self {
             runs,
@@ -101,6 +107,7 @@ impl Sites {
             wire: Wire::new(plot.link_bug, features.has(Feature::Backups)),
             store: features.has_store().then(|| SimStore::new(seed, plot.store_bug)),
             workloads: [None, None],
+            clocks,
         }
     }
 
@@ -143,11 +150,22 @@ impl Sites {
         self.services(site).connect(&mut self.runs[site]);
     }
 
+    /// Runs one site with its link's and its store's tasks, while the other stands still.
+    pub(super) fn run_alone(&mut self, site: usize, work: impl FnOnce(&mut Run) -> Verdict) -> Verdict {
+        self.runs[site].services = Some(self.services(site));
+        let verdict = work(&mut self.runs[site]);
+        self.runs[site].services = None;
+        verdict.map_err(|what| format!("at site {site}, {what}"))
+    }
+
     /// Up to so many steps with all faults, at each site.
     pub(super) fn storm(&mut self, steps_max: usize) -> Verdict {
         self.runs.iter_mut().for_each(|run| run.is_calm = false);
         for _ in 0..self.runs[0].below(steps_max) {
             for site in 0..self.active {
+                if let Some(clocks) = &mut self.clocks[site] {
+                    clocks.disturb(&mut self.runs[site]);
+                }
                 self.runs[site].step().map_err(|what| format!("at site {site}, {what}"))?;
                 self.connect(site);
                 if self.runs[site].random.one_in(6) {
