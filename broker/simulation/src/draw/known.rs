@@ -31,6 +31,7 @@ const KNOWN: &[KnownFailure] = &[
         defect: "A failback does not find the fork by epochs, so it misses cached records that only the mirror has.",
         features: &[Feature::Link, Feature::Caching],
         twist: Twist::LostCache,
+        // `Sites::is_sign_of_fork` decides which failures get these words.
         signs: &["in a failback, a mirror has a cached batch that its source has lost"],
     },
     KnownFailure {

@@ -212,8 +212,14 @@ impl Sites {
             let must_stay =
                 |it: &(i64, String, bool)| if topic == TOPICS[0] { it.0 >= deleted_end } else { it.2 || keeps_all };
             let is_lost = |it: &(i64, String, bool)| !kept.contains(it) && aside.iter().all(|other| other.1 != it.1);
-            if let Some((offset, ..)) = before.committed().into_iter().filter(must_stay).find(is_lost) {
-                return Err(format!("the failback has dropped offset {offset} of {topic}"));
+            // The last one is reported, because a known failure excuses losses before the end of the copy.
+            if let Some((offset, ..)) = before.committed().into_iter().filter(must_stay).rfind(is_lost) {
+                let image = self.runs[WEST].model.image();
+                let copy_end = image.topic(topic).unwrap().mirror.as_ref().unwrap().partitions[0].end.offset;
+                let place = if offset < copy_end { "before" } else { "after" };
+                return Err(format!(
+                    "the failback has dropped offset {offset} of {topic}, {place} the end of the copy"
+                ));
             }
         }
         Ok(())

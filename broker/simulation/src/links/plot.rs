@@ -3,7 +3,7 @@
 //! After healing, hosts forget and most clocks go wrong, as in a run with one cluster.
 
 use thalweg_coordinator::share::{Response, STATE_TOPIC as SHARE_TOPIC};
-use thalweg_protocol::link::Stage;
+use thalweg_protocol::link::{Stage, Stop};
 use thalweg_storage::io::sim::SimRandom;
 
 use super::restores::Backup;
@@ -172,9 +172,7 @@ impl Sites {
         self.storm(STORM_STEPS_MAX)?;
 
         self.fail_back().map_err(|what| {
-            // A cluster's own promises hold whatever its mirrors have.
-            let is_of_link = !what.contains("at site ");
-            if is_of_link && (self.has_lost_batch(WEST) || self.has_lost_batch(EAST)) {
+            if TOPICS.into_iter().any(|topic| self.is_forked(topic) && self.is_sign_of_fork(topic, &what)) {
                 format!("in a failback, a mirror has a cached batch that its source has lost, and {what}")
             } else {
                 what
@@ -183,13 +181,31 @@ impl Sites {
         self.check_lists()
     }
 
-    /// Whether this site has copied a cached batch that the other has not committed.
-    fn has_lost_batch(&self, site: usize) -> bool {
-        let source = &self.runs[1 - site].model;
-        TOPICS.into_iter().any(|topic| {
+    /// Whether either site has copied a cached batch of the topic that the other has not committed.
+    fn is_forked(&self, topic: &str) -> bool {
+        [EAST, WEST].into_iter().any(|site| {
+            let source = &self.runs[1 - site].model;
             let group = source.image().topic(topic).unwrap().partitions[0].group;
             self.records(site, topic).batches().any(|batch| source.is_only_cached(group, batch))
         })
+    }
+
+    /// A mirror that notices a fork stops, and cannot be promoted. Otherwise the old site keeps its own records between
+    /// the fork and the end of the copy, or drops them when it copies the whole topic again.
+    fn is_sign_of_fork(&self, topic: &str, failure: &str) -> bool {
+        let image = self.runs[EAST].model.image();
+        let mirror = image.topic(topic).unwrap().mirror.as_ref();
+        let stop = mirror.and_then(|mirror| mirror.partitions[0].stop.as_ref());
+
+        let signs = match stop {
+            Some(Stop::Diverged { .. } | Stop::Truncated { .. }) => {
+                [format!("{topic}-0 is stopped"), "the mirrors are not promoted".to_owned()]
+            }
+            Some(_) => return false,
+            None => [format!("the promoted {topic} ends with"), format!("of {topic}, before the end of the copy")],
+        };
+        let first_line = failure.lines().next().unwrap_or_default();
+        signs.iter().any(|sign| first_line.contains(sign.as_str()))
     }
 
     fn lose_cache(&mut self) -> Verdict {
