@@ -20,7 +20,7 @@ use thalweg_broker::partition::PartitionRef;
 use thalweg_broker::peer::{Life, Liveness};
 use thalweg_broker::replication::forgetting::Witness;
 use thalweg_broker::replication::{
-    ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair, rewind, screening,
+    ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair, screening,
 };
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
@@ -400,7 +400,7 @@ impl Process {
         core.spawn(async move { _ = writer.survive(writer.store.run_appends().await) });
         core.spawn(core.clone().run_reconciliation(self.cores.clone()));
         core.spawn(members::run(core.clone()));
-        core.spawn(rewind::run(core.clone()));
+        core.spawn(core.clone().run_rewinds());
         core.watch_drives();
         if core.birth.fault != Fault::UnrestoredReplicas {
             core.spawn(recovery::run(core.clone()));

@@ -4,6 +4,7 @@ mod clocks;
 mod copies;
 mod corruption;
 mod forgetting;
+mod late_rewinds;
 mod losses;
 mod room;
 pub(super) mod slow_drives;

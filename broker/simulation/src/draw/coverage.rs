@@ -14,9 +14,7 @@ const fn runs_needed(event: Count) -> usize {
 
     let Count::Overflowed(limit) = event else { return 50 };
     match limit {
-        // Two rewinds seldom meet on one core.
-        L::Rewinds => usize::MAX,
-        L::PendingCuts => 2000,
+        L::Rewinds | L::PendingCuts => 2000,
         L::Splices | L::ColdSnapshots | L::GroupCommits | L::StoreRequests | L::MirrorSliceBytes => 1000,
         L::RepairAnswerBytes
         | L::RepairSearches
