@@ -47,11 +47,9 @@ impl Run {
             Ok(!image.topics.values().flat_map(|topic| &topic.partitions).any(PartitionInfo::is_reassigning))
         })?;
         (0..HOSTS.len()).try_for_each(|at| self.scrub(at))?;
-        self.until("the cluster does not become healthy", |run| Ok(run.is_healthy()))?;
+        self.until_healthy("the cluster does not become healthy")?;
         self.try_slow_drives()?;
-        self.write_everywhere()?;
-        self.until("the replicas do not converge", |run| Ok(run.is_healthy()))?;
-        self.check_logs()?;
+        self.write_and_check_logs()?;
         // Each cut for a backup is a command of the controller.
         self.services.iter().for_each(Services::stop_cuts);
         self.until("idle groups do not quiesce", |run| {
@@ -98,6 +96,10 @@ impl Run {
         Err(format!("{failure}: {}", self.standing()))
     }
 
+    pub(super) fn until_healthy(&mut self, failure: &str) -> Verdict {
+        self.until(failure, |run| Ok(run.is_healthy()))
+    }
+
     fn upgrade(&mut self) -> Result<bool, String> {
         let level = ClusterLevel::IDENTITIES;
         let is_raised = self.model.image().level >= level;
@@ -107,7 +109,14 @@ impl Run {
         Ok(is_raised)
     }
 
-    pub(super) fn write_everywhere(&mut self) -> Verdict {
+    /// Every partition must take a write, and all replicas must then serve the same records.
+    pub(super) fn write_and_check_logs(&mut self) -> Verdict {
+        self.write_everywhere()?;
+        self.until_healthy("the replicas do not converge")?;
+        self.check_logs()
+    }
+
+    fn write_everywhere(&mut self) -> Verdict {
         let image = self.model.image();
         let histories = unlinked_groups(&image).into_iter().filter_map(|group| current_history(&image, group));
         let mut clients: Vec<Client> = histories.map(|history| self.new_client(history)).collect();

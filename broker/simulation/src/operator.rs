@@ -1,4 +1,4 @@
-//! Whoever runs the cluster: topics come, grow, move and go.
+//! The operator creates, grows, moves and deletes topics.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(super) const INTERNAL: [&str; 3] = [OFFSETS_TOPIC, STATE_TOPIC, SHARE_TOPIC]
 const LIMIT: &str = "retention.bytes";
 const POLICY: &str = "cleanup.policy";
 
-/// How a topic loses records.
+/// The way in which a topic loses records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Cleanup {
     Never,
@@ -81,7 +81,7 @@ pub(super) struct Operator {
 }
 
 impl Operator {
-    /// What is asked of the controller next.
+    /// The next command for the controller.
     pub(super) fn next(&mut self, image: &ClusterImage, hazards: Hazards, random: &mut SimRandom) -> Option<Command> {
         if image.level < hazards.first_level {
             return Some(Command::RaiseLevel { level: hazards.first_level });

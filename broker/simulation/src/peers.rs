@@ -64,9 +64,9 @@ impl Process {
                 snapshot::receive(node, *message);
             }
             Payload::Raft(group, message, history) => {
-                history
-                    .into_iter()
-                    .for_each(|history| node.observe(Observation::Heard(history, node.generations.own())));
+                if let Some(history) = history {
+                    node.observe(Observation::Heard(history, node.generations.own()));
+                }
                 self.owner(group).receive_message(from, group, *message)?;
             }
             Payload::Pulse(life) => self.hear(from, life),

@@ -44,7 +44,7 @@ use super::model::{History, Model, Observation, Verdict, View};
 use super::network::{Answer, Envelope, Network, Payload};
 use super::run::HOSTS;
 
-/// What a process knows from its start on.
+/// The facts that a process knows from its start on.
 #[derive(Clone, Copy)]
 pub(super) struct Birth {
     pub(super) node: NodeId,
@@ -93,7 +93,7 @@ pub(super) struct Node {
     pub(super) liveness: RefCell<Liveness>,
     pub(super) clock: Cell<Reading>,
     pub(super) node_clock: Arc<NodeClock>,
-    /// By the host's wall clock.
+    /// The date of the start, by the host's wall clock.
     pub(super) started_at: TimestampMs,
     /// Sleeping tasks, by the tick at which they wake.
     pub(super) timers: RefCell<BTreeMap<(u32, u64), oneshot::Sender<()>>>,
@@ -108,7 +108,7 @@ pub(super) struct Node {
     /// The offset at which the model last checked the controller's image.
     checked_offset: Cell<Option<KafkaOffset>>,
     pub(super) tear: Cell<Tear>,
-    /// Why the controller's log could not be loaded.
+    /// The reason why the controller's log could not be loaded.
     pub(super) load_error: RefCell<Option<String>>,
     pub(super) observations: RefCell<Vec<Observation>>,
     outbox: RefCell<Vec<Envelope>>,

@@ -423,12 +423,16 @@ impl Run {
         Some(at.min(self.clients.len() - 1))
     }
 
+    /// Gives the next client an odd id. Such clients write no transactions.
+    pub(super) fn skip_transactional_producer(&mut self) {
+        self.next_producer += self.next_producer % 2;
+    }
+
     pub(super) fn new_client(&mut self, history: History) -> Client {
-        self.next_producer += 1;
         if !self.has(Feature::Transactions) {
-            // Clients with odd ids write no transactions.
-            self.next_producer |= 1;
+            self.skip_transactional_producer();
         }
+        self.next_producer += 1;
         Client::new(history, self.next_producer, self.fault)
     }
 
@@ -504,7 +508,7 @@ pub(super) fn run(draw: &Draw) -> Result<Seen, String> {
         run.step().inspect_err(|_| tracing::debug!("failed{}", run.standing()))?;
     }
     run.heal()?;
-    run.outlast_forgetting(draw.seed, draw.fault)?;
+    run.outlast_forgetting(seed, fault)?;
     run.outlast_crowd()?;
     clocks.iter_mut().try_for_each(|clocks| clocks.conclude(&mut run))?;
     run.model.seen.add(Count::ShareReads, run.sharer.reads);

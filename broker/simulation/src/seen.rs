@@ -73,7 +73,7 @@ pub(super) enum Count {
     /// Backups that were restored and compared.
     Restores,
     Failovers,
-    /// Of a failover or a failback, in one partition.
+    /// Rewinds of one partition, in a failover or a failback.
     Rewinds,
     /// Records that a failback has set aside.
     SetAside,

@@ -19,12 +19,15 @@ use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 
 use super::Hazards;
+use crate::choices::Choose as _;
 use crate::draw::Feature;
 use crate::faults::Fault;
 use crate::model::Verdict;
 use crate::operator::{Cleanup, tiered};
 use crate::run::{HOSTS, Run, current_history};
 
+/// Separates this file's draws from the run's.
+const STREAM: u64 = 0xC10C_C10C;
 const HOUR_MS: i64 = 3_600_000;
 const WEEK_MS: i64 = 7 * 24 * HOUR_MS;
 const MONTH_MS: i64 = 30 * 24 * HOUR_MS;
@@ -38,7 +41,7 @@ pub(crate) struct WrongClocks {
     random: SimRandom,
     /// The only host whose clock is far off during the faults.
     victim: usize,
-    /// Otherwise the healed cluster tries retention.
+    /// The healed cluster tries either transactions or retention.
     tries_transactions: bool,
 }
 
@@ -46,11 +49,11 @@ impl WrongClocks {
     /// `None` for most seeds. The sequences need three replicas, which a recovery may not leave.
     pub(crate) fn draw(seed: u64, fault: Fault, hazards: Hazards) -> Option<Self> {
         let planted = [Fault::UncomparedClocks, Fault::UncorrectedDates, Fault::Storage(PlantedBug::RememberedCutoffs)];
-        let mut random = SimRandom::new(seed ^ 0xC10C_C10C);
+        let mut random = SimRandom::new(seed ^ STREAM);
         let is_on = random.one_in(3) || planted.contains(&fault);
         let tries_transactions =
             if planted.contains(&fault) { fault == Fault::UncorrectedDates } else { random.one_in(2) };
-        let victim = usize::try_from(random.below(HOSTS.len() as u64)).unwrap();
+        let victim = random.index_below(HOSTS.len());
 
         (is_on && !hazards.loses_majorities).then_some(Self { random, victim, tries_transactions })
     }
@@ -61,7 +64,7 @@ impl WrongClocks {
         }
 
         // Without a majority, a host that is an hour behind would rightly refuse the records.
-        let ahead_ms = self.any([MONTH_MS, MONTH_MS, -HOUR_MS / 2, 0]);
+        let ahead_ms = self.random.pick(&[MONTH_MS, MONTH_MS, -HOUR_MS / 2, 0]);
         run.machines[self.victim].clock.set_ahead(ahead_ms);
         self.ask_for_topic(run, STORMY_TOPIC);
     }
@@ -79,7 +82,7 @@ impl WrongClocks {
         }
 
         run.until("a topic is not created", |run| Ok(self.ask_for_topic(run, CALM_TOPIC) && run.is_healthy()))?;
-        let (group, [first, second]) = partition_of(run, CALM_TOPIC);
+        let Placement { group, first, second } = first_partition_of(run, CALM_TOPIC);
         let mut client = run.new_client(current_history(&run.model.image(), group).unwrap());
         run.until("a partition takes no writes", |run| run.produce(&mut client).map(|()| client.has_written()))?;
         make_leader(run, group, first)?;
@@ -108,13 +111,13 @@ impl WrongClocks {
 
     /// The coordinator starts with a wrong clock, and another host takes its transactions over.
     fn try_transactions(&mut self, run: &mut Run) -> Verdict {
-        let (group, [first, second]) = partition_of(run, STATE_TOPIC);
-        let wrong_ms = self.any([-8 * HOUR_MS, -8 * HOUR_MS, 8 * HOUR_MS]);
+        let Placement { group, first, second } = first_partition_of(run, STATE_TOPIC);
+        let wrong_ms = self.random.pick(&[-8 * HOUR_MS, -8 * HOUR_MS, 8 * HOUR_MS]);
         run.machines[first].clock.set_ahead(wrong_ms);
         run.end_process(first, false)?;
-        run.until("the cluster does not become healthy", |run| Ok(run.is_healthy()))?;
+        run.until_healthy("the cluster does not become healthy")?;
 
-        let remaining_ms = self.any([0, wrong_ms]);
+        let remaining_ms = self.random.pick(&[0, wrong_ms]);
         set_clocks(run, |at| if at == first { remaining_ms } else { 0 })?;
         make_leader(run, group, first)?;
         begin_transaction(run, group, "patient", 600_000)?;
@@ -159,10 +162,6 @@ impl WrongClocks {
         }
         false
     }
-
-    fn any<const COUNT: usize>(&mut self, choices: [i64; COUNT]) -> i64 {
-        choices[usize::try_from(self.random.below(COUNT as u64)).unwrap()]
-    }
 }
 
 fn set_clocks(run: &mut Run, ahead_ms: impl Fn(usize) -> i64) -> Verdict {
@@ -183,11 +182,18 @@ fn apply_retention(run: &mut Run, group: GroupId) -> Verdict {
     run.calm_rounds(10)
 }
 
-/// A topic's first partition, and the hosts of two of its replicas.
-fn partition_of(run: &Run, topic: &str) -> (GroupId, [usize; 2]) {
+/// A partition, and the hosts of two of its replicas.
+struct Placement {
+    group: GroupId,
+    first: usize,
+    second: usize,
+}
+
+fn first_partition_of(run: &Run, topic: &str) -> Placement {
     let image = run.model.image();
     let info = &image.topic(topic).unwrap().partitions[0];
-    (info.group, [0, 1].map(|replica| usize::try_from(info.replicas[replica]).unwrap()))
+    let host = |replica: usize| usize::try_from(info.replicas[replica]).unwrap();
+    Placement { group: info.group, first: host(0), second: host(1) }
 }
 
 fn make_leader(run: &mut Run, group: GroupId, at: usize) -> Verdict {

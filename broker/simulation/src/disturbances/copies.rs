@@ -14,6 +14,7 @@ use thalweg_storage::io::sim::{SimDisk, SimRandom};
 use thalweg_storage::store::{Lost, Store, StoreConfig};
 use thalweg_storage::wal::WalConfig;
 
+use crate::choices::Choose as _;
 use crate::model::Verdict;
 use crate::process::{Birth, DATA_DIR, SPARE_DIR, store_config};
 use crate::run::Run;
@@ -82,9 +83,9 @@ impl Scene {
         let before = [DATA_DIR, SPARE_DIR, WAL_DIR].map(|dir| (dir, self.disk.read_tree(Path::new(dir))));
 
         let wal_dirs = [Some(COPIED_WAL_DIR), Some(COPIED_WAL_DIR), Some(WAL_DIR), Some("/empty"), None];
-        let wal_dir = wal_dirs[self.random.below(wal_dirs.len() as u64) as usize];
+        let wal_dir = self.random.pick(&wal_dirs);
         let mut log_dirs = COPIED_DIRS;
-        log_dirs.rotate_left(self.random.below(2) as usize);
+        log_dirs.rotate_left(self.random.index_below(2));
         let outcome = self.start(log_dirs, wal_dir).map(|copy| {
             let replicas = copy.replicas(COPIED_DIRS);
             copy.delete_all();

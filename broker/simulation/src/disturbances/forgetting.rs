@@ -21,8 +21,9 @@ use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::losses::ReachWriter;
 use uuid::Uuid;
 
+use crate::choices::Choose as _;
 use crate::faults::Fault;
-use crate::joining::restore_voters;
+use crate::joining::{CONTROLLER_DIR, restore_voters};
 use crate::machine::Machine;
 use crate::model::Verdict;
 use crate::network::{Answer, Question};
@@ -40,7 +41,7 @@ const PHASE_ROUNDS: usize = 60;
 pub(crate) struct Past {
     /// An accident has made it forget.
     pub(crate) has_forgotten: bool,
-    /// How often its files were copied.
+    /// The number of times that its files were copied.
     copies: u64,
 }
 
@@ -49,9 +50,9 @@ enum Accident {
     Missing(Part),
     Older(Part),
     TruncatedWal,
-    /// All drives return to a snapshot, of which the stale peer has seen the sequel.
+    /// All drives return to a snapshot, and the stale peer has seen the host after it.
     OlderVolumes,
-    /// All files return from a copy, of which the stale peer has not.
+    /// All files return from a copy, and the stale peer has not seen the host after it.
     OlderCopy,
 }
 
@@ -78,10 +79,6 @@ const ACCIDENTS: [Accident; 11] = [
     Accident::OlderCopy,
 ];
 
-fn pick<T: Clone>(choices: &[T], random: &mut SimRandom) -> T {
-    choices[usize::try_from(random.below(choices.len() as u64)).unwrap()].clone()
-}
-
 impl Run {
     /// In a healthy cluster, one host forgets what it acknowledged while another was down. The two then run without
     /// the hosts that still have those records.
@@ -91,7 +88,7 @@ impl Run {
             Fault::TrustedFiles => Accident::Older(Part::Core),
             Fault::UnaskedPeers | Fault::VotingRemains => Accident::OlderVolumes,
             Fault::TrustedCopies => Accident::OlderCopy,
-            Fault::None if random.one_in(2) => pick(&ACCIDENTS, &mut random),
+            Fault::None if random.one_in(2) => random.pick(&ACCIDENTS),
             _ => return Ok(()),
         };
         let Some([victim, stale]) = self.two_voters(&mut random) else { return Ok(()) };
@@ -118,15 +115,13 @@ impl Run {
         self.work_for_a_phase()?;
 
         self.end_faults();
-        self.calm_rounds(usize::try_from(random.below(2 * PHASE_ROUNDS as u64)).unwrap())?;
+        self.calm_rounds(random.index_below(2 * PHASE_ROUNDS))?;
         self.end_process(victim, random.one_in(2))?;
         self.until("a host that has forgotten is not rebuilt", |run| {
             run.leader(GROUP).iter().for_each(restore_voters);
             Ok(run.is_healthy())
         })?;
-        self.write_everywhere()?;
-        self.until("the replicas do not converge", |run| Ok(run.is_healthy()))?;
-        self.check_logs()
+        self.write_and_check_logs()
     }
 
     /// Two voters of the controller. The cluster can spare the first.
@@ -138,10 +133,10 @@ impl Run {
         let mut voters: Vec<usize> =
             (0..HOSTS.len()).filter(|at| members.voters.contains(&raft_id(HOSTS[*at]))).collect();
 
-        let victim = pick(&voters, random);
+        let victim = random.pick(&voters);
         voters.retain(|at| *at != victim);
         let is_sound = self.can_spare(HOSTS[victim]) && !self.machines[victim].has_lost_drive();
-        is_sound.then(|| [victim, pick(&voters, random)])
+        is_sound.then(|| [victim, random.pick(&voters)])
     }
 
     fn keep_down(&mut self, at: usize) -> Verdict {
@@ -228,7 +223,7 @@ impl Machine {
         let controller = LogDescriptor {
             topic_id: [1; 16],
             topic: LOG_TOPIC.into(),
-            dir: Path::new(DATA_DIR).join("controller"),
+            dir: PathBuf::from(CONTROLLER_DIR),
             ..LogDescriptor::default()
         };
         let run = NewRun {

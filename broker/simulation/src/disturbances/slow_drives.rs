@@ -1,6 +1,7 @@
 //! Drives that hang or crawl. Some runs have them among the other faults. Others have one episode in a healthy cluster,
 //! where leaderships must move in time, or must not move at all.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
@@ -14,6 +15,7 @@ use thalweg_raft_types::{GroupId, Term};
 use thalweg_storage::io::Backlog;
 use thalweg_storage::io::sim::{Access, Brake, SimRandom, Slowness};
 
+use crate::choices::Choose as _;
 use crate::faults::Fault;
 use crate::model::Verdict;
 use crate::network::{Answer, Question};
@@ -21,6 +23,8 @@ use crate::process::{DATA_DIR, SPARE_DIR, SimCore};
 use crate::run::{HOSTS, Run};
 use crate::seen::Count;
 
+/// Separates this file's draws from the run's.
+const STREAM: u64 = u64::from_be_bytes(*b"slowness");
 const DIRS: [&str; 2] = [DATA_DIR, SPARE_DIR];
 const HANGS: u32 = u32::MAX;
 
@@ -45,7 +49,7 @@ pub(crate) struct SlowDrives {
 
 impl SlowDrives {
     pub(crate) fn new(seed: u64, fault: Fault) -> Self {
-        let mut random = SimRandom::new(seed ^ u64::from_be_bytes(*b"slowness"));
+        let mut random = SimRandom::new(seed ^ STREAM);
         let plan = match (fault, random.below(8)) {
             (Fault::HangingLeaders, _) | (Fault::None, 0..2) => Plan::OneHost,
             (Fault::UncomparedDrives, _) | (Fault::None, 2) => Plan::AllHosts,
@@ -55,19 +59,15 @@ impl SlowDrives {
         Self { plan, random }
     }
 
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.random.below(choices.len() as u64) as usize]
-    }
-
     fn any_host(&mut self) -> usize {
-        self.random.below(HOSTS.len() as u64) as usize
+        self.random.index_below(HOSTS.len())
     }
 
     fn any_slowness(&mut self) -> Slowness {
         Slowness {
-            below: self.pick(&["/", DATA_DIR, SPARE_DIR]).into(),
-            access: self.pick(&[Access::Write, Access::Write, Access::Read]),
-            ticks: self.pick(&[3, 8, 25, HANGS, HANGS]),
+            below: self.random.pick(&["/", DATA_DIR, SPARE_DIR]).into(),
+            access: self.random.pick(&[Access::Write, Access::Write, Access::Read]),
+            ticks: self.random.pick(&[3, 8, 25, HANGS, HANGS]),
         }
     }
 }
@@ -75,7 +75,7 @@ impl SlowDrives {
 /// The drives as one process sees them.
 pub(crate) struct ProcessDrives {
     pub(crate) brake: Rc<Brake>,
-    watch: std::cell::RefCell<DriveWatch>,
+    watch: RefCell<DriveWatch>,
 }
 
 impl ProcessDrives {
@@ -161,7 +161,7 @@ impl Run {
         self.calm_rounds(WATCHED_ROUNDS)?;
         let controller = self.leader(GROUP).and_then(|core| HOSTS.iter().position(|host| *host == core.birth.node));
         let any = self.slow_drives.any_host();
-        let at = self.slow_drives.pick(&[any, controller.unwrap_or(any)]);
+        let at = self.slow_drives.random.pick(&[any, controller.unwrap_or(any)]);
         let node = HOSTS[at];
         let slowness = self.slow_drives.any_slowness();
         let is_busy = !self.slow_drives.random.one_in(3);
@@ -193,11 +193,11 @@ impl Run {
     /// The drives slow down within 300 ms of each other, and then hang or crawl at changing speeds.
     fn slow_down_all_hosts(&mut self) -> Verdict {
         self.calm_rounds(WATCHED_ROUNDS)?;
-        let speeds = self.slow_drives.pick(&[[1, 3], [2, 6], [10, 25], [HANGS; 2]]);
+        let speeds = self.slow_drives.random.pick(&[[1, 3], [2, 6], [10, 25], [HANGS; 2]]);
         let before = self.terms();
 
         for round in 0..HAND_OVER_ROUNDS_MAX + WATCHED_ROUNDS {
-            let ticks = self.slow_drives.pick(&speeds);
+            let ticks = self.slow_drives.random.pick(&speeds);
             self.brake(round % HOSTS.len(), Some(Slowness { below: "/".into(), access: Access::Write, ticks }));
             self.round_with_clients(true)?;
         }

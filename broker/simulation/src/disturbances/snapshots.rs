@@ -13,7 +13,8 @@ use crate::model::Verdict;
 use crate::run::Run;
 use crate::seen::Count;
 
-const SALT: u64 = 0x736e_6170;
+/// Separates this file's draws from the run's.
+const STREAM: u64 = 0x736e_6170;
 const HARM_ONE_IN: u64 = 1500;
 /// More than any snapshot of a run takes.
 const SNAPSHOT_BYTES_MAX: u64 = 8 << 10;
@@ -26,7 +27,7 @@ pub(crate) struct SnapshotFaults {
 
 impl SnapshotFaults {
     pub(crate) fn new(seed: u64) -> Self {
-        let mut random = SimRandom::new(seed ^ SALT);
+        let mut random = SimRandom::new(seed ^ STREAM);
         let interval_bytes = if random.one_in(3) { 1 << 20 } else { 256 << random.below(4) };
         Self { random, interval_bytes }
     }

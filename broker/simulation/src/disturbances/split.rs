@@ -7,6 +7,7 @@ use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::NodeId;
 use thalweg_storage::io::sim::SimRandom;
 
+use crate::choices::Choose as _;
 use crate::faults::Fault;
 use crate::links::is_unlinked;
 use crate::model::Verdict;
@@ -14,7 +15,8 @@ use crate::process::SimCore;
 use crate::run::{FOUNDERS, HOSTS, Run, current_history, unlinked_groups};
 use crate::seen::Count;
 
-const SALT: u64 = 0x7370_6c69;
+/// Separates this file's draws from the run's.
+const STREAM: u64 = 0x7370_6c69;
 /// The limit for each stage, in calm rounds.
 const ROUNDS_MAX: usize = 300;
 /// Enough for a line's partitions to elect leaders and take records.
@@ -32,7 +34,7 @@ impl Run {
     /// Cuts the controller's leader off from the other voters, changes the metadata on both sides, and keeps the
     /// leader's uncommitted changes.
     pub(crate) fn split_metadata(&mut self, seed: u64, fault: Fault) -> Verdict {
-        let mut random = SimRandom::new(seed ^ SALT);
+        let mut random = SimRandom::new(seed ^ STREAM);
         let is_drawn = self.hazards.loses_controller && !random.one_in(3);
         if !is_drawn && !fault.needs_two_lines() {
             return Ok(());
@@ -53,8 +55,8 @@ impl Run {
             Change::RecoverPartition,
             Change::RecoverPartition,
         ];
-        let changes: Vec<Change> = (0..3).map(|_| *pick(&kinds, &mut random).unwrap()).collect();
-        for change in changes.iter().take(usize::try_from(random.below(4)).unwrap()) {
+        let changes: Vec<Change> = (0..3).map(|_| random.pick(&kinds)).collect();
+        for change in changes.iter().take(random.index_below(4)) {
             self.change_line(&kept, *change, &kept_side, &mut random);
         }
 
@@ -119,8 +121,8 @@ impl Run {
         let image = self.model.image();
         let mut clients = Vec::new();
         for history in unlinked_groups(&image).into_iter().filter_map(|group| current_history(&image, group)) {
-            // Every other producer is transactional, and would leave its transaction open.
-            self.next_producer += self.next_producer % 2;
+            // A transactional producer would leave its transaction open.
+            self.skip_transactional_producer();
             clients.push(self.new_client(history));
         }
 
@@ -135,10 +137,10 @@ impl Run {
     fn change_line(&mut self, leader: &SimCore, change: Change, side: &[NodeId], random: &mut SimRandom) {
         let image = leader.controller.image();
         let topics: Vec<_> = image.topics.values().filter(|topic| is_unlinked(topic)).collect();
-        let Some(topic) = pick(&topics, random) else { return };
+        let Some(topic) = random.try_pick(&topics) else { return };
 
         let others: Vec<NodeId> = HOSTS.into_iter().filter(|node| !side.contains(node)).collect();
-        let replicas: Vec<i32> = side.iter().chain(pick(&others, random)).map(|node| node.0).collect();
+        let replicas: Vec<i32> = side.iter().chain(random.try_pick(&others)).map(|node| node.0).collect();
 
         let command = match change {
             Change::CreateTopic => self.operator.create(&image, replicas, self.hazards, random),
@@ -161,8 +163,4 @@ impl Run {
         };
         drop(leader.propose_commands(&[command]));
     }
-}
-
-fn pick<'a, T>(choices: &'a [T], random: &mut SimRandom) -> Option<&'a T> {
-    choices.get(usize::try_from(random.below(choices.len().max(1) as u64)).unwrap())
 }

@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use thalweg_raft_types::Limit;
 use thalweg_storage::io::sim::SimRandom;
 
+use crate::choices::Choose as _;
 use crate::seen::{Count, Seen};
 
 /// The values that a run's few records exceed, and with which it still ends in time.
@@ -75,7 +76,7 @@ pub(crate) struct Limits(BTreeMap<Limit, usize>);
 impl Limits {
     /// Lowers none, half or all of them, because one small limit can keep the load away from another.
     pub(super) fn draw(random: &mut SimRandom) -> Self {
-        let percent = [0, 50, 50, 50, 100, 100][random.below(6) as usize];
+        let percent = random.pick(&[0_u64, 50, 50, 50, 100, 100]);
         let mut lowered = BTreeMap::new();
         for limit in Limit::ALL {
             let values = small_values(*limit);
@@ -87,7 +88,7 @@ impl Limits {
         Self(lowered)
     }
 
-    /// Reads what [`fmt::Display`] writes: `OpenFiles=2,Flushes=1`.
+    /// Reads the format of [`fmt::Display`]: `OpenFiles=2,Flushes=1`.
     pub(super) fn parse(text: &str) -> Self {
         let parse_one = |pair: &str| {
             let (name, value) = pair.split_once('=')?;

@@ -131,7 +131,7 @@ pub(super) fn dead_drive(run: &mut Run) -> Verdict {
     let at = Subject::written(run, Cleanup::Never)?.follower(run, 1);
     run.machines[at].lose_drive();
     run.end_process(at, false)?;
-    run.until("the cluster does not become healthy", |run| Ok(run.is_healthy()))
+    run.until_healthy("the cluster does not become healthy")
 }
 
 /// One follower misses records. The other discards its log, and the two are then left alone.
@@ -251,7 +251,7 @@ pub(super) fn torn_direct_appends(run: &mut Run) -> Verdict {
         drop(wal);
         run.end_process(HOST, true)?;
         run.end_faults();
-        run.until("a host does not return", |run| Ok(run.is_healthy()))?;
+        run.until_healthy("a host does not return")?;
     }
     Ok(())
 }
@@ -269,20 +269,20 @@ pub(super) fn late_writes(run: &mut Run) -> Verdict {
     run.machines[HOST].disk.change_faults(|faults| faults.late_by_writes = NEVER);
     for _ in 0..SHORT_LIVES {
         restart(run)?;
-        run.until("a host does not return", |run| Ok(run.is_healthy()))?;
+        run.until_healthy("a host does not return")?;
         run.machines[HOST].slow_down(1000);
         (0..6).try_for_each(|_| write(run, Some(4)))?;
     }
 
     restart(run)?;
-    run.until("a host does not return", |run| Ok(run.is_healthy()))?;
+    run.until_healthy("a host does not return")?;
     (0..WRITE_ROUNDS).try_for_each(|_| write(run, None))?;
     run.machines[HOST].disk.change_faults(|faults| faults.late_by_writes = 0);
     (0..2 * WRITE_ROUNDS).try_for_each(|_| write(run, None))?;
     restart(run)
 }
 
-/// Otherwise an opening would show its own mistake, and not the planted bug.
+/// An opening that fails by itself would show its own mistake, and not the planted bug.
 #[test]
 fn the_broker_survives_every_opening() {
     for fault in faults::all() {

@@ -24,7 +24,7 @@ pub(super) use self::site::{leader_of, offsets_on};
 pub(super) use self::sites::Services;
 use self::sites::Sites;
 use crate::draw::Feature;
-use crate::model::{Records, Verdict};
+use crate::model::{CommittedRecord, Records, Verdict};
 use crate::operator::{Cleanup, INTERNAL, cached, tiered};
 use crate::seen::Count;
 
@@ -105,7 +105,8 @@ impl Sites {
             is_done
         })?;
         self.until("the topics are not created", |sites| {
-            let (run, image) = (&sites.runs[EAST], sites.runs[EAST].model.image());
+            let run = &sites.runs[EAST];
+            let image = run.model.image();
             let mut wanted = TOPICS.into_iter().zip([Cleanup::OnRequest, Cleanup::Compaction]).zip(0..);
             let Some(((name, cleanup), at)) = wanted.find(|((name, _), _)| image.topic(name).is_none()) else {
                 return true;
@@ -158,9 +159,11 @@ impl Sites {
     /// A mirror has the batches of one of its source's histories, at their offsets. Like any consumer, it may also
     /// have read cached batches that are not committed. Nothing else may follow those.
     fn check_offsets(&self, site: usize) -> Verdict {
-        let (source, image) = (&self.runs[1 - site].model, self.runs[1 - site].model.image());
+        let source = &self.runs[1 - site].model;
+        let image = source.image();
         for (topic, is_compacted) in TOPICS.into_iter().zip(self.compacted()) {
-            let (mirror, Some(original)) = (self.records(site, topic), image.topic(topic)) else { continue };
+            let Some(original) = image.topic(topic) else { continue };
+            let mirror = self.records(site, topic);
             let mirror = mirror.without_tail(|batch| source.is_only_cached(original.partitions[0].group, batch));
             // The old site keeps its own batches up to the end of the copy that was promoted.
             let from = original.mirror.as_ref().filter(|_| site == EAST).map_or(0, |it| it.partitions[0].end.offset);
@@ -178,8 +181,10 @@ impl Sites {
     /// must be that of the last one.
     fn check_cut(&mut self, site: usize, read_topic: &str, topics: [Records; 2]) -> Verdict {
         let [read, table] = topics.each_ref().map(|records| {
-            let transactional = records.committed().into_iter().filter(|it| it.2);
-            transactional.filter_map(|it| it.1.strip_prefix("linked-0 ")?.parse().ok()).collect::<Vec<i64>>()
+            let transactional = records.committed().into_iter().filter(|record| record.is_transactional);
+            transactional
+                .filter_map(|record| record.value.strip_prefix("linked-0 ")?.parse().ok())
+                .collect::<Vec<i64>>()
         });
         if read != table {
             return Err(format!("the cut has the transactions {read:?} in one topic, and {table:?} in the other"));
@@ -209,11 +214,17 @@ impl Sites {
             self.runs[EAST].model.seen.add(Count::SetAside, aside.len());
             // Compaction removes records without transactions, whose keys repeat.
             let keeps_all = !self.features.has(Feature::Compaction);
-            let must_stay =
-                |it: &(i64, String, bool)| if topic == TOPICS[0] { it.0 >= deleted_end } else { it.2 || keeps_all };
-            let is_lost = |it: &(i64, String, bool)| !kept.contains(it) && aside.iter().all(|other| other.1 != it.1);
+            let must_stay = |record: &CommittedRecord| {
+                if topic == TOPICS[0] { record.offset >= deleted_end } else { record.is_transactional || keeps_all }
+            };
+            let is_lost = |record: &CommittedRecord| {
+                !kept.contains(record) && aside.iter().all(|other| other.value != record.value)
+            };
+
             // The last one is reported, because a known failure excuses losses before the end of the copy.
-            if let Some((offset, ..)) = before.committed().into_iter().filter(must_stay).rfind(is_lost) {
+            if let Some(CommittedRecord { offset, .. }) =
+                before.committed().into_iter().filter(must_stay).rfind(is_lost)
+            {
                 let image = self.runs[WEST].model.image();
                 let copy_end = image.topic(topic).unwrap().mirror.as_ref().unwrap().partitions[0].end.offset;
                 let place = if offset < copy_end { "before" } else { "after" };
@@ -253,7 +264,9 @@ impl Sites {
     fn fail_back(&mut self) -> Verdict {
         self.workloads[EAST] = None;
         self.wire.is_cut.set(false);
-        let (before, image) = (TOPICS.map(|topic| self.records(EAST, topic)), self.runs[WEST].model.image());
+
+        let before = TOPICS.map(|topic| self.records(EAST, topic));
+        let image = self.runs[WEST].model.image();
         let deleted_end = self.deleted_end();
         let shared = operate::shared_topics(&image, &image.links[LINK]).map_err(|error| error.to_string())?;
         let link = link(EAST, self.wire.fault);

@@ -216,7 +216,7 @@ impl Sites {
         let source = &mut self.runs[EAST];
         let image = source.model.image();
         let history = current_history(&image, image.topic(TOPICS[0]).unwrap().partitions[0].group).unwrap();
-        source.next_producer += source.next_producer % 2;
+        source.skip_transactional_producer();
         let mut client = source.new_client(history);
         source.produce(&mut client)?;
 
@@ -280,7 +280,7 @@ impl Sites {
             return Ok(());
         }
         let id = self.runs[site].model.image().topic(topic).unwrap().id;
-        let state = self.on_leader((site, SHARE_TOPIC), move |core| async move {
+        let state = self.on_leader(site, SHARE_TOPIC, move |core| async move {
             let group = core.internal(SHARE_TOPIC).ok_or("no topic")?;
             let answer =
                 core.ask(&core.shards.shares, group, move |shard, token, _| shard.read(&sharer::key(EAST, id), token));

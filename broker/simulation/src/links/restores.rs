@@ -45,7 +45,8 @@ impl Sites {
     /// Runs `work` on a leader of the topic until it succeeds.
     pub(super) fn on_leader<T: 'static, F: Future<Output = Result<T, String>> + 'static>(
         &mut self,
-        (site, topic): (usize, &'static str),
+        site: usize,
+        topic: &'static str,
         work: impl Fn(SimCore) -> F + Clone + 'static,
     ) -> Result<T, String> {
         let (mut pending, mut outcome) = (None, Err(String::new()));
@@ -71,7 +72,7 @@ impl Sites {
     ) -> Result<Option<Report>, String> {
         let ask = |sites: &mut Self, request: StoreRequest| {
             let store = sites.store();
-            sites.on_leader((site, thalweg_coordinator::group::OFFSETS_TOPIC), move |core| {
+            sites.on_leader(site, thalweg_coordinator::group::OFFSETS_TOPIC, move |core| {
                 let (node, request) = (store.node(site, core.birth.node), request.clone());
                 async move { Ok(node.ok_or(unanswered().to_string())?.answer(request).await) }
             })
@@ -124,7 +125,7 @@ impl Sites {
 
     /// All of a restored topic, as a consumer gets it.
     fn read_restored(&mut self, site: usize, topic: &'static str) -> Result<Read, String> {
-        self.on_leader((site, topic), move |core| async move {
+        self.on_leader(site, topic, move |core| async move {
             let group = core.image.borrow().topic(topic).ok_or("no topic")?.partitions[0].group;
             let log = core.store.log(group).filter(|log| log.borrow().remote().is_restored).ok_or("not restored")?;
             let (from, end) = (log.borrow().log_start_offset(), log.borrow().high_watermark());

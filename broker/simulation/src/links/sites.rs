@@ -113,11 +113,11 @@ impl Sites {
 
     /// The transactor's group is `linked-SITE`.
     pub(super) fn start_workload(&mut self, site: usize) {
-        let (run, mut clients) = (&mut self.runs[site], Vec::new());
+        let run = &mut self.runs[site];
+        let mut clients = Vec::new();
         let image = run.model.image();
         for topic in TOPICS {
-            // Clients with odd ids write no transactions.
-            run.next_producer += run.next_producer % 2;
+            run.skip_transactional_producer();
             clients.push(
                 run.new_client(current_history(&image, image.topic(topic).unwrap().partitions[0].group).unwrap()),
             );
@@ -127,17 +127,19 @@ impl Sites {
     }
 
     fn work(&mut self, site: usize) -> Verdict {
-        let (run, Some(workload)) = (&mut self.runs[site], &mut self.workloads[site]) else { return Ok(()) };
+        let Some(workload) = &mut self.workloads[site] else { return Ok(()) };
+        let run = &mut self.runs[site];
         if run.random.one_in(4) {
             let at = run.below(workload.clients.len());
-            // A client that loses a cached batch is replaced, and needs an odd id again.
-            run.next_producer += run.next_producer % 2;
+            // A client that loses a cached batch is replaced.
+            run.skip_transactional_producer();
             return run.produce(&mut workload.clients[at]);
         }
         if !run.has(Feature::Transactions) || workload.is_ending && workload.transactor.is_idle() {
             return Ok(());
         }
-        let (cores, image): (Vec<_>, _) = (run.cores().cloned().collect(), run.model.image());
+        let cores: Vec<_> = run.cores().cloned().collect();
+        let image = run.model.image();
         workload.transactor.step(&cores, &image, &mut run.random, &mut run.model)?;
         (0..HOSTS.len()).try_for_each(|at| run.turn(at))
     }
@@ -217,7 +219,8 @@ impl Sites {
         site: usize,
         request: impl Fn(SimSite) -> F + Clone + 'static,
     ) -> Verdict {
-        let (mut pending, mut last) = (None, String::new());
+        let mut pending = None;
+        let mut last = String::new();
         let outcome = self.until("an operator's request fails", |sites| {
             let answer = pending.get_or_insert_with(|| {
                 let (wire, request) = (sites.wire.clone(), request.clone());

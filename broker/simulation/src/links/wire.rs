@@ -21,6 +21,7 @@ type Call = Box<dyn FnOnce(&mut Run)>;
 type Nodes = BTreeMap<(usize, NodeId), Weak<Node<SimSite>>>;
 
 /// The state that both sites share. It outlives their processes.
+#[derive(Default)]
 pub(super) struct Wire {
     pub(super) fault: LinkFault,
     pub(super) has_backups: Cell<bool>,
@@ -37,8 +38,7 @@ pub(super) struct Wire {
 
 impl Wire {
     pub(super) fn new(fault: LinkFault, has_backups: bool) -> Rc<Self> {
-        let (settings, is_cut, calls, cuts, nodes) = Default::default();
-        Rc::new(Self { fault, has_backups: Cell::new(has_backups), settings, is_cut, calls, cuts, nodes })
+        Rc::new(Self { fault, has_backups: Cell::new(has_backups), ..Self::default() })
     }
 
     /// The settings of a node's services. The store gets cuts only with backups.

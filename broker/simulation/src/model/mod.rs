@@ -18,7 +18,7 @@ use thalweg_protocol::{LeaderEpoch, NodeId, PartitionIndex, ProducerId, Timestam
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Rewind, Term};
 use thalweg_storage::log::PartitionLog;
 
-pub(super) use self::records::{BatchName, Read, Records, name};
+pub(super) use self::records::{BatchName, CommittedRecord, Read, Records, name};
 pub(super) use self::view::View;
 use super::operator::Cleanup;
 use super::run::current_history;

@@ -36,6 +36,13 @@ pub(crate) struct Read {
 /// A record's offset, key and value.
 type Record = (i64, Option<Vec<u8>>, Option<Vec<u8>>);
 
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct CommittedRecord {
+    pub(crate) offset: i64,
+    pub(crate) value: String,
+    pub(crate) is_transactional: bool,
+}
+
 const RECORDS_SIZE_MAX: usize = 1 << 20;
 
 /// Batches by base offset.
@@ -66,14 +73,17 @@ impl Records {
         source.check(&Read { from, batches, ..Read::default() }, is_compacted).map(drop)
     }
 
-    /// The offset and the value of each record that a `read_committed` consumer gets, and whether it is transactional.
-    pub(crate) fn committed(&self) -> Vec<(i64, String, bool)> {
+    /// The records that a `read_committed` consumer gets.
+    pub(crate) fn committed(&self) -> Vec<CommittedRecord> {
         let mut all = Vec::new();
         for (offset, batch) in self.0.iter().filter(|(_, batch)| !header(batch).attributes.is_control()) {
-            let (is_transactional, producer) = (header(batch).attributes.is_transactional(), header(batch).producer_id);
+            let is_transactional = header(batch).attributes.is_transactional();
+            let producer = header(batch).producer_id;
             if !is_transactional || self.marker_after(producer, *offset) == Some(Marker::Commit) {
                 let text = |value: Option<Vec<u8>>| String::from_utf8(value.unwrap_or_default()).unwrap();
-                all.extend(records(batch).into_iter().map(|(at, _, value)| (at, text(value), is_transactional)));
+                for (offset, _, value) in records(batch) {
+                    all.push(CommittedRecord { offset, value: text(value), is_transactional });
+                }
             }
         }
         all
