@@ -147,6 +147,12 @@ pub fn put_aside(dir: &Path) -> Result<(), String> {
     put.map_err(|error| format!("cannot set aside the outdated state in {}: {error}", dir.display()))
 }
 
+/// A data directory of the last start that has none of the node's state, such as a wrong or replaced volume.
+pub(crate) fn emptied_dir(config: &Config) -> Option<&PathBuf> {
+    let former = Mounts::read(&config.log_dirs).into_dirs();
+    config.log_dirs.iter().find(|dir| former.contains(dir) && !dir.join("thalweg").exists())
+}
+
 /// Records the mount points for the next start.
 pub fn note_mounts(config: &Config) {
     Mounts::read(&config.log_dirs).of_now(config).write(&config.log_dirs);

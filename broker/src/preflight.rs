@@ -4,6 +4,7 @@
 mod ignored;
 mod losses;
 mod meta;
+mod place;
 mod resources;
 mod strangers;
 

@@ -1,21 +1,18 @@
 //! Runs the [`Inquiry`] on this host's drives, and words its outcome for the operator.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
 
 use thalweg_model::config::Config;
-use thalweg_storage::dirs::LOCK_FILE;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::log::LogDescriptor;
 use uuid::Uuid;
 
-use super::Identity;
 use super::meta::{Life, Meta};
+use super::{Identity, place};
 use crate::controller::LOG_TOPIC;
 use crate::cores::run_alone;
-use crate::drives::wal_dir;
+use crate::drives::{emptied_dir, wal_dir};
 use crate::replication::forgetting::{Inquiry, NewRun, Premises, Witness};
 
 /// Begins the node's run. A node that has forgotten takes another directory id, and keeps what is left.
@@ -24,12 +21,24 @@ use crate::replication::forgetting::{Inquiry, NewRun, Premises, Witness};
 /// If the node has forgotten records that no other node has, or a drive fails.
 pub fn begin_run(config: &Config, identity: &mut Identity) -> Result<Arc<Witness>, String> {
     let inquiry = inquire(premises(config, identity))?;
+    if let Some(dir) = emptied_dir(config)
+        && inquiry.loss().is_none()
+        && inquiry.guards_sole_copies()
+    {
+        return Err(format!(
+            "the data directory {} has lost its files, and this node has records that no other node has. Put the drive \
+             or the files back, and start again. To continue with what is left, run the same command once with \
+             --accept-data-loss",
+            dir.display()
+        ));
+    }
     if let Some(loss) = inquiry.loss() {
         if inquiry.needs_acceptance() {
             return Err(format!(
                 "{loss}. Acknowledged records may be missing, and no other node has all of them. Put the drive or the \
                  files back, and start again. To continue with what is left, run the same command once with \
-                 --accept-data-loss"
+                 --accept-data-loss{}",
+                store_advice(config)
             ));
         }
         tracing::error!(
@@ -55,7 +64,13 @@ pub fn begin_run(config: &Config, identity: &mut Identity) -> Result<Arc<Witness
         unflushed_bytes: config.unwritten_bytes_max_per_core(),
     };
     let begun = run_alone(async move { inquiry.begin_run(&direct_disk(), run).await })?;
-    begun.map(Arc::new).map_err(|error| format!("cannot prepare the data directories: {error}"))
+    let witness = begun.map_err(|error| format!("cannot prepare the data directories: {error}"))?;
+
+    // A full drive must not stop the start, and the previous file stays valid.
+    if let Err(error) = place::renew(&config.log_dirs) {
+        tracing::warn!(%error, "cannot renew the file that tells this node's data from a copy");
+    }
+    Ok(Arc::new(witness))
 }
 
 /// `--accept-data-loss`. Returns the message for the operator.
@@ -66,6 +81,9 @@ pub fn accept_loss(config: &Config, identity: &Identity) -> Result<String, Strin
     let inquiry = inquire(Premises { is_accepting: true, ..premises(config, identity) })?;
     let message = match inquiry.loss() {
         Some(loss) => format!("{loss}.\nThe loss is accepted. The next start continues with what is left."),
+        None if emptied_dir(config).is_some() => {
+            "The loss of a data directory is accepted. Its replicas count as damaged from the next start on.".to_owned()
+        }
         None if inquiry.is_copy() => {
             "These files are a copy. The next start votes without waiting for the peers that are down.".to_owned()
         }
@@ -73,7 +91,16 @@ pub fn accept_loss(config: &Config, identity: &Identity) -> Result<String, Strin
     };
 
     let accepted = run_alone(async move { inquiry.accept(direct_disk().as_ref()).await })?;
-    accepted.map(|()| message).map_err(|error| error.to_string())
+    accepted.map(|()| message + store_advice(config)).map_err(|error| error.to_string())
+}
+
+/// A sentence to append to a message, or nothing. The next cuts replace those that have the forgotten records.
+const fn store_advice(config: &Config) -> &'static str {
+    if !config.remote.is_enabled {
+        return "";
+    }
+    " (restore from the remote store before this node starts: its cuts may have the missing records, and are then \
+     replaced; see docs/operations/recovery.md)"
 }
 
 fn inquire(premises: Premises) -> Result<Inquiry, String> {
@@ -91,19 +118,12 @@ fn premises(config: &Config, identity: &Identity) -> Premises {
         is_alone: config.founds_alone(),
         has_run: has_met_peers || controller_dir(config).is_some(),
         is_accepting: false,
-        place: place(config),
+        place: place::read(&config.log_dirs),
     }
 }
 
 fn controller_dir(config: &Config) -> Option<PathBuf> {
     config.log_dirs.iter().map(|dir| dir.join(format!("{LOG_TOPIC}-0"))).find(|dir| dir.is_dir())
-}
-
-/// The inode and the birth time of a file that the node never replaces. No program that copies files keeps them.
-fn place(config: &Config) -> Option<u64> {
-    let file = config.log_dirs.first()?.join(LOCK_FILE).metadata().ok()?;
-    let birth = file.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
-    Some(file.ino().rotate_left(32) ^ birth.as_nanos() as u64)
 }
 
 /// The id rises and the life keeps its number. After a crash between two directories, the next start therefore

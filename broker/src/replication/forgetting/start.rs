@@ -22,7 +22,7 @@ use super::witness::{Beginning, Witness};
 const RUNS: &str = "runs";
 /// Both get the same value in turn, so a torn write or a flipped bit leaves one.
 const RUN_SLOTS: usize = 2;
-pub(super) const PEERS: &str = "peers";
+const PEERS: &str = "peers";
 /// Holds a peer's proof until the salvage is complete.
 pub(super) const OUTDATED: &str = "outdated";
 pub(super) const ACCEPTED: &str = "loss-accepted";
@@ -63,6 +63,7 @@ pub struct Inquiry {
     examination: Examination,
     runs: Option<Runs>,
     memory: Memory,
+    memory_file: PathBuf,
     is_accepted: bool,
 }
 
@@ -74,7 +75,8 @@ impl Inquiry {
     pub async fn open(disk: &dyn Disk, premises: Premises) -> Result<Self, StorageError> {
         let home = premises.log_dirs.first().cloned().unwrap_or_default().join("thalweg");
         let is_accepted = read(disk, &home.join(ACCEPTED)).await?.is_some();
-        let memory = read(disk, &home.join(PEERS)).await?.and_then(|text| decode(&text)).unwrap_or_default();
+        let found = find_memory(disk, &premises.log_dirs).await?;
+        let (memory_file, memory) = found.unwrap_or_else(|| (home.join(PEERS), Memory::default()));
 
         let mut stored = Vec::new();
         for log_dir in &premises.log_dirs {
@@ -96,14 +98,14 @@ impl Inquiry {
                 core.finding.get_or_insert(Finding::Outdated(String::from_utf8_lossy(&proof).into_owned()));
             }
         }
-        Ok(Self { premises, home, examination, runs, memory, is_accepted })
+        Ok(Self { premises, home, examination, runs, memory, memory_file, is_accepted })
     }
 
     fn losses(&self) -> impl Iterator<Item = (&CoreReport, &Finding)> {
         self.examination.cores.iter().filter_map(|core| Some((core, core.finding.as_ref()?)))
     }
 
-    /// What the node has forgotten, in one line.
+    /// The node's losses, in one line.
     pub fn loss(&self) -> Option<String> {
         let (core, finding) = self.losses().next()?;
         let first = format!("{}: {finding}", core.dir.display());
@@ -117,6 +119,11 @@ impl Inquiry {
     pub fn needs_acceptance(&self) -> bool {
         let is_single = self.premises.is_alone && self.memory.peers.is_empty();
         !self.is_accepted && self.losses().any(|(core, _)| is_single || core.has_sole_copies)
+    }
+
+    /// Whether any core has a sole copy, and no operator has accepted a loss.
+    pub fn guards_sole_copies(&self) -> bool {
+        !self.is_accepted && self.examination.cores.iter().any(|core| core.has_sole_copies)
     }
 
     /// Whether the node has peers, and its files are not those that it last ran with.
@@ -166,6 +173,7 @@ impl Inquiry {
 
         let beginning = Beginning {
             home: self.home,
+            memory_file: self.memory_file,
             runs,
             place: self.premises.place,
             is_blank,
@@ -190,6 +198,17 @@ impl Inquiry {
         };
         salvage(disk, &self.examination.cores, &how).await
     }
+}
+
+/// The memory of the peers, and its file. That stays in its directory when `log.dirs` changes its order.
+async fn find_memory(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<Option<(PathBuf, Memory)>, StorageError> {
+    for log_dir in log_dirs {
+        let path = log_dir.join("thalweg").join(PEERS);
+        if let Some(text) = read(disk, &path).await? {
+            return Ok(Some((path, decode(&text).unwrap_or_default())));
+        }
+    }
+    Ok(None)
 }
 
 async fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Bytes>, StorageError> {

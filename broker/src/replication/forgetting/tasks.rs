@@ -14,7 +14,7 @@ use thalweg_storage::io::Disk;
 use thalweg_storage::store::losses::ReachWriter;
 
 use super::runs::Memory;
-use super::start::{ACCEPTED, OUTDATED, PEERS, encode, remove};
+use super::start::{ACCEPTED, OUTDATED, encode, remove};
 use super::witness::{Told, Witness};
 use super::{WitnessHost, has_forgotten};
 use crate::replication::{ReplicaHost, lifecycle, recovery};
@@ -120,10 +120,10 @@ pub async fn keep_memory(host: impl WitnessHost, disk: Rc<dyn Disk>) {
         }
 
         // A sync for each step of each peer would delay the write-ahead logs on this drive.
-        let path = witness.beginning.home.join(PEERS);
+        let path = &witness.beginning.memory_file;
         let written = match memory.differs_only_in_progress(&stored) {
-            true => disk.write_file(&path, encode(&memory)).await,
-            false => disk.replace_file(&path, encode(&memory)).await,
+            true => disk.write_file(path, encode(&memory)).await,
+            false => disk.replace_file(path, encode(&memory)).await,
         };
         match written {
             Ok(()) => stored = memory,

@@ -18,6 +18,7 @@ use super::runs::{Contradiction, Memory, Runs, vouch_for_copy};
 pub(super) struct Beginning {
     /// The directory of the node's own files.
     pub(super) home: PathBuf,
+    pub(super) memory_file: PathBuf,
     pub(super) runs: Runs,
     pub(super) place: Option<u64>,
     /// No replica of an earlier run can vote, so no peer needs to confirm this node.
@@ -153,7 +154,7 @@ impl Witness {
     }
 }
 
-/// What a live peer knows of this node's progress.
+/// A live peer's knowledge of this node's progress.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Told {
     Nothing,
