@@ -25,7 +25,7 @@ impl Moment {
         self.is_agreed && limit_ms >= 0 && self.date.0.saturating_sub(date.0) > limit_ms
     }
 
-    /// How far the date was set forward after `earlier`.
+    /// The time by which the date was set forward after `earlier`.
     pub(crate) fn step_since_ms(self, earlier: Self) -> i64 {
         let passed = self.instant.saturating_duration_since(earlier.instant);
         let passed_ms = i64::try_from(passed.as_millis()).unwrap_or(i64::MAX);

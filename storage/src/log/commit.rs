@@ -106,6 +106,15 @@ impl PartitionLog {
         Ok(true)
     }
 
+    /// Adds `step_ms` to the dates up to `last`, which a clock that was behind may have given.
+    pub(crate) fn correct_dates(&mut self, last: TimestampMs, step_ms: i64) {
+        self.producers.correct_dates(last, step_ms);
+        self.flushed_producers.correct_dates(last, step_ms);
+        for segment in self.segments.iter_mut().filter(|segment| segment.created <= last) {
+            segment.created = TimestampMs(segment.created.0.saturating_add(step_ms));
+        }
+    }
+
     /// Forgets idle producers.
     pub fn expire_producers(&mut self, now: TimestampMs, expiration_ms: i64) {
         self.producers.expire(now, expiration_ms);

@@ -187,7 +187,14 @@ async fn next(inner: &Inner, wanted: &Signal, mut ticks: Pin<&mut impl Stream<It
 
 impl Inner {
     fn advance_clocks(&self, now: Moment) {
-        let step_ms = now.step_since_ms(self.shared.last_tick.replace(now));
+        let earlier = self.shared.last_tick.replace(now);
+        let step_ms = now.step_since_ms(earlier);
+        if step_ms > STEP_MIN_MS && !earlier.is_agreed {
+            // Replay precedes the first comparison of the clocks, so its dates are the host's.
+            for log in self.all_logs() {
+                log.borrow_mut().correct_dates(earlier.date, step_ms);
+            }
+        }
         if step_ms > STEP_MIN_MS {
             // Active producers now look idle. Without their sequences, a retry would be stored twice.
             let delay_ms = step_ms.min(self.producer_id_expiration_ms.get());

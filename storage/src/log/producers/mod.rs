@@ -201,6 +201,14 @@ impl ProducerState {
         }
     }
 
+    /// Adds `step_ms` to the dates of writes up to `last`.
+    pub(super) fn correct_dates(&mut self, last: TimestampMs, step_ms: i64) {
+        for entry in self.entries.values_mut().filter(|entry| entry.written_at <= last) {
+            let corrected = TimestampMs(entry.written_at.0.saturating_add(step_ms));
+            Rc::make_mut(entry).written_at = corrected;
+        }
+    }
+
     pub(super) fn insert(&mut self, id: ProducerId, entry: ProducerEntry) {
         self.entries.insert(id, Rc::new(entry));
     }

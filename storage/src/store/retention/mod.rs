@@ -15,7 +15,11 @@ use crate::wal::WalRecord;
 impl Store {
     /// Makes every deletion by age depend on `check`. Call it before [`Store::run`].
     pub fn set_date_check(&self, check: DateCheck) {
-        self.inner.shared.date_check.replace(Some(check));
+        let shared = &self.inner.shared;
+        shared.date_check.replace(Some(check));
+
+        let is_agreed = shared.read_clocks().is_agreed;
+        shared.last_tick.update(|tick| Moment { is_agreed, ..tick });
     }
 
     /// Forgets idle producers, in every log.

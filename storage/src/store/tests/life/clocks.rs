@@ -54,6 +54,17 @@ fn a_clock_that_disagrees_deletes_only_by_size() {
 }
 
 #[test]
+fn dates_from_before_the_first_comparison_are_corrected() {
+    let (sim, mut running, log) = begin();
+    log.borrow_mut().set_config(LogConfig { retention_ms: -1, ..log_config() });
+    running.store.set_date_check(Box::new(|instant, date| Moment { instant, date, is_agreed: date > NOW }));
+
+    pass_an_hour(&sim, &mut running, MONTH_MS);
+    log.borrow_mut().expire_producers(TimestampMs(NOW.0 + MONTH_MS), 86_400_000);
+    assert_eq!(log.borrow().producers().len(), 1);
+}
+
+#[test]
 fn a_step_back_postpones_no_periodic_work() {
     let (sim, mut running, log) = begin();
     log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
