@@ -40,7 +40,7 @@ impl Sockets {
 pub struct Patience {
     /// After it was accepted, or was last written to.
     pub idle: Duration,
-    /// After bytes of a request, whose response may be in the making.
+    /// After the first bytes of a request, whose response may be in the making.
     pub asking: Duration,
 }
 
@@ -158,7 +158,11 @@ impl Occupant {
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "closed to make room for other clients")));
         }
         if polled.is_ready() {
-            activity.last = Instant::now();
+            // A request's time runs from its first bytes, so that a client cannot keep its place by trickling.
+            let continues_request = is_read && activity.is_asking;
+            if !continues_request {
+                activity.last = Instant::now();
+            }
             activity.is_asking = is_read;
         } else {
             activity.waker = Some(context.waker().clone());
