@@ -1,7 +1,7 @@
 //! Runs a request against a state that is new enough, and stores its records.
 
 use std::sync::Arc;
-use std::time::{Instant, UNIX_EPOCH};
+use std::time::Instant;
 
 use thalweg_protocol::ErrorCode;
 use thalweg_schema::Schema;
@@ -146,7 +146,8 @@ impl Service {
             }
             (snapshot, *details) = (latest, change.details);
             let batch = writer.batch(change.records);
-            let batch = self.workers.run(move || batch.build(now_ms())).await?;
+            let now_ms = self.broker.host().date_ms();
+            let batch = self.workers.run(move || batch.build(now_ms)).await?;
             if writer.append(&snapshot, batch, deadline).await? == Appended::Stored {
                 drop(writer);
                 if change.deletes {
@@ -186,7 +187,7 @@ impl Service {
             parser: &self.parser,
             rights: &self.broker.rights(caller),
             cluster_id: host.cluster_id(),
-            now_ms: now_ms(),
+            now_ms: host.date_ms(),
             state_bytes_max: self.store.state_bytes_max,
         })
     }
@@ -206,8 +207,4 @@ impl Service {
             refused_batches: self.refused_batches.get(),
         }
     }
-}
-
-pub(crate) fn now_ms() -> i64 {
-    i64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(i64::MAX)
 }

@@ -9,6 +9,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::TimestampMs;
 use thalweg_schema::Schema;
 use thalweg_schema::wire::SchemaKey;
+use thalweg_service::Broker;
 use thalweg_text::encoding::{from_base64, from_hex};
 use thalweg_text::files::Record;
 use tokio::sync::OwnedSemaphorePermit;
@@ -98,6 +99,7 @@ pub(super) fn with_schemas(command: Command, key: Option<&Encoder>, value: Optio
 /// Writes records in order, and counts those that are acknowledged.
 pub(super) struct Writer<'a> {
     producer: Producer,
+    broker: Broker,
     topic: &'a str,
     pub(super) written: u64,
 }
@@ -110,7 +112,12 @@ impl<'a> Writer<'a> {
             delivery_timeout: DELIVERY_TIMEOUT,
             ..Config::default()
         };
-        Self { producer: Producer::start(&visit.client(), config), topic, written: 0 }
+        Self {
+            producer: Producer::start(&visit.client(), config),
+            broker: visit.console.broker.clone(),
+            topic,
+            written: 0,
+        }
     }
 
     /// Returns the partition and the offset of the last one.
@@ -119,8 +126,10 @@ impl<'a> Writer<'a> {
         for record in records {
             let headers: Vec<_> =
                 record.headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref())).collect();
-            let (key, value, timestamp) =
-                (record.key.as_deref(), record.value.as_deref(), record.timestamp.map(TimestampMs));
+            let key = record.key.as_deref();
+            let value = record.value.as_deref();
+            // The producer would take the host's clock, which may be wrong.
+            let timestamp = Some(TimestampMs(record.timestamp.unwrap_or_else(|| self.broker.host().date_ms())));
             match self
                 .producer
                 .send(self.topic, &NewRecord { key, value, headers: &headers, partition: record.partition, timestamp })

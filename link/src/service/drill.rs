@@ -4,8 +4,9 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use thalweg_client::{Brokers as _, check_with_message, topic_name, wall_clock};
+use thalweg_client::{Brokers as _, check_with_message, topic_name};
 use thalweg_model::metadata::{Command, Link};
+use thalweg_protocol::TimestampMs;
 use thalweg_protocol::link::{Drill, Follows, LinkSpec, LinkState};
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
@@ -42,9 +43,9 @@ pub(super) async fn run(site: &Local, real: &Link) -> Result<Drill> {
     drill.and_then(|drill| ours.and(theirs).map(|()| drill).map_err(left))
 }
 
-fn record() -> Result<Bytes> {
+fn record(date: TimestampMs) -> Result<Bytes> {
     let mut builder = BatchBuilder::new();
-    let built = builder.push(wall_clock(), None, Some(b"drill"), &[]).and_then(|()| builder.build());
+    let built = builder.push(date, None, Some(b"drill"), &[]).and_then(|()| builder.build());
     built.map(Bytes::from).map_err(|error| Error::Unavailable(error.to_string()))
 }
 
@@ -58,7 +59,7 @@ async fn measure(site: &Local, source: &Kafka, link: &Link) -> Result<Drill> {
     let written = RefCell::new(Vec::new());
     let write = async {
         loop {
-            if let Ok(batch) = record()
+            if let Ok(batch) = record(TimestampMs(site.date_ms()))
                 && let Ok(offset) = source.append(name, 0, batch).await
             {
                 written.borrow_mut().push((offset, Instant::now()));
@@ -81,7 +82,7 @@ async fn measure(site: &Local, source: &Kafka, link: &Link) -> Result<Drill> {
     // The source counts as lost from here on.
     let (lost_at, end) = (Instant::now(), arrived().await);
     operate::fail_over(site, name, false).await?;
-    while site.append(name, record()?).await.is_err() {
+    while site.append(name, record(TimestampMs(site.date_ms()))?).await.is_err() {
         site.sleep(POLL_INTERVAL).await;
     }
     let written = written.take();

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use thalweg_client::check;
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::Moment;
-use thalweg_client::{check, wall_clock};
 use thalweg_model::metadata::Command;
+use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchBuilder, Compression, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
 use uuid::Uuid;
 
@@ -41,7 +42,8 @@ pub(super) async fn put(site: &Local, link: Uuid, name: &str, value: Option<&imp
     }
     let value = value.map(serde_json::to_vec).transpose().map_err(unreadable)?;
     let mut builder = BatchBuilder::new().with_compression(Compression::Lz4);
-    builder.push(wall_clock(), Some(format!("{link}/{name}").as_bytes()), value.as_deref(), &[]).map_err(unreadable)?;
+    let date = TimestampMs(site.date_ms());
+    builder.push(date, Some(format!("{link}/{name}").as_bytes()), value.as_deref(), &[]).map_err(unreadable)?;
     site.append(CUTS_TOPIC, builder.build().map_err(unreadable)?.freeze()).await
 }
 

@@ -14,7 +14,6 @@ use thalweg_service::{Caller, Credentials, Login};
 use super::Server;
 use crate::error::{Code, Result, refuse};
 use crate::limits::{LOGIN_LIFETIME, LOGINS_CACHED_MAX};
-use crate::service::now_ms;
 
 /// Every request carries its password, and checking one takes milliseconds.
 pub(super) struct Logins {
@@ -59,7 +58,7 @@ impl Server {
         let holds = |recent: &&Recent| {
             recent.metadata_version == metadata_version
                 && recent.at.elapsed() < LOGIN_LIFETIME
-                && recent.login.expires_ms.is_none_or(|expires_ms| now_ms() < expires_ms)
+                && recent.login.expires_ms.is_none_or(|expires_ms| host.date_ms() < expires_ms)
         };
         if let Some(recent) = self.logins.recent().get(&digest).filter(holds) {
             return Ok(Caller { principal: recent.login.principal.clone(), address: peer.address });

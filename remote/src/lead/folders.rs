@@ -15,11 +15,15 @@ pub(crate) async fn all<S: Site>(shared: &Shared<S>) -> Result<Vec<Folder>> {
     let mut folders = Vec::new();
     for owner in shared.bucket.owners().await? {
         let Some(cluster) = shared.bucket.get_text(&mark_path(owner)).await? else { continue };
+        let newest_cut_ms = match shared.bucket.files(owner, Kind::Cuts).await?.last() {
+            Some(cut) => Some(date_of(shared, cut).await),
+            None => None,
+        };
         folders.push(Folder {
             folder: folder_name(owner),
             cluster,
             is_own: shared.owner().ok() == Some(owner),
-            newest_cut_ms: shared.bucket.files(owner, Kind::Cuts).await?.last().map(|cut| cut.round.cast_signed()),
+            newest_cut_ms,
             backups: shared.bucket.files(owner, Kind::Backups).await?.len(),
         });
     }
@@ -50,7 +54,23 @@ async fn named_or_own<S: Site>(shared: &Shared<S>, cluster: Option<&str>) -> Res
 
 pub(crate) async fn backups<S: Site>(shared: &Shared<S>, cluster: Option<&str>) -> Result<Vec<Backup>> {
     let files = shared.bucket.files(named_or_own(shared, cluster).await?, Kind::Backups).await?;
-    Ok(files.into_iter().map(|file| Backup { name: file.label, taken_ms: file.round.cast_signed() }).collect())
+    let mut backups = Vec::with_capacity(files.len());
+    for file in files {
+        let taken_ms = date_of(shared, &file).await;
+        backups.push(Backup { name: file.label, taken_ms });
+    }
+    Ok(backups)
+}
+
+/// A file's round is its date, unless a clock was ahead: rounds never decrease. Only the content has the date then.
+async fn date_of<S: Site>(shared: &Shared<S>, file: &File) -> i64 {
+    let round_ms = file.round.cast_signed();
+    if round_ms <= shared.site.date_ms() {
+        return round_ms;
+    }
+
+    // Another cluster's file may be encrypted with a key that this one lacks.
+    shared.read_point(file).await.map_or(round_ms, |point| point.taken_ms)
 }
 
 /// The files that a source stands for, newest first: the named backup, or all cuts and backups.
