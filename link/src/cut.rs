@@ -46,7 +46,7 @@ pub async fn take_of(
             return Err(Error::Unavailable(format!("a partition of `{name}` has no leader")));
         }
     }
-    let ask_all = |step| survey(site, &up, step);
+    let ask_all = |step| survey_from(site, &up, step, image.topics_version);
     let id = site.unique_id().as_u64_pair().1;
     let held = ask_all(CutStep::Hold { id }).await;
     let read = match Findings::of(&held).current(image, TRANSACTIONS_TOPIC) {
@@ -60,9 +60,19 @@ pub async fn take_of(
 
 /// The answers of those of these nodes that give one in time.
 pub(crate) async fn survey(site: &impl Site, nodes: &[i32], step: CutStep) -> Survey {
+    survey_from(site, nodes, step, 0).await
+}
+
+/// Like [`survey`], but a node with an earlier `topics_version` counts as silent. Its drive may hang, and it then
+/// applies no change of the metadata for a long time.
+async fn survey_from(site: &impl Site, nodes: &[i32], step: CutStep, topics_version: u64) -> Survey {
     let ask = |node: &i32| unless(site.sleep(NODE_ANSWER_TIME_MAX), site.survey_of(*node, step.clone()));
     let mut all = Survey::default();
-    join_all(nodes.iter().map(ask)).await.into_iter().flatten().flatten().for_each(|survey| all.add(survey));
+    for answer in join_all(nodes.iter().map(ask)).await.into_iter().flatten().flatten() {
+        if answer.topics_versions.iter().all(|version| *version >= topics_version) {
+            all.add(answer);
+        }
+    }
     all
 }
 

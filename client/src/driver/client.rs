@@ -71,6 +71,18 @@ impl Client {
         self.cluster.connect(&Peer { node: Some(id), address }).await
     }
 
+    /// Sends further requests for any broker to another one, if one is reachable.
+    pub async fn change_broker(&self) {
+        let slot = Arc::clone(lock(&self.connections).entry(To::Any).or_default());
+        let mut slot = slot.lock().await;
+        let Some(Ok(present)) = &*slot else { return };
+
+        let address = present.peer().to_owned();
+        if let Ok(other) = self.cluster.connect_any(Some(address)).await {
+            *slot = Some(Ok(other));
+        }
+    }
+
     async fn any(&self) -> Result<Connection> {
         self.shared(To::Any, async |failed| self.cluster.connect_any(failed).await).await
     }

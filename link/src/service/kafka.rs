@@ -197,7 +197,12 @@ impl Source for Kafka {
 
     async fn cut(&self, topics: &str, groups: Option<&str>) -> Result<Cut> {
         let request = RemoteRequest::Cut { topics: topics.to_owned(), groups: groups.map(str::to_owned) };
-        match self.ask(To::Any, LinkRequest::Remote(request)).await? {
+        let reply = self.ask(To::Any, LinkRequest::Remote(request)).await;
+        if reply.is_err() {
+            // A node whose drive hangs keeps responding with its old metadata.
+            self.client().await?.change_broker().await;
+        }
+        match reply? {
             LinkReply::Cut(cut) => Ok(cut),
             _ => Err(Error::unexpected_reply()),
         }

@@ -22,7 +22,7 @@ pub struct Placer {
 struct Candidate {
     node: i32,
     rack: Option<String>,
-    /// The number of reasons to avoid this node: down, in maintenance, short of space.
+    /// The number of reasons to avoid this node: down, slow drives, in maintenance, short of space.
     reluctance: usize,
     all: Count,
     of_topic: Count,
@@ -40,8 +40,13 @@ impl Placer {
         let stays = image.brokers.values().filter(|broker| broker.state != NodeState::Decommissioning);
         let candidates = stays.map(|broker| {
             let is_short = broker.is_full || spaces.get(&broker.node_id).is_some_and(super::Space::is_short);
-            let reasons =
-                [core.peers.is_down(NodeId(broker.node_id)), broker.state == NodeState::Maintenance, is_short];
+            let node = NodeId(broker.node_id);
+            let reasons = [
+                core.peers.is_down(node),
+                core.replicas.avoids(node),
+                broker.state == NodeState::Maintenance,
+                is_short,
+            ];
             let reluctance = reasons.into_iter().filter(|is_one| *is_one).count();
             Candidate { node: broker.node_id, rack: broker.rack.clone(), reluctance, ..Candidate::default() }
         });
