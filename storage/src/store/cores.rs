@@ -92,6 +92,15 @@ pub(super) fn count_path(log_dir: &Path) -> PathBuf {
     log_dir.join("thalweg").join(COUNT)
 }
 
+pub(super) async fn has_count(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<bool, StorageError> {
+    for log_dir in log_dirs {
+        if read_count(disk, &count_path(log_dir)).await?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 async fn read_count(disk: &dyn Disk, path: &Path) -> Result<Option<usize>, StorageError> {
     match disk.read_file(path).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

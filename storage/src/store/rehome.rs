@@ -4,6 +4,7 @@
 //! The state of all cores is recovered into memory, and written to a staging directory as one checkpoint per core. A
 //! marker file makes the change final. After a crash, the next start repeats the rest from the staging directory.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -109,6 +110,7 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
         logs.extend(replayed.logs.into_values());
         removed.extend(replayed.removed);
     }
+    check_each_group_once(&logs, first)?;
     let is_new = |back: &LogRef| logs.iter().all(|log| log.borrow().group() != back.borrow().group());
     let back: Vec<LogRef> = back.into_iter().filter(is_new).collect();
     logs.extend(back);
@@ -129,6 +131,19 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
     stage(disk.as_ref(), &staging, cores, &logs).await?;
     install_staged(disk.as_ref(), &staging, log_dirs).await?;
     forget_taken(disk, log_dirs).await
+}
+
+/// A core keeps an outdated state of a replica that has left it. Only the list of owners tells which one counts.
+fn check_each_group_once(logs: &[LogRef], log_dir: &Path) -> Result<(), StorageError> {
+    let mut seen = BTreeSet::new();
+    for log in logs {
+        let group = log.borrow().group();
+        if !seen.insert(group) {
+            let problem = format!("it is missing or out of date, as two cores have group {group}; {REBUILD_ADVICE}");
+            return Err(StorageError::io("use", &super::owners::path_in(log_dir))(io::Error::other(problem)));
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn staging_in(log_dir: &Path) -> PathBuf {

@@ -1,4 +1,4 @@
-//! How far a write-ahead log reaches: as its writer knows it, and as its files show it. Nothing here changes a file.
+//! The extent of a write-ahead log: as its writer knows it, and as its files show it. Nothing here changes a file.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -14,7 +14,7 @@ use crate::types::WalSequence;
 /// An extent lists this many of the newest files, so that it fits into one block.
 pub(crate) const EXTENT_FILES_MAX: usize = 128;
 
-/// What a log held at one moment.
+/// The contents of a log at one moment.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct Extent {
     pub(crate) durable: WalSequence,

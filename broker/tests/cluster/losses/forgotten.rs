@@ -108,6 +108,20 @@ fn a_node_without_its_write_ahead_logs_elects_no_stale_peer() {
 }
 
 #[test]
+fn a_node_without_its_cores_and_their_number_elects_no_stale_peer() {
+    let mut cluster = Cluster::start::<3>(options());
+    fill(&cluster.bootstrap(), 3);
+    cluster.node(3).stop();
+
+    let remove_cores = |node: &Broker| {
+        let home = node.data_dir().join("thalweg");
+        (0..2).for_each(|core| fs::remove_dir_all(home.join(format!("core-{core}"))).unwrap());
+        fs::remove_file(home.join("cores")).unwrap();
+    };
+    forget_beside_a_stale_peer(&mut cluster, remove_cores, "the directory is missing");
+}
+
+#[test]
 fn a_node_from_an_older_copy_elects_no_stale_peer() {
     let mut cluster = Cluster::start::<3>(options());
     let older = scratch_dir();

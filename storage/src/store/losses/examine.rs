@@ -12,7 +12,7 @@ use super::{CHECKPOINT, SALVAGED, WAL, WalId};
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::store::checkpoint_file::head_of;
-use crate::store::cores::{core_dir, core_named, find_cores, find_missing, names_in};
+use crate::store::cores::{core_dir, core_named, find_cores, find_missing, has_count, names_in};
 use crate::store::open::read_checkpoint;
 use crate::store::rehome::{staged_cores, staging_in};
 use crate::store::returned::aside;
@@ -54,7 +54,7 @@ pub enum Finding {
     Outdated(String),
 }
 
-/// What counts as a finding.
+/// The conditions that count as findings.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Scrutiny {
     /// Other evidence shows that the cores have run, so none may be blank.
@@ -130,8 +130,11 @@ pub async fn examine(disk: &dyn Disk, log_dirs: &[PathBuf], scrutiny: Scrutiny) 
             }
             missing.lost
         }
-        // The number of cores is gone too. There was at least the first.
-        None if found.is_empty() && scrutiny.has_run => vec![0],
+        // The number of cores is gone. A node that has run had at least the first.
+        None if !has_count(disk, log_dirs).await? => {
+            let count = count_recorded_cores(disk, log_dirs).await?.max(usize::from(scrutiny.has_run));
+            (0..count).filter(|core| found.iter().all(|(other, _)| other != core)).collect()
+        }
         None => Vec::new(),
     };
     for core in missing {
@@ -161,6 +164,17 @@ pub async fn had_sole_copies(disk: &dyn Disk, log_dirs: &[PathBuf], missing: &[u
         }
     }
     Ok(false)
+}
+
+/// The number of cores that the records of their reach prove. An earlier run may have had more than the last one.
+async fn count_recorded_cores(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<usize, StorageError> {
+    let mut count = 0;
+    for log_dir in log_dirs {
+        let names = names_in(disk, &log_dir.join("thalweg")).await?;
+        let cores = names.iter().filter_map(|name| name.to_str()?.strip_prefix("reach-")?.parse::<u16>().ok());
+        count = cores.map(|core| usize::from(core) + 1).fold(count, usize::max);
+    }
+    Ok(count)
 }
 
 /// The end of an examination that did not find a core whole.
