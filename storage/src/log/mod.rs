@@ -144,6 +144,8 @@ pub struct PartitionLog {
     pub(crate) segments: VecDeque<Segment>,
     /// Bytes of the batches after `flushed`, up to and including `commit`.
     flushable_bytes: usize,
+    /// The last flush of a batch, or the opening of this log.
+    flushed_at: Instant,
     /// One flush, roll or deletion at a time.
     pub(crate) writing: Gate,
     pub(crate) disk_state: DiskState,
@@ -176,6 +178,7 @@ impl PartitionLog {
             group,
             descriptor: Rc::new(descriptor),
             config,
+            flushed_at: shared.instant(),
             shared,
             hard_state: HardState { term: start.term, vote: 0, commit: start.index },
             log_start: start.next_offset,

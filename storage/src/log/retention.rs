@@ -22,6 +22,15 @@ use crate::types::Term;
 /// adds one to it, so that retention alone does not reach it.
 const LOG_START_ENTRIES_MAX: usize = 1024;
 
+/// A local or remote segment, as retention sees it.
+struct Span {
+    end: KafkaOffset,
+    size_bytes: u64,
+    created: TimestampMs,
+    /// The date of its youngest record.
+    newest: TimestampMs,
+}
+
 /// Applies the topic's retention. Returns the log start if segments were dropped, for the caller to record.
 ///
 /// # Errors
@@ -78,26 +87,49 @@ impl PartitionLog {
         if !self.config.delete_enabled {
             return KafkaOffset::ZERO;
         }
-        let remote = self.remote_only().map(|it| {
-            let newest = if it.max_timestamp.0 >= 0 { it.max_timestamp } else { it.created };
-            (it.next_offset, u64::from(it.size_bytes), newest)
-        });
-        let local =
-            self.segments.iter().map(|it| (it.content.next_offset, it.content.size_bytes, it.largest_timestamp()));
-        let all: Vec<_> = remote.chain(local).collect();
+        let all = self.spans(now);
         let deletable = all.len() - (self.segments.len() - self.count_deletable(|_| true));
-        let (limit_ms, limit_bytes) = (self.config.retention_ms, u64::try_from(self.config.retention_bytes));
-        let is_old = |newest: TimestampMs| now.has_expired(newest, limit_ms);
-        let old = all.iter().take(deletable).take_while(|(.., newest)| is_old(*newest)).count();
-        let kept_bytes: u64 = all.iter().skip(old).map(|(_, size_bytes, _)| size_bytes).sum();
+        let is_old = |span: &&Span| now.has_expired(span.newest, self.config.retention_ms);
+        let old = all.iter().take(deletable).take_while(is_old).count();
+
+        let kept_bytes: u64 = all.iter().skip(old).map(|span| span.size_bytes).sum();
+        let limit_bytes = u64::try_from(self.config.retention_bytes);
         let mut excess = limit_bytes.map_or(0, |limit| kept_bytes.saturating_sub(limit));
-        let beyond = all.iter().take(deletable).skip(old).take_while(|(_, size_bytes, _)| {
+        let beyond = all.iter().take(deletable).skip(old).take_while(|span| {
             // Compaction can leave empty segments. They are deleted only while the log exceeds its limit.
-            let fits = excess > 0 && *size_bytes <= excess;
-            excess = excess.saturating_sub(*size_bytes);
+            let fits = excess > 0 && span.size_bytes <= excess;
+            excess = excess.saturating_sub(span.size_bytes);
             fits
         });
-        all.iter().take(old + beyond.count()).next_back().map_or(KafkaOffset::ZERO, |(end, ..)| *end)
+        all.iter().take(old + beyond.count()).next_back().map_or(KafkaOffset::ZERO, |span| span.end)
+    }
+
+    /// All segments, oldest first.
+    fn spans(&self, now: Moment) -> Vec<Span> {
+        let remote = self.remote_only().map(|segment| Span {
+            end: segment.next_offset,
+            size_bytes: u64::from(segment.size_bytes),
+            created: segment.created,
+            newest: segment.max_timestamp,
+        });
+        let local = self.segments.iter().map(|segment| Span {
+            end: segment.content.next_offset,
+            size_bytes: segment.content.size_bytes,
+            created: segment.created,
+            newest: segment.content.max_timestamp,
+        });
+        let mut spans: Vec<Span> = remote.chain(local).collect();
+
+        // Kafka dates records without timestamps by their file's last change, which precedes the next segment.
+        let idle = now.instant.saturating_duration_since(self.flushed_at);
+        let mut last_change = TimestampMs(now.date.0 - idle.as_millis() as i64);
+        for span in spans.iter_mut().rev() {
+            if span.newest.0 < 0 {
+                span.newest = if span.size_bytes == 0 { span.created } else { span.created.max(last_change) };
+            }
+            last_change = span.created;
+        }
+        spans
     }
 
     /// Whether a retention check would free segments or log start entries.

@@ -250,6 +250,7 @@ impl PartitionLog {
     fn finish_flush(&mut self, piece: Piece) {
         if let Some(batches) = piece.batches {
             self.finish_batches(batches);
+            self.flushed_at = self.shared.instant();
         }
         for (entry, offset) in piece.raft_only {
             self.offset_map.push(entry, offset);

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use thalweg_protocol::records::{BatchBuilder, stamp};
+
 use super::*;
 use crate::io::Disk as _;
 use crate::time::Moment;
@@ -90,4 +92,32 @@ fn a_producer_gets_its_time_after_a_step_either_way() {
         });
         assert_eq!(producers, [1, 1, 0], "after a step of {step_ms} ms");
     }
+}
+
+#[test]
+fn records_without_timestamps_expire_by_their_last_write() {
+    const HOUR_MS: i64 = 3_600_000;
+    let sim = SimDisk::new(1);
+    sim.set_wall_clock(NOW);
+    let mut running = Running::open(&sim);
+    let log = running.create(1);
+    log.borrow_mut().set_config(LogConfig { retention_ms: 3 * HOUR_MS / 2, ..log_config() });
+
+    for hour in 1..=4 {
+        let mut builder = BatchBuilder::new();
+        builder.push(TimestampMs::NONE, None, Some(b"undated"), &[]).unwrap();
+        let mut data = builder.build().unwrap();
+        stamp(&mut data, log.borrow().next_offset(), Term(1).leader_epoch());
+        let index = log.borrow().last_index().next();
+        let entry = LogEntry { index, term: Term(1), kind: EntryKind::Batch, data: data.freeze() };
+        running.store.persist_entry(GroupId(1), entry);
+        log.borrow_mut().commit(index);
+        running.settle();
+
+        pass_an_hour(&sim, &mut running, hour * HOUR_MS);
+        assert_eq!(log.borrow().log_start_offset(), KafkaOffset::ZERO);
+    }
+
+    (5..=6).for_each(|hour| pass_an_hour(&sim, &mut running, hour * HOUR_MS));
+    assert_eq!(log.borrow().log_start_offset(), KafkaOffset(4));
 }
