@@ -221,3 +221,24 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Placed<S> {
         Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+    use super::*;
+
+    #[test]
+    fn further_bytes_of_a_request_do_not_renew_its_place() {
+        let patience = Patience { idle: Duration::ZERO, asking: Duration::from_secs(5) };
+        let place = Places::new(1).try_take().unwrap();
+        let due_after_a_read = || {
+            std::thread::sleep(Duration::from_millis(2));
+            let read = place.occupant.observe(&Context::from_waker(Waker::noop()), true, Poll::Ready(Ok(())));
+            assert!(read.is_ready());
+            place.occupant.gives_way_at(patience)
+        };
+
+        let first = due_after_a_read();
+        assert_eq!(due_after_a_read(), first);
+    }
+}

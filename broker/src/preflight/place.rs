@@ -49,6 +49,7 @@ fn fingerprint(file: &Metadata) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
     use super::*;
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::producer::{FutureProducer, Producer as _};
-use thalweg_testkit::{Broker, Cluster, Options, Program, eventually, operate, soon, try_operate};
+use thalweg_testkit::{Broker, Cluster, Options, Program, eventually, operate, request, soon, try_operate};
 
 use self::shifted::ShiftedClock;
 use crate::cluster::client::{config, producer, send};
@@ -66,7 +66,7 @@ fn offsets_after_retention(bootstrap: &str) -> (i64, i64) {
 
 #[test]
 fn one_wrong_clock_deletes_no_record_and_is_reported() {
-    let mut cluster = Cluster::prepare::<3>(options());
+    let mut cluster = Cluster::prepare::<3>(options().with_registry());
     let Some(clock) = ShiftedClock::install(cluster.node(3)) else { return };
     clock.set_ahead(-MONTH);
     cluster.nodes.iter_mut().for_each(Broker::spawn);
@@ -84,6 +84,12 @@ fn one_wrong_clock_deletes_no_record_and_is_reported() {
     cluster.get(3).await_metric(DISAGREES, 1);
     cluster.get(1).await_metric(DISAGREES, 0);
     await_ailment(&bootstrap, "s ahead of node");
+    eventually(|| {
+        match request("POST", cluster.get(3).registry(), "/subjects/s/versions", r#"{"schema": "\"int\""}"#) {
+            Ok((200, _)) => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
 
     elect(&bootstrap, 1);
     assert_eq!(offsets_after_retention(&bootstrap), (0, 1), "the record was appended by a clock that was behind");

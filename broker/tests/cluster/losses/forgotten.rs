@@ -206,6 +206,37 @@ fn a_single_node_starts_only_with_its_log_or_after_the_loss_is_accepted() {
     soon(|| try_operate(node.bootstrap(), "cluster health").ok().filter(|health| health.contains("stray replicas")));
 }
 
+#[test]
+fn a_single_node_waits_for_a_drive_without_a_core() {
+    let mut node = Broker::start(Options { log_dirs: 2, ..options().cores(1) });
+    let second = node.log_dirs().remove(1);
+    let away = node.dir().join("away");
+    fill(node.bootstrap(), 1);
+    await_sole_copy_on(&node, 0);
+    node.stop();
+
+    fs::rename(&second, &away).unwrap();
+    fs::create_dir(&second).unwrap();
+    // A refused start must leave the evidence.
+    (0..2).for_each(|_| assert_refuses(&mut node, "has lost its files"));
+
+    fs::remove_dir_all(&second).unwrap();
+    fs::rename(&away, &second).unwrap();
+    node.restart();
+    assert_values(node.bootstrap(), &["early"]);
+}
+
+#[test]
+fn a_single_node_misses_a_core_without_their_number() {
+    let mut node = Broker::start(options());
+    fill(node.bootstrap(), 1);
+    node.stop();
+
+    fs::remove_dir_all(node.data_dir().join("thalweg/core-1")).unwrap();
+    fs::remove_file(node.data_dir().join("thalweg/cores")).unwrap();
+    assert_refuses(&mut node, "core-1: the directory is missing");
+}
+
 /// Waits until each record of the core's reach knows of a sole copy. The node must have at most two drives.
 pub(crate) fn await_sole_copy_on(node: &Broker, core: usize) {
     for dir in node.log_dirs() {

@@ -32,6 +32,9 @@ fn leaderships_leave_and_return(options: Options, setting: impl Fn(&Path, &Path)
     let drive = FailingDrive::mount(dir.path());
     let hanging_dir = drive.path().join("data");
     let own = setting(&hanging_dir, &dir.path().join("healthy"));
+    let store = scratch_dir();
+    let options = options.property("thalweg.remote.url", format!("file://{}", store.path().display()));
+    let options = options.property("remote.log.storage.system.enable", true);
     let cluster = Cluster::start_with::<3>(options, |id| if id == 1 { vec![own.clone()] } else { Vec::new() });
     let bootstrap = cluster.bootstrap();
     let other = cluster.get(2).bootstrap();
@@ -52,6 +55,10 @@ fn leaderships_leave_and_return(options: Options, setting: impl Fn(&Path, &Path)
     soon(|| try_operate(other, "cluster health").err());
     let refusal = ErrorCode::NotLeaderOrFollower.code();
     soon(|| session.fetch(100).into_values().find(|partition| partition.error_code == refusal));
+
+    // The node does not learn of this topic, which must neither be placed there nor stop the cuts.
+    eventually(|| try_operate(other, "topic create later -p 3 -r 1 --if-not-exists"));
+    eventually(|| try_operate(other, "backup create during"));
 
     drop(hang);
     await_leader_1(&cluster);
