@@ -26,7 +26,8 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         if let Some(first) = strays.first() {
             let message = format!(
                 "directories such as {} ({} in all) may hold records that no partition has: read them with \
-                 `thalweg log dump`, and delete them once their partitions have leaders",
+                 `thalweg log dump`, and keep them until their partitions have leaders and you have saved the \
+                 records that those lack",
                 first.display(),
                 strays.len()
             );
