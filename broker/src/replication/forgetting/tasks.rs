@@ -36,7 +36,7 @@ pub async fn keep_reach(host: impl ReplicaHost, core: usize, mut writer: ReachWr
         // A migration changes the replicas of two cores, and not the metadata.
         let state = (host.metadata().version, host.replicas().partitions.borrow().len());
         if host.replicas().is_reconciled() && counted_state.replace(state) != Some(state) {
-            has_sole_partitions = Some(sole_copies(&host, &host.metadata()).next().is_some());
+            has_sole_partitions = Some(has_sole_complete_copy(&host, &host.metadata()));
         }
         let has_sole_metadata = lifecycle::is_sole_voter(&host, GroupId::CONTROLLER);
         let has_sole_copies = if has_sole_metadata { Some(true) } else { has_sole_partitions };
@@ -49,6 +49,15 @@ pub async fn keep_reach(host: impl ReplicaHost, core: usize, mut writer: ReachWr
         }
         host.sleep(INTERVAL).await;
     }
+}
+
+/// Whether this core has a partition's only replica, apart from those that are still being added.
+fn has_sole_complete_copy(host: &impl ReplicaHost, image: &ClusterImage) -> bool {
+    let me = host.replicas().node.0;
+    image.topics.values().flat_map(|topic| &topic.partitions).any(|info| {
+        let complete = info.replicas.iter().copied().filter(|node| !info.adding.contains(node));
+        complete.eq([me]) && host.owns(info.group)
+    })
 }
 
 /// The partitions whose only replica belongs on this core.
