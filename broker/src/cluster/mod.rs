@@ -30,6 +30,7 @@ pub mod question;
 mod room;
 mod seen;
 pub mod share;
+pub(crate) mod solitude;
 mod state;
 pub mod transactions;
 mod voters;

@@ -270,6 +270,7 @@ impl Core {
         self.in_background(Rc::clone(self).run_publisher());
         self.in_background(crate::controller::snapshot::run(Rc::clone(self)));
         self.in_background(Rc::clone(self).run_levels());
+        self.in_background(cluster::solitude::report(Rc::clone(self)));
         self.in_background(crate::controller::secrets::run_encryption(Rc::clone(self)));
         self.in_background(tokens::run_token_expiry(Rc::clone(self)));
         if let Some(controller) = &self.controller {

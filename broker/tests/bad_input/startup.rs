@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use thalweg_testkit::{Broker, Options, Program, StartError};
+use thalweg_testkit::{Broker, Options, Program, StartError, free_ports, soon, try_operate};
 
 /// The arguments alone; the process must end by itself.
 fn refused(arguments: &[&str], code: i32, says: &[&str]) {
@@ -147,4 +147,16 @@ fn an_ignored_setting_about_identity_stops_only_a_fresh_node() {
     let health = health.args(["-b", broker.bootstrap(), "cluster", "health"]).output().unwrap();
     assert!(String::from_utf8_lossy(&health.stdout).contains("com.example.Teams"), "{health:?}");
     assert!(health.status.success(), "a rolling upgrade waits for this: {health:?}");
+}
+
+#[test]
+fn a_sole_founder_reports_a_later_list_of_founders() {
+    let [own, other] = free_ports().map(|port| format!("127.0.0.1:{port}"));
+    let mut broker = Broker::start(Options::default().cores(1).property("thalweg.rpc.listener", &own));
+    let founders = ("controller.quorum.bootstrap.servers".to_owned(), format!("{own},{other}"));
+
+    broker.options_mut().properties.push(founders);
+    broker.restart();
+    let health = || try_operate(broker.bootstrap(), "cluster health").ok();
+    soon(|| health().filter(|report| report.contains("has founded a cluster of its own")));
 }

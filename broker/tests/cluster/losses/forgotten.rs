@@ -295,6 +295,28 @@ fn a_partition_with_one_replica_stops_its_node_until_the_loss_is_accepted() {
 }
 
 #[test]
+fn a_sole_copy_stays_one_until_its_added_replica_has_caught_up() {
+    let mut cluster = cluster_with_sole_copies(options());
+    cluster.node(2).stop();
+    let node = cluster.node(1);
+    for topic in TOPICS {
+        soon(|| (reassign_topic(node, topic, Some(&[1, 2])) == 0).then_some(()));
+    }
+
+    // A later record of the reach has seen the reassignments.
+    for value in ["late", "last"] {
+        let reach = || fs::read(node.data_dir().join("thalweg/reach-1")).unwrap();
+        let before = reach();
+        write(node.bootstrap(), value);
+        soon(|| (reach() != before).then_some(()));
+    }
+
+    node.kill9();
+    fs::remove_dir_all(wal(node, 1)).unwrap();
+    assert_refuses(node, "core-1: the write-ahead log is missing or empty");
+}
+
+#[test]
 fn sole_copies_that_no_checkpoint_names_continue_with_their_segments() {
     let mut cluster = cluster_with_sole_copies(options());
     let node = cluster.node(1);
