@@ -22,6 +22,7 @@ use crate::replication::forgetting::{Inquiry, NewRun, Premises, Witness};
 pub fn begin_run(config: &Config, identity: &mut Identity) -> Result<Arc<Witness>, String> {
     let inquiry = inquire(premises(config, identity))?;
     if let Some(dir) = emptied_dir(config)
+        && identity.lost_cores.is_none()
         && inquiry.loss().is_none()
         && inquiry.guards_sole_copies()
     {

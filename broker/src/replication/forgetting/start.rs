@@ -117,13 +117,17 @@ impl Inquiry {
 
     /// Whether the node must not start, because no other node has some of the forgotten records.
     pub fn needs_acceptance(&self) -> bool {
-        let is_single = self.premises.is_alone && self.memory.peers.is_empty();
-        !self.is_accepted && self.losses().any(|(core, _)| is_single || core.has_sole_copies)
+        !self.is_accepted && self.losses().any(|(core, _)| self.has_sole_copies(core))
     }
 
     /// Whether any core has a sole copy, and no operator has accepted a loss.
     pub fn guards_sole_copies(&self) -> bool {
-        !self.is_accepted && self.examination.cores.iter().any(|core| core.has_sole_copies)
+        !self.is_accepted && self.examination.cores.iter().any(|core| self.has_sole_copies(core))
+    }
+
+    fn has_sole_copies(&self, core: &CoreReport) -> bool {
+        let is_single = self.premises.is_alone && self.memory.peers.is_empty();
+        is_single || core.has_sole_copies
     }
 
     /// Whether the node has peers, and its files are not those that it last ran with.

@@ -193,7 +193,7 @@ fn a_single_node_starts_only_with_its_log_or_after_the_loss_is_accepted() {
     assert_values(node.bootstrap(), &["early", "late", "last"]);
     await_health(&node);
 
-    // An acceptance counts once. Without any state, the segments stay under other names.
+    // An acceptance counts once. Without any state, the partitions continue from copies of their segments.
     node.stop();
     assert!(!node.data_dir().join("thalweg/loss-accepted").exists());
     fs::remove_dir_all(node.data_dir().join("thalweg")).unwrap();
@@ -201,7 +201,7 @@ fn a_single_node_starts_only_with_its_log_or_after_the_loss_is_accepted() {
     accept_loss(&node);
     node.restart();
     write(node.bootstrap(), "anew");
-    assert_values(node.bootstrap(), &["anew"]);
+    assert_values(node.bootstrap(), &["early", "late", "last", "anew"]);
     assert!(node.data_dir().join(format!("a-0.{:032}-stray/{:020}.log", 0, 0)).exists());
     soon(|| try_operate(node.bootstrap(), "cluster health").ok().filter(|health| health.contains("stray replicas")));
 }
@@ -212,7 +212,6 @@ fn a_single_node_waits_for_a_drive_without_a_core() {
     let second = node.log_dirs().remove(1);
     let away = node.dir().join("away");
     fill(node.bootstrap(), 1);
-    await_sole_copy_on(&node, 0);
     node.stop();
 
     fs::rename(&second, &away).unwrap();
