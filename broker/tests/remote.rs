@@ -28,6 +28,7 @@ const NO_CUTS: &str = "thalweg.remote.upload.interval.ms=-1";
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const EARLIEST_LOCAL: i64 = -4;
+const LATEST_TIERED: i64 = -5;
 
 /// Without a store's URL.
 fn options() -> Options {

@@ -161,6 +161,8 @@ impl Run {
                 text += &format!(", votes from {}, damage {damage:?}", descriptor.votes_from);
                 let refusal = core.replicas.with(group, |partition| (partition.in_sync(), partition.refusal(core)));
                 text += &format!(", in sync and refusal {refusal:?}");
+                let offsets = [log.log_start_offset(), log.local_start_offset(), log.next_offset()];
+                text += &format!(", start, local start and end {offsets:?}");
             }
         }
         self.model

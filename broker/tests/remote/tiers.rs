@@ -199,3 +199,28 @@ fn the_store_may_respond_before_a_fetch_waits_for_it() {
     assert_eq!(site.read("orders", 0), values(0..200));
     node.stop();
 }
+
+#[test]
+fn a_damaged_segment_that_no_peer_has_is_repaired_from_its_object() {
+    let dir = scratch_dir();
+    let (mut node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    site.run(&format!("topic create orders -c remote.storage.enable=true -c internal.segment.bytes=20000 {FOREVER}"));
+    fill(&site, "orders", 0..100);
+    becomes(true, || lookup(&site, "orders", LATEST_TIERED).0 >= 60);
+    node.stop();
+
+    let segment = node.data_dir().join(format!("orders-0/{:020}.log", 0));
+    let intact = std::fs::read(&segment).unwrap();
+    let mut bytes = intact.clone();
+    bytes[100] ^= 1;
+    std::fs::write(&segment, bytes).unwrap();
+    node.restart();
+
+    let mut client = wire::Client::connect(&site.bootstrap);
+    becomes(true, || {
+        client.ask(12, &records::fetch("orders"));
+        node.log().contains("a damaged replica is repaired")
+    });
+    assert_eq!(site.read("orders", 0), values(0..100));
+    assert!(std::fs::read(&segment).unwrap() == intact);
+}

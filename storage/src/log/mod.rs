@@ -84,7 +84,7 @@ pub use self::remote::read::{RemoteError, RemoteReader, WantedBlock, Warmth, war
 pub use self::remote::{RemoteList, Tiering};
 pub(crate) use self::remote::{download, drop_uploaded, install_download};
 pub use self::repair::{RepairAnswer, RepairRequest, Repaired};
-pub(crate) use self::repair::{continue_in, damaged_ranges, read_for_repair, repair, resume_writing};
+pub(crate) use self::repair::{continue_in, damaged_ranges, read_for_repair, read_uploaded, repair, resume_writing};
 pub use self::retention::enforce_retention;
 pub use self::rewind::Rewound;
 pub(crate) use self::rewind::{discard_rewound_bytes, rewind};

@@ -8,7 +8,8 @@ use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::event::GateGuard;
 use crate::log::{
-    LogRef, RepairAnswer, RepairRequest, Repaired, continue_in, damaged_ranges, read_for_repair, repair, resume_writing,
+    LogRef, RepairAnswer, RepairRequest, Repaired, continue_in, damaged_ranges, read_for_repair, read_uploaded, repair,
+    resume_writing,
 };
 use crate::types::GroupId;
 
@@ -41,6 +42,23 @@ impl Store {
             Some(log) => read_for_repair(&log, *request, size_max_bytes).await,
             None => Ok(RepairAnswer::nothing(*request)),
         }
+    }
+
+    /// Repairs a piece of a tiered log from the remote store.
+    ///
+    /// # Errors
+    /// As [`Self::repair`], and when the store fails.
+    pub async fn repair_from_uploads(&self, group: GroupId) -> Result<Repaired, StorageError> {
+        let Some(log) = self.log(group).filter(|log| !log.borrow().remote().is_empty()) else {
+            return Ok(Repaired::Useless);
+        };
+        for request in self.damaged_ranges(group).await? {
+            let answer = read_uploaded(&log, request).await?;
+            if self.repair(group, &answer).await? == Repaired::Progress {
+                return Ok(Repaired::Progress);
+            }
+        }
+        Ok(Repaired::Useless)
     }
 
     /// Verifies a peer's answer and stores the part that this log lacks. Successive answers may come from different

@@ -167,7 +167,13 @@ async fn search(host: &impl ReplicaHost, group: GroupId) -> Result<bool, Storage
                 None => search.fetched(false),
             },
             Step::Repaired => return Ok(true),
-            Step::Exhausted => break,
+            Step::Exhausted => {
+                if host.store().repair_from_uploads(group).await? == Repaired::Useless {
+                    break;
+                }
+                search = Search::new(peers(host, group));
+                Step::Survey
+            }
         };
     }
     Ok(false)

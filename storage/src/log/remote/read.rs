@@ -75,7 +75,7 @@ fn replaced(segment: &RemoteSegment) -> StorageError {
 }
 
 /// The batches of one block that lie within the segment and end after `from`, with the offset after them.
-pub(super) async fn block(
+pub(in crate::log) async fn block(
     log: &LogRef,
     segment: RemoteSegment,
     from: KafkaOffset,

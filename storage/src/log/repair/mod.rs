@@ -29,12 +29,14 @@ mod relocate;
 mod serve;
 mod splice;
 mod survey;
+mod uploaded;
 
 pub use self::message::{RepairAnswer, RepairRequest};
 pub(crate) use self::relocate::continue_in;
 pub(crate) use self::serve::read_for_repair;
 pub(super) use self::splice::Splice;
 pub(super) use self::survey::Survey;
+pub(crate) use self::uploaded::read_uploaded;
 
 /// The limit on a log's unfinished splices, each of which holds a copy of its segments.
 const SPLICES_MAX: usize = 4;
