@@ -262,7 +262,10 @@ impl Model {
 
     /// The epoch and the end offset of each batch that write caching has lost.
     pub(super) fn lost(&self, history: History) -> Vec<(LeaderEpoch, i64)> {
-        let lost = self.histories.get(&history).into_iter().flat_map(|facts| &facts.cached.lost);
+        let Some(facts) = self.histories.get(&history) else { return Vec::new() };
+        // A failback can return the very same batch from a mirror.
+        let has_returned = |batch: &Bytes| facts.records.batches().any(|committed| committed == batch);
+        let lost = facts.cached.lost.iter().filter(|(_, batch)| !has_returned(batch));
         lost.map(|((_, term), batch)| (term.leader_epoch(), records::offsets(batch).end)).collect()
     }
 
