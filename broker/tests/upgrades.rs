@@ -34,19 +34,24 @@ struct Ran {
     stderr: String,
 }
 
-/// Runs a test for each release. Without the default folder there are none, which the run's closing lines say.
-fn for_each_release(test: impl Fn(&Release)) {
+/// Without the default folder there are none, which the run's closing lines say.
+fn releases() -> &'static [Release] {
     static RELEASES: OnceLock<Vec<Release>> = OnceLock::new();
     let named = std::env::var_os("THALWEG_RELEASES").map(|folder| repository().join(folder));
     let Some(folder) = named.or_else(|| Some(repository().join("../shared/releases")).filter(|it| it.exists())) else {
-        return note_no_input("upgrades", "without released programs, whose folder THALWEG_RELEASES names");
+        note_no_input("upgrades", "without released programs, whose folder THALWEG_RELEASES names");
+        return &[];
     };
     let releases = RELEASES.get_or_init(|| {
         let entries = fs::read_dir(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
         entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).map(|it| Release::unpack(&it)).collect()
     });
     assert!(!releases.is_empty(), "{} has no release", folder.display());
-    for release in releases {
+    releases
+}
+
+fn for_each_release(test: impl Fn(&Release)) {
+    for release in releases() {
         eprintln!("release {}", release.version);
         test(release);
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use thalweg_testkit::{Broker, eventually, scratch_dir};
 
-use super::{Ran, Release, for_each_release};
+use super::{Ran, Release, for_each_release, releases};
 
 /// A line of `script.txt`.
 struct Step {
@@ -106,23 +106,31 @@ fn setting_names(broker: &Broker) -> BTreeSet<String> {
 
 #[test]
 fn an_old_script_gets_the_same_results() {
-    for_each_release(|release| {
-        let (steps, current) = (steps(release), Release::current());
-        let before = play(release, release, release, &BTreeSet::new());
-        assert!(!before.metrics.is_empty(), "the release has no metrics");
-        for (commands, server) in [(&current, &current), (release, &current), (&current, release)] {
-            let now = play(release, commands, server, &before.metrics);
-            for ((step, expected), found) in steps.iter().zip(&before.results).zip(now.results) {
-                let what = format!("thalweg {}, thalwegd {}: {}", commands.version, server.version, step.line);
-                match step.comparison {
-                    "text" => assert_eq!(found.stdout, expected.stdout, "{what}"),
-                    "json" => assert_kept(&what, &fields(&expected.stdout), &fields(&found.stdout)),
-                    other => assert_eq!(other, "code", "{what}"),
-                }
-            }
-            assert_kept("settings", &before.settings, &now.settings);
+    // A script mostly waits.
+    std::thread::scope(|scope| {
+        for release in releases() {
+            scope.spawn(|| compare_scripts(release));
         }
     });
+}
+
+fn compare_scripts(release: &Release) {
+    let steps = steps(release);
+    let current = Release::current();
+    let before = play(release, release, release, &BTreeSet::new());
+    assert!(!before.metrics.is_empty(), "the release has no metrics");
+    for (commands, server) in [(&current, &current), (release, &current), (&current, release)] {
+        let now = play(release, commands, server, &before.metrics);
+        for ((step, expected), found) in steps.iter().zip(&before.results).zip(now.results) {
+            let what = format!("thalweg {}, thalwegd {}: {}", commands.version, server.version, step.line);
+            match step.comparison {
+                "text" => assert_eq!(found.stdout, expected.stdout, "{what}"),
+                "json" => assert_kept(&what, &fields(&expected.stdout), &fields(&found.stdout)),
+                other => assert_eq!(other, "code", "{what}"),
+            }
+        }
+        assert_kept("settings", &before.settings, &now.settings);
+    }
 }
 
 /// Each command and each of its options, as `--help` lists them.

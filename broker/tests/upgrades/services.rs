@@ -11,7 +11,7 @@ const SET_UP: [&str; 7] = [
     "thalweg topic create orders",
     r#"seq 50 | sed 's/.*/{"id":&}/' | thalweg produce orders --schema orders-value $REGISTRY"#,
     "thalweg consume orders -g billing -n 20",
-    "thalweg topic create tiered -c remote.storage.enable=true -c local.retention.bytes=1 -c segment.bytes=1048576",
+    "thalweg topic create tiered -c remote.storage.enable=true -c segment.bytes=1048576",
 ];
 const FILL_TIERED: &str = "head -c 2400000 /dev/urandom | base64 -w 200000 | thalweg produce tiered";
 
@@ -50,8 +50,10 @@ fn schemas_tiered_records_and_backups_open_whole() {
         for line in SET_UP.iter().chain(&[FILL_TIERED, "thalweg backup create before"]) {
             release.ok(&broker, line);
         }
-        await_tiering(&broker);
+        // 0.3.0 can crash in a read from the store, so it reads while the records are local.
         let before = read(&broker);
+        release.ok(&broker, "thalweg topic alter tiered --set local.retention.bytes=1");
+        await_tiering(&broker);
         broker.kill9();
 
         let current = Release::current();
