@@ -64,10 +64,10 @@ beside() {
   set +m
 }
 
-# await: waits for the suites in the background, and prints their output.
+# await NAME…: waits for these suites in the background, and prints their output.
 await() {
   local name
-  for name in "${!running[@]}"; do
+  for name in "$@"; do
     wait "${running[$name]}"
     unset "running[$name]"
     printf '\n== %s (at %d s)\n' "$name" "$SECONDS"

@@ -249,6 +249,12 @@ fn kill_rounds(rounds: u32, seed: u64, options: Options, beside: impl FnOnce(&Br
 
 #[test]
 fn acknowledged_records_survive_kill_9() {
+    kill_rounds(10, 0x7468_616C, options(), |_| None);
+}
+
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn acknowledged_records_survive_twenty_kills() {
     kill_rounds(20, 0x7468_616C, options(), |_| None);
 }
 

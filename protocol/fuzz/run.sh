@@ -2,6 +2,7 @@
 # Runs every fuzz target for so many seconds; fails on the first finding and names the input that shows it.
 #
 #     protocol/fuzz/run.sh [--unoptimised] SECONDS [TARGET...]
+#     protocol/fuzz/run.sh [--unoptimised] --prepare    only builds the targets
 #
 # --unoptimised builds in a third of the time and tries fewer inputs, which suits a run of seconds.
 # Needs the stable toolchain and a C++ compiler (for libFuzzer), nothing else: the instrumentation is asked of the
@@ -28,6 +29,7 @@ host=$(rustc -vV | sed -n 's/^host: //p')
 target_dir=${CARGO_TARGET_DIR:-target}
 # With --target the flags stay away from build scripts.
 cargo build --release --quiet --target "$host" --target-dir "$target_dir"
+[ "$seconds" != --prepare ] || exit 0
 
 ulimit -v $((2 * 1024 * 1024))
 fuzz() {

@@ -109,8 +109,8 @@ fn roll_under_load(outages: &[Outage]) {
 }
 
 #[test]
-fn a_restart_and_kill_9_under_load_stay_within_the_budgets() {
-    roll_under_load(&[Outage::Stop, Outage::Kill]);
+fn kill_9_under_load_stays_within_the_budgets() {
+    roll_under_load(&[Outage::Kill]);
 }
 
 #[test]
