@@ -243,7 +243,9 @@ impl Run {
             let partition = partition.borrow();
             // An offset before the log start is out of range.
             if end > partition.log_start_offset().0 && partition.divergence(epoch, KafkaOffset(end)).is_none() {
-                return Err(format!("{history:?} hides the loss of the batch before {end} of epoch {epoch}"));
+                let records = self.model.records(history.group).next_back().unwrap();
+                let place = if records.has_filler_at(end - 1) { ", under a filler" } else { "" };
+                return Err(format!("{history:?} hides the loss of the batch before {end} of epoch {epoch}{place}"));
             }
         }
         Ok(())

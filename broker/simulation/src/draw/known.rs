@@ -35,6 +35,12 @@ const KNOWN: &[KnownFailure] = &[
         signs: &["in a failback, a mirror has a cached batch that its source has lost"],
     },
     KnownFailure {
+        defect: "A filler has the epoch before its gap, so a mirror's epoch can end later than its source's.",
+        features: &[Feature::Link, Feature::Caching, Feature::Compaction],
+        twist: Twist::EarlyLostCache,
+        signs: &["hides the loss of the batch", "under a filler"],
+    },
+    KnownFailure {
         defect: "A backup takes mirrors at their ends, and not at their link's cut, so it splits transactions.",
         features: &[Feature::Link, Feature::Backups, Feature::Transactions],
         twist: Twist::BackupOfMirrors,

@@ -38,6 +38,8 @@ pub(crate) enum Twist {
     BackupOfMirrors,
     /// With a link and write caching, the source loses power right before the failover, while it serves a cached batch.
     LostCache,
+    /// The same happens to the compacted topic before the link begins. Only a known failure asks for it.
+    EarlyLostCache,
 }
 
 impl Plot {
@@ -73,7 +75,7 @@ impl Sites {
     fn play(&mut self, draw: &Draw) -> Verdict {
         let twist = draw.plot.twist;
         let has_link = self.features.has(Feature::Link);
-        self.set_up()?;
+        self.set_up(twist)?;
         if twist == Twist::LostMajorities || self.active == 1 {
             (0..4).try_for_each(|_| self.stormy_stretch())?;
             self.heal()?;
@@ -113,7 +115,7 @@ impl Sites {
         positions
     }
 
-    pub(super) fn set_up(&mut self) -> Verdict {
+    pub(super) fn set_up(&mut self, twist: Twist) -> Verdict {
         self.create_topics()?;
         self.start_workload(EAST);
         if self.features.has(Feature::ShareGroups) {
@@ -121,6 +123,11 @@ impl Sites {
                 sites.runs[EAST].application().unwrap();
                 sites.runs[EAST].sharer.kept > 0
             })?;
+        }
+
+        if twist == Twist::EarlyLostCache {
+            self.calm(20)?;
+            self.lose_cache(TOPICS[1])?;
         }
 
         // The link may begin with a compacted or tiered log.
@@ -162,7 +169,7 @@ impl Sites {
     fn fail_over_and_back(&mut self, twist: Twist) -> Verdict {
         self.follow()?;
         if twist == Twist::LostCache && self.features.has(Feature::Caching) {
-            self.lose_cache()?;
+            self.lose_cache(TOPICS[0])?;
         }
         self.fail_over()?;
         self.check_lists()?;
@@ -208,14 +215,14 @@ impl Sites {
         signs.iter().any(|sign| first_line.contains(sign.as_str()))
     }
 
-    fn lose_cache(&mut self) -> Verdict {
+    fn lose_cache(&mut self, topic: &str) -> Verdict {
         let workload = self.workloads[EAST].take();
         self.calm_rounds(4 * COPY_ROUNDS)?;
         self.workloads[EAST] = workload;
 
         let source = &mut self.runs[EAST];
         let image = source.model.image();
-        let history = current_history(&image, image.topic(TOPICS[0]).unwrap().partitions[0].group).unwrap();
+        let history = current_history(&image, image.topic(topic).unwrap().partitions[0].group).unwrap();
         source.skip_transactional_producer();
         let mut client = source.new_client(history);
         source.produce(&mut client)?;

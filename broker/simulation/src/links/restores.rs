@@ -204,7 +204,7 @@ fn an_hour_without_the_store_costs_only_local_space() {
     use crate::draw::Feature::{Backups, Compaction, Tiering, Transactions};
 
     let mut sites = Sites::new(&Draw::plain(1, Features::of(&[Compaction, Transactions, Tiering, Backups])));
-    sites.set_up().unwrap();
+    sites.set_up(super::Twist::None).unwrap();
     sites.stormy_stretch().unwrap();
     sites.store().is_away.set(true);
     let (mut workload, before) = (sites.workloads[EAST].take(), sites.records(EAST, TOPICS[0]).end());

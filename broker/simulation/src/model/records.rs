@@ -50,6 +50,11 @@ const RECORDS_SIZE_MAX: usize = 1 << 20;
 pub(crate) struct Records(BTreeMap<i64, Bytes>);
 
 impl Records {
+    /// Whether the offset lies in a gap of a mirrored log.
+    pub(crate) fn has_filler_at(&self, offset: i64) -> bool {
+        self.batches().any(|batch| offsets(batch).contains(&offset) && is_filler(&header(batch)))
+    }
+
     pub(crate) fn of(batches: &[Bytes]) -> Self {
         Self(batches.iter().map(|batch| (offsets(batch).start, batch.clone())).collect())
     }
