@@ -151,9 +151,9 @@ impl<S: Site> Reader<S> {
         let key = (segment.object, block.span.position);
         let has_failed = |pending: &Pending| matches!(pending.run.peek(), Some(Err(_)));
         if self.blocks.borrow().get(&key).is_none_or(has_failed) {
-            let memory = Arc::clone(&self.memory).acquire_many_owned(self.cost(&[block.span])).await;
+            let memory = self.reserve(block.span).await?;
             if self.blocks.borrow().get(&key).is_none_or(has_failed) {
-                self.load(segment, vec![block.span], memory.map_err(|_| Error::Moved)?);
+                self.load(segment, vec![block.span], memory);
             }
         }
         let Pending { run, slot, began } = self.blocks.borrow().get(&key).cloned().ok_or(Error::Moved)?;
@@ -164,6 +164,20 @@ impl<S: Site> Reader<S> {
         let run = run.await;
         self.blocks.borrow_mut().remove(&key);
         Ok(run?.blocks.get(slot).cloned())
+    }
+
+    /// A block above half of the memory displaces those that were read ahead. It would otherwise wait until they expire.
+    async fn reserve(&self, span: Span) -> Result<OwnedSemaphorePermit> {
+        let cost_kib = self.cost(&[span]);
+        if cost_kib as usize > self.half_kib().max(self.memory.available_permits()) {
+            tracing::debug!(cost_kib, "a large block displaces the read-ahead");
+            self.blocks.borrow_mut().clear();
+        }
+        Arc::clone(&self.memory).acquire_many_owned(cost_kib).await.map_err(|_| Error::Moved)
+    }
+
+    const fn half_kib(&self) -> usize {
+        (self.sizes.blocks_bytes >> 10) / 2
     }
 
     /// A response and its opened blocks are in memory together for a moment, which the reserve of the budget covers.
@@ -214,7 +228,9 @@ impl<S: Site> Reader<S> {
                 let Some(left) = room.checked_sub(run.iter().map(|span| span.len as usize).sum()) else { return };
                 (room, rest) = (left, after);
                 if is_missing(next) {
-                    let is_spare = self.memory.available_permits() > (self.sizes.blocks_bytes >> 10) / 2;
+                    // Half stays free, because an abandoned block keeps its memory until it expires.
+                    let left_kib = self.memory.available_permits().saturating_sub(self.cost(run) as usize);
+                    let is_spare = left_kib >= self.half_kib();
                     let memory = is_spare.then(|| Arc::clone(&self.memory).try_acquire_many_owned(self.cost(run)));
                     let Some(Ok(memory)) = memory else { return };
                     self.load(segment, run.to_vec(), memory);
