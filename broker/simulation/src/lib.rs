@@ -3,7 +3,7 @@
 //!
 //! | part | modules |
 //! |---|---|
-//! | environment | `network`, `clock`, `choices`, and the disk of `thalweg_storage::io::sim` |
+//! | environment | `network`, `clock`, and the disk of `thalweg_storage::io::sim` |
 //! | hosts | `machine` outlives its processes; `process` has the cores; `host`, `mesh`, `peers` and `coordinators` connect them to the broker's code; `joining` has the controller's group |
 //! | workloads | `client` produces, `reader` fetches, `transactor` and `staged` write transactions, `committer` commits offsets, `sharer` keeps a share group's state, `operator` changes topics |
 //! | faults | `disturbances`: crashes, failing and slow drives, corruption, older files, wrong clocks and lost majorities |
@@ -19,7 +19,6 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
 mod caching;
-mod choices;
 mod client;
 mod clock;
 mod committer;

@@ -19,8 +19,8 @@ use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 
 use super::Hazards;
-use crate::choices::Choose as _;
 use crate::draw::Feature;
+use crate::draw::choices::Choose as _;
 use crate::faults::Fault;
 use crate::model::Verdict;
 use crate::operator::{Cleanup, tiered};

@@ -14,7 +14,7 @@ use thalweg_storage::io::sim::{SimDisk, SimRandom};
 use thalweg_storage::store::{Lost, Store, StoreConfig};
 use thalweg_storage::wal::WalConfig;
 
-use crate::choices::Choose as _;
+use crate::draw::choices::Choose as _;
 use crate::model::Verdict;
 use crate::process::{Birth, DATA_DIR, SPARE_DIR, store_config};
 use crate::run::Run;

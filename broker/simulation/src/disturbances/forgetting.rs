@@ -21,7 +21,7 @@ use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::losses::ReachWriter;
 use uuid::Uuid;
 
-use crate::choices::Choose as _;
+use crate::draw::choices::Choose as _;
 use crate::faults::Fault;
 use crate::joining::{CONTROLLER_DIR, restore_voters};
 use crate::machine::Machine;

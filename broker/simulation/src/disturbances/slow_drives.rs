@@ -15,7 +15,7 @@ use thalweg_raft_types::{GroupId, Term};
 use thalweg_storage::io::Backlog;
 use thalweg_storage::io::sim::{Access, Brake, SimRandom, Slowness};
 
-use crate::choices::Choose as _;
+use crate::draw::choices::Choose as _;
 use crate::faults::Fault;
 use crate::model::Verdict;
 use crate::network::{Answer, Question};

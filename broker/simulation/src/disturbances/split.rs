@@ -7,7 +7,7 @@ use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::NodeId;
 use thalweg_storage::io::sim::SimRandom;
 
-use crate::choices::Choose as _;
+use crate::draw::choices::Choose as _;
 use crate::faults::Fault;
 use crate::links::is_unlinked;
 use crate::model::Verdict;

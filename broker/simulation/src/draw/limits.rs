@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use thalweg_raft_types::Limit;
 use thalweg_storage::io::sim::SimRandom;
 
-use crate::choices::Choose as _;
+use super::choices::Choose as _;
 use crate::seen::{Count, Seen};
 
 /// The values that a run's few records exceed, and with which it still ends in time.

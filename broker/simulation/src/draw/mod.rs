@@ -1,5 +1,6 @@
 //! The entry point of every run: a seed draws the features and the limits, and the features decide the scenario.
 
+pub(super) mod choices;
 mod coverage;
 pub(super) mod crowd;
 mod features;

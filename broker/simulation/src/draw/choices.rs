@@ -2,7 +2,7 @@
 
 use thalweg_storage::io::sim::SimRandom;
 
-pub(super) trait Choose {
+pub(crate) trait Choose {
     /// A number below `count`, or 0 if `count` is 0.
     fn index_below(&mut self, count: usize) -> usize;
 
