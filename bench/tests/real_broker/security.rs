@@ -34,7 +34,7 @@ fn every_load_runs_over_tls_with_scram() {
 fn runs_outlast_their_sasl_sessions() {
     let secured = Secured::new();
     let options = small_files().protocol("SASL_SSL").settings(&secured.settings);
-    let broker = Broker::start(options.property("connections.max.reauth.ms", 2000));
+    let broker = Broker::start(options.property("connections.max.reauth.ms", 10_000));
     let login = secured.scram_login(broker.bootstrap());
     let begin = |line: &str| {
         start(
@@ -43,9 +43,9 @@ fn runs_outlast_their_sasl_sessions() {
     };
     assert_eq!(begin("topic --topic t").wait().code, Some(0));
     let lines = [
-        "run --topic t --warmup 0 --duration 4 --rate 50",
-        "verify --topic v --duration 4",
-        "groups --groups 1 --members 2 --rounds 0 --commits 50 --duration 4",
+        "run --topic t --warmup 0 --duration 20 --rate 50",
+        "verify --topic v --duration 20",
+        "groups --groups 1 --members 2 --rounds 0 --commits 50 --duration 20",
     ];
     for outcome in lines.map(begin).map(|running| running.wait()) {
         assert_eq!(outcome.code, Some(0), "{outcome}");
