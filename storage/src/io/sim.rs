@@ -233,7 +233,9 @@ impl Disk for SimDisk {
 
     fn space<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<DiskSpace>> {
         self.run_at(path, move |medium| {
-            let total_bytes = medium.faults.capacity_bytes.unwrap_or(1 << 40);
+            let Some(total_bytes) = medium.faults.capacity_bytes else {
+                return Ok(DiskSpace { free_bytes: 1 << 40, total_bytes: 1 << 40 });
+            };
             let used_bytes = medium.used_bytes() + medium.faults.others_bytes;
             Ok(DiskSpace { free_bytes: total_bytes.saturating_sub(used_bytes), total_bytes })
         })

@@ -43,8 +43,7 @@ fn the_space_reserve_lets_retention_free_a_full_disk() {
         running.run(store.checkpoint()).unwrap();
     }
     let log = store.log(GroupId(1)).unwrap();
-    let free = block_on(sim.disk().space(Path::new("/data"))).unwrap().free_bytes;
-    let used = (1 << 40) - free;
+    let used = sim.used_bytes();
     sim.set_faults(SimFaults { capacity_bytes: Some(used + used / 50), ..SimFaults::default() });
     running.run(store.tick(NOW)).unwrap();
     assert!(store.is_disk_full(), "the disk counts as full before any write fails");
