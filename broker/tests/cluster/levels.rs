@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use thalweg_testkit::{Broker, Cluster, Options, StartError};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send};
 use crate::cluster::metadata::{create_many, is_cut};
@@ -12,11 +12,16 @@ const LEVELS: &str = "THALWEG_TEST_LEVELS";
 const RAISED: &str = "the cluster is at level 6";
 
 /// As another release, if levels are given.
-fn restart_as(node: &mut Broker, levels: Option<&str>) -> Result<(), StartError> {
+fn spawn_as(node: &mut Broker, levels: Option<&str>) {
     let env = &mut node.options_mut().env;
     env.retain(|(key, _)| key != LEVELS);
     env.extend(levels.map(|levels| (LEVELS.to_owned(), levels.to_owned())));
-    node.try_restart()
+    node.spawn();
+}
+
+fn upgrade(node: &mut Broker) {
+    spawn_as(node, None);
+    node.await_ready().unwrap_or_else(|error| panic!("{error}"));
 }
 
 #[test]
@@ -39,7 +44,7 @@ fn nodes_are_upgraded_one_after_the_other_and_what_is_new_is_used_when_all_are()
             std::thread::sleep(Duration::from_secs(2));
             assert!(cluster.nodes[..2].iter().all(|node| !node.log().contains(RAISED) && !is_cut(node)));
         }
-        restart_as(cluster.node(node), None).unwrap_or_else(|error| panic!("{error}"));
+        upgrade(cluster.node(node));
     }
     cluster.nodes.iter().for_each(|node| node.await_log(RAISED));
     create_many(cluster.nodes[0].bootstrap(), (0..30).map(|n| format!("new-{n}")));
@@ -51,9 +56,11 @@ fn nodes_are_upgraded_one_after_the_other_and_what_is_new_is_used_when_all_are()
     assert_eq!(read(&bootstrap, "rolling", 0), ["before 1", "before 2", "before 3"]);
 
     // There is no way back: the node says so, whatever it read last.
-    let Err(refused) = restart_as(cluster.node(3), Some("1-1")) else { panic!("it went back") };
-    assert!(refused.to_string().contains("install a newer release on node 3"), "{refused}");
-    restart_as(cluster.node(3), None).unwrap_or_else(|error| panic!("{error}"));
+    spawn_as(cluster.node(3), Some("1-1"));
+    cluster.node(3).await_log("install a newer release on node 3");
+    std::thread::sleep(Duration::from_secs(3));
+    assert!(!cluster.node(3).admin_get("/ready").is_ok_and(|(status, _)| status == 200), "it went back");
+    upgrade(cluster.node(3));
 
     // Others that come are refused, and both sides say why.
     for (levels, why) in [("1-1", "install a newer release on node 4"), ("7-8", "upgrade all other nodes")] {
@@ -61,14 +68,12 @@ fn nodes_are_upgraded_one_after_the_other_and_what_is_new_is_used_when_all_are()
             cluster.prepare_another();
         }
         let joining = cluster.node(4);
-        joining.kill9();
-        joining.options_mut().env = vec![(LEVELS.to_owned(), levels.to_owned())];
-        joining.spawn();
+        spawn_as(joining, Some(levels));
         joining.await_log(why);
         let told = cluster.nodes[..3].iter().filter(|node| node.log().contains(why)).count();
         assert!(told > 0, "no log of the others says \"{why}\"");
     }
-    restart_as(cluster.node(4), None).unwrap_or_else(|error| panic!("{error}"));
+    upgrade(cluster.node(4));
     create_topic(&bootstrap, "all", 1, 4);
     send(&producer(&bootstrap), "all", 0, "it goes on");
 }
