@@ -4,6 +4,7 @@ import json
 import random
 import socket
 
+import pytest
 from playwright.sync_api import expect
 
 from applications import commit, consuming, fill
@@ -44,6 +45,7 @@ def test_a_taken_default_port_is_only_a_warning(folder):
         assert "WARN this node serves no console" in node.log()
 
 
+@pytest.mark.long
 def test_the_pages_of_a_usual_cluster(page):
     def order(number):
         value = {"id": number, "customer": f"c-{random.randrange(900)}", "total": random.randrange(9000) / 100}

@@ -41,6 +41,7 @@ def contents(topic):
     return [{name: value for name, value in it.items() if name not in ("topic", "offset")} for it in read(topic)]
 
 
+@pytest.mark.long
 def test_a_record_is_found_by_its_key_among_a_million(page):
     fill("million", 6, ({"key": f"k-{n}", "value": f'{{"n":{n}}}'} for n in range(1_000_000)), "-r 1")
     page.goto("/topics/million/records")
