@@ -29,6 +29,7 @@ pub struct RemoteSegment {
     pub base_offset: KafkaOffset,
     pub next_offset: KafkaOffset,
     pub max_timestamp: TimestampMs,
+    /// The date of the upload. Records without timestamps expire by it, so it must not precede their writes.
     pub created: TimestampMs,
     /// The first offset of the transactions whose abort markers it has, or `next_offset`.
     pub aborts_from: KafkaOffset,

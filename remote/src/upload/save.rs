@@ -11,9 +11,9 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_link::{Site as _, Task};
-use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::remote::{SavedEnd, StoreReply};
+use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::remote::RemoteSegment;
 use thalweg_raft_types::{GroupId, Limit, Term};
 use thalweg_storage::object::Part;
@@ -41,6 +41,8 @@ struct Piece {
     segment: RemoteSegment,
     /// The number of times that its oldest records were packed again.
     level: u8,
+    /// The date at which its oldest records were first packed.
+    first_packed: TimestampMs,
 }
 
 /// A piece that is yet to be read.
@@ -143,7 +145,7 @@ impl<S: Site> Uploader<S> {
                 return Ok(None);
             }
             let pieces = self.saves.pieces(&leader, owner);
-            let is_old = pieces.first().is_some_and(|it| site.date_ms() - it.segment.created.0 > PACKED_AGE_MAX_MS);
+            let is_old = pieces.first().is_some_and(|it| site.date_ms() - it.first_packed.0 > PACKED_AGE_MAX_MS);
             if pieces.last().is_some_and(|last| last.segment.next_offset >= end) && !is_old {
                 return Ok(None);
             }
@@ -193,15 +195,15 @@ impl<S: Site> Uploader<S> {
         while next.is_some() {
             let (mut draft, mut packed) = (self.draft().await?, Vec::new());
             while draft.writer.size_bytes() < self.shared.sizes.object_bytes - self.shared.sizes.packed_bytes
-                && let Some((Wanted { leader, mut kept, level, .. }, chunks, mut part)) = next.take()
+                && let Some((Wanted { leader, mut kept, level, .. }, chunks, part)) = next.take()
             {
                 for batch in chunks.iter().flat_map(|chunk| batches(chunk)) {
                     let batch = batch.map_err(|error| Error::Unavailable(error.to_string()))?;
                     draft.writer.push(&batch.header, batch.bytes);
                 }
                 let absorbed = self.saves.pieces(&leader, draft.writer.id().owner).get(kept.len()).copied();
-                part.created = absorbed.map_or(part.created, |oldest| oldest.segment.created);
-                kept.push(Piece { segment: draft.writer.end_part(part), level });
+                let first_packed = absorbed.map_or(part.created, |oldest| oldest.first_packed);
+                kept.push(Piece { segment: draft.writer.end_part(part), level, first_packed });
                 packed.push((leader.group, (leader.term, kept)));
                 next = pieces.try_next().await?;
             }
@@ -253,7 +255,7 @@ mod tests {
         for _ in 0..24 * 60 {
             let level;
             (pieces, level) = absorb(pieces);
-            pieces.push(Piece { segment: RemoteSegment::default(), level });
+            pieces.push(Piece { segment: RemoteSegment::default(), level, first_packed: TimestampMs::NONE });
             most = most.max(pieces.len());
         }
         assert_eq!(most, 15);
