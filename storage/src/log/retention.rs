@@ -26,7 +26,6 @@ const LOG_START_ENTRIES_MAX: usize = 1024;
 struct Span {
     end: KafkaOffset,
     size_bytes: u64,
-    created: TimestampMs,
     /// The date of its youngest record.
     newest: TimestampMs,
 }
@@ -106,30 +105,42 @@ impl PartitionLog {
 
     /// All segments, oldest first.
     fn spans(&self, now: Moment) -> Vec<Span> {
-        let remote = self.remote_only().map(|segment| Span {
-            end: segment.next_offset,
-            size_bytes: u64::from(segment.size_bytes),
-            created: segment.created,
-            newest: segment.max_timestamp,
+        // Backups of 0.3.0 can date a segment before its last write, so the next segment's date counts too.
+        let first_local = self.segments.front().map_or_else(|| self.last_flush_date(now), |first| first.created);
+        let next_dates = self.remote_only().skip(1).map(|next| next.created).chain([first_local]);
+        let remote = self.remote_only().zip(next_dates).map(|(segment, next_date)| {
+            let last_write = if segment.size_bytes == 0 { segment.created } else { segment.created.max(next_date) };
+            let newest = if segment.max_timestamp.0 >= 0 { segment.max_timestamp } else { last_write };
+            Span { end: segment.next_offset, size_bytes: u64::from(segment.size_bytes), newest }
         });
+
         let local = self.segments.iter().map(|segment| Span {
             end: segment.content.next_offset,
             size_bytes: segment.content.size_bytes,
-            created: segment.created,
-            newest: segment.content.max_timestamp,
+            newest: self.newest_date(segment, now),
         });
-        let mut spans: Vec<Span> = remote.chain(local).collect();
+        remote.chain(local).collect()
+    }
 
-        // Kafka dates records without timestamps by their file's last change, which precedes the next segment.
-        let idle = now.instant.saturating_duration_since(self.flushed_at);
-        let mut last_change = TimestampMs(now.date.0 - idle.as_millis() as i64);
-        for span in spans.iter_mut().rev() {
-            if span.newest.0 < 0 {
-                span.newest = if span.size_bytes == 0 { span.created } else { span.created.max(last_change) };
-            }
-            last_change = span.created;
+    /// The date of a segment's youngest record. Kafka dates records without timestamps by their file's last change,
+    /// which precedes the next segment.
+    pub(super) fn newest_date(&self, segment: &Segment, now: Moment) -> TimestampMs {
+        if segment.content.max_timestamp.0 >= 0 || segment.content.size_bytes == 0 {
+            return segment.largest_timestamp();
         }
-        spans
+
+        // A repair can split a segment into parts, which all keep its date.
+        let is_part = |later: &Segment| later.rewritten.generation > 0 && later.created == segment.created;
+        let after = self.segments.partition_point(|other| other.base_offset <= segment.base_offset);
+        let next = self.segments.range(after..).find(|later| !is_part(later));
+
+        let last_change = next.map_or_else(|| self.last_flush_date(now), |next| next.created);
+        segment.created.max(last_change)
+    }
+
+    fn last_flush_date(&self, now: Moment) -> TimestampMs {
+        let idle = now.instant.saturating_duration_since(self.flushed_at);
+        TimestampMs(now.date.0 - idle.as_millis() as i64)
     }
 
     /// Whether a retention check would free segments or log start entries.

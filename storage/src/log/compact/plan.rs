@@ -93,7 +93,8 @@ impl PartitionLog {
 
     fn is_too_young(&self, segment: &Segment, now: Moment) -> bool {
         let lag_ms = self.config.min_compaction_lag_ms;
-        lag_ms > 0 && now.agreed_date().is_none_or(|date| segment.largest_timestamp().0 > date.0.saturating_sub(lag_ms))
+        lag_ms > 0
+            && now.agreed_date().is_none_or(|date| self.newest_date(segment, now).0 > date.0.saturating_sub(lag_ms))
     }
 
     fn is_overdue<'a>(&self, mut dirty: impl Iterator<Item = &'a Segment>, now: Moment) -> bool {

@@ -203,7 +203,7 @@ impl Segment {
         self.rewritten.generation > 0
     }
 
-    /// The timestamp that time-based retention uses (`LogSegment.largestTimestamp`).
+    /// `LogSegment.largestTimestamp`. Without timestamps it precedes the records, so expiry uses `newest_date`.
     pub(super) fn largest_timestamp(&self) -> TimestampMs {
         if self.content.max_timestamp.0 >= 0 { self.content.max_timestamp } else { self.created }
     }

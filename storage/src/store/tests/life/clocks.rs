@@ -8,6 +8,7 @@ use super::*;
 use crate::io::Disk as _;
 use crate::time::Moment;
 
+const HOUR_MS: i64 = 3_600_000;
 const MONTH_MS: i64 = 30 * 86_400_000;
 
 /// A log that keeps its records for a day.
@@ -94,9 +95,20 @@ fn a_producer_gets_its_time_after_a_step_either_way() {
     }
 }
 
+fn append_undated(running: &mut Running, log: &LogRef) {
+    let mut builder = BatchBuilder::new();
+    builder.push(TimestampMs::NONE, None, Some(b"undated"), &[]).unwrap();
+    let mut data = builder.build().unwrap();
+    stamp(&mut data, log.borrow().next_offset(), Term(1).leader_epoch());
+    let index = log.borrow().last_index().next();
+    let entry = LogEntry { index, term: Term(1), kind: EntryKind::Batch, data: data.freeze() };
+    running.store.persist_entry(GroupId(1), entry);
+    log.borrow_mut().commit(index);
+    running.settle();
+}
+
 #[test]
 fn records_without_timestamps_expire_by_their_last_write() {
-    const HOUR_MS: i64 = 3_600_000;
     let sim = SimDisk::new(1);
     sim.set_wall_clock(NOW);
     let mut running = Running::open(&sim);
@@ -104,20 +116,63 @@ fn records_without_timestamps_expire_by_their_last_write() {
     log.borrow_mut().set_config(LogConfig { retention_ms: 3 * HOUR_MS / 2, ..log_config() });
 
     for hour in 1..=4 {
-        let mut builder = BatchBuilder::new();
-        builder.push(TimestampMs::NONE, None, Some(b"undated"), &[]).unwrap();
-        let mut data = builder.build().unwrap();
-        stamp(&mut data, log.borrow().next_offset(), Term(1).leader_epoch());
-        let index = log.borrow().last_index().next();
-        let entry = LogEntry { index, term: Term(1), kind: EntryKind::Batch, data: data.freeze() };
-        running.store.persist_entry(GroupId(1), entry);
-        log.borrow_mut().commit(index);
-        running.settle();
-
+        append_undated(&mut running, &log);
         pass_an_hour(&sim, &mut running, hour * HOUR_MS);
         assert_eq!(log.borrow().log_start_offset(), KafkaOffset::ZERO);
     }
 
     (5..=6).for_each(|hour| pass_an_hour(&sim, &mut running, hour * HOUR_MS));
     assert_eq!(log.borrow().log_start_offset(), KafkaOffset(4));
+}
+
+/// Three segments of one record without a timestamp, which are created after one, two and three hours.
+fn begin_undated() -> (SimDisk, Running, LogRef) {
+    let sim = SimDisk::new(1);
+    sim.set_wall_clock(NOW);
+    let mut running = Running::open(&sim);
+    let log = running.create(1);
+    log.borrow_mut().set_config(LogConfig { segment_ms: HOUR_MS / 2, ..log_config() });
+
+    for hour in 1..=3 {
+        pass_an_hour(&sim, &mut running, hour * HOUR_MS);
+        append_undated(&mut running, &log);
+        running.run(running.store.clone().checkpoint()).unwrap();
+    }
+
+    let hours: Vec<i64> = log.borrow().segments.iter().map(|segment| (segment.created.0 - NOW.0) / HOUR_MS).collect();
+    assert_eq!(hours, [1, 2, 3]);
+    (sim, running, log)
+}
+
+#[test]
+fn parts_of_a_segment_without_timestamps_expire_together() {
+    let (sim, mut running, log) = begin_undated();
+    running.store.replicate_log_starts();
+    log.borrow_mut().set_config(LogConfig { retention_ms: 3 * HOUR_MS / 2, ..log_config() });
+
+    // The state after a repair has split one segment in two.
+    for part in log.borrow_mut().segments.iter_mut().take(2) {
+        part.created = TimestampMs(NOW.0 + HOUR_MS);
+        part.rewritten.generation = 1;
+        part.rewritten.in_place = true;
+    }
+
+    pass_an_hour(&sim, &mut running, 4 * HOUR_MS);
+    assert_eq!(log.borrow().unreplicated_log_start(), None);
+
+    pass_an_hour(&sim, &mut running, 5 * HOUR_MS);
+    assert_eq!(log.borrow().unreplicated_log_start(), Some(KafkaOffset(3)));
+}
+
+#[test]
+fn records_without_timestamps_get_their_whole_compaction_lag() {
+    let (sim, _running, log) = begin_undated();
+    let now = Moment { instant: sim.instant(), date: TimestampMs(NOW.0 + 3 * HOUR_MS), is_agreed: true };
+
+    let is_cleanable = |min_compaction_lag_ms| {
+        log.borrow_mut().set_config(LogConfig { compact_enabled: true, min_compaction_lag_ms, ..log_config() });
+        log.borrow().cleanable(now).is_some()
+    };
+    assert!(!is_cleanable(3 * HOUR_MS / 2), "the first segment was active an hour ago");
+    assert!(is_cleanable(HOUR_MS / 2));
 }
