@@ -153,7 +153,7 @@ impl Client {
                 let appended = partition.lead_append(host, BytesMut::from(bytes.as_ref()));
                 return Ok(appended.is_ok().then(|| (offset, partition.await_all())));
             }
-            What::Batch { bytes, .. } => match partition.produce(host, Sent::new(bytes), now) {
+            What::Batch { bytes, .. } => match partition.produce(host, Sent::new(bytes), host.now_dated(now)) {
                 Produced::Pending(appended, receiver) => {
                     host.store.wal().flush();
                     return Ok(Some((appended.base_offset.0, receiver)));

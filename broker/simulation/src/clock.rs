@@ -92,6 +92,10 @@ impl SimCore {
         now
     }
 
+    pub(super) fn now_dated(&self, date: TimestampMs) -> Now {
+        Now { date, ..self.now() }
+    }
+
     pub(super) async fn compare_clocks(self) {
         let mut comparison = Comparison::default();
         loop {

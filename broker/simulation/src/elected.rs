@@ -54,7 +54,7 @@ fn produce(core: &SimCore, partition: &mut Partition, sequence: i32) -> Result<i
     let mut builder = BatchBuilder::new().with_producer(ProducerId(1), ProducerEpoch(0), sequence);
     builder.push(BEGIN, None, Some(b"one"), &[]).unwrap();
     let records = builder.build().unwrap().freeze();
-    match partition.produce(core, Sent::new(&records), BEGIN) {
+    match partition.produce(core, Sent::new(&records), core.now_dated(BEGIN)) {
         Produced::Pending(appended, _) => Ok(appended.base_offset.0),
         Produced::Rejected(rejection) => Err(rejection.code),
     }
@@ -89,7 +89,7 @@ fn a_write_is_answered_if_min_insync_replicas_rises_after_the_last_response() {
     let (partition, mut builder) = (core.partition(GROUP).unwrap(), BatchBuilder::new());
     builder.push(BEGIN, None, Some(br#"{"command":"set_features","levels":{}}"#), &[]).unwrap();
     let records = builder.build().unwrap().freeze();
-    let produced = partition.borrow_mut().produce(&core, Sent::new(&records), BEGIN);
+    let produced = partition.borrow_mut().produce(&core, Sent::new(&records), core.now_dated(BEGIN));
     let Produced::Pending(_, mut ack) = produced else { panic!("the batch was rejected") };
     let end = partition.borrow().log.borrow().last_index();
     let leader = HOSTS.iter().position(|node| *node == core.birth.node).unwrap();

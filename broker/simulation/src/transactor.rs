@@ -180,7 +180,7 @@ impl Transactor {
                 None => {
                     let Some(core) = cores.iter().find(|core| core.serves(part.group)) else { continue };
                     let Some(partition) = core.partition(part.group) else { continue };
-                    let (records, now) = (batch(producer, &text), core.clock.get().wall);
+                    let (records, now) = (batch(producer, &text), core.now_dated(core.clock.get().wall));
                     let sent = Sent::new(&records);
                     match partition.borrow_mut().produce(core, sent, now) {
                         Produced::Pending(appended, answer) => part.waits = Some((appended.base_offset.0, answer)),

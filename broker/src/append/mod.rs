@@ -85,7 +85,7 @@ fn append(
     timeout: Duration,
     admitted: Admitted,
 ) -> impl Future<Output = Part> {
-    let (now, durable) = (core.wall_clock(), Completion::default());
+    let (now, durable) = (core.now(), Completion::default());
     let (group, commits) = (items.first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
     let mut pending = Vec::with_capacity(items.len());
     for Item { slot, group, records, guard, checked, .. } in items {

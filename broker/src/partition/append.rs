@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use futures::channel::oneshot;
-use thalweg_coordinator::Guard;
+use thalweg_coordinator::{Guard, MonotonicMs, Now};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, ProduceRejection, TimestampType, ValidBatch, stamp, validate_produced};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
@@ -76,7 +76,7 @@ pub enum AppendError {
 
 impl Partition {
     /// Validates and appends this partition's records from a Produce request.
-    pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: TimestampMs) -> Produced {
+    pub fn produce(&mut self, core: &impl Host, sent: Sent<'_>, now: Now) -> Produced {
         let Sent { records, acks, guard, checked, admitted } = sent;
         let checks = self.check_linked(records, now).and_then(|()| self.check_writable(core, acks));
         if let Err(rejection) = checks.and_then(|()| self.check_memory(core, admitted)) {
@@ -86,8 +86,8 @@ impl Partition {
             let why = "leadership changed during transaction verification";
             return self.turn_away(records, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
         }
-        let checked = checked.map(|checked| checked.map(|valid| valid.appended_at(now)));
-        let valid = match checked.unwrap_or_else(|| validate_produced(records, &self.rules, now)) {
+        let checked = checked.map(|checked| checked.map(|valid| valid.appended_at(now.date)));
+        let valid = match checked.unwrap_or_else(|| validate_produced(records, &self.rules, now.date)) {
             Ok(valid) => valid,
             Err(rejection) if rejection.code == ErrorCode::RequestTimedOut => {
                 return self.turn_away(records, rejection);
@@ -121,8 +121,8 @@ impl Partition {
         };
         let bytes = valid.bytes.len() as u64;
         let base_offset = self.log.borrow().next_offset();
-        let is_cached = admitted == Admitted::FromClient && self.may_cache(core, &valid.header, now);
-        if let Err(error) = self.propose_batch(core, valid.bytes, is_cached.then_some(now)) {
+        let is_cached = admitted == Admitted::FromClient && self.may_cache(core, &valid.header, now.monotonic);
+        if let Err(error) = self.propose_batch(core, valid.bytes, is_cached.then_some(now.monotonic)) {
             // The cause may be temporary: a leadership transfer that can still fail, or too much uncommitted data.
             let rejection = ProduceRejection::new(ErrorCode::NotLeaderOrFollower, error.to_string());
             return self.turn_away(records, rejection);
@@ -223,7 +223,7 @@ impl Partition {
         &mut self,
         core: &impl Host,
         mut batch: BytesMut,
-        cached_at: Option<TimestampMs>,
+        cached_at: Option<MonotonicMs>,
     ) -> Result<(RaftIndex, Term), AppendError> {
         stamp(&mut batch, self.log.borrow().next_offset(), self.leader_epoch());
         self.propose_stamped(core, batch.freeze(), cached_at)
@@ -234,7 +234,7 @@ impl Partition {
         &mut self,
         core: &impl Host,
         data: Bytes,
-        cached_at: Option<TimestampMs>,
+        cached_at: Option<MonotonicMs>,
     ) -> Result<(RaftIndex, Term), AppendError> {
         let term = self.term().ok_or(AppendError::NotLeader)?;
         let (index, proposed_in) = core.propose(self.group, data.clone())?;

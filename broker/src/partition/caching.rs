@@ -6,8 +6,9 @@
 
 use std::collections::VecDeque;
 
+use thalweg_coordinator::MonotonicMs;
+use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
-use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::RaftIndex;
 
 use super::{Host, Partition};
@@ -26,11 +27,11 @@ pub(super) struct Cached {
 struct Run {
     first: RaftIndex,
     last: RaftIndex,
-    appended: TimestampMs,
+    appended: MonotonicMs,
 }
 
 impl Cached {
-    pub(super) fn push(&mut self, index: RaftIndex, now: TimestampMs) {
+    pub(super) fn push(&mut self, index: RaftIndex, now: MonotonicMs) {
         match self.runs.back_mut() {
             Some(run) if run.last.next() == index && run.appended == now => run.last = index,
             _ => self.runs.push_back(Run { first: index, last: index, appended: now }),
@@ -54,15 +55,14 @@ impl Cached {
 
 impl Partition {
     /// Whether a client's batch may be acknowledged before it is durable.
-    pub(super) fn may_cache(&self, core: &impl Host, header: &BatchHeader, now: TimestampMs) -> bool {
+    pub(super) fn may_cache(&self, core: &impl Host, header: &BatchHeader, now: MonotonicMs) -> bool {
         // Nodes before cluster level 5 know no receipts.
         if !self.config.write_caching || header.attributes.is_transactional() || !core.store().has_level_5() {
             return false;
         }
         let log = self.log.borrow();
         let records = log.next_offset().since(log.committed_offset()) + i64::from(header.records_count);
-        // A step of the clock in either direction counts as age, and so ends the caching early.
-        let age_ms = self.cached.runs.front().map_or(0, |oldest| (now.0 - oldest.appended.0).abs());
+        let age_ms = self.cached.runs.front().map_or(0, |oldest| now.since(oldest.appended));
         records < self.config.flush_messages && age_ms < self.config.flush_ms
     }
 
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn exposure_waits_for_receipts_and_for_the_commit_of_entries_that_are_not_cached() {
         let mut cached = Cached::default();
-        [2, 3, 4, 6, 7].into_iter().for_each(|index| cached.push(RaftIndex(index), TimestampMs(index as i64 / 2)));
+        [2, 3, 4, 6, 7].into_iter().for_each(|index| cached.push(RaftIndex(index), MonotonicMs(index as i64 / 2)));
         let mut exposed = |received, commit| {
             cached.received = RaftIndex(received);
             cached.advance(RaftIndex(commit)).map(|index| index.0)

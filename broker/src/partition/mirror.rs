@@ -1,6 +1,7 @@
 //! A partition's part in a link: as a mirror, as a promoted one, or as a fenced source.
 
 use bytes::{Bytes, BytesMut};
+use thalweg_coordinator::{MonotonicMs, Now};
 use thalweg_link::Error;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::link::{Stage, Stop};
@@ -52,14 +53,15 @@ impl Partition {
     }
 
     /// Refuses a producer's batch. During a switch the error is retriable, so that running producers outlast it.
-    pub(super) fn check_linked(&self, records: &Bytes, now: TimestampMs) -> Result<(), ProduceRejection> {
+    pub(super) fn check_linked(&mut self, records: &Bytes, now: Now) -> Result<(), ProduceRejection> {
         let refuse = |may_retry, reason: String| {
             let code = if may_retry { ErrorCode::LeaderNotAvailable } else { ErrorCode::PolicyViolation };
             Err(ProduceRejection::new(code, reason))
         };
         if let Some(fence) = &self.fence {
             let reason = format!("the topic is fenced: link `{}` has moved it to another cluster", fence.link);
-            return refuse(now.0 - fence.at_ms < FENCE_RETRY_MS, reason);
+            let until = *self.fence_retries_until.get_or_insert_with(|| retry_deadline(TimestampMs(fence.at_ms), now));
+            return refuse(now.monotonic < until, reason);
         }
         let Some(mirror) = &self.mirror else { return Ok(()) };
         let (link, log) = (&mirror.link, self.log.borrow());
@@ -129,5 +131,28 @@ impl Partition {
             self.lead_append(core, BytesMut::from(marker.map_err(|error| Error::Unavailable(error.to_string()))?))?;
         }
         Ok(())
+    }
+}
+
+/// The end of a fence's time for retries. A date in the future counts as the present (ADR 0048).
+fn retry_deadline(fenced_at: TimestampMs, now: Now) -> MonotonicMs {
+    let age_ms = now.agreed_date().map_or(0, |date| date.0.saturating_sub(fenced_at.0));
+    now.monotonic.plus(FENCE_RETRY_MS - age_ms.clamp(0, FENCE_RETRY_MS))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fence_leaves_the_rest_of_its_time_for_retries() {
+        let left_ms = |age_ms, is_agreed| {
+            let now = Now { monotonic: MonotonicMs(7), date: TimestampMs(age_ms), is_agreed };
+            retry_deadline(TimestampMs(0), now).since(now.monotonic)
+        };
+        assert_eq!(left_ms(1000, true), FENCE_RETRY_MS - 1000);
+        assert_eq!(left_ms(2 * FENCE_RETRY_MS, true), 0);
+        assert_eq!(left_ms(2 * FENCE_RETRY_MS, false), FENCE_RETRY_MS);
+        assert_eq!(left_ms(-FENCE_RETRY_MS, true), FENCE_RETRY_MS);
     }
 }

@@ -37,6 +37,7 @@ pub use host::Host;
 pub use read::EpochCheck;
 pub(crate) use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;
+use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::{Config, TopicConfig};
 use thalweg_model::metadata::{Fence, Leader, Leadership, Mirror, Origin, Topic};
 use thalweg_protocol::error::ErrorCode;
@@ -95,6 +96,8 @@ pub struct Partition {
     turned_away: turned_away::TurnedAway,
     mirror: Option<Arc<Mirror>>,
     fence: Option<Arc<Fence>>,
+    /// Producers may retry until then. The fence's first refusal sets it.
+    fence_retries_until: Option<MonotonicMs>,
     /// The seed of a restored partition, and the offset at which it continues.
     origin: Option<(u64, KafkaOffset)>,
     /// The replica has its topic's settings.
@@ -159,6 +162,7 @@ impl Partition {
             turned_away: turned_away::TurnedAway::default(),
             mirror: None,
             fence: None,
+            fence_retries_until: None,
             origin: None,
             is_attached: false,
         }))
@@ -174,6 +178,9 @@ impl Partition {
         self.config.min_insync_replicas = self.config.min_insync_replicas.min(info.replication_factor());
         self.config.write_caching &= !topic.internal;
         self.rules = self.config.batch_rules();
+        if self.fence != topic.fence {
+            self.fence_retries_until = None;
+        }
         (self.mirror, self.fence) = (topic.mirror.clone(), topic.fence.clone());
         let restored =
             |origin: &Arc<Origin>| Some((origin.seed, KafkaOffset(*origin.ends.get(self.index() as usize)?)));

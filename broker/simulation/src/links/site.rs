@@ -194,7 +194,8 @@ impl Site for SimSite {
         }
         let group = self.image().topic(topic).ok_or(Error::Moved)?.partitions[0].group;
         let work = move |core: SimCore, _| async move {
-            let produced = core.replicas.with(group, |it| it.produce(&core, Sent::new(&batch), core.timestamp()));
+            let produced =
+                core.replicas.with(group, |it| it.produce(&core, Sent::new(&batch), core.now_dated(core.timestamp())));
             let Some(Produced::Pending(_, committed)) = produced else { return Err(unanswered()) };
             committed.await.ok().and_then(Result::ok).ok_or_else(unanswered)
         };
