@@ -72,6 +72,10 @@ impl WatchedDrives {
         self.lock().answer(node, report, Instant::now())
     }
 
+    pub(crate) fn unfit_nodes(&self, own_node: NodeId) -> Vec<NodeId> {
+        self.lock().unfit_nodes(own_node, Instant::now())
+    }
+
     pub(crate) fn report_metrics(&self, series: &mut Series) {
         for Finding { dir, delay, is_stalled } in self.findings() {
             series.add(Metric::drive_delay_seconds, &[dir.into()], delay.worst);

@@ -37,13 +37,14 @@ struct Count {
 impl Placer {
     pub fn new(core: &Core, image: &ClusterImage) -> Self {
         let spaces = core.shared.spaces();
+        let slow_nodes = core.shared.drives.unfit_nodes(core.shared.config.node_id);
         let stays = image.brokers.values().filter(|broker| broker.state != NodeState::Decommissioning);
         let candidates = stays.map(|broker| {
             let is_short = broker.is_full || spaces.get(&broker.node_id).is_some_and(super::Space::is_short);
             let node = NodeId(broker.node_id);
             let reasons = [
                 core.peers.is_down(node),
-                core.replicas.avoids(node),
+                slow_nodes.contains(&node),
                 broker.state == NodeState::Maintenance,
                 is_short,
             ];

@@ -58,6 +58,20 @@ fn modest_delays_short_stalls_and_pauses_of_the_process_do_not_count() {
 }
 
 #[test]
+fn placement_avoids_a_slow_peer_from_its_first_report_and_a_slow_node_avoids_itself() {
+    const OWN: NodeId = NodeId(2);
+    let mut node = Node::new();
+    node.watch.answer(PEER, report(0, 1000), node.now);
+    assert!(node.watch.unfit_nodes(OWN, node.now).is_empty());
+
+    node.watch.answer(PEER, report(2000, 2000), node.now);
+    assert_eq!(node.watch.unfit_nodes(OWN, node.now), [PEER]);
+
+    assert!((0..30).any(|_| node.look(NEVER_MS)));
+    assert_eq!(node.watch.unfit_nodes(OWN, node.now), [OWN]);
+}
+
+#[test]
 fn each_relapse_makes_the_probation_longer() {
     let mut node = Node::new();
     let probation_seconds = |healthy_seconds| {

@@ -135,6 +135,25 @@ impl DriveWatch {
         }
     }
 
+    /// The nodes that should get no more replicas. A placement lasts, so a peer counts from its first slow report on,
+    /// which is one exchange before it says that it stands back.
+    pub fn unfit_nodes(&self, own_node: NodeId, now: Instant) -> Vec<NodeId> {
+        let own = self.report(now);
+        let mut unfit = Vec::new();
+        if own.stands_back {
+            unfit.push(own_node);
+        }
+
+        for (node, heard) in &self.peers {
+            if let PeerDrives::Reported(report) = heard.drives
+                && (report.stands_back || report.delay.is_outpaced_by(own.delay))
+            {
+                unfit.push(*node);
+            }
+        }
+        unfit
+    }
+
     pub(super) fn outlook(&self, now: Instant) -> Outlook {
         let mut outlook = Outlook { own: self.report(now), ..Outlook::default() };
         for (node, heard) in &self.peers {

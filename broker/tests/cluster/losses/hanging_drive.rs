@@ -56,8 +56,8 @@ fn leaderships_leave_and_return(options: Options, setting: impl Fn(&Path, &Path)
     let refusal = ErrorCode::NotLeaderOrFollower.code();
     soon(|| session.fetch(100).into_values().find(|partition| partition.error_code == refusal));
 
-    // The node does not learn of this topic, which must not stop the cuts.
-    eventually(|| try_operate(other, "topic create later -p 1 -r 3 --if-not-exists"));
+    // The node does not learn of this topic, which must neither be placed there nor stop the cuts.
+    eventually(|| try_operate(other, "topic create later -p 3 -r 1 --if-not-exists"));
     eventually(|| try_operate(other, "backup create during"));
 
     drop(hang);
