@@ -101,7 +101,7 @@ pub(super) async fn has_count(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<b
     Ok(false)
 }
 
-async fn read_count(disk: &dyn Disk, path: &Path) -> Result<Option<usize>, StorageError> {
+pub(super) async fn read_count(disk: &dyn Disk, path: &Path) -> Result<Option<usize>, StorageError> {
     match disk.read_file(path).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         read => {

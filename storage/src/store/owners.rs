@@ -46,16 +46,26 @@ impl Owners {
         let mut newest = Self::default();
         for log_dir in log_dirs {
             let found = Self::read_file(disk, &path_in(log_dir)).await?;
-            newest = std::cmp::max_by_key(newest, found, |owners| owners.generation);
+            newest = newest.or_newer(found);
         }
         Ok(newest)
+    }
+
+    pub(super) fn or_newer(self, other: Self) -> Self {
+        std::cmp::max_by_key(self, other, |owners| owners.generation)
+    }
+
+    pub(super) fn followed_by(&self, migrated: BTreeMap<GroupId, usize>) -> Self {
+        Self { generation: self.generation + 1, migrated }
     }
 
     pub(super) async fn read_file(disk: &dyn Disk, path: &Path) -> Result<Self, StorageError> {
         match disk.read_file(path).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             read => Self::decode(&read.map_err(StorageError::io("read", path))?).map_err(|error| {
-                let problem = format!("{error}; copy this file from another directory of log.dirs");
+                let problem = format!(
+                    "{error}; copy this file from another directory of log.dirs, or run once with --accept-data-loss"
+                );
                 StorageError::FileDamaged { file: path.to_path_buf(), problem }
             }),
         }
@@ -108,7 +118,10 @@ impl Owners {
     }
 
     /// Stages and commits this list.
-    pub(super) async fn spread(&self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
+    ///
+    /// # Errors
+    /// When a drive fails or is full.
+    pub async fn spread(&self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
         self.stage(disk, log_dirs).await?;
         self.commit(disk, log_dirs).await
     }

@@ -13,7 +13,10 @@ use serde::de::DeserializeOwned;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::Disk;
 use thalweg_storage::log::LogDescriptor;
-use thalweg_storage::store::losses::{CoreReport, Examination, Finding, Salvage, Scrutiny, Slots, examine, salvage};
+use thalweg_storage::store::Owners;
+use thalweg_storage::store::losses::{
+    CoreReport, Examination, Finding, Salvage, Scrutiny, Slots, derive_lost_owners, examine, salvage,
+};
 use uuid::Uuid;
 
 use super::runs::{Memory, Run, Runs};
@@ -23,9 +26,11 @@ const RUNS: &str = "runs";
 /// Both get the same value in turn, so a torn write or a flipped bit leaves one.
 const RUN_SLOTS: usize = 2;
 const PEERS: &str = "peers";
-/// Holds a peer's proof until the salvage is complete.
+/// Holds a peer's proof, or [`NO_OWNERS`], until the salvage is complete.
 pub(super) const OUTDATED: &str = "outdated";
 pub(super) const ACCEPTED: &str = "loss-accepted";
+
+const NO_OWNERS: &str = "thalweg/owners, the list of migrated replicas, is missing, damaged or out of date";
 
 /// A write-ahead log of the default size covers less. Without an accepted loss, other nodes have the batches.
 const ACCEPTED_READ_ON_MAX_BYTES: usize = 512 << 20;
@@ -65,6 +70,8 @@ pub struct Inquiry {
     memory: Memory,
     memory_file: PathBuf,
     is_accepted: bool,
+    /// Replaces a lost list.
+    derived_owners: Option<Owners>,
 }
 
 impl Inquiry {
@@ -98,7 +105,24 @@ impl Inquiry {
                 core.finding.get_or_insert(Finding::Outdated(String::from_utf8_lossy(&proof).into_owned()));
             }
         }
-        Ok(Self { premises, home, examination, runs, memory, memory_file, is_accepted })
+        Ok(Self { premises, home, examination, runs, memory, memory_file, is_accepted, derived_owners: None })
+    }
+
+    /// Without the list of owners any core may hold an outdated replica, so all have forgotten. Changes no file.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn examine_owners(mut self, disk: &Rc<dyn Disk>) -> Result<Self, StorageError> {
+        let reports_damage = self.is_accepted || self.premises.is_accepting;
+        self.derived_owners =
+            derive_lost_owners(disk, &self.premises.log_dirs, &self.examination.cores, reports_damage).await?;
+
+        if self.derived_owners.is_some() {
+            for core in &mut self.examination.cores {
+                core.finding.get_or_insert_with(|| Finding::Outdated(NO_OWNERS.to_owned()));
+            }
+        }
+        Ok(self)
     }
 
     fn losses(&self) -> impl Iterator<Item = (&CoreReport, &Finding)> {
@@ -192,6 +216,10 @@ impl Inquiry {
         let keeps_directory = self.runs.as_ref().is_some_and(|runs| runs.current.directory == new.directory);
         assert!(!keeps_directory, "a node that has forgotten takes another directory id first");
 
+        if let Some(owners) = &self.derived_owners {
+            self.replace_owners(disk.as_ref(), owners).await?;
+        }
+
         let how = Salvage {
             log_dirs: self.premises.log_dirs.clone(),
             lost_dirs: self.premises.lost_dirs.clone(),
@@ -201,6 +229,19 @@ impl Inquiry {
             sets_orphans_aside: self.is_accepted && self.premises.is_alone && !self.examination.is_partial,
         };
         salvage(disk, &self.examination.cores, &how).await
+    }
+
+    async fn replace_owners(&self, disk: &dyn Disk, owners: &Owners) -> Result<(), StorageError> {
+        for log_dir in &self.premises.log_dirs {
+            let dir = log_dir.join("thalweg");
+            disk.create_dir_all(&dir).await.map_err(StorageError::io("create", &dir))?;
+            disk.sync_dir(log_dir).await.map_err(StorageError::sync(log_dir))?;
+        }
+
+        // The list removes the evidence, and a crash must still repeat the salvage.
+        let proof = self.home.join(OUTDATED);
+        disk.replace_file(&proof, Bytes::from(NO_OWNERS)).await.map_err(StorageError::io("write", &proof))?;
+        owners.spread(disk, &self.premises.log_dirs).await
     }
 }
 

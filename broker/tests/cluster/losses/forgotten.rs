@@ -69,7 +69,7 @@ pub(crate) fn assert_refuses(node: &mut Broker, reason: &str) {
     assert!(last.contains(reason) && last.contains("--accept-data-loss"), "{last}");
 }
 
-fn accept_loss(node: &Broker) -> String {
+pub(crate) fn accept_loss(node: &Broker) -> String {
     let output = node.command().arg("--accept-data-loss").output().unwrap();
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).unwrap()

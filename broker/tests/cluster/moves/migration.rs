@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use rdkafka::producer::FutureProducer;
-use thalweg_testkit::{Broker, Cluster, Options};
+use thalweg_testkit::{Broker, Cluster, Options, soon};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
 use crate::cluster::losses::damaged::lead;
-use crate::cluster::losses::forgotten::{assert_refuses, await_sole_copy_on};
+use crate::cluster::losses::forgotten::{accept_loss, assert_refuses, await_sole_copy_on};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
 use crate::fetches::consumer::Consumer;
 
@@ -56,6 +56,31 @@ fn a_sole_replica_migrates_without_an_error_for_its_producer() {
         *node.options_mut() = options().cores(cores);
         node.restart();
         BUSY.iter().for_each(|topic| assert!(read(node.bootstrap(), topic, 0) == values, "{topic}, {cores} cores"));
+    }
+}
+
+#[test]
+fn an_accepted_loss_of_the_list_of_owners_loses_no_record() {
+    let mut node = Broker::start(options());
+    TOPICS.iter().for_each(|topic| create_topic(node.bootstrap(), topic, 1, 1));
+    let mut values = write_until_migrated(&node, &producer(node.bootstrap()));
+
+    // At first two cores hold the replica. The second round also needs a rehoming.
+    for cores in [2, 3] {
+        node.kill9();
+        *node.options_mut() = Options::default().cores(cores);
+        std::fs::remove_file(node.data_dir().join("thalweg/owners")).unwrap();
+        assert_refuses(&mut node, "thalweg/owners");
+        assert!(accept_loss(&node).contains("The loss is accepted"));
+
+        node.restart();
+        let writer = producer(node.bootstrap());
+        values.push("later".to_owned());
+        for topic in BUSY {
+            send(&writer, topic, 0, "later");
+            assert!(read(node.bootstrap(), topic, 0) == values, "{topic}, {cores} cores");
+        }
+        soon(|| (!node.data_dir().join("thalweg/loss-accepted").exists()).then_some(()));
     }
 }
 

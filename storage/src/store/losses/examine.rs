@@ -49,7 +49,7 @@ pub enum Finding {
     Interrupted,
     #[error("{0}")]
     Damaged(String),
-    /// The files agree with each other, but a peer knows of later ones.
+    /// The core's files agree with each other, but a peer knows of later ones, or the list of owners is lost.
     #[error("{0}")]
     Outdated(String),
 }

@@ -5,12 +5,14 @@
 //! | `identity` | names a write-ahead log, in its directory and beside its checkpoint |
 //! | `reach` | records how far a running core's log and checkpoint reach |
 //! | `examine` | compares both with the files, before any store opens |
+//! | `ownership` | derives a lost list of owners from the cores' states |
 //! | `salvage` | turns the remains of a core into a checkpoint of logs that never vote |
 //! | `orphans` | sets aside the segments that no log names, and continues a sole copy from them |
 
 mod examine;
 mod identity;
 mod orphans;
+mod ownership;
 mod reach;
 mod salvage;
 mod slots;
@@ -18,6 +20,7 @@ mod slots;
 pub use self::examine::{CoreReport, Examination, Finding, Scrutiny, examine, had_sole_copies};
 pub use self::identity::WalId;
 pub use self::orphans::{Orphans, strays_in};
+pub use self::ownership::derive_lost_owners;
 pub use self::reach::ReachWriter;
 pub use self::salvage::{Salvage, salvage};
 pub use self::slots::Slots;

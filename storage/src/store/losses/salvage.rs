@@ -39,7 +39,7 @@ pub struct Salvage {
 
 /// The records of a write-ahead log that a reading applies.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Applied {
+pub(super) enum Applied {
     All,
     CreationsAndRemovals,
     Nothing,
@@ -156,11 +156,34 @@ async fn read(
         wal: WalConfig::new(core.dir.join(WAL)),
         ..StoreConfig::default()
     };
+    let Reading { mut replay, has_all_records } = replay_core(disk, core, &config, applied).await?;
+
+    replay.forget_migrated(&Owners::read(disk.as_ref(), &how.log_dirs).await?, core.core);
+    replay.locate(&config).await?;
+    let replayed = replay.finish()?;
+    if core.finding.is_some() {
+        replayed.load_referenced().await?;
+    }
+    Ok(Remains { replayed, has_all_records })
+}
+
+pub(super) struct Reading {
+    pub(super) replay: Replay,
+    has_all_records: bool,
+}
+
+/// Replays a core in memory, with the replicas that have left it. Touches no segment.
+pub(super) async fn replay_core(
+    disk: &Rc<dyn Disk>,
+    core: &CoreReport,
+    config: &StoreConfig,
+    applied: Applied,
+) -> Result<Reading, StorageError> {
     let is_tolerated = |error: &StorageError| core.finding.is_some() && is_invalid(error);
     let shared = CoreShared::new(Rc::clone(disk), config.limits(), CacheShare::default());
     let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
-    replay.renames = Renames::read(disk.as_ref(), &how.log_dirs).await?;
-    let from = match replay.load_checkpoint(&config).await {
+    replay.renames = Renames::read(disk.as_ref(), &config.log_dirs).await?;
+    let from = match replay.load_checkpoint(config).await {
         Err(error) if is_tolerated(&error) => WalSequence::ZERO,
         loaded => loaded?,
     };
@@ -180,13 +203,7 @@ async fn read(
         }
     }
 
-    replay.forget_migrated(&Owners::read(disk.as_ref(), &how.log_dirs).await?, core.core);
-    replay.locate(&config).await?;
-    let replayed = replay.finish()?;
-    if core.finding.is_some() {
-        replayed.load_referenced().await?;
-    }
-    Ok(Remains { replayed, has_all_records })
+    Ok(Reading { replay, has_all_records })
 }
 
 /// Empties the write-ahead log, and makes the salvaged checkpoint the core's. May be interrupted and repeated.
@@ -216,7 +233,7 @@ async fn install(disk: &dyn Disk, core_dir: &Path, has_all_records: bool) -> Res
     disk.sync_dir(core_dir).await.map_err(StorageError::sync(core_dir))
 }
 
-fn directory_name(log: &LogRef) -> OsString {
+pub(super) fn directory_name(log: &LogRef) -> OsString {
     log.borrow().descriptor().dir.file_name().unwrap_or_default().to_owned()
 }
 
