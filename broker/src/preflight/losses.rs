@@ -20,28 +20,22 @@ use crate::replication::forgetting::{Inquiry, NewRun, Premises, Witness};
 /// # Errors
 /// If the node has forgotten records that no other node has, or a drive fails.
 pub fn begin_run(config: &Config, identity: &mut Identity) -> Result<Arc<Witness>, String> {
-    let inquiry = inquire(premises(config, identity))?;
-    if let Some(dir) = emptied_dir(config)
-        && identity.lost_cores.is_none()
-        && inquiry.loss().is_none()
-        && inquiry.guards_sole_copies()
-    {
+    let mut premises = premises(config, identity);
+    if identity.lost_cores.is_some() {
+        // The node starts as after a dead drive.
+        premises.emptied_dir = None;
+    }
+
+    let inquiry = inquire(premises)?;
+    if let Some(loss) = inquiry.refusal() {
         return Err(format!(
-            "the data directory {} has lost its files, and this node has records that no other node has. Put the drive \
-             or the files back, and start again. To continue with what is left, run the same command once with \
-             --accept-data-loss",
-            dir.display()
+            "{loss}. Acknowledged records may be missing, and no other node has all of them. Put the drive or the \
+             files back, and start again. To continue with what is left, run the same command once with \
+             --accept-data-loss{}",
+            store_advice(config)
         ));
     }
     if let Some(loss) = inquiry.loss() {
-        if inquiry.needs_acceptance() {
-            return Err(format!(
-                "{loss}. Acknowledged records may be missing, and no other node has all of them. Put the drive or the \
-                 files back, and start again. To continue with what is left, run the same command once with \
-                 --accept-data-loss{}",
-                store_advice(config)
-            ));
-        }
         tracing::error!(
             "{loss}. The replicas there may have forgotten records, and vote again only after they are rebuilt"
         );
@@ -82,7 +76,7 @@ pub fn accept_loss(config: &Config, identity: &Identity) -> Result<String, Strin
     let inquiry = inquire(Premises { is_accepting: true, ..premises(config, identity) })?;
     let message = match inquiry.loss() {
         Some(loss) => format!("{loss}.\nThe loss is accepted. The next start continues with what is left."),
-        None if emptied_dir(config).is_some() => {
+        None if inquiry.emptied_dir().is_some() => {
             "The loss of a data directory is accepted. Its replicas count as damaged from the next start on.".to_owned()
         }
         None if inquiry.is_copy() => {
@@ -120,6 +114,7 @@ fn premises(config: &Config, identity: &Identity) -> Premises {
     Premises {
         log_dirs: config.log_dirs.clone(),
         lost_dirs: config.lost_dirs.clone(),
+        emptied_dir: emptied_dir(config).cloned(),
         is_alone: config.founds_alone(),
         has_run: has_met_peers || controller_dir(config).is_some(),
         is_accepting: false,

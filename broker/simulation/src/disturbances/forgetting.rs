@@ -202,6 +202,7 @@ impl Machine {
         let premises = || Premises {
             log_dirs: config.log_dirs.clone(),
             lost_dirs: config.lost_dirs.clone(),
+            emptied_dir: None,
             is_alone: false,
             has_run: false,
             is_accepting: false,

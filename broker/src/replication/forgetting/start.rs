@@ -39,6 +39,8 @@ const ACCEPTED_READ_ON_MAX_BYTES: usize = 512 << 20;
 pub struct Premises {
     pub log_dirs: Vec<PathBuf>,
     pub lost_dirs: Vec<PathBuf>,
+    /// A data directory that the node has used, and that has none of its state.
+    pub emptied_dir: Option<PathBuf>,
     /// Its settings name no other node.
     pub is_alone: bool,
     /// Something outside `thalweg/` shows that its cores have run.
@@ -139,19 +141,38 @@ impl Inquiry {
         })
     }
 
-    /// Whether the node must not start, because no other node has some of the forgotten records.
-    pub fn needs_acceptance(&self) -> bool {
-        !self.is_accepted && self.losses().any(|(core, _)| self.has_sole_copies(core))
+    /// The loss of a directory, in one line. By itself it needs no salvage: its replicas only count as damaged.
+    pub fn emptied_dir(&self) -> Option<String> {
+        let dir = self.premises.emptied_dir.as_ref()?;
+        Some(format!("the data directory {} has lost its files", dir.display()))
     }
 
-    /// Whether any core has a sole copy, and no operator has accepted a loss.
-    pub fn guards_sole_copies(&self) -> bool {
-        !self.is_accepted && self.examination.cores.iter().any(|core| self.has_sole_copies(core))
+    /// The loss that stops the start, because no other node has some of the records.
+    pub fn refusal(&self) -> Option<String> {
+        if self.is_accepted {
+            return None;
+        }
+        match self.loss() {
+            Some(loss) => self.losses().any(|(core, _)| self.has_sole_copies(core)).then_some(loss),
+            None if self.has_any_sole_copy() => self.emptied_dir(),
+            None => None,
+        }
+    }
+
+    pub fn needs_acceptance(&self) -> bool {
+        self.refusal().is_some()
+    }
+
+    fn has_any_sole_copy(&self) -> bool {
+        self.examination.cores.iter().any(|core| self.has_sole_copies(core))
     }
 
     fn has_sole_copies(&self, core: &CoreReport) -> bool {
-        let is_single = self.premises.is_alone && self.memory.peers.is_empty();
-        is_single || core.has_sole_copies
+        self.is_single() || core.has_sole_copies
+    }
+
+    fn is_single(&self) -> bool {
+        self.premises.is_alone && self.memory.peers.is_empty()
     }
 
     /// Whether the node has peers, and its files are not those that it last ran with.
