@@ -150,6 +150,9 @@ pub fn put_aside(dir: &Path) -> Result<(), String> {
 /// A data directory of the last start that has none of the node's state, such as a wrong or replaced volume.
 pub(crate) fn emptied_dir(config: &Config) -> Option<&PathBuf> {
     let former = Mounts::read(&config.log_dirs).into_dirs();
+    if former.is_empty() && config.founds_alone() {
+        return wal_dir::outlived_dir(config);
+    }
     config.log_dirs.iter().find(|dir| former.contains(dir) && !dir.join("thalweg").exists())
 }
 

@@ -1,7 +1,9 @@
 //! Runs [`WalDirs`] on this host's drives.
 
+use std::path::PathBuf;
+
 use thalweg_model::config::Config;
-use thalweg_storage::dirs::{WalDirs, WalPlaces};
+use thalweg_storage::dirs::{WalDirs, WalPlaces, recorded_cores};
 use thalweg_storage::io::{HostLinks, direct_disk};
 use thalweg_storage::store::Lost;
 use uuid::Uuid;
@@ -22,6 +24,22 @@ pub fn claim(config: &Config) -> Result<WalDirs, String> {
     };
     let claimed = run_alone(async move { WalDirs::claim(direct_disk().as_ref(), &HostLinks, places).await })?;
     claimed.map_err(|error| error.to_string())
+}
+
+/// For a node without any state: a data directory whose core has left a log in `thalweg.wal.dir`.
+pub(super) fn outlived_dir(config: &Config) -> Option<&PathBuf> {
+    let wal_dir = config.wal_dir.clone()?;
+    if config.log_dirs.iter().any(|dir| dir.join("thalweg/cores").exists()) {
+        return None;
+    }
+
+    // Without a reactor, the next step of the start fails.
+    let mut cores = run_alone(async move { recorded_cores(direct_disk().as_ref(), &wal_dir).await }).ok()?;
+    cores.retain(|core| !core.exists());
+    config.log_dirs.iter().find(|dir| {
+        let Ok(resolved) = dir.canonicalize() else { return false };
+        cores.iter().any(|core| core.starts_with(resolved.join("thalweg")))
+    })
 }
 
 /// Copies the logs that this node may only read. It must precede any change of a log.

@@ -77,7 +77,7 @@ pub fn accept_loss(config: &Config, identity: &Identity) -> Result<String, Strin
     let message = match inquiry.loss() {
         Some(loss) => format!("{loss}.\nThe loss is accepted. The next start continues with what is left."),
         None if inquiry.emptied_dir().is_some() => {
-            "The loss of a data directory is accepted. Its replicas count as damaged from the next start on.".to_owned()
+            "The loss of a data directory is accepted. The next start continues without its records.".to_owned()
         }
         None if inquiry.is_copy() => {
             "These files are a copy. The next start votes without waiting for the peers that are down.".to_owned()

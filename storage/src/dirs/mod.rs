@@ -21,4 +21,4 @@ mod wal_dirs;
 
 pub(crate) use self::locate::Locator;
 pub(crate) use self::renames::{Renames, commit_paths, record_paths, stage_paths};
-pub use self::wal_dirs::{LOCK_FILE, WalDirError, WalDirs, WalPlaces, other_owner};
+pub use self::wal_dirs::{LOCK_FILE, WalDirError, WalDirs, WalPlaces, other_owner, recorded_cores};

@@ -385,6 +385,16 @@ impl Files<'_> {
     }
 }
 
+/// The cores that the logs in `wal_dir` name. Unreadable logs are skipped, as they may be another user's.
+pub async fn recorded_cores(disk: &dyn Disk, wal_dir: &Path) -> Vec<PathBuf> {
+    let names = disk.read_dir(wal_dir).await.unwrap_or_default();
+    let mut cores = Vec::new();
+    for name in names.iter().filter(|name| has_prefix(name)) {
+        cores.extend(path_file::read(disk, &wal_dir.join(name).join(OWNER)).await.unwrap_or_default());
+    }
+    cores
+}
+
 /// For offline tools: the core that owns the log behind the link `wal`, if that is not the link's own core.
 pub fn other_owner(
     links: &dyn Links,

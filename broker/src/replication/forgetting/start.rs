@@ -164,6 +164,9 @@ impl Inquiry {
     }
 
     fn has_any_sole_copy(&self) -> bool {
+        if self.examination.cores.is_empty() {
+            return self.is_single() && !self.examination.is_partial;
+        }
         self.examination.cores.iter().any(|core| self.has_sole_copies(core))
     }
 

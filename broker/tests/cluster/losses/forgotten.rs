@@ -226,6 +226,32 @@ fn a_single_node_waits_for_a_drive_without_a_core() {
 }
 
 #[test]
+fn a_single_node_founds_no_cluster_beside_its_write_ahead_logs() {
+    let mut node = Broker::start(options().property("thalweg.wal.dir", "fast"));
+    let away = node.dir().join("away");
+    fill(node.bootstrap(), 1);
+    node.kill9();
+
+    fs::rename(node.data_dir(), &away).unwrap();
+    (0..2).for_each(|_| assert_refuses(&mut node, "has lost its files"));
+    fs::remove_dir_all(node.data_dir()).unwrap();
+    fs::rename(&away, node.data_dir()).unwrap();
+    node.restart();
+    assert_values(node.bootstrap(), &["early"]);
+
+    node.stop();
+    fs::remove_dir_all(node.data_dir()).unwrap();
+    assert!(accept_loss(&node).contains("is accepted"));
+    node.restart();
+    fill(node.bootstrap(), 1);
+
+    // The old logs stay, and stop no later start.
+    soon(|| (!node.data_dir().join("thalweg/loss-accepted").exists()).then_some(()));
+    node.restart();
+    assert_eq!(fs::read_dir(node.dir().join("fast")).unwrap().count(), 4);
+}
+
+#[test]
 fn a_single_node_misses_a_core_without_their_number() {
     let mut node = Broker::start(options());
     fill(node.bootstrap(), 1);
