@@ -99,11 +99,7 @@ const fn store_advice(config: &Config) -> &'static str {
 }
 
 fn inquire(premises: Premises) -> Result<Inquiry, String> {
-    let opened = run_alone(async move {
-        let disk = direct_disk();
-        let inquiry = Inquiry::open(disk.as_ref(), premises).await?;
-        inquiry.examine_owners(&disk).await
-    })?;
+    let opened = run_alone(async move { Inquiry::open(&direct_disk(), premises).await })?;
     opened.map_err(|error| format!("the data of the last run cannot be read: {error}"))
 }
 

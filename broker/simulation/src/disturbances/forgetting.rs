@@ -209,10 +209,10 @@ impl Machine {
             place: (birth.fault != Fault::TrustedCopies).then_some(birth.past.copies),
         };
 
-        let mut inquiry = block_on(Inquiry::open(&self.disk, premises()))?;
+        let mut inquiry = block_on(Inquiry::open(&self.disk.disk(), premises()))?;
         if inquiry.needs_acceptance() {
             block_on(inquiry.accept(&self.disk))?;
-            inquiry = block_on(Inquiry::open(&self.disk, premises()))?;
+            inquiry = block_on(Inquiry::open(&self.disk.disk(), premises()))?;
         }
         if let Some(loss) = inquiry.loss() {
             assert!(self.past.has_forgotten, "host {} raises a false alarm: {loss}", self.node);

@@ -81,7 +81,12 @@ impl Inquiry {
     ///
     /// # Errors
     /// When the disk fails.
-    pub async fn open(disk: &dyn Disk, premises: Premises) -> Result<Self, StorageError> {
+    pub async fn open(disk: &Rc<dyn Disk>, premises: Premises) -> Result<Self, StorageError> {
+        let inquiry = Self::examine_cores(disk.as_ref(), premises).await?;
+        inquiry.examine_owners(disk).await
+    }
+
+    async fn examine_cores(disk: &dyn Disk, premises: Premises) -> Result<Self, StorageError> {
         let home = premises.log_dirs.first().cloned().unwrap_or_default().join("thalweg");
         let is_accepted = read(disk, &home.join(ACCEPTED)).await?.is_some();
         let found = find_memory(disk, &premises.log_dirs).await?;
@@ -110,11 +115,8 @@ impl Inquiry {
         Ok(Self { premises, home, examination, runs, memory, memory_file, is_accepted, derived_owners: None })
     }
 
-    /// Without the list of owners any core may hold an outdated replica, so all have forgotten. Changes no file.
-    ///
-    /// # Errors
-    /// When the disk fails.
-    pub async fn examine_owners(mut self, disk: &Rc<dyn Disk>) -> Result<Self, StorageError> {
+    /// Without the list of owners any core may hold an outdated replica, so all have forgotten.
+    async fn examine_owners(mut self, disk: &Rc<dyn Disk>) -> Result<Self, StorageError> {
         let reports_damage = self.is_accepted || self.premises.is_accepting;
         self.derived_owners =
             derive_lost_owners(disk, &self.premises.log_dirs, &self.examination.cores, reports_damage).await?;

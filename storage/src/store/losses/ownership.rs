@@ -91,6 +91,9 @@ async fn derive(
             found => stored = stored.or_newer(found?),
         }
     }
+    if counts.is_empty() {
+        counts.extend(cores.iter().map(|report| report.core + 1).max());
+    }
     if cores.is_empty() || counts.iter().all(|count| *count < 2) {
         return Ok(None);
     }
