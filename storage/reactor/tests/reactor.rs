@@ -411,8 +411,18 @@ fn connect_supports_ipv6_and_can_be_cancelled() {
     } else {
         println!("this host has no IPv6: only cancellation is tested");
     }
-    // A documentation address (RFC 5737). However it is routed, dropping the future ends the attempt.
-    let nowhere = "192.0.2.1:9".parse().unwrap();
-    let ended = run(async move { within(Duration::from_millis(50), Stream::connect(nowhere)).await });
-    assert!(ended.unwrap().is_none_or(|connected| connected.is_err()));
+
+    // A listener with a full queue answers no further attempt.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let is_cancelled = run(async move {
+        for _ in 0..10_000 {
+            match within(Duration::from_millis(50), Stream::connect(address)).await {
+                Some(connected) => drop(connected.unwrap()),
+                None => return true,
+            }
+        }
+        false
+    });
+    assert!(is_cancelled.unwrap());
 }
