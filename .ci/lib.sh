@@ -10,7 +10,7 @@ export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/clippy.sh
 # Low optimisation halves the build time of the C libraries. librdkafka reads only CFLAGS and CXXFLAGS.
 export CFLAGS=${CFLAGS:--O0 -g0} CXXFLAGS=${CXXFLAGS:--O0 -g0} HOST_CFLAGS=${HOST_CFLAGS:--O1 -g0}
 # Most tests wait for brokers.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 3))}
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 2))}
 # With these, a test would rewrite its expectations, test another program, or do less.
 unset THALWEG_WRITE_DOCS THALWEG_WRITE_ANSWERS THALWEG_REWRITE RAFT_SCRIPTS_REWRITE THALWEG_TEST_BOOTSTRAP THALWEG_TEST_ACLS \
   THALWEG_TEST_PROGRAMS SIMULATION_SEEDS SIMULATION_SECONDS SIMULATION_FAULT SIMULATION_FEATURES SIMULATION_LIMITS RAFT_SEEDS DIRECT_SEEDS
