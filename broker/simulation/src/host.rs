@@ -19,7 +19,7 @@ use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange, node_id, raft_id};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::{LogDescriptor, ProducerState};
+use thalweg_storage::log::{LogDescriptor, PartitionLog, ProducerState};
 use thalweg_storage::store::Store;
 use uuid::Uuid;
 
@@ -277,10 +277,27 @@ impl SimCore {
         self.observe(Observation::Closed(History::of(&log), log.committed_offset().0, batches));
     }
 
+    fn history_of(&self, log: &PartitionLog) -> History {
+        if log.group() == GROUP { History::of_metadata(self.generations.own()) } else { History::of(log) }
+    }
+
+    /// Called when the process ends. A replica applies only its durable entries, so its commit index can be ahead.
+    pub(super) fn observe_unapplied(&self) {
+        for log in self.store.logs() {
+            let log = log.borrow();
+            let unapplied = log.commit_index().next()..=log.hard_state().commit;
+            let entries = log.entries_in_memory().filter(|entry| unapplied.contains(&entry.index));
+            let entries: Vec<_> = entries.filter_map(|entry| log.sendable(entry)).collect();
+
+            if !entries.is_empty() && !log.descriptor().has_forgotten() {
+                self.observe(Observation::Unapplied(self.history_of(&log), entries));
+            }
+        }
+    }
+
     fn note_applied(&self, group: GroupId, committed: &[LogEntry]) {
         let log = self.store.log(group).unwrap();
-        let history =
-            if group == GROUP { History::of_metadata(self.generations.own()) } else { History::of(&log.borrow()) };
+        let history = self.history_of(&log.borrow());
         let high_watermark = log.borrow().committed_offset().0;
         // Raft's copy of a batch that was unreadable at the start holds zeros.
         let entries = committed.iter().filter_map(|entry| log.borrow().sendable(entry)).collect();

@@ -21,7 +21,7 @@ pub(super) use self::corruption::Corruption;
 pub(super) use self::forgetting::Past;
 pub(super) use self::snapshots::SnapshotFaults;
 use super::model::Verdict;
-use super::process::{SimCore, Tear};
+use super::process::Tear;
 use super::run::{HOSTS, Run};
 use super::seen::Count;
 
@@ -81,7 +81,10 @@ impl Run {
     }
 
     pub(super) fn end_process(&mut self, at: usize, power_cut: bool) -> Verdict {
-        self.machines[at].live.iter().flat_map(|process| &process.cores).for_each(SimCore::observe_dropped);
+        for core in self.machines[at].live.iter().flat_map(|process| &process.cores) {
+            core.observe_dropped();
+            core.observe_unapplied();
+        }
         self.machines[at].live.iter().try_for_each(|process| process.report(&mut self.model))?;
         tracing::info!(node = %self.machines[at].node, power_cut, "a process ends");
         self.model.seen.add(Count::LateWrites, self.machines[at].crash(power_cut));

@@ -63,6 +63,8 @@ impl History {
 pub(super) enum Observation {
     /// Entries that were applied together, and the high watermark after them.
     Committed(History, Vec<LogEntry>, i64),
+    /// A process ends before it has applied these committed entries. Its successor may start after them.
+    Unapplied(History, Vec<LogEntry>),
     /// A replica was closed with this high watermark and these uncommitted batches. A recovery commits them.
     Closed(History, i64, Vec<Bytes>),
     /// A leader with these voters serves these entries before their commit.
@@ -145,7 +147,11 @@ pub(super) struct Model {
 impl Model {
     pub(super) fn observes(&mut self, host: NodeId, observation: Observation) -> Verdict {
         match observation {
-            Observation::Committed(history, entries, end) => return self.commits(host, history, entries, end),
+            Observation::Committed(history, entries, high_watermark) => {
+                self.advance(host, history, high_watermark);
+                return self.commits(host, history, entries);
+            }
+            Observation::Unapplied(history, entries) => return self.commits(host, history, entries),
             Observation::Read(history, _) if self.restored.contains(&history.group) => {}
             Observation::Read(history, read) => return self.reads(host, history, &read),
             Observation::Exposed(history, entries, voters) => return self.exposes(host, history, entries, &voters),
@@ -219,11 +225,11 @@ impl Model {
     }
 
     /// A committed entry never changes.
-    fn commits(&mut self, host: NodeId, history: History, entries: Vec<LogEntry>, high_watermark: i64) -> Verdict {
+    fn commits(&mut self, host: NodeId, history: History, entries: Vec<LogEntry>) -> Verdict {
         if history.group == GroupId::CONTROLLER {
             self.lines.commit(host, Generation::unpack(history.incarnation.0), &entries);
         }
-        let facts = self.advance(host, history, high_watermark);
+        let facts = self.enter(host, history);
         for entry in entries {
             if *facts.entries.entry(entry.index).or_insert_with(|| entry.clone()) != entry {
                 return Err(format!("host {host} commits something else at {} of {history:?}", entry.index));
@@ -264,8 +270,7 @@ impl Model {
     pub(super) fn lost(&self, history: History) -> Vec<(LeaderEpoch, i64)> {
         let Some(facts) = self.histories.get(&history) else { return Vec::new() };
         // A failback can return the very same batch from a mirror.
-        let has_returned = |batch: &Bytes| facts.records.batches().any(|committed| committed == batch);
-        let lost = facts.cached.lost.iter().filter(|(_, batch)| !has_returned(batch));
+        let lost = facts.cached.lost.iter().filter(|(_, batch)| !facts.records.has_remains_of(batch));
         lost.map(|((_, term), batch)| (term.leader_epoch(), records::offsets(batch).end)).collect()
     }
 

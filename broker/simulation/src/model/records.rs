@@ -114,6 +114,15 @@ impl Records {
         header.is_ok_and(|header| self.0.get(&header.base_offset.0).is_some_and(|committed| committed == batch))
     }
 
+    /// Whether this batch is committed, with all of its records or with those that compaction has left.
+    pub(super) fn has_remains_of(&self, batch: &[u8]) -> bool {
+        let Some(committed) = self.0.get(&offsets(batch).start) else { return false };
+        let identity = |batch: &[u8]| (offsets(batch), header(batch).leader_epoch, name_of(batch));
+        let original = records(batch);
+
+        identity(committed) == identity(batch) && records(committed).iter().all(|record| original.contains(record))
+    }
+
     /// The batches that overlap a range.
     fn within(&self, range: Range<i64>) -> impl Iterator<Item = &Bytes> {
         let first = self.0.range(..=range.start).next_back().map_or(range.start, |(offset, _)| *offset);

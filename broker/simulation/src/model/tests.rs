@@ -38,7 +38,7 @@ fn commit(model: &mut Model, history: History, batches: &[Bytes]) -> Verdict {
         let index = RaftIndex(offsets(batch).end.cast_unsigned());
         LogEntry { index, term: Term(1), kind: EntryKind::Batch, data: batch.clone() }
     };
-    model.commits(A, history, batches.iter().map(entry).collect(), 0)
+    model.observes(A, Observation::Committed(history, batches.iter().map(entry).collect(), 0))
 }
 
 fn with(batches: &[Bytes]) -> Model {
