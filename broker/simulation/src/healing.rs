@@ -90,10 +90,18 @@ impl Run {
             }
             if round.is_multiple_of(OPERATOR_ROUNDS) {
                 self.recover_after_lost_metadata();
+                self.download();
                 tracing::debug!(round, "healing{}", self.standing());
             }
         }
         Err(format!("{failure}: {}", self.standing()))
+    }
+
+    /// A broker downloads restored tables all the time, and a peer's repair may wait for that.
+    fn download(&mut self) {
+        for at in 0..HOSTS.len() {
+            self.on_cores(at, async |core| _ = core.survive(core.store.download_all().await));
+        }
     }
 
     pub(super) fn until_healthy(&mut self, failure: &str) -> Verdict {
