@@ -35,6 +35,12 @@ const KNOWN: &[KnownFailure] = &[
         signs: &["in a failback, a mirror has a cached batch that its source has lost"],
     },
     KnownFailure {
+        defect: "One stopped partition holds back the cuts of its whole link.",
+        features: &[Feature::Link, Feature::Caching],
+        twist: Twist::ForkedMirror,
+        signs: &["a mirror has stopped at a cached batch that its source has lost, and no cut arrives"],
+    },
+    KnownFailure {
         defect: "A filler has the epoch before its gap, so a mirror's epoch can end later than its source's.",
         features: &[Feature::Link, Feature::Caching, Feature::Compaction],
         twist: Twist::EarlyLostCache,

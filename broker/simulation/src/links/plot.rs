@@ -40,6 +40,8 @@ pub(crate) enum Twist {
     LostCache,
     /// The same happens to the compacted topic before the link begins. Only a known failure asks for it.
     EarlyLostCache,
+    /// The same happens while the link follows, and a later cut is awaited. Only a known failure asks for it.
+    ForkedMirror,
 }
 
 impl Plot {
@@ -167,7 +169,19 @@ impl Sites {
     }
 
     fn fail_over_and_back(&mut self, twist: Twist) -> Verdict {
-        self.follow()?;
+        if twist == Twist::ForkedMirror {
+            self.follow()?;
+            self.lose_cache(TOPICS[1])?;
+            self.calm(100)?;
+            self.wire.cuts.borrow_mut().clear();
+        }
+        self.follow().map_err(|what| {
+            if TOPICS.into_iter().any(|topic| self.has_stopped_at_fork(topic)) {
+                format!("a mirror has stopped at a cached batch that its source has lost, and {what}")
+            } else {
+                what
+            }
+        })?;
         if twist == Twist::LostCache && self.features.has(Feature::Caching) {
             self.lose_cache(TOPICS[0])?;
         }
@@ -197,20 +211,32 @@ impl Sites {
         })
     }
 
+    fn stop_of(&self, site: usize, topic: &str) -> Option<Stop> {
+        let image = self.runs[site].model.image();
+        image.topic(topic)?.mirror.as_ref()?.partitions[0].stop.clone()
+    }
+
+    fn has_stopped_at_fork(&self, topic: &str) -> bool {
+        matches!(self.stop_of(WEST, topic), Some(Stop::Diverged { .. } | Stop::Truncated { .. }))
+            && self.is_forked(topic)
+    }
+
     /// A mirror that notices a fork stops, and cannot be promoted. Otherwise the old site keeps its own records between
     /// the fork and the end of the copy, or drops them when it copies the whole topic again.
+    /// A transaction among the kept records can also lose its marker.
     fn is_sign_of_fork(&self, topic: &str, failure: &str) -> bool {
         let image = self.runs[EAST].model.image();
-        let mirror = image.topic(topic).unwrap().mirror.as_ref();
-        let stop = mirror.and_then(|mirror| mirror.partitions[0].stop.as_ref());
+        let history = current_history(&image, image.topic(topic).unwrap().partitions[0].group).unwrap();
 
-        let signs = match stop {
+        let mut signs = match self.stop_of(EAST, topic) {
             Some(Stop::Diverged { .. } | Stop::Truncated { .. }) => {
-                [format!("{topic}-0 is stopped"), "the mirrors are not promoted".to_owned()]
+                vec![format!("{topic}-0 is stopped"), "the mirrors are not promoted".to_owned()]
             }
             Some(_) => return false,
-            None => [format!("the promoted {topic} ends with"), format!("of {topic}, before the end of the copy")],
+            None => vec![format!("the promoted {topic} ends with"), format!("of {topic}, before the end of the copy")],
         };
+        signs.push(format!("as Commit, although its marker is None, in {history:?}"));
+
         let first_line = failure.lines().next().unwrap_or_default();
         signs.iter().any(|sign| first_line.contains(sign.as_str()))
     }
