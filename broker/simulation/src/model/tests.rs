@@ -1,6 +1,6 @@
 use thalweg_model::metadata::Command;
-use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::records::control::marker_batch;
+use thalweg_protocol::records::{BatchBuilder, BatchHeader, emptied_batch};
 use thalweg_protocol::{KafkaOffset, ProducerEpoch};
 use thalweg_storage::log::AbortedTransaction;
 
@@ -179,4 +179,27 @@ fn a_cached_batch_is_lost_only_after_a_majority_has_dropped_it() {
         commit(&mut model, FIRST, &[batch(0, 0, b"b", false)]).is_ok()
     };
     assert_eq!([&[][..], &[A, A], &[A, NodeId(3)], &[A, B]].map(is_allowed), [false, false, false, true]);
+}
+
+#[test]
+fn an_entry_counts_as_committed_before_any_host_has_applied_it() {
+    let data = batch(0, 0, b"a", false);
+    let entry = LogEntry { index: RaftIndex(1), term: Term(1), kind: EntryKind::Batch, data: data.clone() };
+    let mut model = Model::default();
+    model.observes(B, Observation::Unapplied(FIRST, vec![entry])).unwrap();
+
+    assert!(model.is_committed(FIRST, &data));
+    commit(&mut model, FIRST, &[batch(0, 0, b"b", false)]).unwrap_err();
+}
+
+#[test]
+fn only_the_same_batch_returns_a_lost_one() {
+    let lost = batch(0, 0, b"a", false);
+    let emptied = |batch: &Bytes| emptied_batch(&BatchHeader::parse(batch).unwrap()).unwrap();
+    let returns = |committed: Bytes| Records::of(&[committed]).has_remains_of(&lost);
+
+    assert!(returns(lost.clone()));
+    assert!(returns(emptied(&lost)));
+    assert!(!returns(batch(0, 0, b"b", false)));
+    assert!(!returns(emptied(&batch(0, 1, b"a", false))));
 }
