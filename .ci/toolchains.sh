@@ -12,12 +12,12 @@ want() { have "$1" || packages+=("$2"); }
 want cc build-essential
 want make build-essential
 want c++ build-essential
-# Hosts in network namespaces (broker/tests/netns.rs).
+# Hosts in network namespaces (tests/broker/netns.rs).
 want ip iproute2
 want nft nftables
-# Drive failure tests (testkit/src/failing_drive.rs).
+# Drive failure tests (tests/testkit/src/failing_drive.rs).
 want mkfs.ext4 e2fsprogs
-# Keys of fscrypt (testkit/src/encrypted_drive.rs).
+# Keys of fscrypt (tests/testkit/src/encrypted_drive.rs).
 want xfs_io xfsprogs
 # The packages (packaging/tests).
 want musl-gcc musl-tools
@@ -31,10 +31,10 @@ want ssh openssh-client
 want dpkg-scanpackages dpkg-dev
 want openssl openssl
 /usr/bin/python3 -c 'import venv, ensurepip' > /dev/null 2>&1 || packages+=(python3-venv)
-# The comparison with protoc (schema/tests). Google's .proto files are in the library's package.
+# The comparison with protoc (client/schema/tests). Google's .proto files are in the library's package.
 want protoc protobuf-compiler
 protoc --descriptor_set_out=/dev/null google/protobuf/any.proto > /dev/null 2>&1 || packages+=(libprotobuf-dev)
-# The console (console/tests).
+# The console (broker/services/console/tests).
 want chromium chromium
 # The client suites.
 want kcat kcat

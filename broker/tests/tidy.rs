@@ -72,8 +72,8 @@ fn source_folders() -> Vec<String> {
 }
 
 fn all_sources() -> Vec<(String, String)> {
-    let tests =
-        ["broker/tests", "broker/simulation/src", "raft/tests", "tools/tests", "bench/tests"].map(str::to_owned);
+    let tests = ["broker/tests", "tests/broker", "tests/simulation/src", "raft/tests", "tools/tests", "bench/tests"]
+        .map(str::to_owned);
     source_folders().iter().chain(&tests).flat_map(|folder| sources(folder)).collect()
 }
 
@@ -129,7 +129,7 @@ fn storage_reaches_the_disk_only_through_io() {
 /// Only the type `Html` puts markup into a page.
 #[test]
 fn no_template_of_the_console_turns_escaping_off() {
-    for (name, text) in files("console/templates", "html") {
+    for (name, text) in files("broker/services/console/templates", "html") {
         let text = text.replace(' ', "");
         assert!(["|safe", "filtersafe", "escape("].iter().all(|word| !text.contains(word)), "{name}");
     }
@@ -166,7 +166,7 @@ fn the_links_and_source_paths_of_the_docs_exist() {
         "packaging/README.md",
         "monitoring/README.md",
         "monitoring/runbooks.md",
-        "broker/tests/clients/README.md",
+        "tests/broker/clients/README.md",
     ];
     let folders = source_folders();
     let mut missing = Vec::new();
@@ -261,7 +261,7 @@ fn the_report_of_skipped_suites_runs_last() {
 #[test]
 fn only_the_testkit_decides_that_a_test_is_skipped() {
     for (name, text) in all_sources() {
-        let is_exempt = name.starts_with("testkit/") || name == "broker/tests/tidy.rs";
+        let is_exempt = name.starts_with("tests/testkit/") || name == "broker/tests/tidy.rs";
         assert!(is_exempt || !text.contains("var(\"CI\")") && !text.contains("\"SKIPPED"), "{name}");
     }
 }

@@ -64,6 +64,6 @@ mod transactions;
 mod upkeep;
 #[path = "cli/usage.rs"]
 mod usage;
-#[path = "../../broker/tests/bad_input/wire.rs"]
+#[path = "../../tests/broker/bad_input/wire.rs"]
 #[allow(dead_code, unreachable_pub, reason = "another program's, which uses all of it")]
 mod wire;

@@ -43,7 +43,7 @@ def wrong_clock(site: Site) -> None:
     disagrees = site.alert("ClockDisagrees", instance=node.instance)
 
     library = WORK / "shifted_clock.so"
-    run("cc", "-shared", "-fPIC", "-o", library, MONITORING.parent / "testkit/shifted_clock.c", "-ldl")
+    run("cc", "-shared", "-fPIC", "-o", library, MONITORING.parent / "tests/testkit/shifted_clock.c", "-ldl")
     seconds_ahead = WORK / "seconds_ahead"
     seconds_ahead.write_bytes(struct.pack("q", 600))
 

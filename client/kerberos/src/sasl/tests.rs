@@ -1,4 +1,4 @@
-//! Tickets that no KDC would issue on request. `broker/tests/kerberos/` tests against MIT's KDC and real clients.
+//! Tickets that no KDC would issue on request. `tests/broker/kerberos/` tests against MIT's KDC and real clients.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
