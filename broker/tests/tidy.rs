@@ -236,20 +236,6 @@ fn cargo(arguments: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn programs_share_the_builds_of_their_dependencies() {
-    let tree = "tree --edges normal,build --prefix none --format {p}:{f}";
-    let together = cargo(tree);
-    for package in ["thalweg-tools", "thalweg-bench"] {
-        let alone = cargo(&format!("{tree} --package {package}"));
-        let differing: Vec<_> = alone.difference(&together).collect();
-        assert!(
-            differing.is_empty(),
-            "{package} builds these again; add their other features to features/: {differing:#?}"
-        );
-    }
-}
-
-#[test]
 fn the_report_of_skipped_suites_runs_last() {
     let packages = cargo("tree --workspace --depth 0 --format {p}");
     // The crate `version` has no test program.
@@ -273,4 +259,17 @@ fn overflows_and_debug_assertions_panic_in_tests() {
         std::panic::catch_unwind(|| debug_assert!(std::hint::black_box(false))).is_err(),
         "debug-assertions is off"
     );
+}
+
+/// Another selection of packages resolves other features, and builds the dependencies again.
+#[test]
+fn the_release_builds_of_the_readme_select_the_same_packages() {
+    let readme = read("README.md");
+    let builds: Vec<_> =
+        readme.lines().filter(|line| line.starts_with("cargo ") && line.contains("--release")).collect();
+    assert!(!builds.is_empty());
+
+    for build in builds {
+        assert!(build.split(' ').all(|word| !["-p", "--package", "--workspace"].contains(&word)), "{build}");
+    }
 }

@@ -24,7 +24,6 @@ mod topics;
 mod transactions;
 mod zombies;
 
-use std::path::Path;
 use std::time::SystemTime;
 
 use thalweg_testkit::{Broker, Options};

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
 
 use crate::jvm::Jars;
 use crate::toolchain::kafka_version;
