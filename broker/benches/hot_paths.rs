@@ -6,7 +6,6 @@
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot begin says why and ends")]
 
 use std::future::ready;
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc as answers};
 use std::time::{Duration, Instant};
@@ -15,10 +14,11 @@ use criterion::{Criterion, Throughput};
 use futures::StreamExt as _;
 use futures::channel::mpsc as questions;
 use futures::stream::FuturesUnordered;
-use thalweg_broker::cores::{Core, Shared, start_with};
-use thalweg_broker::preflight;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
+use thalweg_server::cores::{Core, Shared};
+use thalweg_server::node::start_with;
+use thalweg_server::preflight;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -37,7 +37,7 @@ struct Question {
     answer: answers::Sender<Duration>,
 }
 
-async fn ask(core: &Rc<Core>, target: CoreId, jobs: u64, in_flight: u64) -> Duration {
+async fn ask(core: &Core, target: CoreId, jobs: u64, in_flight: u64) -> Duration {
     let began = Instant::now();
     // The job answers what it was told and where it ran, so that an answer of another job, or from this core, shows.
     let job = |number: u64| core.on(target, move |there| ready((number, there.id)));
@@ -75,9 +75,9 @@ fn mesh_hop(criterion: &mut Criterion) {
     let config = Config::load(None, &overrides).unwrap().config;
     preflight::prepare_host(&config).unwrap();
     let identity = preflight::claim_directories(&config).unwrap();
-    let shared = Arc::new(Shared::new(config, &identity));
+    let shared = Arc::new(Shared::new(config, &identity, Default::default(), None));
     let (asking, mut asked) = questions::unbounded::<Question>();
-    let guest = move |core: Rc<Core>| {
+    let guest = move |core: Core| {
         let serve = async move {
             while let Some(Question { target, jobs, in_flight, answer }) = asked.next().await {
                 // Nobody waits for the answer once the benchmark has failed.
@@ -86,7 +86,7 @@ fn mesh_hop(criterion: &mut Criterion) {
         };
         Box::pin(serve) as futures::future::LocalBoxFuture<'static, ()>
     };
-    let node = start_with(&shared, thalweg_broker::cores::Listeners::default(), Box::new(guest)).unwrap();
+    let node = start_with(&shared, thalweg_server::node::Listeners::default(), Box::new(guest)).unwrap();
 
     let measure = |target, jobs, in_flight| {
         let (answer, answered) = answers::channel();

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
 use thalweg_model::config::Config;
+use thalweg_replica::settings;
 use thalweg_storage::log::CacheShare;
-
-use crate::settings;
 
 /// `mi_option_purge_delay`, which the crate does not name.
 const PURGE_DELAY: mi_option_t = 15;

@@ -1,37 +1,9 @@
-//! The broker process. See `ARCHITECTURE.md` for the map.
+//! The wiring of `thalwegd`: the server, its services, and the order of their start. `ARCHITECTURE.md` is the map.
 
-pub mod admin;
 mod allocator;
-pub mod append;
-pub mod audit;
-pub mod clocks;
-pub mod cluster;
-pub mod controller;
-pub mod coordination;
-pub mod cores;
-pub mod debug;
-pub mod dispatch;
-pub mod drives;
-pub mod errors;
-pub mod handlers;
-pub mod logging;
-pub mod metrics;
-pub mod net;
-pub mod partition;
-pub mod peer;
-pub mod preflight;
-pub mod probe;
 pub mod process;
-pub mod quota;
-pub mod refused;
-pub mod replicas;
-pub mod replication;
-pub mod security;
-pub mod service_manager;
-mod services;
-pub mod settings;
-pub mod shards;
-pub mod signals;
-pub mod telemetry;
-pub mod timeline;
-mod traces;
+mod signals;
+
+/// The services of `thalwegd`, in the order of their start.
+pub const SERVICES: &[thalweg_service::Start] =
+    &[thalweg_registry::start, thalweg_link::start, thalweg_remote::start, thalweg_console::start];

@@ -4,5 +4,5 @@
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> std::process::ExitCode {
-    thalweg_broker::process::main(&[thalweg_console::start])
+    thalweg_broker::process::main(thalweg_broker::SERVICES)
 }

@@ -8,15 +8,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use thalweg_cluster::peer::NodeSecrets;
 use thalweg_model::config::{Config, HostPort, Loaded, manual};
-use thalweg_registry::Registry;
-use thalweg_service::Start;
+use thalweg_server::cores::Shared;
+use thalweg_server::node::{self, Listeners};
+use thalweg_server::security::sasl;
+use thalweg_server::services::Services;
+use thalweg_server::{admin, drives, logging, preflight, probe, service_manager};
+use thalweg_service::{Start, bind};
+use thalweg_transport::tls;
 
-use crate::cores::{Listeners, Shared};
-use crate::peer::NodeSecrets;
-use crate::security::{sasl, tls};
-use crate::services::Services;
-use crate::{admin, allocator, cores, drives, logging, net, preflight, probe, service_manager, signals};
+use crate::{allocator, signals};
 
 const USAGE: &str = "\
 usage: thalwegd [--check | --accept-data-loss] [server.properties] [--override key=value]...
@@ -71,8 +73,8 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     let tls = tls::Listeners::load(&config).map_err(|error| error.to_string())?;
     let kerberos = sasl::Kerberos::load(&config.sasl)?;
     let node_secrets = NodeSecrets::load(&config)?;
-    let secret_keys = crate::controller::secrets::load_keys(&config)?;
-    cores::check_cpus(&config)?;
+    let secret_keys = thalweg_cluster::controller::secrets::load_keys(&config)?;
+    node::check_cpus(&config)?;
     if arguments.check {
         preflight::check_kernel()?;
         logging::flush();
@@ -116,7 +118,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     consult_probes(&mut config);
     let mut listeners = Vec::with_capacity(config.listeners.len());
     for listener in &config.listeners {
-        listeners.push(net::bind(&listener.address.to_string(), "listeners")?);
+        listeners.push(bind(&listener.address.to_string(), "listeners")?);
     }
     let rpc_listener = match &mut config.rpc_listener {
         Some(address) => Some(bind_for_nodes(address)?),
@@ -124,12 +126,11 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     };
     config.adopt_ports(listeners.iter().map(std::net::TcpListener::local_addr));
     let admin_listener =
-        config.admin_listener.as_ref().map(|address| net::bind(&address.to_string(), "thalweg.admin.listener"));
-    let registry_listener = bind_for_registry(&mut config)?;
+        config.admin_listener.as_ref().map(|address| bind(&address.to_string(), "thalweg.admin.listener"));
     let witness = preflight::begin_run(&config, &mut identity)?;
-    let mut shared = Shared::new(config, &identity);
+    let mut shared = Shared::new(config, &identity, tls, node_secrets);
     shared.witness = Some(witness);
-    (shared.tls, shared.kerberos, shared.node_secrets) = (tls, kerberos, node_secrets);
+    shared.kerberos = kerberos;
     shared.encryption = encryption;
     shared.ignored_settings = ignored;
     preflight::report_ignored_settings(&shared, &shared.config);
@@ -138,10 +139,6 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
         admin::start(Arc::clone(&shared), listener?)
             .map_err(|error| format!("cannot start the admin listener: {error}"))?;
     }
-    let registry = Registry::start(Services::broker(&shared), registry_listener);
-    let _ =
-        shared.services.registry.set(registry.map_err(|error| format!("cannot start the schema registry: {error}"))?);
-    Services::start_copying(&shared)?;
     services.iter().try_for_each(|start| start(Services::broker(&shared)))?;
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared)).map_err(|error| format!("cannot start a thread: {error}"))?;
@@ -150,7 +147,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     announce(&shared);
     identity.wal_dirs = drives::wal_dir::prepare(&shared, identity.wal_dirs)?;
     drives::note_mounts(&shared.config);
-    let node = cores::start(&shared, Listeners { clients: listeners, nodes: rpc_listener })?;
+    let node = node::start(&shared, Listeners { clients: listeners, nodes: rpc_listener })?;
     let ended = node.join();
     tracing::info!(uptime = ?began.elapsed(), "stopped");
     // The directories' locks are held until here.
@@ -163,10 +160,10 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
 
 /// The settings with the previous number of cores, if a full drive prevents a change of that number.
 fn with_previous_cores(arguments: &Arguments, wanted: &Config) -> Option<Config> {
-    let count = cores::count_on_full_drive(wanted)?;
+    let count = node::count_on_full_drive(wanted)?;
     let overrides = [arguments.overrides.clone(), vec![format!("thalweg.cores={count}")]].concat();
     let config = Config::load(arguments.file.as_deref(), &overrides).ok()?.config;
-    cores::check_cpus(&config).ok()?;
+    node::check_cpus(&config).ok()?;
     tracing::warn!(
         cores = count,
         wanted = wanted.cores,
@@ -175,29 +172,13 @@ fn with_previous_cores(arguments: &Arguments, wanted: &Config) -> Option<Config>
     Some(config)
 }
 
-/// Like [`net::bind`], and updates `address` with the bound port for advertising to peers.
+/// Like [`bind`], and updates `address` with the bound port for advertising to peers.
 fn bind_for_nodes(address: &mut HostPort) -> Result<TcpListener, String> {
-    let listener = net::bind(&address.to_string(), "thalweg.rpc.listener")?;
+    let listener = bind(&address.to_string(), "thalweg.rpc.listener")?;
     if let Ok(bound) = listener.local_addr() {
         address.port = bound.port();
     }
     Ok(listener)
-}
-
-fn bind_for_registry(config: &mut Config) -> Result<Option<TcpListener>, String> {
-    let (settings, key) = (&mut config.registry, "thalweg.registry.listener");
-    let Some(address) = &mut settings.listener else { return Ok(None) };
-    let listener = match net::bind(&address.to_string(), key) {
-        Err(why) if settings.is_optional => {
-            tracing::warn!("this node serves no schema registry: {why}");
-            return Ok(None);
-        }
-        bound => bound?,
-    };
-    address.port = listener.local_addr().map_or(address.port, |bound| bound.port());
-    let has_tls = config.listeners.get(settings.security_listener).is_some_and(|listener| listener.protocol.has_tls());
-    tracing::info!("the schema registry is at {}://{address}", if has_tls { "https" } else { "http" });
-    Ok(Some(listener))
 }
 
 /// Applies this host's probe results to settings that are not set explicitly.

@@ -5,9 +5,8 @@ use std::{io, thread};
 
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-
-use crate::cores::Shared;
-use crate::logging;
+use thalweg_server::cores::Shared;
+use thalweg_server::logging;
 
 /// Holds SIGHUP from its creation on, so that the signal cannot end a process that is still starting.
 pub struct Handler(Signals);

@@ -6,6 +6,40 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// The crates from the bottom up: each folder, and the crates that it uses.
+const CRATES: &[(&str, &str)] = &[
+    ("protocol/version", ""),
+    ("protocol", ""),
+    ("raft/types", "protocol"),
+    ("raft", "protocol raft-types"),
+    ("storage/reactor", ""),
+    ("storage/host", "reactor"),
+    ("storage", "protocol raft-types reactor"),
+    ("client/kerberos", ""),
+    ("client/schema", ""),
+    ("client", "kerberos protocol"),
+    ("client/admin", "client protocol"),
+    ("client/text", "client protocol"),
+    ("broker/model", "host protocol raft-types"),
+    ("broker/coordinator", "model protocol"),
+    ("broker/transport", "client model protocol reactor"),
+    ("broker/replica", "admin coordinator model protocol raft raft-types reactor storage"),
+    ("broker/cluster", "coordinator model protocol raft raft-types reactor replica storage transport"),
+    ("broker/services", "admin client model protocol raft-types replica schema storage"),
+    (
+        "broker/server",
+        "admin cluster coordinator host kerberos model protocol raft raft-types reactor replica service storage transport version",
+    ),
+    ("broker/services/console", "admin client model protocol schema service text version"),
+    ("broker/services/link", "admin client model protocol raft-types replica service"),
+    ("broker/services/registry", "client model protocol schema service version"),
+    ("broker/services/remote", "client model protocol raft-types replica service storage"),
+    ("broker", "cluster console link model registry remote replica server service storage transport version"),
+    ("tools", "admin client host protocol schema storage text version"),
+    ("bench", "client host protocol version"),
+    ("tests/testkit", "client protocol"),
+];
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
 }
@@ -68,7 +102,7 @@ fn table<const COLUMNS: usize>(heading: &str) -> Vec<[String; COLUMNS]> {
 }
 
 fn source_folders() -> Vec<String> {
-    table("## Crates").into_iter().map(|[folder, _, _, _]| folder + "src").collect()
+    CRATES.iter().map(|(folder, _)| format!("{folder}/src")).collect()
 }
 
 fn all_sources() -> Vec<(String, String)> {
@@ -79,23 +113,60 @@ fn all_sources() -> Vec<(String, String)> {
 
 #[test]
 fn crates_use_what_the_map_says() {
-    for [folder, _, _, expected] in table("## Crates") {
-        let manifest = read(&format!("{folder}Cargo.toml"));
+    for &(folder, expected) in CRATES {
+        let manifest = read(&format!("{folder}/Cargo.toml"));
         let section = manifest.lines().skip_while(|line| *line != "[dependencies]").skip(1);
         let names = section.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split(['.', ' ']).next());
         let names: BTreeSet<_> = names.collect();
         let ours: Vec<_> = names.iter().filter_map(|name| name.strip_prefix("thalweg-")).collect();
-        assert_eq!(ours.join(", "), expected, "{folder}");
+        assert_eq!(ours.join(" "), expected, "{folder}");
         assert!(!names.contains("rdkafka"), "{folder}: librdkafka is for tests only");
     }
+}
+
+#[test]
+fn no_crate_uses_a_higher_one() {
+    let mut folders_below = BTreeMap::<String, &str>::new();
+    for &(folder, uses) in CRATES {
+        for name in uses.split_whitespace() {
+            let used = folders_below.get(name).unwrap_or_else(|| panic!("{folder} uses {name}, which is above it"));
+            let is_service = used.starts_with("broker/services/");
+            assert!(!is_service || folder == "broker", "{folder} uses the service {name}");
+        }
+
+        let manifest = read(&format!("{folder}/Cargo.toml"));
+        let name = manifest.lines().find_map(|line| line.strip_prefix("name = \"thalweg-")).unwrap();
+        folders_below.insert(name.trim_end_matches('"').to_owned(), folder);
+    }
+}
+
+/// Each of these modules is used only by itself and those before it.
+#[test]
+fn a_request_runs_one_way() {
+    let way = ["node", "net", "dispatch", "handlers", "request"];
+    for line in mentions("broker/server/src", &["crate::"]) {
+        let module = line.trim_start_matches("broker/server/src/").split(['/', '.']).next().unwrap();
+        let higher: Vec<_> = way.into_iter().take_while(|step| *step != module).collect();
+
+        for used in line.split("crate::").skip(1).flat_map(modules_of) {
+            assert!(!higher.contains(&used), "{line}");
+        }
+    }
+}
+
+/// The first segment of a path, or of each path in braces.
+fn modules_of(path: &str) -> Vec<&str> {
+    let paths = path.strip_prefix('{').map_or(vec![path], |list| list.split(", ").collect());
+    paths.into_iter().filter_map(|path| path.split([':', ';', '}']).next()).collect()
 }
 
 /// Each module uses only the modules before it.
 #[test]
 fn lower_modules_use_no_higher_ones() {
-    let layers: [(_, &[_]); 2] = [
+    let layers: [(_, &[_]); 3] = [
         ("broker/model/src", &["limits", "state_memory", "security", "quota", "config", "metadata"]),
-        ("broker/src", &["logging", "errors", "telemetry", "probe", "settings", "partition", "shards", "replication"]),
+        ("broker/replica/src", &["errors", "settings", "orders", "partition", "shards", "replication"]),
+        ("broker/server/src", &["logging", "telemetry", "probe"]),
     ];
     for (folder, modules) in layers {
         let uses = mentions(folder, &["crate::"]);
@@ -110,11 +181,8 @@ fn lower_modules_use_no_higher_ones() {
 
 #[test]
 fn few_files_add_methods_to_core() {
-    let files = mentions("broker/src", &["impl Core {"]);
-    assert!(files.len() <= 43, "give the methods a struct of their own: {files:#?}");
-    for folder in ["broker/src/quota", "broker/src/coordination", "broker/src/append"] {
-        assert_eq!(mentions(folder, &["handlers"]), [""; 0]);
-    }
+    let files = mentions("broker/server/src", &["impl Core {"]);
+    assert!(files.len() <= 24, "give the methods a struct of their own: {files:#?}");
 }
 
 #[test]
@@ -183,8 +251,8 @@ fn the_links_and_source_paths_of_the_docs_exist() {
 
 #[test]
 fn every_handler_is_numbered_as_kafka_numbers_it() {
-    let handlers = sources("broker/src/handlers");
-    for api in thalweg_broker::dispatch::APIS {
+    let handlers = sources("broker/server/src/handlers");
+    for api in thalweg_server::dispatch::APIS {
         let number = format!("/k{:02}_", api.key as i16);
         assert!(handlers.iter().any(|(name, _)| name.contains(&number)), "{:?} has no file {number}*", api.key);
     }
@@ -200,7 +268,7 @@ fn unsafe_code_is_only_where_the_kernel_or_the_allocator_is_called() {
                     "storage/reactor/src/",
                     "bench/src/probe/ring.rs:",
                     "broker/src/allocator.rs:",
-                    "broker/src/debug/profile/sampler.rs:",
+                    "broker/server/src/debug/profile/sampler.rs:",
                 ]
                 .iter()
                 .any(|at| place.starts_with(at))

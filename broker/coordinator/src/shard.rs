@@ -12,7 +12,7 @@ use crate::{MonotonicMs, Now};
 pub type Effects<S> = Vec<Effect<<S as Shard>::Response, <S as Shard>::Errand>>;
 
 /// The part of a coordinator that belongs to one partition of its internal topic. Sans-IO: the partition's owner drives
-/// it (`broker/src/shards/drive.rs`).
+/// it (`broker/replica/src/shards/drive.rs`).
 pub trait Shard: Sized + 'static {
     /// The body of a response.
     type Response: 'static;

@@ -34,6 +34,7 @@ impl Counter {
         self.0.iter().map(|stripe| stripe.0.load(Ordering::Relaxed)).sum()
     }
 
+    #[inline]
     pub fn add(&self, count: u64) {
         if let Some(stripe) = STRIPE.with(|stripe| self.0.get(*stripe)) {
             stripe.0.fetch_add(count, Ordering::Relaxed);
@@ -46,6 +47,7 @@ impl Gauge {
         self.0.load(Ordering::Relaxed)
     }
 
+    #[inline]
     pub fn set(&self, value: u64) {
         self.0.store(value, Ordering::Relaxed);
     }

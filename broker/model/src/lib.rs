@@ -4,10 +4,12 @@
 
 pub mod config;
 mod core_id;
+pub mod counters;
 pub mod limits;
 pub mod metadata;
 pub mod quota;
 pub mod security;
+pub mod selection;
 pub mod state_memory;
 
 pub use core_id::CoreId;

@@ -2,8 +2,11 @@
 
 use regex::Regex;
 
-use crate::limits::EXPRESSION_BYTES_MAX;
-use crate::{Error, Result};
+const EXPRESSION_BYTES_MAX: usize = 64 << 10;
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidSelection(String);
 
 /// A regular expression for whole names. Commas separate alternatives, except in braces and brackets.
 #[derive(Clone, Debug)]
@@ -12,9 +15,9 @@ pub struct Selection(Regex);
 impl Selection {
     /// # Errors
     /// When the expression is malformed or too large.
-    pub fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self, InvalidSelection> {
         if text.len() > EXPRESSION_BYTES_MAX {
-            return Err(Error::Invalid(format!("an expression has at most {EXPRESSION_BYTES_MAX} bytes")));
+            return Err(InvalidSelection(format!("an expression has at most {EXPRESSION_BYTES_MAX} bytes")));
         }
         let (mut alternatives, mut depth, mut is_escaped) = (String::new(), 0_usize, false);
         for letter in text.chars() {
@@ -32,7 +35,7 @@ impl Selection {
         whole.map(Self).map_err(|error| {
             let reason = error.to_string();
             let reason = reason.lines().last().unwrap_or_default().trim_start_matches("error: ");
-            Error::Invalid(format!("`{text:.200}` is no regular expression: {reason}; `.*` matches every name"))
+            InvalidSelection(format!("`{text:.200}` is no regular expression: {reason}; `.*` matches every name"))
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -52,6 +53,12 @@ pub fn is_news(text: &str, now: Instant) -> bool {
 }
 
 static PANICS_ON_FATAL: AtomicBool = AtomicBool::new(false);
+static EXIT_REPORT: OnceLock<fn(&str)> = OnceLock::new();
+
+/// Names the function that writes and flushes the last line of [`fatal`].
+pub fn report_fatal_with(report: fn(&str)) {
+    EXIT_REPORT.get_or_init(|| report);
+}
 
 /// Makes [`fatal`] panic instead. The simulation has many nodes and runs in one process.
 pub fn panic_on_fatal() {
@@ -62,7 +69,10 @@ pub fn panic_on_fatal() {
 pub fn fatal(why: &str) -> ! {
     assert!(!PANICS_ON_FATAL.load(Ordering::Relaxed), "fatal: {why}");
     tracing::error!("fatal: {why}");
-    crate::logging::report_exit(&format!("fatal: {why}"));
+    match EXIT_REPORT.get() {
+        Some(report) => report(&format!("fatal: {why}")),
+        None => eprintln!("fatal: {why}"),
+    }
     std::process::exit(70);
 }
 

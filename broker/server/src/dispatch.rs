@@ -1,6 +1,7 @@
 //! Request dispatch. One table lists each API's key, versions and handler, and ApiVersions is derived from it.
 
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -9,41 +10,14 @@ use futures::future::LocalBoxFuture;
 use thalweg_coordinator::own;
 use thalweg_model::limits::{ELEMENT_SIZE_BYTES, IDLE_READ_BYTES, READ_BUFFER_BYTES};
 use thalweg_protocol::header::{RequestHead, parse_head};
-use thalweg_protocol::messages::ApiKey;
-use thalweg_protocol::{
-    Encodable, EncodeError, ErrorCode, ErrorCodes, HeaderVersion, Request, StrBytes, VersionRange, admin, messages,
-};
+use thalweg_protocol::messages::{self, ApiKey};
+use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, Request, VersionRange, admin};
 
+use crate::clients::Client;
 use crate::cores::Core;
 use crate::handlers;
-use crate::net::{Client, RequestMemory};
-use crate::quota::Meter;
+use crate::request::{Answer, Context, Meter, RequestMemory, Starting, decode};
 use crate::timeline::{Head, Timeline};
-
-/// The outcome of a request.
-pub enum Answer {
-    /// The response, in pieces to be sent back to back.
-    Send(Vec<Bytes>),
-    /// Produce with acks=0 has no response.
-    Nothing,
-    /// Sends the response, then closes the connection and logs the reason.
-    Last(Vec<Bytes>, String),
-    /// This node does not serve clients yet. The connection is closed as if it had never been accepted.
-    NotYet,
-    /// No valid response is possible. Closes the connection and logs the reason.
-    Close(String),
-}
-
-/// The future outcome of a request in flight.
-pub type Pending = LocalBoxFuture<'static, Answer>;
-
-/// Whether a started request is already ordered before the later requests of its connection.
-pub enum Starting {
-    /// The request takes effect before any later request.
-    Ordered(Pending),
-    /// The order is fixed once this future resolves. Later requests of the connection must wait for it.
-    Ordering(LocalBoxFuture<'static, Pending>),
-}
 
 pub struct Started {
     pub starting: Starting,
@@ -55,40 +29,6 @@ impl Started {
     /// A request that is ordered at once and holds back the next request until its response is ready.
     fn in_turn(answer: LocalBoxFuture<'static, Answer>) -> Self {
         Self { starting: Starting::Ordered(answer), in_order: true }
-    }
-}
-
-/// The client, header fields and resources of one request.
-#[derive(Clone)]
-pub struct Context {
-    pub core: Rc<Core>,
-    pub client: Rc<Client>,
-    pub version: i16,
-    pub correlation_id: i32,
-    pub client_id: Option<StrBytes>,
-    /// Present if a quota applies to the client.
-    pub meter: Option<Rc<Meter>>,
-    /// The memory that the request holds until its response.
-    pub memory: Rc<RequestMemory>,
-    pub timeline: Rc<Timeline>,
-}
-
-impl Context {
-    /// Counts a response's error codes, and encodes it.
-    pub fn respond<Response: Encodable + HeaderVersion + ErrorCodes>(&self, response: &Response) -> Answer {
-        self.note_errors(response);
-        encode(self.correlation_id, self.version, response)
-    }
-
-    pub fn note_errors(&self, response: &dyn ErrorCodes) {
-        response.for_each_error(&mut |code| {
-            self.note_error(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError));
-        });
-    }
-
-    /// Counts an error in metrics. Ignores [`ErrorCode::None`].
-    pub fn note_error(&self, error: ErrorCode) {
-        self.timeline.note_error(&self.core, error);
     }
 }
 
@@ -139,7 +79,7 @@ macro_rules! audited_api {
             is_audited: true,
             ..api!($key, $request, $area::$file, |context, body| {
                 let handler = handlers::$area::$file::handle;
-                let audited = move |context, request| crate::audit::requests::handle(context, request, handler);
+                let audited = move |context, request| crate::handlers::audited::handle(context, request, handler);
                 Starting::Ordered(answer(context, body, audited).boxed_local())
             })
         }
@@ -174,7 +114,7 @@ pub static APIS: &[Api] = &[
     api!(DescribeGroups, DescribeGroupsRequest, groups::k15_describe_groups),
     api!(ListGroups, ListGroupsRequest, groups::k16_list_groups),
     raw_api!(SaslHandshake, SaslHandshakeRequest, security::k17_sasl_handshake),
-    raw_api!(ApiVersions, ApiVersionsRequest, clients::k18_api_versions),
+    api!(ApiVersions, ApiVersionsRequest, clients::k18_api_versions, start_api_versions),
     audited_api!(CreateTopics, CreateTopicsRequest, topics::k19_create_topics),
     audited_api!(DeleteTopics, DeleteTopicsRequest, topics::k20_delete_topics),
     audited_api!(DeleteRecords, DeleteRecordsRequest, topics::k21_delete_records),
@@ -257,6 +197,11 @@ pub static APIS: &[Api] = &[
     audited_api!(UnregisterController, UnregisterControllerRequest, cluster::k94_unregister_controller),
 ];
 
+fn start_api_versions(context: Context, body: Bytes) -> Starting {
+    let served = APIS.iter().map(|api| (api.key, api.versions));
+    Starting::Ordered(handlers::clients::k18_api_versions::start(context, body, served))
+}
+
 /// The API with this key, if it is served.
 pub fn find(key: i16) -> Option<&'static Api> {
     APIS.iter().find(|api| api.key as i16 == key)
@@ -264,14 +209,14 @@ pub fn find(key: i16) -> Option<&'static Api> {
 
 /// Parses a request's header and starts its handler. An error closes the connection.
 pub fn start(
-    core: &Rc<Core>,
+    core: &Core,
     client: &Rc<Client>,
     mut frame: Bytes,
     memory: Rc<RequestMemory>,
     timeline: Rc<Timeline>,
 ) -> Result<Started, String> {
     if client.sasl().is_some_and(|session| session.borrow().takes_bare_messages()) {
-        let answer = handlers::security::sasl::take_bare(Rc::clone(core), Rc::clone(client), frame);
+        let answer = handlers::security::sasl::take_bare(core.clone(), Rc::clone(client), frame);
         return Ok(Started::in_turn(answer));
     }
     let size_bytes = frame.len();
@@ -282,12 +227,12 @@ pub fn start(
     if let Some(session) = client.sasl() {
         session.borrow_mut().admit(api_key, Instant::now())?;
     }
-    if !core.answers(api_key) {
+    if !core.shared.ready.load(Ordering::Acquire) && !is_answered_early(api_key) {
         return Ok(Started::in_turn(std::future::ready(Answer::NotYet).boxed_local()));
     }
     client.attribute(core, client_id.as_deref());
     let mut context = Context {
-        core: Rc::clone(core),
+        core: core.clone(),
         client: Rc::clone(client),
         version: api_version,
         correlation_id,
@@ -347,37 +292,10 @@ where
     context.respond(&handle(context.clone(), request).await)
 }
 
-/// Decodes a request body. The error is an [`Answer::Close`] with the reason.
-pub fn decode<Request: thalweg_protocol::Request>(context: &Context, body: &mut Bytes) -> Result<Request, Answer> {
-    thalweg_protocol::request::decode_request(body, context.version).map_err(|error| {
-        let name = std::any::type_name::<Request>().rsplit("::").next().unwrap_or_default();
-        context.note_error(ErrorCode::InvalidRequest);
-        Answer::Close(format!("unreadable {name} of version {}: {error}", context.version))
-    })
-}
-
-/// Encodes a response in full.
-pub fn encode<Response: Encodable + HeaderVersion>(correlation_id: i32, version: i16, response: &Response) -> Answer {
-    answer_with::<Response>(version, thalweg_protocol::encode_response(correlation_id, version, response))
-}
-
-/// Like [`encode`], for small and frequent responses.
-pub fn encode_small<Response: Encodable + HeaderVersion>(
-    correlation_id: i32,
-    version: i16,
-    response: &Response,
-) -> Answer {
-    answer_with::<Response>(version, thalweg_protocol::encode_small_response(correlation_id, version, response))
-}
-
-fn answer_with<Response>(version: i16, encoded: Result<Bytes, EncodeError>) -> Answer {
-    match encoded {
-        Ok(bytes) => Answer::Send(vec![bytes]),
-        Err(error) => {
-            let name = std::any::type_name::<Response>().rsplit("::").next().unwrap_or_default();
-            Answer::Close(format!("a {name} of version {version} could not be encoded: {error}"))
-        }
-    }
+/// Whether an API is served before the node is ready: only ApiVersions, SASL and the admin API are.
+fn is_answered_early(api_key: i16) -> bool {
+    let early = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
+    api_key == admin::API_KEY || early.iter().any(|key| *key as i16 == api_key)
 }
 
 #[cfg(test)]
@@ -391,7 +309,7 @@ mod tests {
 
     #[test]
     fn all_that_kafkas_brokers_serve_is_served() {
-        let table = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../protocol/kafka/apis.tsv"));
+        let table = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../protocol/kafka/apis.tsv"));
         let ours = |api: &Api| {
             let VersionRange { min, max } = api.versions;
             format!("{}\t{:?}\t{min}\t{max}", api.key as i16, api.key)

@@ -12,6 +12,7 @@ use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use thalweg_cluster::membership::identity::{ClusterIdentity, Founder};
 use thalweg_host::{CHECKS, Finding, Host, Limits, Status};
 use thalweg_model::config::Config;
 use thalweg_storage::dirs::{LOCK_FILE, WalDirs};
@@ -19,11 +20,10 @@ use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
 pub use self::ignored::refuse_ignored_settings;
-pub(crate) use self::ignored::report_ignored_settings;
+pub use self::ignored::report_ignored_settings;
 pub use self::losses::{accept_loss, begin_run};
 use self::meta::{Life, Meta};
 pub use self::resources::report_resources;
-use crate::cluster::{ClusterIdentity, Founder};
 use crate::drives;
 
 /// The identity stored in the data directories. Holds their locks until it is dropped.
@@ -215,6 +215,17 @@ fn lock(dir: &Path) -> Result<File, String> {
 /// A random id in Kafka's form.
 pub(crate) fn new_id() -> String {
     thalweg_protocol::uuid_text(Uuid::new_v4().as_bytes())
+}
+
+/// Runs a future to completion on this thread, before the cores exist.
+///
+/// # Errors
+/// If the kernel cannot create an `io_uring`.
+pub fn run_alone<F>(future: F) -> Result<F::Output, String>
+where
+    F: Future<Output: 'static> + 'static,
+{
+    thalweg_reactor::run(future).map_err(|error| format!("cannot start a reactor: {}", explain_ring_error(&error, 1)))
 }
 
 #[cfg(test)]

@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     /// What `thalweg-bench probe` writes; its tests read the same file.
-    const EXAMPLE: &str = include_str!("../../docs/formats/probe-example.json");
+    const EXAMPLE: &str = include_str!("../../../docs/formats/probe-example.json");
 
     /// The example as if it had been measured on the device that `dir` lies on.
     fn measured_below(dir: &Path) -> String {

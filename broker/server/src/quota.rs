@@ -7,20 +7,15 @@
 //! The behaviour follows KIP-13, 124, 219, 599 and 612, and Kafka's `ClientQuotaManager`, `ClientRequestQuotaManager`,
 //! `ControllerMutationQuotaManager` and `ConnectionQuotas`.
 
-pub mod meter;
-
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
-pub use meter::Meter;
 use thalweg_model::quota::connections::ConnectionRates;
-use thalweg_model::quota::find;
-use thalweg_model::quota::find::QuotaTable;
+use thalweg_model::quota::find::{self, QuotaTable};
 use thalweg_model::quota::rate::Windows;
 use thalweg_reactor::{Signal, within};
 
-use crate::dispatch::Context;
-use crate::net::Client;
+use crate::clients::Client;
 
 /// One core's quota state.
 pub struct Quotas {
@@ -73,11 +68,4 @@ impl Quotas {
 pub struct Pause {
     pub until: Instant,
     pub generation: u64,
-}
-
-impl Context {
-    /// Stops reading from the client for `time`.
-    pub fn pause(&self, time: Duration) {
-        self.client.pause(Pause { until: Instant::now() + time, generation: self.core.clients.quotas.generation() });
-    }
 }

@@ -1,9 +1,8 @@
 //! The refusal of a request, or of one of its items.
 
+use thalweg_cluster::controller::ControllerError;
 use thalweg_model::metadata::Rejection;
 use thalweg_protocol::ErrorCode;
-
-use crate::controller::ControllerError;
 
 /// A Kafka error code and its message.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,43 +1,34 @@
-//! Takes a cut of this cluster, for a link that copies it.
+//! Takes a cut of this cluster, for a link or a backup.
 //!
 //! The transaction coordinators hold their markers back while the leaders report their offsets. No transaction is then
 //! committed in part, and every commit that another one has read from is included.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures::future::join_all;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_protocol::link::{Bounds, Cut, CutStep, CutTopic, Survey};
 
-use crate::lead::plan::is_mirrorable;
-use crate::limits::NODE_ANSWER_TIME_MAX;
-use crate::site::unless;
-use crate::{Error, Result, Selection, Site};
+use crate::cluster::{Cluster, Error, Result};
+use crate::tasks::unless;
+
+pub const NODE_ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 
 const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// # Errors
-/// When a partition has no leader, or a leader changes meanwhile.
-pub async fn take(site: &impl Site, topics: &str, groups: Option<&str>) -> Result<Cut> {
-    let (selection, image) = (Selection::parse(topics)?, site.image());
-    groups.map(Selection::parse).transpose()?;
-    let selected =
-        image.topics.keys().filter(|name| is_mirrorable(name) && selection.has(name) || name.as_ref() == topics);
-    take_of(site, &image, selected.map(ToString::to_string).collect(), groups).await.map(|(cut, _)| cut)
-}
-
-/// Like [`take`], for these topics of the image, in order. Also returns the leaders' answers.
+/// Takes a cut of these topics of the image, in order. Also returns the leaders' answers.
 ///
 /// # Errors
-/// As [`take`].
+/// When a partition has no leader, or a leader changes meanwhile.
 pub async fn take_of(
-    site: &impl Site,
+    cluster: &impl Cluster,
     image: &ClusterImage,
     names: Vec<String>,
     groups: Option<&str>,
 ) -> Result<(Cut, Survey)> {
-    let up = site.members().await.up;
+    let up = cluster.members().await.up;
     let mut read_topics: Vec<&str> = names.iter().map(String::as_str).collect();
     read_topics.extend(groups.map(|_| OFFSETS_TOPIC));
     // A hold that cannot succeed would only delay transactions.
@@ -46,8 +37,8 @@ pub async fn take_of(
             return Err(Error::Unavailable(format!("a partition of `{name}` has no leader")));
         }
     }
-    let ask_all = |step| survey_from(site, &up, step, image.topics_version);
-    let id = site.unique_id().as_u64_pair().1;
+    let ask_all = |step| survey_from(cluster, &up, step, image.topics_version);
+    let id = cluster.unique_id().as_u64_pair().1;
     let held = ask_all(CutStep::Hold { id }).await;
     let read = match Findings::of(&held).current(image, TRANSACTIONS_TOPIC) {
         Ok(_) => Ok(ask_all(CutStep::Read { topics: names.clone(), groups: groups.map(str::to_owned) }).await),
@@ -59,14 +50,14 @@ pub async fn take_of(
 }
 
 /// The answers of those of these nodes that give one in time.
-pub(crate) async fn survey(site: &impl Site, nodes: &[i32], step: CutStep) -> Survey {
-    survey_from(site, nodes, step, 0).await
+pub async fn survey(cluster: &impl Cluster, nodes: &[i32], step: CutStep) -> Survey {
+    survey_from(cluster, nodes, step, 0).await
 }
 
 /// Like [`survey`], but a node with an earlier `topics_version` counts as silent. Its drive may hang, and it then
 /// applies no change of the metadata for a long time.
-async fn survey_from(site: &impl Site, nodes: &[i32], step: CutStep, topics_version: u64) -> Survey {
-    let ask = |node: &i32| unless(site.sleep(NODE_ANSWER_TIME_MAX), site.survey_of(*node, step.clone()));
+async fn survey_from(cluster: &impl Cluster, nodes: &[i32], step: CutStep, topics_version: u64) -> Survey {
+    let ask = |node: &i32| unless(cluster.sleep(NODE_ANSWER_TIME_MAX), cluster.survey_of(*node, step.clone()));
     let mut all = Survey::default();
     for answer in join_all(nodes.iter().map(ask)).await.into_iter().flatten().flatten() {
         if answer.topics_versions.iter().all(|version| *version >= topics_version) {

@@ -11,6 +11,7 @@ use thalweg_model::security::Principal;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::ErrorCode;
 
+use crate::hooks::Hooks;
 use crate::schemas::Schemas;
 use crate::{Caller, Sockets};
 
@@ -22,6 +23,8 @@ pub trait Host: Send + Sync {
     fn image(&self) -> Arc<ClusterImage>;
 
     fn sockets(&self) -> &Sockets;
+
+    fn hooks(&self) -> &Hooks;
 
     fn cluster_id(&self) -> &str;
 

@@ -3,15 +3,22 @@
 //! A service gets a [`Broker`], and from it a Kafka client for each user that it acts for. The client's connections
 //! carry that user's principal, without a login. Access rules, quotas and the audit log treat them like any other.
 //!
-//! **Invariant:** the broker links its services, so none of them can name its types.
+//! **Invariant:** a service and the server know each other only through this crate. Calls to a service are [`hooks`].
 
 mod body_memory;
+pub mod cluster;
+pub mod cut;
+pub mod figures;
+pub mod hooks;
 mod host;
+pub mod http;
 pub mod http_client;
+mod jobs;
 pub mod jwt;
 mod listener;
 mod places;
 pub mod schemas;
+pub mod tasks;
 pub mod workers;
 
 use std::io;
@@ -30,7 +37,8 @@ use tokio::sync::{mpsc, oneshot};
 
 pub use self::body_memory::{BodyMemory, Transfer};
 pub use self::host::{Credentials, Denial, Event, Host, Login};
-pub use self::listener::{Accepted, Connected, Listener};
+pub use self::jobs::{Job, Reply};
+pub use self::listener::{Accepted, Connected, Listener, bind};
 pub use self::places::{Occupant, Patience, Place, Placed, Places, Sockets};
 
 /// The limit on opening a connection, and on each response.
@@ -62,12 +70,13 @@ pub struct Broker {
     node: i32,
     host: Arc<dyn Host>,
     openings: mpsc::Sender<Opening>,
+    jobs: mpsc::UnboundedSender<Job>,
 }
 
 impl Broker {
-    /// For the broker, which serves the openings once the node is ready.
-    pub fn new(host: Arc<dyn Host>, openings: mpsc::Sender<Opening>) -> Self {
-        Self { node: host.config().node_id.0, host, openings }
+    /// For the broker, which serves the openings and the jobs once the node is ready.
+    pub fn new(host: Arc<dyn Host>, openings: mpsc::Sender<Opening>, jobs: mpsc::UnboundedSender<Job>) -> Self {
+        Self { node: host.config().node_id.0, host, openings, jobs }
     }
 
     pub const fn node(&self) -> i32 {
@@ -76,6 +85,13 @@ impl Broker {
 
     pub fn host(&self) -> &dyn Host {
         &*self.host
+    }
+
+    /// Gives a job to the cores, and waits for its reply. Fails if the node stops first.
+    pub async fn ask_cores<T>(&self, job: impl FnOnce(Reply<T>) -> Job) -> cluster::Result<T> {
+        let (reply, replied) = oneshot::channel();
+        self.jobs.send(job(reply)).map_err(|_| cluster::Error::stopping())?;
+        replied.await.map_err(|_| cluster::Error::stopping())
     }
 
     /// A user's rights, for resources that the service guards itself.

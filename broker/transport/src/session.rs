@@ -15,7 +15,7 @@ pub(super) const PORTION_BYTES: usize = 64 << 10;
 /// The maximum number of buffers encrypted in one step.
 pub(super) const PIECES_MAX: usize = 64;
 
-pub(crate) struct Session {
+pub struct Session {
     tls: Connection,
     /// Received ciphertext. It stays encrypted until a read has space for the plaintext.
     received: BytesMut,
@@ -23,19 +23,19 @@ pub(crate) struct Session {
 
 /// The progress of a handshake.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Handshake {
+pub enum Handshake {
     UnderWay,
     Done,
 }
 
 impl Session {
     /// Creates the server side of an incoming connection.
-    pub(crate) fn accept(config: &Arc<ServerConfig>) -> io::Result<Self> {
+    pub fn accept(config: &Arc<ServerConfig>) -> io::Result<Self> {
         Ok(Self::new(ServerConnection::new(Arc::clone(config)).map_err(io::Error::other)?.into()))
     }
 
     /// Creates the client side of an outgoing connection to `host`.
-    pub(crate) fn connect(config: &Arc<ClientConfig>, host: ServerName<'static>) -> io::Result<Self> {
+    pub fn connect(config: &Arc<ClientConfig>, host: ServerName<'static>) -> io::Result<Self> {
         Ok(Self::new(ClientConnection::new(Arc::clone(config), host).map_err(io::Error::other)?.into()))
     }
 
@@ -45,12 +45,12 @@ impl Session {
     }
 
     /// The remote side's own certificate: the first of the chain that it presented.
-    pub(crate) fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
+    pub fn peer_certificate(&self) -> Option<&CertificateDer<'static>> {
         self.tls.peer_certificates()?.first()
     }
 
     /// Buffers received ciphertext for the next read or handshake step.
-    pub(crate) fn take_in(&mut self, received: BytesMut) {
+    pub fn take_in(&mut self, received: BytesMut) {
         if self.received.is_empty() {
             self.received = received;
         } else {
@@ -64,7 +64,7 @@ impl Session {
     }
 
     /// Advances the handshake as far as the received bytes allow. This can take milliseconds of CPU time.
-    pub(crate) fn shake_hands(&mut self) -> io::Result<Handshake> {
+    pub fn shake_hands(&mut self) -> io::Result<Handshake> {
         while self.tls.is_handshaking() && !self.received.is_empty() {
             self.decrypt()?;
         }
@@ -73,7 +73,7 @@ impl Session {
 
     /// Appends up to `room` decrypted bytes to `buffer` and returns their count. Returns `None` after the remote side's
     /// `close_notify`, and `Some(0)` if more ciphertext is needed.
-    pub(crate) fn read(&mut self, buffer: &mut BytesMut, room: usize) -> io::Result<Option<usize>> {
+    pub fn read(&mut self, buffer: &mut BytesMut, room: usize) -> io::Result<Option<usize>> {
         let mut read = 0;
         while read < room {
             match self.tls.reader().fill_buf() {
@@ -110,7 +110,7 @@ impl Session {
     }
 
     /// Removes up to `PORTION_BYTES` from the front of `pieces` and returns the ciphertext.
-    pub(crate) fn write(&mut self, pieces: &mut VecDeque<Bytes>) -> io::Result<Bytes> {
+    pub fn write(&mut self, pieces: &mut VecDeque<Bytes>) -> io::Result<Bytes> {
         let mut room = PORTION_BYTES;
         let mut slices = Vec::with_capacity(pieces.len().min(PIECES_MAX));
         for piece in pieces.iter().take(PIECES_MAX) {
@@ -156,7 +156,7 @@ impl Session {
     }
 
     /// Queues `close_notify`, so the remote side can distinguish a clean close from truncation.
-    pub(crate) fn say_goodbye(&mut self) {
+    pub fn say_goodbye(&mut self) {
         self.tls.send_close_notify();
     }
 }

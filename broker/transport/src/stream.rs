@@ -25,13 +25,13 @@ const RECORD_MAX_BYTES: usize = (16 << 10) + RECORD_OVERHEAD_BYTES;
 
 /// A connection on this core. Clones share the connection.
 #[derive(Clone)]
-pub(crate) enum Transport {
+pub enum Transport {
     Plain(Stream),
     Tls(Rc<Secured>),
 }
 
 /// A socket that speaks TLS.
-pub(crate) struct Secured {
+pub struct Secured {
     stream: Stream,
     /// `None` before the handshake, while another thread runs a handshake step, and after the connection has moved.
     session: RefCell<Option<Box<Session>>>,
@@ -43,11 +43,12 @@ pub(crate) struct Secured {
 
 impl Transport {
     /// Wraps a new connection, or one that moved from another core with its TLS session.
-    pub(crate) fn new(stream: Stream, is_tls: bool, session: Option<Box<Session>>) -> Self {
+    pub fn new(stream: Stream, is_tls: bool, session: Option<Box<Session>>) -> Self {
         if is_tls { Self::Tls(Rc::new(Secured::new(stream, session))) } else { Self::Plain(stream) }
     }
 
-    pub(crate) fn secured(&self) -> Option<&Rc<Secured>> {
+    #[inline]
+    pub fn secured(&self) -> Option<&Rc<Secured>> {
         match self {
             Self::Plain(_) => None,
             Self::Tls(secured) => Some(secured),
@@ -56,12 +57,7 @@ impl Transport {
 
     /// Appends up to `room` bytes to `buffer`. With `whole`, waits for all of them. A count of 0, or a short count with
     /// `whole`, means end of stream.
-    pub(crate) async fn receive(
-        &self,
-        mut buffer: BytesMut,
-        room: usize,
-        whole: bool,
-    ) -> (io::Result<usize>, BytesMut) {
+    pub async fn receive(&self, mut buffer: BytesMut, room: usize, whole: bool) -> (io::Result<usize>, BytesMut) {
         match self {
             Self::Plain(stream) => {
                 buffer.reserve(room);
@@ -76,7 +72,7 @@ impl Transport {
 
     /// Appends up to `room` bytes that have already arrived. A count of 0 means end of stream. Fails with `WouldBlock`
     /// if there are none.
-    pub(super) async fn receive_arrived(&self, buffer: &mut BytesMut, room: usize) -> io::Result<usize> {
+    pub async fn receive_arrived(&self, buffer: &mut BytesMut, room: usize) -> io::Result<usize> {
         match self {
             Self::Plain(stream) => {
                 buffer.reserve(room);
@@ -89,14 +85,16 @@ impl Transport {
     }
 
     /// The bytes that the socket is certain to deliver before `missing_bytes` can be received.
-    pub(super) fn bytes_to_come(&self, missing_bytes: usize) -> usize {
+    #[inline]
+    pub fn bytes_to_come(&self, missing_bytes: usize) -> usize {
         let Self::Tls(secured) = self else { return missing_bytes };
         let received_bytes = secured.session.borrow().as_ref().map_or(0, |session| session.received_bytes());
         // rustls may hold a decrypted record and a part of the next one.
         missing_bytes.saturating_sub(received_bytes + 2 * RECORD_MAX_BYTES)
     }
 
-    pub(super) fn socket(&self) -> &Stream {
+    #[inline]
+    pub fn socket(&self) -> &Stream {
         match self {
             Self::Plain(stream) => stream,
             Self::Tls(secured) => &secured.stream,
@@ -104,12 +102,13 @@ impl Transport {
     }
 
     /// Whether the remote side has closed its end, even if unread data remains.
-    pub(crate) fn is_hung_up(&self) -> bool {
+    #[inline]
+    pub fn is_hung_up(&self) -> bool {
         self.socket().is_hung_up()
     }
 
     /// Sends all pieces in order.
-    pub(crate) async fn send(&self, pieces: Vec<Bytes>) -> io::Result<()> {
+    pub async fn send(&self, pieces: Vec<Bytes>) -> io::Result<()> {
         match self {
             Self::Plain(stream) => stream.send(pieces).await,
             Self::Tls(secured) => secured.send(pieces).await,
@@ -118,7 +117,7 @@ impl Transport {
 
     /// Sends as much as the socket takes without waiting, and returns whether that was all. After false, the caller
     /// must offer again even if `outgoing` is used up: TLS keeps the rest of its ciphertext.
-    pub(super) async fn offer(&self, outgoing: &mut Outgoing) -> io::Result<bool> {
+    pub async fn offer(&self, outgoing: &mut Outgoing) -> io::Result<bool> {
         match self {
             Self::Plain(stream) => stream.offer(outgoing).await.map(|()| outgoing.is_sent()),
             Self::Tls(secured) => secured.offer(outgoing).await,
@@ -126,7 +125,7 @@ impl Transport {
     }
 
     /// Extracts the socket and the TLS session for a move to another core.
-    pub(crate) fn into_inner(self) -> io::Result<(TcpStream, Option<Box<Session>>)> {
+    pub fn into_inner(self) -> io::Result<(TcpStream, Option<Box<Session>>)> {
         match self {
             Self::Plain(stream) => Ok((stream.into_inner()?, None)),
             Self::Tls(secured) => {
@@ -138,7 +137,7 @@ impl Transport {
 }
 
 impl Secured {
-    pub(crate) fn new(stream: Stream, session: Option<Box<Session>>) -> Self {
+    pub fn new(stream: Stream, session: Option<Box<Session>>) -> Self {
         Self { stream, session: RefCell::new(session), sending: Cell::new(false), unsent: Cell::default() }
     }
 
@@ -150,12 +149,12 @@ impl Secured {
     }
 
     /// Performs the server side of the handshake. Returns false if the client closed without sending a byte.
-    pub(crate) async fn accept(&self, config: &Arc<ServerConfig>, turns: &Budget) -> io::Result<bool> {
+    pub async fn accept(&self, config: &Arc<ServerConfig>, turns: &Budget) -> io::Result<bool> {
         self.shake_hands(Session::accept(config)?, turns).await
     }
 
     /// Performs the client side of the handshake, with `host` as the server name.
-    pub(crate) async fn connect(
+    pub async fn connect(
         &self,
         config: &Arc<ClientConfig>,
         host: ServerName<'static>,
@@ -200,7 +199,7 @@ impl Secured {
     }
 
     /// The certificate that the remote side presented.
-    pub(crate) fn peer_certificate(&self) -> Option<CertificateDer<'static>> {
+    pub fn peer_certificate(&self) -> Option<CertificateDer<'static>> {
         self.session.borrow().as_ref()?.peer_certificate().cloned()
     }
 
@@ -300,7 +299,7 @@ impl Secured {
     }
 
     /// Sends the final TLS alert: a pending error alert or `close_notify`. Does nothing if a record is partly sent.
-    pub(crate) async fn say_goodbye(&self) {
+    pub async fn say_goodbye(&self) {
         if self.sending.get() {
             return;
         }

@@ -181,12 +181,12 @@ impl Worlds {
 }
 
 pub fn every_version() -> impl Iterator<Item = (ApiKey, i16)> {
-    let apis = thalweg_broker::dispatch::APIS.iter();
+    let apis = thalweg_server::dispatch::APIS.iter();
     apis.flat_map(|api| (api.versions.min..=api.versions.max).map(|version| (api.key, version)))
 }
 
 pub fn newest_versions() -> impl Iterator<Item = (ApiKey, i16)> {
-    thalweg_broker::dispatch::APIS.iter().map(|api| (api.key, api.versions.max))
+    thalweg_server::dispatch::APIS.iter().map(|api| (api.key, api.versions.max))
 }
 
 /// The topics of groups, transactions and share groups are made when somebody first asks for a coordinator.

@@ -16,7 +16,7 @@ const TIME_MAX: Duration = Duration::from_secs(60);
 /// Counts and lengths far beyond the bytes behind them, in both encodings and wherever a body of this API could have one.
 pub fn absurd_counts(broker: &Broker) {
     let mut exchange = Exchange::new(broker);
-    for api in thalweg_broker::dispatch::APIS {
+    for api in thalweg_server::dispatch::APIS {
         for version in [api.versions.min, api.versions.max] {
             for zeros in 0..12 {
                 for count in [&[0xff, 0xff, 0xff, 0xff, 0x0f][..], &[0x7f, 0xff, 0xff, 0xff], &[0xff; 4]] {

@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 use futures::channel::oneshot::Receiver;
-use thalweg_broker::partition::{Produced, Sent};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchBuilder, Marker};
 use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{LeaderEpoch, ProducerEpoch, ProducerId};
+use thalweg_replica::partition::{Produced, Sent};
 use thalweg_storage::io::sim::SimRandom;
 
 use super::clock::BEGIN;

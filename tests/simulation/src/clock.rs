@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use thalweg_broker::clocks::{self, ClockHost, Comparison, NodeClock};
-use thalweg_broker::replication::ReplicaHost as _;
+use thalweg_cluster::clocks::{self, ClockHost, Comparison, NodeClock};
 use thalweg_coordinator::Now;
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_protocol::{NodeId, TimestampMs};
+use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::faults::Fault;

@@ -6,20 +6,20 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures::channel::oneshot;
-use thalweg_broker::partition::PartitionRef;
-use thalweg_broker::replication::ReplicaHost as _;
-use thalweg_broker::shards::drive::ShardHost;
-use thalweg_broker::shards::{Coordinators, Hosted, PendingAppend, drive};
 use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC, Response};
-use thalweg_coordinator::share::{STATE_TOPIC as SHARE_TOPIC, ShareStateConfig, ShareStateShard};
+use thalweg_coordinator::share::{self, STATE_TOPIC as SHARE_TOPIC, ShareStateConfig, ShareStateShard};
 use thalweg_coordinator::transaction::{Marking, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard};
-use thalweg_coordinator::{Effects, Now, ReplyToken, Shard, share};
+use thalweg_coordinator::{Effects, Now, ReplyToken, Shard};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Marker;
 use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{NodeId, PartitionIndex, ProducerId};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::partition::PartitionRef;
+use thalweg_replica::replication::ReplicaHost as _;
+use thalweg_replica::shards::drive::{self, ShardHost};
+use thalweg_replica::shards::{Coordinators, Hosted, PendingAppend};
 
 use super::draw::crowd::CHECK_INTERVAL_MS;
 use super::network::Payload;

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use thalweg_broker::controller::GROUP;
-use thalweg_broker::partition::{Partition, Produced, Sent};
-use thalweg_broker::replication::{ReplicaHost as _, in_sync};
+use thalweg_cluster::controller::GROUP;
 use thalweg_model::metadata::Command;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_raft::raft_id;
+use thalweg_replica::partition::{Partition, Produced, Sent};
+use thalweg_replica::replication::{ReplicaHost as _, in_sync};
 
 use super::clock::{BEGIN, Reading};
 use super::faults::Fault;

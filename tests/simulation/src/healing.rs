@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_broker::controller::GROUP;
+use thalweg_cluster::controller::GROUP;
 use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::RaftIndex;

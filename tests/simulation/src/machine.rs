@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use thalweg_broker::controller::recovery::Lineage;
+use thalweg_cluster::controller::recovery::Lineage;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use thalweg_broker::replication::migration::{self, Action, Event, Migration, Migrator};
-use thalweg_broker::replication::{ReplicaHost as _, reconcile};
 use thalweg_model::CoreId;
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::migration::{self, Action, Event, Migration, Migrator};
+use thalweg_replica::replication::{ReplicaHost as _, reconcile};
 use thalweg_storage::log::LogRef;
 use thalweg_storage::store::Owners;
 

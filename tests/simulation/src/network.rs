@@ -4,17 +4,17 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use thalweg_broker::controller::recovery::{Lineage, MetadataHere, Subject};
-use thalweg_broker::peer::Life;
-use thalweg_broker::replication::Request;
-use thalweg_broker::replication::forgetting::{Contradiction, Runs};
-use thalweg_broker::replication::notices::LeaderNotice;
-use thalweg_broker::replication::recovery::Holding;
-use thalweg_broker::replication::slow_drives::DriveReport;
+use thalweg_cluster::controller::recovery::{Lineage, MetadataHere, Subject};
+use thalweg_cluster::peer::Life;
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::PeerMessage;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::Request;
+use thalweg_replica::replication::forgetting::{Contradiction, Runs};
+use thalweg_replica::replication::notices::LeaderNotice;
+use thalweg_replica::replication::recovery::Holding;
+use thalweg_replica::replication::slow_drives::DriveReport;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::coordinators::{MarkerFate, MarkerOrder};

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use thalweg_broker::controller::{GROUP, recovery, snapshot};
-use thalweg_broker::peer::{Life, PeerState};
-use thalweg_broker::replication::notices::LeaderNotice;
-use thalweg_broker::replication::recovery::{Holding, holding};
-use thalweg_broker::replication::{self, ReplicaHost as _, in_sync, messages, reconcile, repair};
+use thalweg_cluster::controller::{GROUP, recovery, snapshot};
+use thalweg_cluster::peer::{Life, PeerState};
 use thalweg_model::metadata::{Broker, Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, PeerMessageKind, raft_id};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::notices::LeaderNotice;
+use thalweg_replica::replication::recovery::{Holding, holding};
+use thalweg_replica::replication::{self, ReplicaHost as _, in_sync, messages, reconcile, repair};
 
 use super::clock::Reading;
 use super::faults::Fault;

@@ -13,21 +13,21 @@ use futures::channel::oneshot;
 use futures::executor::{LocalPool, LocalSpawner};
 use futures::future::{Either, select};
 use futures::task::LocalSpawnExt as _;
-use thalweg_broker::clocks::NodeClock;
-use thalweg_broker::controller::recovery::{Generations, Lineage};
-use thalweg_broker::controller::{self, Controller, GROUP};
-use thalweg_broker::partition::PartitionRef;
-use thalweg_broker::peer::{Life, Liveness};
-use thalweg_broker::replication::forgetting::Witness;
-use thalweg_broker::replication::{
-    ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair, screening,
-};
+use thalweg_cluster::clocks::NodeClock;
+use thalweg_cluster::controller::recovery::{Generations, Lineage};
+use thalweg_cluster::controller::{self, Controller, GROUP};
+use thalweg_cluster::peer::{Life, Liveness};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
 use thalweg_protocol::{KafkaOffset, NodeId, TimestampMs};
 use thalweg_raft::{GroupReady, MultiRaft, RaftConfig};
 use thalweg_raft_types::{GroupId, HardState, Limit, Term};
 use thalweg_reactor::Signal;
+use thalweg_replica::partition::PartitionRef;
+use thalweg_replica::replication::forgetting::Witness;
+use thalweg_replica::replication::{
+    ReplicaHost as _, ReplicaSet, lifecycle, members, ready, recovery, repair, screening,
+};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::{SimDisk, polls};
 use thalweg_storage::log::LogRef;

@@ -3,11 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use thalweg_broker::replication::{ReplicaHost as _, log_start};
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchView;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::{ReplicaHost as _, log_start};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogRef, aborted_transactions, read};
 

@@ -2,14 +2,14 @@
 
 use std::time::Instant;
 
-use thalweg_broker::controller::GROUP;
-use thalweg_broker::controller::recovery::Lineage;
-use thalweg_broker::replication::ReplicaHost as _;
+use thalweg_cluster::controller::GROUP;
+use thalweg_cluster::controller::recovery::Lineage;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::share::STATE_TOPIC as SHARE_TOPIC;
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::client::Client;
@@ -64,7 +64,7 @@ pub(super) struct Run {
 
 impl Run {
     pub(super) fn new(seed: u64, fault: Fault) -> Self {
-        thalweg_broker::errors::panic_on_fatal();
+        thalweg_replica::errors::panic_on_fatal();
         let (mut random, began) = (SimRandom::new(seed), Instant::now());
         let mut machines: Vec<Machine> =
             HOSTS.iter().map(|node| Machine::new(*node, seed, fault, began, &mut random)).collect();

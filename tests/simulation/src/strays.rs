@@ -1,8 +1,8 @@
 //! Observes whether reconciliation keeps the records of a lost line of the metadata.
 
-use thalweg_broker::controller::GROUP;
-use thalweg_broker::replication::lifecycle;
+use thalweg_cluster::controller::GROUP;
 use thalweg_model::metadata::{ClusterImage, Generation};
+use thalweg_replica::replication::lifecycle;
 use thalweg_storage::log::LogRef;
 
 use super::faults::Fault;

@@ -3,7 +3,6 @@
 
 use bytes::Bytes;
 use futures::channel::oneshot::Receiver;
-use thalweg_broker::partition::{Produced, Sent};
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::transaction::{Producer, Response, STATE_TOPIC, TopicPartition, TransactionVersion};
 use thalweg_model::metadata::ClusterImage;
@@ -11,6 +10,7 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::partition::{Produced, Sent};
 use thalweg_storage::io::sim::SimRandom;
 
 use super::clock::BEGIN;

@@ -65,7 +65,7 @@ fn a_bundle_describes_live_nodes_and_notes_a_dead_one() {
     assert_eq!(parse(&files["cluster/topic-settings.json"])["orders"], json!({ "retention.ms": "7654321" }));
     let profile = &files["node-1/cpu.folded"];
     let is_unwound =
-        |line: &str| line.contains(";thalweg_reactor::executor::") && line.contains(";thalweg_broker::net::");
+        |line: &str| line.contains(";thalweg_reactor::executor::") && line.contains(";thalweg_server::net::");
     assert!(profile.lines().any(|line| line.starts_with("core-0;") && is_unwound(line)), "{profile}");
     for node in [1, 2] {
         let file =

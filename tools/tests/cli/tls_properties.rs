@@ -10,7 +10,7 @@ use thalweg_testkit::{Broker, Options};
 use crate::support::{Outcome, thalweg};
 
 /// One client key in several formats, written by openssl and keytool. The password is `secret`.
-pub(crate) const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/src/security/tls/testdata");
+pub(crate) const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../broker/transport/src/tls/testdata");
 const MORE_KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/testdata");
 const BROKER_SERIAL: u64 = 7;
 

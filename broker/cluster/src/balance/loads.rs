@@ -15,7 +15,7 @@ pub struct Space {
 
 impl Space {
     /// Whether less than 10% is free. Placement then prefers other nodes.
-    pub(crate) fn is_short(&self) -> bool {
+    pub fn is_short(&self) -> bool {
         self.free_bytes < self.capacity_bytes / 10
     }
 }

@@ -3,26 +3,24 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::rc::Rc;
 
 use futures::future::ready;
-
 use thalweg_reactor::{join_all, unblock};
+use thalweg_replica::replication::ReplicaSet;
 
 use super::loads::{NodeLoad, PartitionLoad, Space};
+use crate::ClusterHost;
 use crate::controller::GROUP;
-use crate::cores::Core;
-use crate::replicas::Replicas;
 
-pub(crate) async fn measure_load(core: &Rc<Core>) -> NodeLoad {
-    let measured = core.cores().map(|id| core.on(id, |other| ready(measure_partitions(&other.replicas))));
+pub async fn measure_load(host: &impl ClusterHost) -> NodeLoad {
+    let measured = host.cores().map(|id| host.on(id, |other| ready(measure_partitions(other.replicas()))));
     let partitions = join_all(measured).await.into_iter().flatten().flatten();
-    let dirs = core.shared.config.log_dirs.clone();
+    let dirs = host.node().config.log_dirs.clone();
     NodeLoad { space: unblock(move || space(&dirs)).await, partitions: partitions.collect() }
 }
 
 /// Omits empty partitions that have received no requests.
-fn measure_partitions(replicas: &Replicas) -> Vec<PartitionLoad> {
+fn measure_partitions(replicas: &ReplicaSet) -> Vec<PartitionLoad> {
     let partitions = replicas.partitions.borrow();
     let measured = partitions.iter().filter(|(group, _)| **group != GROUP).map(|(group, partition)| {
         let partition = partition.borrow();

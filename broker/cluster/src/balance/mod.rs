@@ -6,18 +6,15 @@
 //! new partitions.
 
 mod loads;
-pub(super) mod measure;
+pub mod measure;
 mod placement;
 mod plan;
-mod report;
+pub mod report;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap};
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-pub use loads::{NodeLoad, Space};
-pub use placement::Placer;
 use thalweg_model::limits::{
     BALANCE_LEADERS_AT_ONCE_MAX, BALANCE_REST_TIME, BALANCE_STEP_INTERVAL, PEER_ANSWER_TIME_MAX,
 };
@@ -29,10 +26,13 @@ use thalweg_reactor::{Signal, join_all, within};
 
 use self::loads::Loads;
 use self::plan::{Aims, Host, Move, Placed, Situation, plan};
-use super::elections::Election;
-use super::question::{Question, Reply};
-use crate::controller::GROUP;
-use crate::cores::Core;
+use crate::ClusterHost;
+use crate::controller::{GROUP, propose};
+use crate::leadership::elections::{Election, ask_to_elect};
+use crate::leadership::leaders;
+use crate::question::{Question, Reply, ask_question};
+pub use loads::{NodeLoad, Space};
+pub use placement::Placer;
 
 /// The fixed cost of a request, in bytes. Every partition also has a base load of `IDLE_BYTES`, so idle partitions are
 /// spread by count and light traffic moves nothing.
@@ -41,7 +41,7 @@ const IDLE_BYTES: f64 = 64.0 * 1024.0;
 
 /// The balancer's state, on the first core of the controller's leader. Losing it is harmless.
 #[derive(Default)]
-pub(crate) struct Balancer {
+pub struct Balancer {
     loads: RefCell<Loads>,
     looked: Cell<Option<Instant>>,
     /// When this node first saw each node down.
@@ -50,7 +50,7 @@ pub(crate) struct Balancer {
     moved: RefCell<HashMap<(GroupId, Kind), Instant>>,
     /// An operator requested a rebalance.
     asked: Cell<bool>,
-    pub(crate) wake: Signal,
+    pub wake: Signal,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -99,192 +99,189 @@ impl Balancer {
     }
 }
 
-impl Core {
-    /// Runs on the first core: once per balance interval when idle, more often while work remains.
-    pub(crate) async fn run_balancer(self: Rc<Self>) {
-        let (mut seen, mut is_busy) = (0, false);
-        loop {
-            if is_busy {
-                thalweg_reactor::sleep(BALANCE_STEP_INTERVAL).await;
-            } else {
-                seen = within(self.config().balance.interval, self.leadership.balancer.wake.wait(seen))
-                    .await
-                    .unwrap_or(seen);
+/// Runs on the first core: once per balance interval when idle, more often while work remains.
+pub async fn run_balancer(host: impl ClusterHost) {
+    let (mut seen, mut is_busy) = (0, false);
+    loop {
+        if is_busy {
+            thalweg_reactor::sleep(BALANCE_STEP_INTERVAL).await;
+        } else {
+            seen = within(host.settings().balance.interval, host.leadership().balancer.wake.wait(seen))
+                .await
+                .unwrap_or(seen);
+        }
+        is_busy = match host.replicas().with(GROUP, |partition| (partition.leads(), partition.serves())) {
+            Some((true, true)) => balance(&host).await,
+            Some((true, false)) => true,
+            _ => {
+                host.leadership().balancer.forget();
+                false
             }
-            is_busy = match self.with_partition(GROUP, |partition| (partition.leads(), partition.serves())) {
-                Some((true, true)) => self.balance().await,
-                Some((true, false)) => true,
-                _ => {
-                    self.leadership.balancer.forget();
-                    false
-                }
-            };
+        };
+    }
+}
+
+/// Runs one step. Returns whether work remains.
+async fn balance(host: &impl ClusterHost) -> bool {
+    let settings = host.settings().balance;
+    if host.leadership().balancer.is_due(settings.interval, are_loads_known(host, &host.metadata())) {
+        look_at_loads(host).await;
+    }
+    let image = host.metadata();
+    host.leadership().balancer.note_down(image.brokers.keys().copied().filter(|node| !host.is_node_up(NodeId(*node))));
+    let situation = situation(host, &image);
+    let under_way = situation.partitions.iter().filter(|placed| placed.is_moving && !placed.is_stuck).count();
+    let leaves = |node: &i32| image.brokers.get(node).is_some_and(|broker| broker.state == NodeState::Decommissioning);
+    let is_leaving = situation.partitions.iter().any(|placed| placed.replicas.iter().any(leaves));
+    let are_known = are_loads_known(host, &image);
+    let spreads = are_known && (settings.enable || host.leadership().balancer.asked.get());
+    let moves = plan(situation, aims(host, spreads, settings.moves_max.saturating_sub(under_way)));
+    if moves.is_empty() && under_way == 0 && are_known {
+        host.leadership().balancer.asked.set(false);
+    }
+    let is_busy = under_way > 0 || is_leaving || !moves.is_empty() || host.leadership().balancer.asked.get();
+    if !moves.is_empty() {
+        carry_out_moves(host, &image, moves).await;
+    }
+    is_busy
+}
+
+/// Whether every live node has reported. A node without a report would look empty and attract replicas.
+fn are_loads_known(host: &impl ClusterHost, image: &ClusterImage) -> bool {
+    let loads = host.leadership().balancer.loads.borrow();
+    loads.are_known() && image.brokers.keys().all(|node| loads.has(*node) || !host.is_node_up(NodeId(*node)))
+}
+
+fn aims(host: &impl ClusterHost, spreads: bool, moves_max: usize) -> Aims {
+    Aims {
+        replicas: spreads,
+        // With `auto.leader.rebalance.enable=false`, leaders stay where they are.
+        leaders: spreads && host.node().config.leader_rebalance_interval.is_some(),
+        spread: f64::from(host.settings().balance.spread_percent) / 100.0,
+        moves_max,
+        leader_moves_max: BALANCE_LEADERS_AT_ONCE_MAX,
+    }
+}
+
+async fn carry_out_moves(host: &impl ClusterHost, image: &ClusterImage, moves: Vec<Move>) {
+    let commands = moves.iter().filter_map(|one| {
+        let (topic, index) = image.groups.get(&one.group)?;
+        let topic = image.topic(topic)?;
+        let Move { reason, from, to, replicas, .. } = one;
+        tracing::info!(topic = %topic.name, partition = index.0, reason = reason.name(), from, to, ?replicas, "balancing");
+        Some(Command::ReassignPartition {
+            id: topic.id,
+            partition: index.0,
+            replicas: Some(replicas.clone()),
+            // Guards against a concurrent reassignment. Older releases do not know the field.
+            assigned: (image.level >= ClusterLevel::SNAPSHOTS).then_some(topic.partition(*index)?.assigned),
+        })
+    });
+    match propose::change_all(host, commands.collect()).await {
+        Ok(_) => {
+            host.leadership().balancer.note_moved(&moves);
+            elect_preferred(host, &moves).await;
+        }
+        Err(error) => tracing::info!(%error, "cannot start the planned reassignments"),
+    }
+}
+
+/// Elects the new preferred leaders. If that fails, the periodic leader rebalance does it later.
+async fn elect_preferred(host: &impl ClusterHost, moves: &[Move]) {
+    let image = host.metadata();
+    let mut elections = BTreeMap::<NodeId, Vec<Election>>::new();
+    for Move { group, to, .. } in moves.iter().filter(|one| one.reason == MoveReason::Leader) {
+        let leader = image.partition_of_group(*group).and_then(|info| host.peers().leader_of(info).node);
+        if let Some(leader) = leader.filter(|leader| leader.0 != *to) {
+            elections.entry(leader).or_default().push(Election { group: group.0, to: *to });
         }
     }
+    join_all(elections.into_iter().map(|(leader, elections)| ask_to_elect(host, leader, elections))).await;
+}
 
-    /// Runs one step. Returns whether work remains.
-    async fn balance(self: &Rc<Self>) -> bool {
-        let settings = self.config().balance;
-        if self.leadership.balancer.is_due(settings.interval, self.are_loads_known(&self.image())) {
-            self.look_at_loads().await;
-        }
-        let image = self.image();
-        self.leadership.balancer.note_down(image.brokers.keys().copied().filter(|node| !self.is_up(NodeId(*node))));
-        let situation = self.situation(&image);
-        let under_way = situation.partitions.iter().filter(|placed| placed.is_moving && !placed.is_stuck).count();
-        let leaves =
-            |node: &i32| image.brokers.get(node).is_some_and(|broker| broker.state == NodeState::Decommissioning);
-        let is_leaving = situation.partitions.iter().any(|placed| placed.replicas.iter().any(leaves));
-        let are_known = self.are_loads_known(&image);
-        let spreads = are_known && (settings.enable || self.leadership.balancer.asked.get());
-        let moves = plan(situation, self.aims(spreads, settings.moves_max.saturating_sub(under_way)));
-        if moves.is_empty() && under_way == 0 && are_known {
-            self.leadership.balancer.asked.set(false);
-        }
-        let is_busy = under_way > 0 || is_leaving || !moves.is_empty() || self.leadership.balancer.asked.get();
-        if !moves.is_empty() {
-            self.carry_out_moves(&image, moves).await;
-        }
-        is_busy
-    }
+/// Collects every node's load, and sends each node the disk space of the others.
+async fn look_at_loads(host: &impl ClusterHost) {
+    host.leadership().balancer.looked.set(Some(Instant::now()));
+    let spaces = host.leadership().balancer.loads.borrow().spaces();
+    host.node().note_spaces(&spaces);
+    let me = host.node().config.node_id;
+    let others = leaders::other_nodes(host).into_iter().filter(|node| host.is_node_up(*node));
+    let asked = others.map(|node| {
+        let question = Question::Load(spaces.clone());
+        async move { (node, ask_question(host, node, question, PEER_ANSWER_TIME_MAX).await) }
+    });
+    let (answers, mine) = futures::join!(join_all(asked), measure::measure_load(host));
+    let mut reports = vec![(me.0, mine)];
+    reports.extend(answers.into_iter().filter_map(|(node, answer)| match answer {
+        Ok(Reply::Load(load)) => Some((node.0, load)),
+        _ => None,
+    }));
+    host.leadership().balancer.loads.borrow_mut().note(reports, Instant::now());
+}
 
-    /// Whether every live node has reported. A node without a report would look empty and attract replicas.
-    fn are_loads_known(&self, image: &ClusterImage) -> bool {
-        let loads = self.leadership.balancer.loads.borrow();
-        loads.are_known() && image.brokers.keys().all(|node| loads.has(*node) || !self.is_up(NodeId(*node)))
-    }
+fn cores_of(host: &impl ClusterHost, node: NodeId) -> usize {
+    let is_me = node == host.node().config.node_id;
+    if is_me { host.node().cores } else { host.peers().life(node).map_or(1, |life| life.cores) }
+}
 
-    fn aims(&self, spreads: bool, moves_max: usize) -> Aims {
-        Aims {
-            replicas: spreads,
-            // With `auto.leader.rebalance.enable=false`, leaders stay where they are.
-            leaders: spreads && self.shared.config.leader_rebalance_interval.is_some(),
-            spread: f64::from(self.config().balance.spread_percent) / 100.0,
-            moves_max,
-            leader_moves_max: BALANCE_LEADERS_AT_ONCE_MAX,
-        }
-    }
+/// Whether to rebuild a node's replicas elsewhere. A node in maintenance is expected to return.
+fn is_gone(host: &impl ClusterHost, broker: &Broker) -> bool {
+    let settings = host.settings().balance;
+    let is_wanted = settings.enable || host.leadership().balancer.asked.get();
+    is_wanted
+        && broker.state == NodeState::Active
+        && host.leadership().balancer.is_down_for(broker.node_id, settings.down_max)
+}
 
-    async fn carry_out_moves(self: &Rc<Self>, image: &ClusterImage, moves: Vec<Move>) {
-        let commands = moves.iter().filter_map(|one| {
-            let (topic, index) = image.groups.get(&one.group)?;
-            let topic = image.topic(topic)?;
-            let Move { reason, from, to, replicas, .. } = one;
-            tracing::info!(topic = %topic.name, partition = index.0, reason = reason.name(), from, to, ?replicas, "balancing");
-            Some(Command::ReassignPartition {
-                id: topic.id,
-                partition: index.0,
-                replicas: Some(replicas.clone()),
-                // Guards against a concurrent reassignment. Older releases do not know the field.
-                assigned: (image.level >= ClusterLevel::SNAPSHOTS).then_some(topic.partition(*index)?.assigned),
-            })
-        });
-        match self.change_all(commands.collect()).await {
-            Ok(_) => {
-                self.leadership.balancer.note_moved(&moves);
-                self.elect_preferred(&moves).await;
-            }
-            Err(error) => tracing::info!(%error, "cannot start the planned reassignments"),
-        }
-    }
+fn situation(host: &impl ClusterHost, image: &ClusterImage) -> Situation {
+    let loads = host.leadership().balancer.loads.borrow();
+    let nodes = image.brokers.values().map(|broker| {
+        let Space { capacity_bytes, free_bytes } = loads.space(broker.node_id);
+        let is_up = host.is_node_up(NodeId(broker.node_id));
+        let member = Host {
+            rack: broker.rack.clone(),
+            state: broker.state,
+            is_up,
+            is_gone: is_gone(host, broker),
+            cores: cores_of(host, NodeId(broker.node_id)),
+            capacity_bytes,
+            free_bytes,
+        };
+        (broker.node_id, member)
+    });
+    let partitions =
+        image.topics.values().enumerate().flat_map(|(at, topic)| topic.partitions.iter().map(move |it| (at, it)));
+    let nodes: BTreeMap<i32, Host> = nodes.collect();
+    let placed = partitions.map(|(topic, info)| {
+        // A reassignment to a node that is gone needs a new target.
+        let arrives = info.adding.iter().all(|node| nodes.get(node).is_none_or(|member| !member.is_gone));
+        let placed = describe_placed(host, &loads, topic, info);
+        Placed { is_moving: placed.is_moving && arrives, ..placed }
+    });
+    Situation { partitions: placed.collect(), nodes }
+}
 
-    /// Elects the new preferred leaders. If that fails, the periodic leader rebalance does it later.
-    async fn elect_preferred(self: &Rc<Self>, moves: &[Move]) {
-        let image = self.image();
-        let mut elections = BTreeMap::<NodeId, Vec<Election>>::new();
-        for Move { group, to, .. } in moves.iter().filter(|one| one.reason == MoveReason::Leader) {
-            let leader = image.partition_of_group(*group).and_then(|info| self.peers.leader_of(info).node);
-            if let Some(leader) = leader.filter(|leader| leader.0 != *to) {
-                elections.entry(leader).or_default().push(Election { group: group.0, to: *to });
-            }
-        }
-        join_all(elections.into_iter().map(|(leader, elections)| self.ask_to_elect(leader, elections))).await;
-    }
-
-    /// Collects every node's load, and sends each node the disk space of the others.
-    async fn look_at_loads(self: &Rc<Self>) {
-        self.leadership.balancer.looked.set(Some(Instant::now()));
-        let spaces = self.leadership.balancer.loads.borrow().spaces();
-        self.shared.note_spaces(&spaces);
-        let me = self.shared.config.node_id;
-        let others = self.other_nodes().into_iter().filter(|node| self.is_up(*node));
-        let asked = others.map(|node| {
-            let question = Question::Load(spaces.clone());
-            async move { (node, self.ask_question(node, question, PEER_ANSWER_TIME_MAX).await) }
-        });
-        let (answers, mine) = futures::join!(join_all(asked), measure::measure_load(self));
-        let mut reports = vec![(me.0, mine)];
-        reports.extend(answers.into_iter().filter_map(|(node, answer)| match answer {
-            Ok(Reply::Load(load)) => Some((node.0, load)),
-            _ => None,
-        }));
-        self.leadership.balancer.loads.borrow_mut().note(reports, Instant::now());
-    }
-
-    fn cores_of(&self, node: NodeId) -> usize {
-        let is_me = node == self.shared.config.node_id;
-        if is_me { self.shared.cores } else { self.peers.life(node).map_or(1, |life| life.cores) }
-    }
-
-    /// Whether to rebuild a node's replicas elsewhere. A node in maintenance is expected to return.
-    fn is_gone(&self, broker: &Broker) -> bool {
-        let settings = self.config().balance;
-        let is_wanted = settings.enable || self.leadership.balancer.asked.get();
-        is_wanted
-            && broker.state == NodeState::Active
-            && self.leadership.balancer.is_down_for(broker.node_id, settings.down_max)
-    }
-
-    fn situation(&self, image: &ClusterImage) -> Situation {
-        let loads = self.leadership.balancer.loads.borrow();
-        let nodes = image.brokers.values().map(|broker| {
-            let Space { capacity_bytes, free_bytes } = loads.space(broker.node_id);
-            let is_up = self.is_up(NodeId(broker.node_id));
-            let host = Host {
-                rack: broker.rack.clone(),
-                state: broker.state,
-                is_up,
-                is_gone: self.is_gone(broker),
-                cores: self.cores_of(NodeId(broker.node_id)),
-                capacity_bytes,
-                free_bytes,
-            };
-            (broker.node_id, host)
-        });
-        let partitions =
-            image.topics.values().enumerate().flat_map(|(at, topic)| topic.partitions.iter().map(move |it| (at, it)));
-        let nodes: BTreeMap<i32, Host> = nodes.collect();
-        let placed = partitions.map(|(topic, info)| {
-            // A reassignment to a node that is gone needs a new target.
-            let arrives = info.adding.iter().all(|node| nodes.get(node).is_none_or(|host| !host.is_gone));
-            let placed = self.placed(&loads, topic, info);
-            Placed { is_moving: placed.is_moving && arrives, ..placed }
-        });
-        Situation { partitions: placed.collect(), nodes }
-    }
-
-    fn placed(&self, loads: &Loads, topic: usize, info: &PartitionInfo) -> Placed {
-        let (size_bytes, rate) = loads.of(info.group);
-        #[expect(
-            clippy::cast_possible_truncation,
-            clippy::cast_sign_loss,
-            reason = "a sum of positive numbers, to compare"
-        )]
-        let work = (rate.bytes + rate.requests * REQUEST_BYTES + IDLE_BYTES) as u64;
-        Placed {
-            group: info.group,
-            topic,
-            replicas: info.target(),
-            adding: info.adding.clone(),
-            is_moving: info.is_reassigning(),
-            is_stuck: self.peers.leader_of(info).node.is_none(),
-            // A recovered partition returns to its former nodes first.
-            replicas_rest: info.is_pinned
-                || !info.kept_of.is_empty()
-                || self.leadership.balancer.is_pausing(info.group, Kind::Replicas),
-            leader_rests: info.is_pinned || self.leadership.balancer.is_pausing(info.group, Kind::Leader),
-            size_bytes,
-            work,
-        }
+fn describe_placed(host: &impl ClusterHost, loads: &Loads, topic: usize, info: &PartitionInfo) -> Placed {
+    let (size_bytes, rate) = loads.of(info.group);
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a sum of positive numbers, to compare"
+    )]
+    let work = (rate.bytes + rate.requests * REQUEST_BYTES + IDLE_BYTES) as u64;
+    Placed {
+        group: info.group,
+        topic,
+        replicas: info.target(),
+        adding: info.adding.clone(),
+        is_moving: info.is_reassigning(),
+        is_stuck: host.peers().leader_of(info).node.is_none(),
+        // A recovered partition returns to its former nodes first.
+        replicas_rest: info.is_pinned
+            || !info.kept_of.is_empty()
+            || host.leadership().balancer.is_pausing(info.group, Kind::Replicas),
+        leader_rests: info.is_pinned || host.leadership().balancer.is_pausing(info.group, Kind::Leader),
+        size_bytes,
+        work,
     }
 }

@@ -10,7 +10,7 @@ use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::NodeState;
 
-use crate::cores::Core;
+use crate::ClusterHost;
 
 /// Places a sequence of topics, accounting for its earlier placements.
 pub struct Placer {
@@ -35,15 +35,15 @@ struct Count {
 }
 
 impl Placer {
-    pub fn new(core: &Core, image: &ClusterImage) -> Self {
-        let spaces = core.shared.spaces();
-        let slow_nodes = core.shared.drives.unfit_nodes(core.shared.config.node_id);
+    pub fn new(host: &impl ClusterHost, image: &ClusterImage) -> Self {
+        let spaces = host.node().spaces();
+        let slow_nodes = host.slow_nodes();
         let stays = image.brokers.values().filter(|broker| broker.state != NodeState::Decommissioning);
         let candidates = stays.map(|broker| {
             let is_short = broker.is_full || spaces.get(&broker.node_id).is_some_and(super::Space::is_short);
             let node = NodeId(broker.node_id);
             let reasons = [
-                core.peers.is_down(node),
+                host.peers().is_down(node),
                 slow_nodes.contains(&node),
                 broker.state == NodeState::Maintenance,
                 is_short,

@@ -21,11 +21,13 @@ impl NodeClock {
         Self { started, verdict: ArcSwap::default() }
     }
 
-    pub(crate) fn now(&self) -> Now {
+    #[inline]
+    pub fn now(&self) -> Now {
         self.judge(Instant::now(), host_date())
     }
 
-    pub(crate) fn date(&self) -> TimestampMs {
+    #[inline]
+    pub fn date(&self) -> TimestampMs {
         self.now().date
     }
 
@@ -72,7 +74,7 @@ impl NodeClock {
 }
 
 /// The host's wall clock, which may be wrong.
-pub(crate) fn host_date() -> TimestampMs {
+pub fn host_date() -> TimestampMs {
     TimestampMs(milliseconds(UNIX_EPOCH.elapsed().unwrap_or_default()))
 }
 

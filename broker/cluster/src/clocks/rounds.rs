@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_reactor::join_all;
+use thalweg_replica::replication::ReplicaHost;
 
 use super::{Answer, Comparison, NodeClock};
-use crate::replication::ReplicaHost;
 
 /// The pause between two rounds.
 pub const ROUND_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,8 +3,8 @@
 //! It runs on the first core, with group 0. Other cores reach it through the mesh.
 
 pub mod log;
-mod propose;
-mod publish;
+pub mod propose;
+pub mod publish;
 mod quorum;
 pub mod recovery;
 pub mod secrets;
@@ -16,15 +16,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::channel::oneshot;
-pub use propose::ControllerError;
-pub use quorum::{QuorumMember, QuorumState};
 use thalweg_model::metadata::{ClusterImage, Command, KnownLevels, Outcome, Rejection};
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 use thalweg_reactor::Signal;
-use told::changes_in;
 
-use crate::cluster::levels;
+use crate::membership::levels;
+pub use propose::ControllerError;
+pub use quorum::{QuorumMember, QuorumState};
 
 /// The controller's Raft group.
 pub const GROUP: GroupId = GroupId::CONTROLLER;
@@ -89,7 +88,9 @@ impl Controller {
         for entry in committed.iter().filter(|entry| entry.kind == EntryKind::Batch) {
             if let Err(error) = self.apply_batch(Some((entry.index, entry.term)), &entry.data) {
                 let index = entry.index;
-                crate::errors::fatal(&format!("cannot apply committed entry {index} of the controller's log: {error}"));
+                thalweg_replica::errors::fatal(&format!(
+                    "cannot apply committed entry {index} of the controller's log: {error}"
+                ));
             }
         }
     }
@@ -144,7 +145,7 @@ impl Controller {
     }
 
     /// Waits until the image has this version.
-    pub(crate) async fn await_version(&self, version: u64) {
+    pub async fn await_version(&self, version: u64) {
         let mut seen = self.changed.count();
         while self.image.borrow().version < version {
             seen = self.changed.wait(seen).await;

@@ -1,7 +1,6 @@
 //! Proposes metadata changes from any core of any node, forwarding them to the controller's leader if needed. A change
 //! completes once it is committed and every local core has applied it.
 
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use futures::channel::oneshot;
@@ -11,10 +10,10 @@ use thalweg_model::metadata::{ClusterImage, Command, Outcome, Rejection};
 use thalweg_protocol::TimestampMs;
 use thalweg_raft::ProposeError;
 use thalweg_reactor::within;
+use thalweg_replica::partition::{AppendError, Host, Partition};
 
 use super::{Applied, Controller, GROUP, log, recovery, secrets};
-use crate::cores::{Core, Stopping};
-use crate::partition::{AppendError, Host, Partition};
+use crate::{ClusterHost, Stopping, question};
 
 /// Why a change failed or has an unknown outcome.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -33,107 +32,100 @@ pub enum ControllerError {
     Stopping(#[from] Stopping),
 }
 
-impl Core {
-    /// Proposes `command` and waits until all local cores have applied it.
-    pub async fn change(self: &Rc<Self>, command: Command) -> Result<Outcome, ControllerError> {
-        let mut outcomes = self.change_all(vec![command]).await?;
-        outcomes.pop().ok_or(ControllerError::NotController)?.map_err(ControllerError::from)
-    }
+/// Proposes `command` and waits until all local cores have applied it.
+pub async fn change(host: &impl ClusterHost, command: Command) -> Result<Outcome, ControllerError> {
+    let mut outcomes = change_all(host, vec![command]).await?;
+    outcomes.pop().ok_or(ControllerError::NotController)?.map_err(ControllerError::from)
+}
 
-    /// Like [`Self::change`], for several commands that are written together. The outcomes are in command order.
-    pub async fn change_all(self: &Rc<Self>, commands: Vec<Command>) -> Result<Vec<Applied>, ControllerError> {
-        let (outcomes, version) = self.command(commands).await?;
-        let settled = self.settle(version);
-        within(METADATA_SETTLE_TIME_MAX, settled)
-            .await
-            .ok_or(ControllerError::TimedOut(METADATA_SETTLE_TIME_MAX))??;
-        Ok(outcomes)
-    }
+/// Like [`change`], for several commands that are written together. The outcomes are in command order.
+pub async fn change_all(host: &impl ClusterHost, commands: Vec<Command>) -> Result<Vec<Applied>, ControllerError> {
+    let (outcomes, version) = commit_commands(host, commands).await?;
+    let settled = host.settle(version);
+    within(METADATA_SETTLE_TIME_MAX, settled).await.ok_or(ControllerError::TimedOut(METADATA_SETTLE_TIME_MAX))??;
+    Ok(outcomes)
+}
 
-    /// Runs a check on this node's image, which may lack the latest changes. A refusal counts only once the image is
-    /// current, or if the controller cannot be reached.
-    pub async fn check_current<T, E>(
-        self: &Rc<Self>,
-        mut check: impl FnMut(&ClusterImage) -> Result<T, E>,
-    ) -> Result<T, E> {
-        let first = check(&self.image());
-        if first.is_err() && self.change(Command::nothing()).await.is_ok() { check(&self.image()) } else { first }
-    }
+/// Runs a check on this node's image, which may lack the latest changes. A refusal counts only once the image is
+/// current, or if the controller cannot be reached.
+pub async fn check_current<T, E>(
+    host: &impl ClusterHost,
+    mut check: impl FnMut(&ClusterImage) -> Result<T, E>,
+) -> Result<T, E> {
+    let first = check(&host.metadata());
+    if first.is_err() && change(host, Command::nothing()).await.is_ok() { check(&host.metadata()) } else { first }
+}
 
-    /// Applies commands on the controller's leader. Also returns the image version that includes them, which this node
-    /// may not have reached yet.
-    pub(crate) async fn command(
-        self: &Rc<Self>,
-        commands: Vec<Command>,
-    ) -> Result<(Vec<Applied>, u64), ControllerError> {
-        self.on(CoreId::FIRST, move |core| async move { core.propose_or_forward(commands).await }).await?
-    }
+/// Applies commands on the controller's leader. Also returns the image version that includes them, which this node
+/// may not have reached yet.
+pub async fn commit_commands(
+    host: &impl ClusterHost,
+    commands: Vec<Command>,
+) -> Result<(Vec<Applied>, u64), ControllerError> {
+    host.on(CoreId::FIRST, move |host| async move { propose_or_forward(&host, commands).await }).await?
+}
 
-    /// Runs on the controller's core. Retries while there is no leader or the response is lost, like Kafka's
-    /// `NodeToControllerChannelManager`. A command may therefore be applied twice.
-    async fn propose_or_forward(
-        self: Rc<Self>,
-        commands: Vec<Command>,
-    ) -> Result<(Vec<Applied>, u64), ControllerError> {
-        let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
-        let mut may_be_applied = false;
-        let generation = self.shared.generations.own();
-        loop {
-            let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
-            let proposed = match leader {
-                Some(node) if node == self.shared.config.node_id => {
-                    Rc::clone(&self).propose_commands(commands.clone()).await
-                }
-                Some(node) => self.forward_commands(node, commands.clone()).await,
-                None => Err(ControllerError::NotController),
-            };
-            match proposed {
-                Ok((outcomes, version)) if may_be_applied => {
-                    let repeated =
-                        commands.iter().zip(outcomes).map(|(command, outcome)| command.when_repeated(outcome));
-                    return Ok((repeated.collect(), version));
-                }
-                Err(ControllerError::Unheard) => may_be_applied = true,
-                Err(ControllerError::NotController) => {}
-                other => return other,
+/// Runs on the controller's core. Retries while there is no leader or the response is lost, like Kafka's
+/// `NodeToControllerChannelManager`. A command may therefore be applied twice.
+async fn propose_or_forward(
+    host: &impl ClusterHost,
+    commands: Vec<Command>,
+) -> Result<(Vec<Applied>, u64), ControllerError> {
+    let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
+    let mut may_be_applied = false;
+    let generation = host.generations().own();
+    loop {
+        let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
+        let proposed = match leader {
+            Some(node) if node == host.node().config.node_id => propose_commands(host, commands.clone()).await,
+            Some(node) => question::forward_commands(host, node, commands.clone()).await,
+            None => Err(ControllerError::NotController),
+        };
+        match proposed {
+            Ok((outcomes, version)) if may_be_applied => {
+                let repeated = commands.iter().zip(outcomes).map(|(command, outcome)| command.when_repeated(outcome));
+                return Ok((repeated.collect(), version));
             }
-            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
-            // The commands were derived from metadata that a recovery may have lost.
-            let is_outdated = self.shared.generations.own() != generation;
-            if is_outdated || Instant::now() >= until || self.shared.is_stopping() {
-                return Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController });
-            }
+            Err(ControllerError::Unheard) => may_be_applied = true,
+            Err(ControllerError::NotController) => {}
+            other => return other,
+        }
+        thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+        // The commands were derived from metadata that a recovery may have lost.
+        let is_outdated = host.generations().own() != generation;
+        if is_outdated || Instant::now() >= until || host.is_stopping() {
+            return Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController });
         }
     }
+}
 
-    /// On the controller's core: proposes and waits for the outcomes.
-    pub(crate) async fn propose_commands(
-        self: Rc<Self>,
-        mut commands: Vec<Command>,
-    ) -> Result<(Vec<Applied>, u64), ControllerError> {
-        secrets::prepare(&self, &mut commands).await;
-        let controller = self.controller.as_ref().filter(|_| recovery::may_propose(&self, &commands));
-        let controller = controller.ok_or(ControllerError::NotController)?;
-        secrets::encrypt(&controller.image.borrow(), &self.shared.config.secret_keys, &mut commands)?;
-        let absences = controller.image.borrow().absences(&commands, |node| self.is_up(node));
-        absences.iter().try_for_each(|absence| self.propose_command(absence).map(drop))?;
-        let mut waiting = Vec::with_capacity(commands.len());
-        for command in &commands {
-            waiting.push(self.propose_command(command)?);
-        }
-        let mut outcomes = Vec::with_capacity(waiting.len());
-        for outcome in waiting {
-            outcomes.push(outcome.await.map_err(|_| ControllerError::Unheard)?);
-        }
-        let version = controller.image.borrow().version;
-        Ok((outcomes, version))
+/// On the controller's core: proposes and waits for the outcomes.
+pub async fn propose_commands(
+    host: &impl ClusterHost,
+    mut commands: Vec<Command>,
+) -> Result<(Vec<Applied>, u64), ControllerError> {
+    secrets::prepare(host, &mut commands).await;
+    let controller = host.metadata_controller().filter(|_| recovery::may_propose(host, &commands));
+    let controller = controller.ok_or(ControllerError::NotController)?;
+    secrets::encrypt(&controller.image.borrow(), &host.node().config.secret_keys, &mut commands)?;
+    let absences = controller.image.borrow().absences(&commands, |node| host.is_node_up(node));
+    absences.iter().try_for_each(|absence| propose_command(host, absence).map(drop))?;
+    let mut waiting = Vec::with_capacity(commands.len());
+    for command in &commands {
+        waiting.push(propose_command(host, command)?);
     }
+    let mut outcomes = Vec::with_capacity(waiting.len());
+    for outcome in waiting {
+        outcomes.push(outcome.await.map_err(|_| ControllerError::Unheard)?);
+    }
+    let version = controller.image.borrow().version;
+    Ok((outcomes, version))
+}
 
-    fn propose_command(&self, command: &Command) -> Result<oneshot::Receiver<Applied>, ControllerError> {
-        let controller = self.controller.as_ref().ok_or(ControllerError::NotController)?;
-        let partition = self.partition(GROUP).ok_or(ControllerError::NotController)?;
-        controller.propose(self, &mut partition.borrow_mut(), command, self.wall_clock())
-    }
+fn propose_command(host: &impl ClusterHost, command: &Command) -> Result<oneshot::Receiver<Applied>, ControllerError> {
+    let controller = host.metadata_controller().ok_or(ControllerError::NotController)?;
+    let partition = host.replicas().get(GROUP).ok_or(ControllerError::NotController)?;
+    controller.propose(host, &mut partition.borrow_mut(), command, host.timestamp())
 }
 
 impl Controller {

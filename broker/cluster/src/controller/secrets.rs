@@ -3,7 +3,6 @@
 //! The cluster adopts a key only when every node has it first in its file. So a key is added or replaced with one
 //! rolling restart, and no node meets a secret that it cannot read.
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,11 +13,12 @@ use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
 use thalweg_model::security::secrets::SecretKeys;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::{join_all, sleep};
+use thalweg_transport::tls::read_file;
 
 use super::{Controller, ControllerError, GROUP};
-use crate::cluster::question::{Question, Reply};
-use crate::cores::Core;
-use crate::security::tls::read_file;
+use crate::ClusterHost;
+use crate::controller::propose;
+use crate::question::{Question, Reply, ask_question};
 
 const SETTING: &str = "thalweg.secrets.key.file";
 const FILE_MAX_BYTES: u64 = 4096;
@@ -35,9 +35,9 @@ pub fn load_keys(config: &Config) -> Result<Arc<SecretKeys>, String> {
 }
 
 /// Lets a key that has just reached all nodes protect these commands already.
-pub(super) async fn prepare(core: &Rc<Core>, commands: &mut [Command]) {
+pub(super) async fn prepare(host: &impl ClusterHost, commands: &mut [Command]) {
     if commands.iter_mut().any(|command| !command.secrets_mut().is_empty()) {
-        adopt_key(core).await;
+        adopt_key(host).await;
     }
 }
 
@@ -58,17 +58,17 @@ pub(super) fn encrypt(
 }
 
 /// Runs on the first core. It encrypts the secrets that are older than the cluster's key, or came from a backup.
-pub(crate) async fn run_encryption(core: Rc<Core>) {
-    let (Some(controller), keys) = (&core.controller, &core.shared.config.secret_keys) else { return };
+pub async fn run_encryption(host: impl ClusterHost) {
+    let (Some(controller), keys) = (host.metadata_controller(), &host.node().config.secret_keys) else { return };
     let mut finished = ClusterImage::default();
     while keys.first().is_some() {
         sleep(LOOK_INTERVAL).await;
-        adopt_key(&core).await;
+        adopt_key(&host).await;
         let image = controller.image();
         let is_same = image.secrets_key == finished.secrets_key
             && image.security.scram.ptr_eq(&finished.security.scram)
             && image.broker_configs.ptr_eq(&finished.broker_configs);
-        if !is_same && leads(&core) && encrypt_stored(&core, controller).await.is_ok() {
+        if !is_same && leads(&host) && encrypt_stored(&host, controller).await.is_ok() {
             finished = ClusterImage::clone(&image);
         }
     }
@@ -76,17 +76,18 @@ pub(crate) async fn run_encryption(core: Rc<Core>) {
 
 /// A command that repeats a secret must not undo a change of it. So it is proposed only while no other is in flight,
 /// without a pause after the look at the image.
-async fn encrypt_stored(core: &Rc<Core>, controller: &Controller) -> Result<(), ControllerError> {
+async fn encrypt_stored(host: &impl ClusterHost, controller: &Controller) -> Result<(), ControllerError> {
     loop {
         let image = controller.image();
-        let keys = &core.shared.config.secret_keys;
+        let keys = &host.node().config.secret_keys;
         let mut commands: Vec<_> = image.secrets_to_encrypt(keys).take(STEP_MAX).collect();
         if commands.is_empty() || image.secrets_key.is_none() {
             return Ok(());
         }
-        let log = core.partition(GROUP).filter(|_| controller.has_applied_all(core)).ok_or(ControllerError::Unheard)?;
+        let log =
+            host.replicas().get(GROUP).filter(|_| controller.has_applied_all(host)).ok_or(ControllerError::Unheard)?;
         encrypt(&image, keys, &mut commands)?;
-        let propose = |command| controller.propose(&**core, &mut log.borrow_mut(), command, core.wall_clock());
+        let propose = |command| controller.propose(host, &mut log.borrow_mut(), command, host.timestamp());
         let outcomes = commands.iter().map(propose).collect::<Result<Vec<_>, _>>()?;
         join_all(outcomes).await.into_iter().try_for_each(|it| it.map(drop)).map_err(|_| ControllerError::Unheard)?;
         tracing::info!(secrets = commands.len(), key = image.secrets_key, "encrypted stored secrets");
@@ -94,32 +95,34 @@ async fn encrypt_stored(core: &Rc<Core>, controller: &Controller) -> Result<(), 
 }
 
 impl Controller {
-    fn has_applied_all(&self, core: &Rc<Core>) -> bool {
-        let end = core.store.log(GROUP).map(|log| log.borrow().next_offset());
-        end.is_some() && end == self.applied.get() && super::recovery::may_propose(core, &[])
+    fn has_applied_all(&self, host: &impl ClusterHost) -> bool {
+        let end = host.store().log(GROUP).map(|log| log.borrow().next_offset());
+        end.is_some() && end == self.applied.get() && super::recovery::may_propose(host, &[])
     }
 }
 
-fn leads(core: &Core) -> bool {
-    core.with_partition(GROUP, |partition| partition.serves()) == Some(true)
+fn leads(host: &impl ClusterHost) -> bool {
+    host.replicas().with(GROUP, |partition| partition.serves()) == Some(true)
 }
 
-async fn adopt_key(core: &Rc<Core>) {
-    let (Some(controller), Some(key)) = (&core.controller, core.shared.config.secret_keys.first()) else { return };
+async fn adopt_key(host: &impl ClusterHost) {
+    let (Some(controller), Some(key)) = (host.metadata_controller(), host.node().config.secret_keys.first()) else {
+        return;
+    };
     let image = controller.image();
-    if image.secrets_key.as_ref() == Some(&key.id) || image.level < ClusterLevel::INCARNATIONS || !leads(core) {
+    if image.secrets_key.as_ref() == Some(&key.id) || image.level < ClusterLevel::INCARNATIONS || !leads(host) {
         return;
     }
-    let others = image.brokers.keys().copied().map(NodeId).filter(|node| *node != core.shared.config.node_id);
+    let others = image.brokers.keys().copied().map(NodeId).filter(|node| *node != host.node().config.node_id);
     let ask = async |node| {
-        core.is_up(node) && {
-            let reply = core.ask_question(node, Question::SecretsKey, PEER_ANSWER_TIME_MAX).await;
+        host.is_node_up(node) && {
+            let reply = ask_question(host, node, Question::SecretsKey, PEER_ANSWER_TIME_MAX).await;
             matches!(reply, Ok(Reply::SecretsKey(Some(id))) if id == key.id)
         }
     };
     if join_all(others.map(ask)).await.into_iter().all(|agrees| agrees) {
         let command = Command::SetSecretsKey { id: key.id.clone() };
-        if Rc::clone(core).propose_commands(vec![command]).boxed_local().await.is_ok() {
+        if propose::propose_commands(host, vec![command]).boxed_local().await.is_ok() {
             tracing::info!(key = key.id, "all nodes have the key, so it encrypts the metadata's secrets");
         }
     }

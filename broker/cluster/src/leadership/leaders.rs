@@ -1,8 +1,7 @@
-//! Sends and receives [leader notices](crate::replication::notices). A returning node gets one for each partition.
+//! Sends and receives [leader notices](thalweg_replica::replication::notices). A returning node gets one for each partition.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 use std::time::Instant;
 
 use thalweg_model::limits::{
@@ -12,10 +11,10 @@ use thalweg_model::metadata::{PartitionInfo, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, join_all};
+use thalweg_replica::replication::notices::LeaderNotice;
 
-use super::question::{Question, Reply};
-use crate::cores::Core;
-use crate::replication::notices::LeaderNotice;
+use crate::ClusterHost;
+use crate::question::{Question, Reply, ask_question};
 
 /// One core's unsent notices, by destination node.
 #[derive(Default)]
@@ -44,103 +43,98 @@ impl LeaderNews {
     }
 }
 
-impl Core {
-    /// Queues a notice for every peer after this core's replica became leader or its followers changed.
-    pub(crate) fn leader_changed(&self, group: GroupId) {
-        for node in self.other_nodes() {
-            self.leadership.news.add(node, [group]);
+/// Queues a notice for every peer after this core's replica became leader or its followers changed.
+pub fn leader_changed(host: &impl ClusterHost, group: GroupId) {
+    for node in other_nodes(host) {
+        host.leadership().news.add(node, [group]);
+    }
+}
+
+/// Queues notices of all partitions that this core leads, for a node that came up.
+pub fn tell_all_leaders(host: &impl ClusterHost, node: NodeId) {
+    let partitions = host.replicas().partitions.borrow();
+    let led = partitions.iter().filter(|(_, partition)| partition.borrow().leads()).map(|(group, _)| *group);
+    host.leadership().news.add(node, led.filter(|group| *group != crate::controller::GROUP));
+}
+
+/// Waits briefly until this node knows the leaders of all partitions.
+pub async fn await_known_leaders(host: &impl ClusterHost) {
+    await_partitions(host, |_| true, |info| info.leadership.leader().node.is_some()).await;
+}
+
+/// Waits briefly until the selected topics have leaders, with all live replicas in sync.
+pub async fn await_in_sync(host: &impl ClusterHost, wanted: impl Fn(&Topic) -> bool) {
+    let is_ready = |info: &PartitionInfo| {
+        let in_sync = info.leadership.in_sync(&info.replicas);
+        let is_awaited = |node: &i32| !in_sync.contains(node) && host.is_node_up(NodeId(*node));
+        info.leadership.leader().node.is_some() && !info.replicas.iter().any(is_awaited)
+    };
+    await_partitions(host, wanted, is_ready).await;
+}
+
+async fn await_partitions(
+    host: &impl ClusterHost,
+    wanted: impl Fn(&Topic) -> bool,
+    is_ready: impl Fn(&PartitionInfo) -> bool,
+) {
+    let known = || {
+        let image = host.metadata();
+        image.topics.values().filter(|topic| wanted(topic)).flat_map(|topic| &topic.partitions).all(&is_ready)
+    };
+    let until = Instant::now() + LEADERS_KNOWN_TIME_MAX;
+    while !known() && Instant::now() < until && !host.is_stopping() {
+        thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL).await;
+    }
+}
+
+/// The other registered nodes that have a peer listener.
+pub fn other_nodes(host: &impl ClusterHost) -> Vec<NodeId> {
+    let me = host.node().config.node_id;
+    let image = host.metadata();
+    let others = image.brokers.values().filter(|broker| broker.rpc.is_some()).map(|broker| NodeId(broker.node_id));
+    others.filter(|node| *node != me).collect()
+}
+
+/// Sends the queued notices, after a short delay to batch them.
+pub async fn run_leader_news(host: impl ClusterHost) {
+    let mut seen = 0;
+    loop {
+        seen = host.leadership().news.raised.wait(seen).await;
+        thalweg_reactor::sleep(LEADER_NEWS_INTERVAL).await;
+        let told = host.leadership().news.take().into_iter().map(|(node, groups)| {
+            let host = host.clone();
+            async move { tell_leaders(&host, node, groups).await }
+        });
+        join_all(told).await;
+    }
+}
+
+async fn tell_leaders(host: &impl ClusterHost, node: NodeId, groups: Vec<GroupId>) {
+    let notices: Vec<LeaderNotice> = groups.iter().filter_map(|group| LeaderNotice::of(host, *group)).collect();
+    if notices.is_empty() {
+        return;
+    }
+    match ask_question(host, node, Question::Leaders(notices), PEER_ANSWER_TIME_MAX).await {
+        Ok(Reply::Unknown(unknown)) if unknown.is_empty() => {}
+        // The peer's image does not have these groups yet.
+        Ok(Reply::Unknown(unknown)) => host.leadership().news.add(node, unknown.into_iter().map(GroupId)),
+        // The notices may be lost, and nothing else resends them to a live node. It could miss its own return to
+        // the ISR.
+        Err(_) if host.is_node_up(node) => {
+            thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL * 10).await;
+            host.leadership().news.add(node, groups);
         }
+        // The node receives all notices when it is reachable again.
+        Ok(_) | Err(_) => {}
     }
+}
 
-    /// Queues notices of all partitions that this core leads, for a node that came up.
-    pub(crate) fn tell_all_leaders(&self, node: NodeId) {
-        let partitions = self.replicas.partitions.borrow();
-        let led = partitions.iter().filter(|(_, partition)| partition.borrow().leads()).map(|(group, _)| *group);
-        self.leadership.news.add(node, led.filter(|group| *group != crate::controller::GROUP));
+/// Applies a peer's notices. Returns the groups whose notices this node's image cannot take yet.
+pub fn learn_leaders(host: &impl ClusterHost, notices: &[LeaderNotice]) -> Vec<u64> {
+    for notice in notices.iter().filter(|notice| notice.concerns_replica()) {
+        let notice = notice.clone();
+        host.tell(host.owner(notice.group()), move |host| notice.update_replica(&host));
     }
-
-    /// Forgets a restarted node's leaderships until it reports them again. It may have lost those replicas.
-    pub(crate) fn forget_leader(&self, node: NodeId) {
-        for info in self.image().topics.values().flat_map(|topic| &topic.partitions) {
-            info.leadership.lose(node);
-        }
-    }
-
-    /// Waits briefly until this node knows the leaders of all partitions.
-    pub(crate) async fn await_known_leaders(&self) {
-        self.await_partitions(|_| true, |info| info.leadership.leader().node.is_some()).await;
-    }
-
-    /// Waits briefly until the selected topics have leaders, with all live replicas in sync.
-    pub(crate) async fn await_in_sync(&self, wanted: impl Fn(&Topic) -> bool) {
-        let is_ready = |info: &PartitionInfo| {
-            let in_sync = info.leadership.in_sync(&info.replicas);
-            let is_awaited = |node: &i32| !in_sync.contains(node) && self.is_up(NodeId(*node));
-            info.leadership.leader().node.is_some() && !info.replicas.iter().any(is_awaited)
-        };
-        self.await_partitions(wanted, is_ready).await;
-    }
-
-    async fn await_partitions(&self, wanted: impl Fn(&Topic) -> bool, is_ready: impl Fn(&PartitionInfo) -> bool) {
-        let known = || {
-            let image = self.image();
-            image.topics.values().filter(|topic| wanted(topic)).flat_map(|topic| &topic.partitions).all(&is_ready)
-        };
-        let until = Instant::now() + LEADERS_KNOWN_TIME_MAX;
-        while !known() && Instant::now() < until && !self.shared.is_stopping() {
-            thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL).await;
-        }
-    }
-
-    /// The other registered nodes that have a peer listener.
-    pub(crate) fn other_nodes(&self) -> Vec<NodeId> {
-        let me = self.shared.config.node_id;
-        let image = self.image();
-        let others = image.brokers.values().filter(|broker| broker.rpc.is_some()).map(|broker| NodeId(broker.node_id));
-        others.filter(|node| *node != me).collect()
-    }
-
-    /// Sends the queued notices, after a short delay to batch them.
-    pub(crate) async fn run_leader_news(self: Rc<Self>) {
-        let mut seen = 0;
-        loop {
-            seen = self.leadership.news.raised.wait(seen).await;
-            thalweg_reactor::sleep(LEADER_NEWS_INTERVAL).await;
-            let told = self.leadership.news.take().into_iter().map(|(node, groups)| {
-                let core = Rc::clone(&self);
-                async move { core.tell_leaders(node, groups).await }
-            });
-            join_all(told).await;
-        }
-    }
-
-    async fn tell_leaders(self: Rc<Self>, node: NodeId, groups: Vec<GroupId>) {
-        let notices: Vec<LeaderNotice> = groups.iter().filter_map(|group| LeaderNotice::of(&self, *group)).collect();
-        if notices.is_empty() {
-            return;
-        }
-        match self.ask_question(node, Question::Leaders(notices), PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Unknown(unknown)) if unknown.is_empty() => {}
-            // The peer's image does not have these groups yet.
-            Ok(Reply::Unknown(unknown)) => self.leadership.news.add(node, unknown.into_iter().map(GroupId)),
-            // The notices may be lost, and nothing else resends them to a live node. It could miss its own return to
-            // the ISR.
-            Err(_) if self.is_up(node) => {
-                thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL * 10).await;
-                self.leadership.news.add(node, groups);
-            }
-            // The node receives all notices when it is reachable again.
-            Ok(_) | Err(_) => {}
-        }
-    }
-
-    /// Applies a peer's notices. Returns the groups whose notices this node's image cannot take yet.
-    pub(crate) fn learn_leaders(self: &Rc<Self>, notices: &[LeaderNotice]) -> Vec<u64> {
-        for notice in notices.iter().filter(|notice| notice.concerns_replica()) {
-            let notice = notice.clone();
-            self.tell(self.owner(notice.group()), move |core| notice.update_replica(&core));
-        }
-        let image = self.image();
-        notices.iter().filter(|notice| !notice.update_view(&image)).map(|notice| notice.group).collect()
-    }
+    let image = host.metadata();
+    notices.iter().filter(|notice| !notice.update_view(&image)).map(|notice| notice.group).collect()
 }

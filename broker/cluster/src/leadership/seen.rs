@@ -9,26 +9,27 @@ use thalweg_protocol::NodeId;
 use crate::peer::Peers;
 
 /// A partition's replicas, as reported to clients.
-pub(crate) struct Seen {
-    pub(crate) leader: Leader,
-    pub(crate) in_sync: Vec<i32>,
+pub struct Seen {
+    pub leader: Leader,
+    pub in_sync: Vec<i32>,
     /// Replicas whose node is down or has lost their data directory.
-    pub(crate) offline: Vec<i32>,
+    pub offline: Vec<i32>,
 }
 
 impl Peers {
     /// Whether to hide this broker from clients, like a fenced broker in Kafka. False while its state is unknown.
-    pub(crate) fn is_fenced(&self, broker: &Broker) -> bool {
+    pub fn is_fenced(&self, broker: &Broker) -> bool {
         self.is_down(NodeId(broker.node_id))
     }
 
     /// The known leader, unless its node is down.
-    pub(crate) fn leader_of(&self, info: &PartitionInfo) -> Leader {
+    #[inline]
+    pub fn leader_of(&self, info: &PartitionInfo) -> Leader {
         let leader = info.leadership.leader();
         Leader { node: leader.node.filter(|node| !self.is_down(*node)), ..leader }
     }
 
-    pub(crate) fn seen(&self, image: &ClusterImage, info: &PartitionInfo) -> Seen {
+    pub fn seen(&self, image: &ClusterImage, info: &PartitionInfo) -> Seen {
         let is_down = |replica: &i32| self.is_down(NodeId(*replica));
         let told = info.leadership.in_sync(&info.replicas);
         let in_sync: Vec<i32> = told.iter().copied().filter(|replica| !is_down(replica)).collect();

@@ -2,17 +2,17 @@
 
 use thalweg_reactor::Signal;
 
-use super::LeaderNews;
-use super::balance::Balancer;
+use crate::balance::Balancer;
+use crate::leadership::leaders::LeaderNews;
 
 /// The inputs of the background tasks in `leaders`, `balance`, `maintenance` and `elections`.
 #[derive(Default)]
-pub(crate) struct LeadershipWork {
+pub struct LeadershipWork {
     /// Changes of this core's leaders that other nodes have not received yet.
     pub(crate) news: LeaderNews,
-    pub(crate) balancer: Balancer,
+    pub balancer: Balancer,
     /// Raised when this core gains a leader, or a node's state changes.
-    pub(crate) relief: Signal,
+    pub relief: Signal,
     /// Raised when a preferred replica may be able to lead again.
-    pub(crate) preferred: Signal,
+    pub preferred: Signal,
 }

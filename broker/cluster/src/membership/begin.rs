@@ -1,7 +1,6 @@
 //! A node's first start: polls the bootstrap servers until its cluster is known, then persists the result.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::time::Duration;
 
 use thalweg_model::config::listeners::HostPort;
@@ -9,13 +8,13 @@ use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::join_all;
+use thalweg_replica::errors::fatal;
+use uuid::Uuid;
 
-use super::forming::{Decision, Hello, decide};
-use super::identity::ClusterIdentity;
-use super::question::{Joining, Question, Reply};
-use crate::cores::{Core, Shared};
-use crate::errors::fatal;
-use crate::preflight;
+use crate::membership::forming::{Decision, Hello, decide};
+use crate::membership::identity::ClusterIdentity;
+use crate::question::{Joining, Question, Reply, ask_question_at};
+use crate::{ClusterHost, LocalNode};
 
 /// The interval between polls of the bootstrap servers.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
@@ -23,9 +22,9 @@ const ASK_INTERVAL: Duration = Duration::from_millis(200);
 /// The reason for waiting is logged once per this many rounds.
 const ROUNDS_BETWEEN_LINES: usize = 50;
 
-impl Shared {
+impl LocalNode {
     /// This node's response to [`Question::Hello`].
-    pub(crate) fn hello(&self) -> Hello {
+    pub fn hello(&self) -> Hello {
         let mut bootstrap: Vec<String> = self.config.bootstrap_servers.iter().map(ToString::to_string).collect();
         bootstrap.sort();
         bootstrap.dedup();
@@ -39,108 +38,106 @@ impl Shared {
     }
 }
 
-impl Core {
-    /// On the first core: returns once this node belongs to a cluster.
-    pub(crate) async fn begin_cluster(self: &Rc<Self>) {
-        if self.shared.cluster.get().is_some() {
-            return;
+/// On the first core: returns once this node belongs to a cluster.
+pub async fn begin_cluster(host: &impl ClusterHost) {
+    if host.node().cluster.get().is_some() {
+        return;
+    }
+    let mut round = 0_usize;
+    while !host.is_stopping() {
+        let waiting = match look_for_cluster(host).await {
+            Ok(cluster) => return settle_in(host, cluster),
+            Err(waiting) => format!("not in a cluster yet: {waiting}"),
+        };
+        if round.is_multiple_of(ROUNDS_BETWEEN_LINES) {
+            tracing::info!("{waiting}");
         }
-        let mut round = 0_usize;
-        while !self.shared.is_stopping() {
-            let waiting = match self.look_for_cluster().await {
-                Ok(cluster) => return self.settle_in(cluster),
-                Err(waiting) => format!("not in a cluster yet: {waiting}"),
+        host.note_waiting(&waiting);
+        round += 1;
+        thalweg_reactor::sleep(ASK_INTERVAL).await;
+    }
+}
+
+/// Updates the peer addresses. A registered address overrides a founder's original one.
+pub fn refresh_directory(host: &impl ClusterHost) {
+    let mut addresses = BTreeMap::new();
+    if let Some(cluster) = host.node().cluster.get() {
+        addresses.extend(cluster.founders.iter().map(|one| (NodeId(one.node_id), one.address.clone())));
+    }
+    if let Some(controller) = host.metadata_controller() {
+        let image = controller.image();
+        let registered = image.brokers.values().filter_map(|one| Some((NodeId(one.node_id), one.rpc.clone()?)));
+        addresses.extend(registered);
+    }
+    addresses.retain(|_, address| !address.is_empty());
+    host.node().directory.set(addresses);
+}
+
+/// Polls once. The error is the reason to keep waiting.
+async fn look_for_cluster(host: &impl ClusterHost) -> Result<ClusterIdentity, String> {
+    let me = host.node().hello();
+    let servers: Vec<HostPort> = host.node().config.bootstrap_servers.clone();
+    let asked = join_all(servers.into_iter().map(|server| {
+        let host = host.clone();
+        async move {
+            let address = server.to_string();
+            let answer = if address == host.node().hello().address {
+                Some(host.node().hello())
+            } else {
+                ask_hello(&host, server).await
             };
-            if round.is_multiple_of(ROUNDS_BETWEEN_LINES) {
-                tracing::info!("{waiting}");
-            }
-            self.shared.status.set(&waiting);
-            round += 1;
-            thalweg_reactor::sleep(ASK_INTERVAL).await;
+            (address, answer)
         }
+    }));
+    let answers: BTreeMap<String, Option<Hello>> = asked.await.into_iter().collect();
+    match decide(&me, &answers) {
+        Decision::Wait(why) => Err(why),
+        Decision::Refuse(why) => fatal(&format!("this node cannot join the cluster: {why}")),
+        Decision::Found(_) if host.node().was_in.is_some() => {
+            Err("this node lost the cluster's metadata with a drive, and none of controller.quorum.bootstrap.servers has it".to_owned())
+        }
+        Decision::Found(founders) => {
+            let id = thalweg_protocol::uuid_text(Uuid::new_v4().as_bytes());
+            tracing::info!(cluster = id, nodes = ?founders.iter().map(|it| it.node_id).collect::<Vec<_>>(), "founding a cluster");
+            Ok(ClusterIdentity::founded(id, founders))
+        }
+        Decision::Sit(cluster) => Ok(cluster),
+        Decision::Join { via, .. } => ask_to_join(host, &me, &via).await,
     }
+}
 
-    /// Updates the peer addresses. A registered address overrides a founder's original one.
-    pub(crate) fn refresh_directory(&self) {
-        let mut addresses = BTreeMap::new();
-        if let Some(cluster) = self.shared.cluster.get() {
-            addresses.extend(cluster.founders.iter().map(|one| (NodeId(one.node_id), one.address.clone())));
-        }
-        if let Some(controller) = &self.controller {
-            let image = controller.image();
-            let registered = image.brokers.values().filter_map(|one| Some((NodeId(one.node_id), one.rpc.clone()?)));
-            addresses.extend(registered);
-        }
-        addresses.retain(|_, address| !address.is_empty());
-        self.shared.directory.set(addresses);
+/// Drops errors: the peer layer logs those that need an operator.
+pub(crate) async fn ask_hello(host: &impl ClusterHost, server: HostPort) -> Option<Hello> {
+    match ask_question_at(host, server, Question::Hello, PEER_ANSWER_TIME_MAX).await {
+        Ok(Reply::Hello(hello)) => Some(hello),
+        _ => None,
     }
+}
 
-    /// Polls once. The error is the reason to keep waiting.
-    async fn look_for_cluster(self: &Rc<Self>) -> Result<ClusterIdentity, String> {
-        let me = self.shared.hello();
-        let servers: Vec<HostPort> = self.shared.config.bootstrap_servers.clone();
-        let asked = join_all(servers.into_iter().map(|server| {
-            let core = Rc::clone(self);
-            async move {
-                let address = server.to_string();
-                let answer = if address == core.shared.hello().address {
-                    Some(core.shared.hello())
-                } else {
-                    core.ask_hello(server).await
-                };
-                (address, answer)
-            }
-        }));
-        let answers: BTreeMap<String, Option<Hello>> = asked.await.into_iter().collect();
-        match decide(&me, &answers) {
-            Decision::Wait(why) => Err(why),
-            Decision::Refuse(why) => fatal(&format!("this node cannot join the cluster: {why}")),
-            Decision::Found(_) if self.shared.was_in.is_some() => {
-                Err("this node lost the cluster's metadata with a drive, and none of controller.quorum.bootstrap.servers has it".to_owned())
-            }
-            Decision::Found(founders) => {
-                let id = preflight::new_id();
-                tracing::info!(cluster = id, nodes = ?founders.iter().map(|it| it.node_id).collect::<Vec<_>>(), "founding a cluster");
-                Ok(ClusterIdentity::founded(id, founders))
-            }
-            Decision::Sit(cluster) => Ok(cluster),
-            Decision::Join { via, .. } => self.ask_to_join(&me, &via).await,
-        }
+async fn ask_to_join(host: &impl ClusterHost, me: &Hello, via: &str) -> Result<ClusterIdentity, String> {
+    let server = HostPort::parse(via).map_err(|why| format!("{via}: {why}"))?;
+    let joining = Joining::of(me, Generation::default());
+    match ask_question_at(host, server, Question::Join(joining), PEER_ANSWER_TIME_MAX).await {
+        Ok(Reply::Joined(cluster)) => Ok(cluster),
+        Ok(Reply::Refused(why)) => Err(format!("{via} refused the join request: {why}")),
+        Ok(_) => Err(format!("{via} knows no controller to handle the join request")),
+        Err(error) => Err(format!("{via}: {error}")),
     }
+}
 
-    /// Drops errors: the peer layer logs those that need an operator.
-    pub(super) async fn ask_hello(self: &Rc<Self>, server: HostPort) -> Option<Hello> {
-        match self.ask_question_at(server, Question::Hello, PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Hello(hello)) => Some(hello),
-            _ => None,
-        }
+/// Makes the cluster identity durable before other nodes can see it.
+fn settle_in(host: &impl ClusterHost, cluster: ClusterIdentity) {
+    if let Some(before) = host.node().was_in.as_ref().filter(|before| **before != cluster.id) {
+        let other = &cluster.id;
+        fatal(&format!(
+            "this node has replicas of cluster {before}, and controller.quorum.bootstrap.servers belong to {other}"
+        ));
     }
-
-    async fn ask_to_join(self: &Rc<Self>, me: &Hello, via: &str) -> Result<ClusterIdentity, String> {
-        let server = HostPort::parse(via).map_err(|why| format!("{via}: {why}"))?;
-        let joining = Joining::of(me, Generation::default());
-        match self.ask_question_at(server, Question::Join(joining), PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Joined(cluster)) => Ok(cluster),
-            Ok(Reply::Refused(why)) => Err(format!("{via} refused the join request: {why}")),
-            Ok(_) => Err(format!("{via} knows no controller to handle the join request")),
-            Err(error) => Err(format!("{via}: {error}")),
-        }
+    if let Err(error) = host.record_cluster(&cluster) {
+        fatal(&error);
     }
-
-    /// Makes the cluster identity durable before other nodes can see it.
-    fn settle_in(&self, cluster: ClusterIdentity) {
-        if let Some(before) = self.shared.was_in.as_ref().filter(|before| **before != cluster.id) {
-            let other = &cluster.id;
-            fatal(&format!(
-                "this node has replicas of cluster {before}, and controller.quorum.bootstrap.servers belong to {other}"
-            ));
-        }
-        if let Err(error) = preflight::record_cluster(&self.shared.config, &cluster) {
-            fatal(&error);
-        }
-        tracing::info!(cluster = cluster.id, joined = cluster.joined_at > 0, "this node is in a cluster");
-        self.shared.generations.adopt(cluster.lineage());
-        // Cannot fail: this is the only writer, and `begin_cluster` returns early if it is set.
-        let _ = self.shared.cluster.set(cluster);
-    }
+    tracing::info!(cluster = cluster.id, joined = cluster.joined_at > 0, "this node is in a cluster");
+    host.generations().adopt(cluster.lineage());
+    // Cannot fail: this is the only writer, and `begin_cluster` returns early if it is set.
+    let _ = host.node().cluster.set(cluster);
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::identity::{ClusterIdentity, Founder};
+use crate::membership::identity::{ClusterIdentity, Founder};
 
 /// A node's description of itself. It is requested by address, because node ids are not known yet.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -3,105 +3,101 @@
 //! A node that lost its data may have been a voter, and has forgotten its votes and log. The leader first removes it
 //! from the group, then adds it as a learner that reads the whole log.
 
-use std::rc::Rc;
-
 use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, PEER_ANSWER_TIME_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{Member, MemberChange, MembershipChange, ProposeError, raft_id};
 use thalweg_raft_types::RaftIndex;
 use thalweg_reactor::within;
+use thalweg_replica::replication::ready::propose_members;
 
-use super::identity::ClusterIdentity;
-use super::question::{Joining, Question, Reply};
-use crate::audit::Entry;
+use crate::ClusterHost;
 use crate::controller::{GROUP, recovery};
-use crate::cores::Core;
-use crate::replication::ready::propose_members;
+use crate::membership::identity::ClusterIdentity;
+use crate::membership::owed_votes;
+use crate::question::{Joining, Question, Reply, ask_question};
 
-impl Core {
-    /// Handles a join request on the first core, or forwards it to the controller's leader.
-    pub(super) async fn take_in(self: Rc<Self>, joining: Joining) -> Reply {
-        let Some(cluster) = self.shared.identity() else { return Reply::NotController };
-        if self.shared.generations.is_outlived() || cluster.generation < joining.generation {
-            return Reply::NotController;
-        }
-        // The recovery is about to remove all former members, this one included.
-        if recovery::is_recovering(&self) {
-            return Reply::NotController;
-        }
-        let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
-        match leader {
-            Some(node) if node == self.shared.config.node_id => {
-                if let Some(other) = self.who_listens_at(&joining) {
-                    let Joining { node_id, address, .. } = joining;
-                    return Reply::Refused(format!(
-                        "{address} is the address of node {other}: check thalweg.rpc.listener of node {node_id}"
-                    ));
-                }
-                self.owe_vote(NodeId(joining.node_id)).await;
-                let taken = within(PEER_ANSWER_TIME_MAX, self.add_learner(NodeId(joining.node_id))).await;
-                if matches!(taken, Some(Ok(_))) {
-                    self.audit(Entry::node("node.join", joining.node_id).with("address", &joining.address));
-                }
-                match taken {
-                    Some(Ok(index)) => Reply::Joined(ClusterIdentity { joined_at: index.0, ..cluster }),
-                    Some(Err(ProposeError::NotLeader { .. })) | None => Reply::NotController,
-                    Some(Err(error)) => Reply::Refused(error.to_string()),
-                }
-            }
-            Some(node) => {
-                let asked = self.ask_question(node, Question::Join(joining), PEER_ANSWER_TIME_MAX).await;
-                asked.unwrap_or(Reply::NotController)
-            }
-            None => Reply::NotController,
-        }
+/// Handles a join request on the first core, or forwards it to the controller's leader.
+pub async fn take_in(host: &impl ClusterHost, joining: Joining) -> Reply {
+    let Some(cluster) = host.node().identity() else { return Reply::NotController };
+    if host.generations().is_outlived() || cluster.generation < joining.generation {
+        return Reply::NotController;
     }
-
-    /// Another live node with the joining node's address. Down nodes are ignored, because they may have been replaced.
-    fn who_listens_at(&self, joining: &Joining) -> Option<i32> {
-        let image = self.image();
-        let mut others = image.brokers.values().filter(|broker| broker.node_id != joining.node_id);
-        let there =
-            others.find(|broker| broker.rpc.as_ref() == Some(&joining.address) && self.is_up(NodeId(broker.node_id)));
-        there.map(|broker| broker.node_id)
+    // The recovery is about to remove all former members, this one included.
+    if recovery::is_recovering(host) {
+        return Reply::NotController;
     }
-
-    /// Returns the index of the entry that adds the node.
-    async fn add_learner(&self, node: NodeId) -> Result<RaftIndex, ProposeError> {
-        let id = raft_id(node);
-        let members = || self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
-        if members().voters.contains(&id) || members().learners.contains(&id) {
-            self.change_members(id, Member::Remove).await?;
+    let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
+    match leader {
+        Some(node) if node == host.node().config.node_id => {
+            if let Some(other) = who_listens_at(host, &joining) {
+                let Joining { node_id, address, .. } = joining;
+                return Reply::Refused(format!(
+                    "{address} is the address of node {other}: check thalweg.rpc.listener of node {node_id}"
+                ));
+            }
+            owed_votes::owe_vote(host, NodeId(joining.node_id)).await;
+            let taken = within(PEER_ANSWER_TIME_MAX, add_learner(host, NodeId(joining.node_id))).await;
+            if matches!(taken, Some(Ok(_))) {
+                host.note_joined(&joining);
+            }
+            match taken {
+                Some(Ok(index)) => Reply::Joined(ClusterIdentity { joined_at: index.0, ..cluster }),
+                Some(Err(ProposeError::NotLeader { .. })) | None => Reply::NotController,
+                Some(Err(error)) => Reply::Refused(error.to_string()),
+            }
         }
-        let index = self.change_members(id, Member::Learner).await?;
-        tracing::info!(node = node.0, %index, "a node joins the cluster");
-        Ok(index)
+        Some(node) => {
+            let asked = ask_question(host, node, Question::Join(joining), PEER_ANSWER_TIME_MAX).await;
+            asked.unwrap_or(Reply::NotController)
+        }
+        None => Reply::NotController,
     }
+}
 
-    /// Proposes one membership change in the controller's group and waits until it is applied.
-    pub(crate) async fn change_members(&self, id: u64, to: Member) -> Result<RaftIndex, ProposeError> {
-        let change = MembershipChange { changes: vec![MemberChange { id, to }] };
-        let index = loop {
-            let proposed = propose_members(&mut self.replicas.raft.borrow_mut(), &self.store, GROUP, &change);
-            match proposed {
-                Ok(index) => break index,
-                // Raft allows one change at a time. Wait for the pending one.
-                Err(ProposeError::ChangePending(_)) => thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await,
-                Err(error) => return Err(error),
-            }
-        };
-        self.replicas.turn.raise();
-        let mut seen = self.replicas.progress.count();
-        loop {
-            let status = self.replicas.raft.borrow().status(GROUP);
-            let status = status.ok_or(ProposeError::UnknownGroup(GROUP))?;
-            if status.leader != Some(raft_id(self.shared.config.node_id)) {
-                return Err(ProposeError::NotLeader { leader: status.leader, term: status.term });
-            }
-            if status.applied >= index {
-                return Ok(index);
-            }
-            seen = self.replicas.progress.wait(seen).await;
+/// Another live node with the joining node's address. Down nodes are ignored, because they may have been replaced.
+fn who_listens_at(host: &impl ClusterHost, joining: &Joining) -> Option<i32> {
+    let image = host.metadata();
+    let mut others = image.brokers.values().filter(|broker| broker.node_id != joining.node_id);
+    let there =
+        others.find(|broker| broker.rpc.as_ref() == Some(&joining.address) && host.is_node_up(NodeId(broker.node_id)));
+    there.map(|broker| broker.node_id)
+}
+
+/// Returns the index of the entry that adds the node.
+async fn add_learner(host: &impl ClusterHost, node: NodeId) -> Result<RaftIndex, ProposeError> {
+    let id = raft_id(node);
+    let members = || host.replicas().raft.borrow().membership(GROUP).unwrap_or_default();
+    if members().voters.contains(&id) || members().learners.contains(&id) {
+        change_members(host, id, Member::Remove).await?;
+    }
+    let index = change_members(host, id, Member::Learner).await?;
+    tracing::info!(node = node.0, %index, "a node joins the cluster");
+    Ok(index)
+}
+
+/// Proposes one membership change in the controller's group and waits until it is applied.
+pub(crate) async fn change_members(host: &impl ClusterHost, id: u64, to: Member) -> Result<RaftIndex, ProposeError> {
+    let change = MembershipChange { changes: vec![MemberChange { id, to }] };
+    let index = loop {
+        let proposed = propose_members(&mut host.replicas().raft.borrow_mut(), host.store(), GROUP, &change);
+        match proposed {
+            Ok(index) => break index,
+            // Raft allows one change at a time. Wait for the pending one.
+            Err(ProposeError::ChangePending(_)) => thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await,
+            Err(error) => return Err(error),
         }
+    };
+    host.replicas().turn.raise();
+    let mut seen = host.replicas().progress.count();
+    loop {
+        let status = host.replicas().raft.borrow().status(GROUP);
+        let status = status.ok_or(ProposeError::UnknownGroup(GROUP))?;
+        if status.leader != Some(raft_id(host.node().config.node_id)) {
+            return Err(ProposeError::NotLeader { leader: status.leader, term: status.term });
+        }
+        if status.applied >= index {
+            return Ok(index);
+        }
+        seen = host.replicas().progress.wait(seen).await;
     }
 }

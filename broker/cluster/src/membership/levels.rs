@@ -4,7 +4,6 @@
 //! level with a command. A node that is down delays this, because it may return with its old release.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -12,21 +11,21 @@ use thalweg_model::metadata::{ClusterLevel, Command, KnownLevels, features};
 use thalweg_protocol::NodeId;
 use thalweg_raft::node_id;
 
-use crate::controller::GROUP;
-use crate::cores::{Core, Shared};
+use crate::controller::{GROUP, propose};
+use crate::{ClusterHost, LocalNode};
 
 /// How often the controller's leader checks whether it can raise the level.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The levels that this process supports.
 #[cfg(not(debug_assertions))]
-pub(crate) const fn known_levels() -> KnownLevels {
+pub const fn known_levels() -> KnownLevels {
     KnownLevels::OURS
 }
 
 /// The levels that this process supports. Tests override them (`oldest-newest`) to imitate another release.
 #[cfg(debug_assertions)]
-pub(crate) fn known_levels() -> KnownLevels {
+pub fn known_levels() -> KnownLevels {
     const OTHER_LEVELS: &str = "THALWEG_TEST_LEVELS";
 
     let other = std::env::var(OTHER_LEVELS).ok().and_then(|text| KnownLevels::parse(&text));
@@ -49,9 +48,9 @@ pub(crate) fn misfit(node: i32, known: KnownLevels, level: ClusterLevel) -> Opti
     })
 }
 
-impl Shared {
+impl LocalNode {
     /// The cluster level in this node's metadata.
-    pub(crate) fn level(&self) -> ClusterLevel {
+    pub fn level(&self) -> ClusterLevel {
         ClusterLevel(self.cluster_level.load(Ordering::Relaxed))
     }
 
@@ -62,45 +61,43 @@ impl Shared {
     }
 }
 
-impl Core {
-    /// Runs on the first core until the cluster reaches the highest level that this node supports.
-    pub(crate) async fn run_levels(self: Rc<Self>) {
-        while self.image().level < self.shared.known_levels.newest {
-            if let Some(level) = self.level_to_raise()
-                && let Err(error) = Rc::clone(&self).propose_commands(self.commands_to_raise(level)).await
-            {
-                tracing::debug!(%error, "the cluster's level was not raised");
-            }
-            thalweg_reactor::sleep(LOOK_INTERVAL).await;
+/// Runs on the first core until the cluster reaches the highest level that this node supports.
+pub async fn run_levels(host: impl ClusterHost) {
+    while host.metadata().level < host.node().known_levels.newest {
+        if let Some(level) = level_to_raise(&host)
+            && let Err(error) = propose::propose_commands(&host, commands_to_raise(&host, level)).await
+        {
+            tracing::debug!(%error, "the cluster's level was not raised");
         }
+        thalweg_reactor::sleep(LOOK_INTERVAL).await;
     }
+}
 
-    fn commands_to_raise(&self, level: ClusterLevel) -> Vec<Command> {
-        let mut commands = vec![Command::RaiseLevel { level }];
-        // In an existing cluster, only operators raise feature levels.
-        if self.image().level == ClusterLevel::FIRST {
-            commands.push(Command::SetFeatures { levels: features::of_new_cluster() });
-        }
-        commands
+fn commands_to_raise(host: &impl ClusterHost, level: ClusterLevel) -> Vec<Command> {
+    let mut commands = vec![Command::RaiseLevel { level }];
+    // In an existing cluster, only operators raise feature levels.
+    if host.metadata().level == ClusterLevel::FIRST {
+        commands.push(Command::SetFeatures { levels: features::of_new_cluster() });
     }
+    commands
+}
 
-    /// On the controller's leader: the highest level that all nodes support, if it exceeds the current one.
-    fn level_to_raise(&self) -> Option<ClusterLevel> {
-        self.with_partition(GROUP, |partition| partition.serves()).filter(|serves| *serves)?;
-        let image = self.controller.as_ref()?.image();
-        let members = self.replicas.raft.borrow().membership(GROUP)?;
-        let in_group = [members.voters, members.voters_outgoing, members.learners, members.learners_next].concat();
-        let nodes: BTreeSet<i32> =
-            in_group.into_iter().filter_map(node_id).map(|node| node.0).chain(image.brokers.keys().copied()).collect();
-        let me = self.shared.config.node_id;
-        let known = nodes
-            .into_iter()
-            .map(NodeId)
-            .map(|node| if node == me { Some(self.shared.known_levels) } else { self.peers.known_levels(node) });
-        let known: Vec<KnownLevels> = known.collect::<Option<_>>()?;
-        let level = known.iter().map(|known| known.newest).min()?;
-        (level > image.level && known.iter().all(|known| known.contains(level))).then_some(level)
-    }
+/// On the controller's leader: the highest level that all nodes support, if it exceeds the current one.
+fn level_to_raise(host: &impl ClusterHost) -> Option<ClusterLevel> {
+    host.replicas().with(GROUP, |partition| partition.serves()).filter(|serves| *serves)?;
+    let image = host.metadata_controller()?.image();
+    let members = host.replicas().raft.borrow().membership(GROUP)?;
+    let in_group = [members.voters, members.voters_outgoing, members.learners, members.learners_next].concat();
+    let nodes: BTreeSet<i32> =
+        in_group.into_iter().filter_map(node_id).map(|node| node.0).chain(image.brokers.keys().copied()).collect();
+    let me = host.node().config.node_id;
+    let known = nodes
+        .into_iter()
+        .map(NodeId)
+        .map(|node| if node == me { Some(host.node().known_levels) } else { host.peers().known_levels(node) });
+    let known: Vec<KnownLevels> = known.collect::<Option<_>>()?;
+    let level = known.iter().map(|known| known.newest).min()?;
+    (level > image.level && known.iter().all(|known| known.contains(level))).then_some(level)
 }
 
 #[cfg(test)]

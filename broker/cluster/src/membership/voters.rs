@@ -2,7 +2,6 @@
 //!
 //! Changes are log entries, made one at a time. Non-voters also replicate the log, because every node needs the image.
 
-use std::rc::Rc;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
@@ -16,9 +15,11 @@ use thalweg_raft::{Member, ProposeError, node_id, raft_id};
 use thalweg_reactor::within;
 use uuid::Uuid;
 
-use super::question::{Question, Reply};
-use crate::controller::{GROUP, QuorumState};
-use crate::cores::Core;
+use crate::ClusterHost;
+use crate::controller::{GROUP, QuorumState, publish};
+use crate::leadership::elections;
+use crate::membership::join;
+use crate::question::{Question, Reply, ask_question};
 
 /// A node's target role in the controller's group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -38,142 +39,140 @@ pub struct Placing {
     pub standing: Standing,
 }
 
-impl Core {
-    /// The controller's group as its leader sees it.
-    pub(crate) async fn ask_quorum(self: &Rc<Self>) -> Option<QuorumState> {
-        let asked = self.on(CoreId::FIRST, |core| async move { core.find_quorum().await });
-        asked.await.ok().flatten()
-    }
+/// The controller's group as its leader sees it.
+pub async fn ask_quorum(host: &impl ClusterHost) -> Option<QuorumState> {
+    let asked = host.on(CoreId::FIRST, |host| async move { find_quorum(&host).await });
+    asked.await.ok().flatten()
+}
 
-    async fn find_quorum(self: &Rc<Self>) -> Option<QuorumState> {
-        let until = Instant::now() + PEER_ANSWER_TIME_MAX;
-        loop {
-            let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
-            let state = match leader {
-                Some(node) if node == self.shared.config.node_id => self.look_at_quorum(),
-                Some(node) => match self.ask_question(node, Question::Quorum, PEER_ANSWER_TIME_MAX).await {
-                    Ok(Reply::Quorum(state)) => Some(state),
-                    _ => None,
-                },
-                None => None,
-            };
-            if state.is_some() || Instant::now() > until || self.shared.is_stopping() {
-                return state;
-            }
-            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
-        }
-    }
-
-    /// Requests a role change from the controller's leader. Returns NOT_CONTROLLER if no leader is reachable.
-    pub(crate) async fn ask_to_place(self: &Rc<Self>, placing: Placing) -> ErrorCode {
-        let asked = self.on(CoreId::FIRST, move |core| async move { core.find_placer(placing).await });
-        asked.await.unwrap_or(ErrorCode::NotController)
-    }
-
-    async fn find_placer(self: &Rc<Self>, placing: Placing) -> ErrorCode {
-        let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
-        loop {
-            let leader = self.with_partition(GROUP, |partition| partition.leader().node).flatten();
-            let code = match leader {
-                Some(node) if node == self.shared.config.node_id => self.place(placing).await,
-                Some(node) => match self.ask_question(node, Question::Place(placing), PEER_ANSWER_TIME_MAX).await {
-                    Ok(Reply::Codes(codes)) => {
-                        let code = codes.first().copied().and_then(ErrorCode::from_code);
-                        code.unwrap_or(ErrorCode::UnknownServerError)
-                    }
-                    _ => ErrorCode::NotController,
-                },
-                None => ErrorCode::NotController,
-            };
-            if code != ErrorCode::NotController || Instant::now() > until || self.shared.is_stopping() {
-                return code;
-            }
-            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
-        }
-    }
-
-    /// On the first core of the group's leader.
-    pub(super) async fn place(self: &Rc<Self>, placing: Placing) -> ErrorCode {
-        let (node, id) = (NodeId(placing.node), raft_id(NodeId(placing.node)));
-        if self.with_partition(GROUP, |partition| partition.serves()) != Some(true) {
-            return ErrorCode::NotController;
-        }
-        let members = self.replicas.raft.borrow().membership(GROUP).unwrap_or_default();
-        let (votes, reads) = (members.voters.contains(&id), members.learners.contains(&id));
-        let image = self.image();
-        let directory = image.brokers.get(&placing.node).map(|broker| broker.directory_id);
-        let is_meant = placing.directory.is_none_or(|meant| Some(meant) == directory);
-        let to = match placing.standing {
-            Standing::Voter if votes => return ErrorCode::DuplicateVoter,
-            Standing::Voter if !(reads && is_meant) => return ErrorCode::InvalidRequest,
-            Standing::Learner if !(votes && is_meant) => return ErrorCode::VoterNotFound,
-            Standing::Out if !votes && !reads => return ErrorCode::None,
-            Standing::Out if self.is_up(node) => return ErrorCode::InvalidRequest,
-            Standing::Voter => Member::Voter,
-            Standing::Learner => Member::Learner,
-            Standing::Out => Member::Remove,
+async fn find_quorum(host: &impl ClusterHost) -> Option<QuorumState> {
+    let until = Instant::now() + PEER_ANSWER_TIME_MAX;
+    loop {
+        let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
+        let state = match leader {
+            Some(node) if node == host.node().config.node_id => publish::look_at_quorum(host),
+            Some(node) => match ask_question(host, node, Question::Quorum, PEER_ANSWER_TIME_MAX).await {
+                Ok(Reply::Quorum(state)) => Some(state),
+                _ => None,
+            },
+            None => None,
         };
-        if !self.would_decide(&members.voters, id, to) {
-            return ErrorCode::InvalidRequest;
+        if state.is_some() || Instant::now() > until || host.is_stopping() {
+            return state;
         }
-        if node == self.shared.config.node_id {
-            // A leader that demoted itself would keep leading, so its successor makes the change.
-            self.leave_office(&members.voters).await;
-            return ErrorCode::NotController;
-        }
-        let changed = async {
-            if to == Member::Voter {
-                self.await_all_read(node).await;
-            }
-            self.change_members(id, to).await
-        };
-        match within(VOTER_TIME_MAX, changed).await {
-            Some(Ok(index)) => {
-                tracing::info!(node = placing.node, standing = ?placing.standing, %index, "the controller's members changed");
-                ErrorCode::None
-            }
-            Some(Err(ProposeError::NotLeader { .. } | ProposeError::Transferring { .. })) => ErrorCode::NotController,
-            Some(Err(_)) => ErrorCode::InvalidRequest,
-            None => ErrorCode::RequestTimedOut,
-        }
+        thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
     }
+}
 
-    /// Whether a majority of the voters would be up after a change. The old voters commit the change, and without a new
-    /// majority it could not be undone.
-    fn would_decide(&self, voters: &[u64], id: u64, to: Member) -> bool {
-        let mut after: Vec<u64> = voters.iter().copied().filter(|voter| *voter != id).collect();
-        if to == Member::Voter {
-            after.push(id);
-        }
-        let up = after.iter().filter(|voter| node_id(**voter).is_some_and(|node| self.is_up(node))).count();
-        up > after.len() / 2
-    }
+/// Requests a role change from the controller's leader. Returns NOT_CONTROLLER if no leader is reachable.
+pub async fn ask_to_place(host: &impl ClusterHost, placing: Placing) -> ErrorCode {
+    let asked = host.on(CoreId::FIRST, move |host| async move { find_placer(&host, placing).await });
+    asked.await.unwrap_or(ErrorCode::NotController)
+}
 
-    /// Waits until the node has all committed entries. A lagging voter would delay commits.
-    async fn await_all_read(&self, node: NodeId) {
-        while !self.keeps_up(GROUP, node) {
-            thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
-        }
-    }
-
-    async fn leave_office(&self, voters: &[u64]) {
-        let me = raft_id(self.shared.config.node_id);
-        let successor = {
-            let raft = self.replicas.raft.borrow();
-            let others = raft.matched(GROUP).into_iter().filter(|(id, _)| *id != me && voters.contains(id));
-            others.max_by_key(|(_, matched)| *matched)
-        };
-        if let Some((successor, _)) = successor {
-            // The requester retries and reaches the new leader.
-            let _ = self.replicas.raft.borrow_mut().transfer_leader(GROUP, successor);
-            self.replicas.turn.raise();
-            let mut seen = self.replicas.progress.count();
-            let gone = async {
-                while self.with_partition(GROUP, |partition| partition.leads()) == Some(true) {
-                    seen = self.replicas.progress.wait(seen).await;
+async fn find_placer(host: &impl ClusterHost, placing: Placing) -> ErrorCode {
+    let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
+    loop {
+        let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
+        let code = match leader {
+            Some(node) if node == host.node().config.node_id => place(host, placing).await,
+            Some(node) => match ask_question(host, node, Question::Place(placing), PEER_ANSWER_TIME_MAX).await {
+                Ok(Reply::Codes(codes)) => {
+                    let code = codes.first().copied().and_then(ErrorCode::from_code);
+                    code.unwrap_or(ErrorCode::UnknownServerError)
                 }
-            };
-            let _ = within(ELECTION_TIME_MAX, gone).await;
+                _ => ErrorCode::NotController,
+            },
+            None => ErrorCode::NotController,
+        };
+        if code != ErrorCode::NotController || Instant::now() > until || host.is_stopping() {
+            return code;
         }
+        thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+    }
+}
+
+/// On the first core of the group's leader.
+pub async fn place(host: &impl ClusterHost, placing: Placing) -> ErrorCode {
+    let (node, id) = (NodeId(placing.node), raft_id(NodeId(placing.node)));
+    if host.replicas().with(GROUP, |partition| partition.serves()) != Some(true) {
+        return ErrorCode::NotController;
+    }
+    let members = host.replicas().raft.borrow().membership(GROUP).unwrap_or_default();
+    let (votes, reads) = (members.voters.contains(&id), members.learners.contains(&id));
+    let image = host.metadata();
+    let directory = image.brokers.get(&placing.node).map(|broker| broker.directory_id);
+    let is_meant = placing.directory.is_none_or(|meant| Some(meant) == directory);
+    let to = match placing.standing {
+        Standing::Voter if votes => return ErrorCode::DuplicateVoter,
+        Standing::Voter if !(reads && is_meant) => return ErrorCode::InvalidRequest,
+        Standing::Learner if !(votes && is_meant) => return ErrorCode::VoterNotFound,
+        Standing::Out if !votes && !reads => return ErrorCode::None,
+        Standing::Out if host.is_node_up(node) => return ErrorCode::InvalidRequest,
+        Standing::Voter => Member::Voter,
+        Standing::Learner => Member::Learner,
+        Standing::Out => Member::Remove,
+    };
+    if !would_decide(host, &members.voters, id, to) {
+        return ErrorCode::InvalidRequest;
+    }
+    if node == host.node().config.node_id {
+        // A leader that demoted itself would keep leading, so its successor makes the change.
+        leave_office(host, &members.voters).await;
+        return ErrorCode::NotController;
+    }
+    let changed = async {
+        if to == Member::Voter {
+            await_all_read(host, node).await;
+        }
+        join::change_members(host, id, to).await
+    };
+    match within(VOTER_TIME_MAX, changed).await {
+        Some(Ok(index)) => {
+            tracing::info!(node = placing.node, standing = ?placing.standing, %index, "the controller's members changed");
+            ErrorCode::None
+        }
+        Some(Err(ProposeError::NotLeader { .. } | ProposeError::Transferring { .. })) => ErrorCode::NotController,
+        Some(Err(_)) => ErrorCode::InvalidRequest,
+        None => ErrorCode::RequestTimedOut,
+    }
+}
+
+/// Whether a majority of the voters would be up after a change. The old voters commit the change, and without a new
+/// majority it could not be undone.
+fn would_decide(host: &impl ClusterHost, voters: &[u64], id: u64, to: Member) -> bool {
+    let mut after: Vec<u64> = voters.iter().copied().filter(|voter| *voter != id).collect();
+    if to == Member::Voter {
+        after.push(id);
+    }
+    let up = after.iter().filter(|voter| node_id(**voter).is_some_and(|node| host.is_node_up(node))).count();
+    up > after.len() / 2
+}
+
+/// Waits until the node has all committed entries. A lagging voter would delay commits.
+async fn await_all_read(host: &impl ClusterHost, node: NodeId) {
+    while !elections::keeps_up(host, GROUP, node) {
+        thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+    }
+}
+
+async fn leave_office(host: &impl ClusterHost, voters: &[u64]) {
+    let me = raft_id(host.node().config.node_id);
+    let successor = {
+        let raft = host.replicas().raft.borrow();
+        let others = raft.matched(GROUP).into_iter().filter(|(id, _)| *id != me && voters.contains(id));
+        others.max_by_key(|(_, matched)| *matched)
+    };
+    if let Some((successor, _)) = successor {
+        // The requester retries and reaches the new leader.
+        let _ = host.replicas().raft.borrow_mut().transfer_leader(GROUP, successor);
+        host.replicas().turn.raise();
+        let mut seen = host.replicas().progress.count();
+        let gone = async {
+            while host.replicas().with(GROUP, |partition| partition.leads()) == Some(true) {
+                seen = host.replicas().progress.wait(seen).await;
+            }
+        };
+        let _ = within(ELECTION_TIME_MAX, gone).await;
     }
 }

@@ -7,7 +7,6 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -17,18 +16,27 @@ use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_HANDSHAKE_TIME_MAX;
 use thalweg_model::security::Principal;
 use thalweg_reactor::{Listener, Stream, sleep, spawn, within};
-use thalweg_service::Caller;
+use thalweg_transport::TlsSession;
 
 use super::handshake::{Answer, Call, Purpose, Refusal, check};
 use super::secret::demand;
 use super::serve::{Arrival, serve};
 use super::wire::{Ended, Progress, Wire};
 use super::{Life, secure};
-use crate::cores::Core;
-use crate::net::{self, Origin};
+use crate::PeerHost;
+use crate::peer::pulse;
 
 /// The pause after a failed accept, usually caused by a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The connection of another node's service, after its handshake.
+pub struct ServiceConnection<S> {
+    pub service: S,
+    pub stream: TcpStream,
+    pub session: Option<Box<TlsSession>>,
+    /// The bytes that came after the handshake.
+    pub received: BytesMut,
+}
 
 /// The handshakes in flight, oldest first.
 #[derive(Default)]
@@ -54,17 +62,17 @@ impl Greetings {
 }
 
 /// Accepts connections for as long as the core runs.
-pub(crate) async fn run_accept(core: Rc<Core>, listener: TcpListener) {
+pub async fn run_accept(host: impl PeerHost, listener: TcpListener) {
     let listener = match Listener::new(listener) {
         Ok(listener) => listener,
-        Err(error) => crate::errors::fatal(&format!("the listener for other nodes cannot be used: {error}")),
+        Err(error) => thalweg_replica::errors::fatal(&format!("the listener for other nodes cannot be used: {error}")),
     };
     loop {
         match listener.accept().await {
             Ok(accepted) => {
                 // A connection that is already closed has no address.
                 if let Ok(address) = accepted.peer_addr() {
-                    begin(&core, accepted, address);
+                    begin(&host, accepted, address);
                 }
             }
             Err(error) => {
@@ -75,30 +83,28 @@ pub(crate) async fn run_accept(core: Rc<Core>, listener: TcpListener) {
     }
 }
 
-fn begin(core: &Rc<Core>, accepted: TcpStream, address: SocketAddr) {
-    let this = Rc::clone(core);
+fn begin(host: &impl PeerHost, accepted: TcpStream, address: SocketAddr) {
+    let this = host.clone();
     let greeting = within(PEER_HANDSHAKE_TIME_MAX, async move { greet(&this, accepted, address).await });
     let (greeting, abort) = abortable(greeting);
-    let (id, another_went) = core.peers.inner.greetings.begin(abort, core.shared.config.file_shares().peer_handshakes);
+    let (id, another_went) =
+        host.peers().inner.greetings.begin(abort, host.node().config.file_shares().peer_handshakes);
     if another_went {
-        core.shared.metrics.peer_refused.add(1);
+        host.node().figures.peer_refused.add(1);
     }
-    let core = Rc::clone(core);
+    let host = host.clone();
     spawn(async move {
         let greeted = greeting.await;
-        core.peers.inner.greetings.end(id);
+        host.peers().inner.greetings.end(id);
         match greeted {
             Ok(Some(Ok(Some(Greeted::Node(arrival, to))))) => {
-                core.tell(to, move |core| spawn(serve(core, *arrival)).detach())
+                host.tell(to, move |host| spawn(serve(host, *arrival)).detach())
             }
-            Ok(Some(Ok(Some(Greeted::Service(arrival))))) => {
-                let to = core.shared.services.next_core(core.shared.cores);
-                core.tell(to, move |core| spawn(net::serve(core, *arrival)).detach());
-            }
-            Ok(Some(Ok(None))) => core.shared.metrics.peer_refused.add(1),
+            Ok(Some(Ok(Some(Greeted::Service(connection))))) => host.serve_service(*connection),
+            Ok(Some(Ok(None))) => host.node().figures.peer_refused.add(1),
             Ok(Some(Err(Ended::Closed))) => {}
-            Ok(Some(Err(error))) => core.turned_away(address, &error.to_string()),
-            Ok(None) => core.turned_away(address, "the handshake timed out"),
+            Ok(Some(Err(error))) => turned_away(&host, address, &error.to_string()),
+            Ok(None) => turned_away(&host, address, "the handshake timed out"),
             // Evicted by a newer handshake, and counted then.
             Err(_) => {}
         }
@@ -107,32 +113,36 @@ fn begin(core: &Rc<Core>, accepted: TcpStream, address: SocketAddr) {
 }
 
 /// A connection after its handshake.
-enum Greeted {
+enum Greeted<S> {
     Node(Box<Arrival>, CoreId),
-    Service(Box<net::Arrival>),
+    Service(Box<ServiceConnection<S>>),
 }
 
 /// Runs the accepting side of the handshake. Returns `None` if the caller was refused.
-async fn greet(core: &Rc<Core>, stream: TcpStream, address: SocketAddr) -> Result<Option<Greeted>, Ended> {
+async fn greet<H: PeerHost>(
+    host: &H,
+    stream: TcpStream,
+    address: SocketAddr,
+) -> Result<Option<Greeted<H::Service>>, Ended> {
     stream.set_nodelay(true)?;
-    let (transport, verdict) = secure::accept(&core.peers.inner, Stream::new(stream)).await?;
+    let (transport, verdict) = secure::accept(&host.peers().inner, Stream::new(stream)).await?;
     let mut wire = Wire::new(transport, BytesMut::new());
     if let Err(why) = verdict {
-        wire.introduce(&core.refuse(address, Refusal::Wrong(why))).await?;
+        wire.introduce(&refuse(host, address, Refusal::Wrong(why))).await?;
         return Ok(None);
     }
     let call: Call = wire.introduction(&Progress::default()).await?;
-    let me = core.shared.facts();
-    let proven = demand(&mut wire, &call, core.shared.node_secrets.as_ref()).await?;
+    let me = host.node().facts();
+    let proven = demand(&mut wire, &call, host.node().node_secrets.as_ref()).await?;
     let checked = proven.map_err(Refusal::Wrong).and_then(|proof| {
-        check(&me, &call, core.live_twin(&call))?;
-        Ok((proof, admit_service(core, &call.purpose)?))
+        check(&me, &call, live_twin(host, &call))?;
+        Ok((proof, admit_service(host, &call.purpose)?))
     });
     let (welcome, service) = match checked {
         Ok((Some(proof), service)) => (Answer::Proven { facts: me.clone(), proof }, service),
         Ok((None, service)) => (Answer::Welcome(me.clone()), service),
         Err(refusal) => {
-            wire.introduce(&core.refuse(address, refusal)).await?;
+            wire.introduce(&refuse(host, address, refusal)).await?;
             return Ok(None);
         }
     };
@@ -141,60 +151,57 @@ async fn greet(core: &Rc<Core>, stream: TcpStream, address: SocketAddr) -> Resul
     let lane = (purpose == Purpose::Lane).then_some((from_core, to_core));
     let is_kin = me.is_kin(&facts);
     if lane.is_some() {
-        core.met(&facts);
-        core.peers.inner.note_generation(&me, &facts);
+        pulse::met(host, &facts);
+        host.peers().inner.note_generation(&me, &facts);
     }
     let (stream, session) = wire.transport.into_inner()?;
-    if let Some((origin, caller)) = service {
-        let arrival = net::Arrival::of_service(stream, origin, caller).after_handshake(session, wire.buffer);
-        return Ok(Some(Greeted::Service(Box::new(arrival))));
+    if let Some(service) = service {
+        let connection = ServiceConnection { service, stream, session, received: wire.buffer };
+        return Ok(Some(Greeted::Service(Box::new(connection))));
     }
     let arrival = Arrival { stream, session, address, received: wire.buffer, facts, lane, is_kin };
-    Ok(Some(Greeted::Node(Box::new(arrival), CoreId(to_core % core.shared.cores))))
+    Ok(Some(Greeted::Node(Box::new(arrival), CoreId(to_core % host.node().cores))))
 }
 
 /// `None` for a connection with another purpose.
-fn admit_service(core: &Core, purpose: &Purpose) -> Result<Option<(Origin, Caller)>, Refusal> {
+fn admit_service<H: PeerHost>(host: &H, purpose: &Purpose) -> Result<Option<H::Service>, Refusal> {
     let Purpose::Service { name, principal, address } = purpose else { return Ok(None) };
-    if !core.shared.ready.load(Ordering::Acquire) || core.shared.is_stopping() {
+    if !host.node().ready.load(Ordering::Acquire) || host.is_stopping() {
         return Err(Refusal::Later("the node is starting or stopping".to_owned()));
     }
     let principal =
         Principal::parse(principal).ok_or_else(|| Refusal::Wrong("a service's principal has no type".to_owned()))?;
-    let place = core.shared.services.admit(&principal).map_err(Refusal::Later)?;
-    Ok(Some((Origin::service(name, place), Caller { principal, address: *address })))
+    host.admit_service(name, principal, *address).map(Some).map_err(Refusal::Later)
 }
 
-impl Core {
-    /// Another process with the caller's node id that is up and still connected.
-    fn live_twin(&self, call: &Call) -> Option<Life> {
-        let (node, peers) = (call.facts.id(), &self.peers.inner);
-        let life = peers.liveness.borrow().life(node)?;
-        let is_connected = peers.callers.has(node, life.incarnation);
-        (life.incarnation != call.facts.incarnation && is_connected).then_some(life)
-    }
+/// Another process with the caller's node id that is up and still connected.
+fn live_twin(host: &impl PeerHost, call: &Call) -> Option<Life> {
+    let (node, peers) = (call.facts.id(), &host.peers().inner);
+    let life = peers.liveness.borrow().life(node)?;
+    let is_connected = peers.callers.has(node, life.incarnation);
+    (life.incarnation != call.facts.incarnation && is_connected).then_some(life)
+}
 
-    fn refuse(&self, address: SocketAddr, refusal: Refusal) -> Answer {
-        match refusal {
-            Refusal::Wrong(why) => {
-                if self.peers.inner.recent_lines.is_news(&why, Instant::now()) {
-                    tracing::error!(from = %address.ip(), "refusing a node: {why}");
-                }
-                Answer::Refused(why)
+fn refuse(host: &impl PeerHost, address: SocketAddr, refusal: Refusal) -> Answer {
+    match refusal {
+        Refusal::Wrong(why) => {
+            if host.peers().inner.recent_lines.is_news(&why, Instant::now()) {
+                tracing::error!(from = %address.ip(), "refusing a node: {why}");
             }
-            Refusal::Later(why) => {
-                tracing::debug!(from = %address.ip(), "refusing a node for now: {why}");
-                Answer::Later(why)
-            }
+            Answer::Refused(why)
+        }
+        Refusal::Later(why) => {
+            tracing::debug!(from = %address.ip(), "refusing a node for now: {why}");
+            Answer::Later(why)
         }
     }
+}
 
-    fn turned_away(&self, address: SocketAddr, why: &str) {
-        self.shared.metrics.peer_refused.add(1);
-        let line = format!("closing a connection from {} to thalweg.rpc.listener: {why}", address.ip());
-        if self.peers.inner.recent_lines.is_news(&line, Instant::now()) {
-            tracing::warn!("{line}");
-        }
+fn turned_away(host: &impl PeerHost, address: SocketAddr, why: &str) {
+    host.node().figures.peer_refused.add(1);
+    let line = format!("closing a connection from {} to thalweg.rpc.listener: {why}", address.ip());
+    if host.peers().inner.recent_lines.is_news(&line, Instant::now()) {
+        tracing::warn!("{line}");
     }
 }
 

@@ -5,16 +5,16 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use bytes::BytesMut;
 use thalweg_model::limits::PEER_CONNECT_TIME_MAX;
+use thalweg_model::security::Principal;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::{Stream, unblock, within};
-use thalweg_service::Caller;
+use thalweg_transport::Transport;
 use uuid::Uuid;
 
 use super::handshake::{Call, Facts, Purpose};
 use super::secret::prove;
 use super::wire::{Ended, Wire};
 use super::{Inner, Peers, secure};
-use crate::net::Transport;
 
 /// Why connecting to a node failed.
 #[derive(Debug, thiserror::Error)]
@@ -59,9 +59,9 @@ pub(super) async fn call(
     purpose: Purpose,
     (from_core, to_core): (usize, usize),
 ) -> Result<(Wire, Facts), CallError> {
-    let secrets = peers.shared.node_secrets.as_ref();
+    let secrets = peers.local.node_secrets.as_ref();
     let challenge = secrets.map(|_| Uuid::new_v4());
-    let call = Call { facts: peers.shared.facts(), purpose, from_core, to_core, challenge };
+    let call = Call { facts: peers.local.facts(), purpose, from_core, to_core, challenge };
     let introduced = async {
         let stream = connect(address.clone()).await?;
         let mut wire = Wire::new(secure::connect(peers, stream, &address).await?, BytesMut::new());
@@ -77,13 +77,16 @@ pub(super) async fn call(
 
 impl Peers {
     /// Opens a connection that carries Kafka's protocol to another node, as this user. The error is one line.
-    pub(crate) async fn connect_service(&self, node: NodeId, name: &str, caller: &Caller) -> Result<Transport, String> {
-        let address = self.inner.shared.directory.get(node).ok_or_else(|| CallError::NoAddress.to_string())?;
-        let purpose = Purpose::Service {
-            name: name.to_owned(),
-            principal: caller.principal.to_string(),
-            address: caller.address,
-        };
+    pub async fn connect_service(
+        &self,
+        node: NodeId,
+        name: &str,
+        principal: &Principal,
+        user_address: SocketAddr,
+    ) -> Result<Transport, String> {
+        let address = self.inner.local.directory.get(node).ok_or_else(|| CallError::NoAddress.to_string())?;
+        let purpose =
+            Purpose::Service { name: name.to_owned(), principal: principal.to_string(), address: user_address };
         let (wire, facts) =
             call(&self.inner, address, purpose, (self.inner.me.0, 0)).await.map_err(|error| error.to_string())?;
         if facts.id() != node {

@@ -1,17 +1,19 @@
 //! Arbitrary input yields an error or a frame, without a panic and with memory bounded by its size.
 
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
+
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use thalweg_raft::MessageLimits;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::Request;
+use thalweg_replica::replication::shipments::PieceRequest;
 
 use crate::peer::frame::tests::{append, batch};
 use crate::peer::frame::{self, Frame, HEAD_BYTES, Head, Kind};
 use crate::peer::handshake::{self, Answer, Call};
 use crate::peer::request::{PeerRequest, PeerResponse};
-use crate::replication::Request;
-use crate::replication::shipments::PieceRequest;
 
 const SEED: u64 = 0x7065_6572;
 const ROUNDS: usize = 20_000;

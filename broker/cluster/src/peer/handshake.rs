@@ -12,7 +12,7 @@ use thalweg_protocol::NodeId;
 use uuid::Uuid;
 
 use super::Life;
-use crate::cluster::levels;
+use crate::membership::levels;
 
 /// The first bytes of every handshake message.
 const MAGIC: [u8; 4] = *b"THWG";
@@ -25,34 +25,34 @@ pub(super) const VERSIONS: (u16, u16) = (2, 2);
 pub(super) const TEXT_MAX_BYTES: usize = 4096;
 
 /// Bytes before the text: magic, length, checksum.
-pub(super) const PREFIX_BYTES: usize = 4 + 4 + 4;
+pub const PREFIX_BYTES: usize = 4 + 4 + 4;
 
 /// The highest core count that a peer may claim, as for `thalweg.cores`.
 const CORES_MAX: usize = 1024;
 
 /// A node's identity and capabilities.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Facts {
+pub struct Facts {
     /// Oldest and newest.
-    pub(crate) versions: (u16, u16),
+    pub versions: (u16, u16),
     /// The cluster id; empty until the node has joined one.
-    pub(crate) cluster: String,
-    pub(crate) node: i32,
-    pub(crate) directory: Uuid,
+    pub cluster: String,
+    pub node: i32,
+    pub directory: Uuid,
     /// Changes with each start of the process.
-    pub(crate) incarnation: u64,
-    pub(crate) cores: usize,
+    pub incarnation: u64,
+    pub cores: usize,
     /// The advertised peer address.
-    pub(crate) address: Option<String>,
+    pub address: Option<String>,
     /// The supported cluster levels. Releases that predate levels omit the field.
     #[serde(default)]
-    pub(crate) levels: KnownLevels,
+    pub levels: KnownLevels,
     /// The cluster level in its metadata; meaningless until it has joined a cluster.
     #[serde(default)]
-    pub(crate) level: ClusterLevel,
+    pub level: ClusterLevel,
     /// The generation of its metadata.
     #[serde(default, skip_serializing_if = "Generation::is_first")]
-    pub(crate) generation: Generation,
+    pub generation: Generation,
 }
 
 /// The purpose of a connection.
@@ -69,8 +69,8 @@ pub(super) enum Purpose {
 
 /// The caller's handshake message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Call {
-    pub(super) facts: Facts,
+pub struct Call {
+    pub facts: Facts,
     pub(super) purpose: Purpose,
     /// The caller's core.
     pub(super) from_core: usize,
@@ -84,7 +84,7 @@ pub(super) struct Call {
 /// The called node's handshake message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Answer {
+pub enum Answer {
     /// A challenge for the caller to prove the secret. Sent only if the caller sent a challenge too.
     Prove(Uuid),
     Welcome(Facts),
@@ -101,7 +101,7 @@ pub(super) enum Answer {
 
 /// Why a handshake message is invalid.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum HandshakeError {
+pub enum HandshakeError {
     #[error("the other side does not speak Thalweg's peer protocol, or has a different security.inter.broker.protocol")]
     Magic,
     #[error("a handshake message of {0} bytes exceeds the limit of {TEXT_MAX_BYTES}")]
@@ -113,14 +113,14 @@ pub(super) enum HandshakeError {
 }
 
 /// Encodes a handshake message.
-pub(super) fn encode(message: &impl Serialize) -> Result<Vec<u8>, HandshakeError> {
+pub fn encode(message: &impl Serialize) -> Result<Vec<u8>, HandshakeError> {
     let text = serde_json::to_vec(message)?;
     let len = u32::try_from(text.len()).map_err(|_| HandshakeError::TooLong(text.len()))?;
     Ok([MAGIC.as_slice(), &len.to_le_bytes(), &crc32c::crc32c(&text).to_le_bytes(), &text].concat())
 }
 
 /// The length and checksum of the text after this prefix.
-pub(super) fn prefix(prefix: [u8; PREFIX_BYTES]) -> Result<(usize, u32), HandshakeError> {
+pub fn prefix(prefix: [u8; PREFIX_BYTES]) -> Result<(usize, u32), HandshakeError> {
     let [m0, m1, m2, m3, l0, l1, l2, l3, checksum @ ..] = prefix;
     if [m0, m1, m2, m3] != MAGIC {
         return Err(HandshakeError::Magic);
@@ -130,7 +130,7 @@ pub(super) fn prefix(prefix: [u8; PREFIX_BYTES]) -> Result<(usize, u32), Handsha
 }
 
 /// Verifies and parses a handshake message.
-pub(super) fn decode<T: DeserializeOwned>(text: &[u8], checksum: u32) -> Result<T, HandshakeError> {
+pub fn decode<T: DeserializeOwned>(text: &[u8], checksum: u32) -> Result<T, HandshakeError> {
     if crc32c::crc32c(text) != checksum {
         return Err(HandshakeError::Checksum);
     }
@@ -146,7 +146,8 @@ pub(super) enum Refusal {
 }
 
 impl Facts {
-    pub(crate) fn id(&self) -> NodeId {
+    #[inline]
+    pub fn id(&self) -> NodeId {
         NodeId(self.node)
     }
 

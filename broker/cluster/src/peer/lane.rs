@@ -146,7 +146,7 @@ pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
     let mut seen = 0;
     loop {
         // Read before anything is queued, so that no message travels under a later generation than its own.
-        let Some(announced) = peers.upgrade().map(|peers| peers.shared.generations.own()) else { return };
+        let Some(announced) = peers.upgrade().map(|peers| peers.local.generations.own()) else { return };
         while lane.is_empty() {
             seen = lane.filled.wait(seen).await;
         }
@@ -154,7 +154,7 @@ pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
         lane.outbox.borrow_mut().connecting();
         match reach(&peers, &lane).await {
             // The peer would drop the messages on this connection, and those in the queue are outdated.
-            Ok(_) if announced != peers.shared.generations.own() => lane.broke(&peers),
+            Ok(_) if announced != peers.local.generations.own() => lane.broke(&peers),
             Ok((wire, facts)) => {
                 lane.traffic.connects.add(1);
                 lane.reached(&peers, &facts);
@@ -171,7 +171,7 @@ pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
 }
 
 async fn reach(peers: &Inner, lane: &Lane) -> Result<(Wire, Facts), CallError> {
-    let address = peers.shared.directory.get(lane.node).ok_or(CallError::NoAddress)?;
+    let address = peers.local.directory.get(lane.node).ok_or(CallError::NoAddress)?;
     let (wire, facts) = call(peers, address, Purpose::Lane, (peers.me.0, lane.core)).await?;
     if facts.id() == lane.node { Ok((wire, facts)) } else { Err(CallError::Other(facts.node)) }
 }

@@ -8,7 +8,6 @@
 //! - `secure` authenticates peers with TLS, and `secret` with a shared secret.
 //! - `accept`, `serve` and `callers` are the inbound side.
 //! - `liveness` detects failures on the first core. `pulse` drives it and notifies the other cores.
-//! - `incoming` passes peer input to the rest of the broker.
 //!
 //! **Invariant:** everything that a peer can make grow has a limit: frames, queues, handshakes, requests.
 
@@ -17,21 +16,20 @@ mod callers;
 mod dial;
 mod directory;
 mod frame;
-mod handshake;
-mod incoming;
+#[cfg(test)]
+mod garbage_tests;
+pub mod handshake;
 mod lane;
 mod liveness;
 mod outbox;
-mod pulse;
-mod questions;
+pub mod pulse;
+pub mod questions;
 mod recent_lines;
 mod request;
 mod secret;
 mod secure;
 mod send_memory;
 mod serve;
-#[cfg(test)]
-mod tests;
 mod traffic;
 mod wire;
 
@@ -50,20 +48,22 @@ use thalweg_raft::{PeerMessage, node_id, raft_id};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Budget, Signal};
 
-pub(crate) use self::accept::run_accept;
+pub use self::accept::ServiceConnection;
+pub use self::accept::run_accept;
 use self::callers::Callers;
 pub use self::directory::Directory;
 use self::handshake::{Facts, VERSIONS};
-pub use self::incoming::Asker;
 use self::lane::Lane;
 pub use self::liveness::{Life, Liveness, PeerState};
 pub use self::questions::AskError;
 use self::recent_lines::RecentLines;
 pub use self::request::{PIECE_MAX_BYTES, PeerRequest, PeerResponse};
 pub use self::secret::NodeSecrets;
-use self::send_memory::{LaneShare, SendMemory};
-pub use self::traffic::Traffic;
-use crate::cores::Shared;
+use self::send_memory::LaneShare;
+pub use self::send_memory::SendMemory;
+pub use self::serve::Asker;
+pub use self::traffic::{NodeTraffic, Traffic};
+use crate::LocalNode;
 
 /// The other nodes, as one core sees them.
 pub struct Peers {
@@ -71,7 +71,7 @@ pub struct Peers {
 }
 
 struct Inner {
-    shared: Arc<Shared>,
+    local: Arc<LocalNode>,
     me: CoreId,
     lanes: RefCell<BTreeMap<(NodeId, usize), Running>>,
     /// Each peer's core count, once reported.
@@ -120,14 +120,14 @@ enum Event {
 }
 
 impl Peers {
-    pub(crate) fn new(me: CoreId, shared: Arc<Shared>) -> Self {
+    pub fn new(me: CoreId, local: Arc<LocalNode>) -> Self {
         // Nodes send such requests to the first core.
-        let strangers = shared.config.file_shares().peer_requests;
-        let strangers_max = if me == CoreId::FIRST { strangers / 2 } else { strangers / 2 / shared.cores };
-        let unwritten_bytes = shared.config.unwritten_bytes_max_per_core();
+        let strangers = local.config.file_shares().peer_requests;
+        let strangers_max = if me == CoreId::FIRST { strangers / 2 } else { strangers / 2 / local.cores };
+        let unwritten_bytes = local.config.unwritten_bytes_max_per_core();
         Self {
             inner: Rc::new(Inner {
-                shared,
+                local,
                 me,
                 lanes: RefCell::default(),
                 cores: RefCell::default(),
@@ -152,7 +152,7 @@ impl Peers {
     }
 
     /// Queues a Raft message for the peer core that owns the group. It is sent at the end of the turn.
-    pub(crate) fn send(&self, group: GroupId, message: PeerMessage) {
+    pub fn send(&self, group: GroupId, message: PeerMessage) {
         let Some(node) = node_id(message.to) else { return };
         let pushed = self.lane(node, self.owner_at(node, group)).map(|lane| lane.push(group, message));
         if !matches!(pushed, Some(Ok(()))) {
@@ -179,22 +179,23 @@ impl Peers {
         }
     }
 
-    pub(crate) fn forget_group(&self, group: GroupId) {
+    pub fn forget_group(&self, group: GroupId) {
         self.inner.migrated.borrow_mut().retain(|(of, _), _| *of != group);
     }
 
-    pub(crate) fn send_memory(&self) -> &SendMemory {
+    pub fn send_memory(&self) -> &SendMemory {
         &self.inner.send_memory
     }
 
     /// Flushes all lanes at the end of a turn.
-    pub(crate) fn flush(&self) {
+    #[inline]
+    pub fn flush(&self) {
         self.inner.lanes.borrow().values().for_each(|running| running.lane.seal());
     }
 
     /// Takes the groups and Raft ids with dropped messages. Raft then probes them one message at a time. `groups` lists
     /// all of this core's groups, because a broken connection may have lost messages of any of them.
-    pub(crate) fn take_unreachable(&self, groups: impl Fn() -> Vec<GroupId>) -> Vec<(GroupId, u64)> {
+    pub fn take_unreachable(&self, groups: impl Fn() -> Vec<GroupId>) -> Vec<(GroupId, u64)> {
         let mut unreachable = std::mem::take(&mut *self.inner.unreachable.borrow_mut());
         let broken = std::mem::take(&mut *self.inner.broken.borrow_mut());
         if !broken.is_empty() {
@@ -208,16 +209,18 @@ impl Peers {
     }
 
     /// Whether this core considers a node up. Always true for the local node.
+    #[inline]
     pub fn is_up(&self, node: NodeId) -> bool {
-        node == self.inner.shared.config.node_id || self.inner.up.borrow().contains_key(&node)
+        node == self.inner.local.config.node_id || self.inner.up.borrow().contains_key(&node)
     }
 
     /// The live peers, including those missing from this node's metadata.
-    pub(crate) fn live(&self) -> Vec<NodeId> {
+    pub fn live(&self) -> Vec<NodeId> {
         self.inner.up.borrow().keys().copied().collect()
     }
 
     /// Whether a node is known to be down. A node not seen yet is neither up nor down.
+    #[inline]
     pub fn is_down(&self, node: NodeId) -> bool {
         self.inner.down.borrow().contains(&node)
     }
@@ -228,7 +231,7 @@ impl Peers {
     }
 
     /// On the first core: the cluster levels that a live node supports.
-    pub(crate) fn known_levels(&self, node: NodeId) -> Option<KnownLevels> {
+    pub fn known_levels(&self, node: NodeId) -> Option<KnownLevels> {
         let life = self.inner.liveness.borrow().life(node)?;
         let levels = self.inner.levels.borrow();
         levels.get(&node).filter(|(incarnation, _)| *incarnation == life.incarnation).map(|(_, levels)| *levels)
@@ -240,11 +243,11 @@ impl Peers {
             return Some(Rc::clone(&running.lane));
         }
         let full = self.inner.lanes.borrow().len() >= PEER_LANES_MAX;
-        if full || self.inner.stopped.get() || node == self.inner.shared.config.node_id {
+        if full || self.inner.stopped.get() || node == self.inner.local.config.node_id {
             return None;
         }
         let share = LaneShare::new(&self.inner.send_memory);
-        let lane = Rc::new(Lane::new(node, core, self.inner.shared.metrics.peers.of(node), share));
+        let lane = Rc::new(Lane::new(node, core, self.inner.local.figures.peers.of(node), share));
         let (running, task) = futures::future::abortable(lane::run(Rc::downgrade(&self.inner), Rc::clone(&lane)));
         self.inner.lanes.borrow_mut().insert((node, core), Running { lane: Rc::clone(&lane), task });
         // Hold no borrow here: `spawn` polls the task at once.
@@ -277,9 +280,9 @@ impl Peers {
     }
 
     /// Periodically closes stalled connections and the lanes to removed nodes.
-    pub(crate) fn reap(&self, now: Instant) {
+    pub fn reap(&self, now: Instant) {
         self.inner.callers.reap(now);
-        let directory = &self.inner.shared.directory;
+        let directory = &self.inner.local.directory;
         let mut given_up = Vec::new();
         self.inner.lanes.borrow_mut().retain(|(node, _), running| {
             running.lane.cut_if_stuck(now);
@@ -295,12 +298,12 @@ impl Peers {
 
     /// Closes this core's outbound connections, so that new handshakes announce this node's current generation. A lane
     /// that is still in its handshake closes after it.
-    pub(crate) fn introduce_anew(&self) {
+    pub fn introduce_anew(&self) {
         self.inner.lanes.borrow().values().for_each(|running| running.lane.cut());
     }
 
     /// Closes all connections at shutdown.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         self.inner.stopped.set(true);
         let lanes = std::mem::take(&mut *self.inner.lanes.borrow_mut());
         for running in lanes.into_values() {
@@ -342,7 +345,7 @@ impl Inner {
     }
 }
 
-impl Shared {
+impl LocalNode {
     /// This node's identity for the handshake.
     fn facts(&self) -> Facts {
         Facts {

@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,8 +18,8 @@ use super::frame::{self, Frame, FrameError, Kind};
 use super::handshake::Purpose;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Progress, Wire};
+use crate::PeerHost;
 use crate::controller::recovery::Subject;
-use crate::cores::Core;
 
 /// Why a request got no response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -88,73 +87,71 @@ pub(super) async fn receive(wire: &mut Wire, progress: &Progress) -> Result<Fram
     wire.frame(&head, &none, progress).await
 }
 
-impl Core {
-    /// Sends a request to a peer's first core.
-    pub async fn ask(
-        self: &Rc<Self>,
-        to: NodeId,
-        request: PeerRequest,
-        time_max: Duration,
-    ) -> Result<PeerResponse, AskError> {
-        self.ask_core(to, CoreId::FIRST, request, time_max).await
-    }
+/// Sends a request to a peer's first core.
+pub async fn ask(
+    host: &impl PeerHost,
+    to: NodeId,
+    request: PeerRequest,
+    time_max: Duration,
+) -> Result<PeerResponse, AskError> {
+    ask_core(host, to, CoreId::FIRST, request, time_max).await
+}
 
-    /// Sends a request to one core of a peer, modulo the peer's core count.
-    pub async fn ask_core(
-        self: &Rc<Self>,
-        to: NodeId,
-        core: CoreId,
-        request: PeerRequest,
-        time_max: Duration,
-    ) -> Result<PeerResponse, AskError> {
-        let lane = self.peers.lane(to, core.0).ok_or(AskError::Busy)?;
-        let (id, answer) = lane.questions.expect().ok_or(AskError::Busy)?;
-        if lane.post(frame::plain(Kind::Request, id, request.encode())).is_err() {
-            lane.questions.forget(id);
-            return Err(AskError::Unreached(lane.complaint()));
-        }
-        let answer = within(time_max, answer).await;
+/// Sends a request to one core of a peer, modulo the peer's core count.
+pub async fn ask_core(
+    host: &impl PeerHost,
+    to: NodeId,
+    target: CoreId,
+    request: PeerRequest,
+    time_max: Duration,
+) -> Result<PeerResponse, AskError> {
+    let lane = host.peers().lane(to, target.0).ok_or(AskError::Busy)?;
+    let (id, answer) = lane.questions.expect().ok_or(AskError::Busy)?;
+    if lane.post(frame::plain(Kind::Request, id, request.encode())).is_err() {
         lane.questions.forget(id);
-        let body = answer.ok_or(AskError::TimedOut(time_max))?.map_err(|_| AskError::Broken)?;
-        understood(body)
+        return Err(AskError::Unreached(lane.complaint()));
     }
+    let answer = within(time_max, answer).await;
+    lane.questions.forget(id);
+    let body = answer.ok_or(AskError::TimedOut(time_max))?.map_err(|_| AskError::Broken)?;
+    understood(body)
+}
 
-    /// Sends a request to the peer core that owns a group.
-    pub async fn ask_owner(
-        self: &Rc<Self>,
-        to: NodeId,
-        group: GroupId,
-        request: PeerRequest,
-        time_max: Duration,
-    ) -> Result<PeerResponse, AskError> {
-        if !self.shared.generations.may_send(Subject::of(group)) {
-            return Err(AskError::Busy);
+/// Sends a request to the peer core that owns a group.
+pub async fn ask_owner(
+    host: &impl PeerHost,
+    to: NodeId,
+    group: GroupId,
+    request: PeerRequest,
+    time_max: Duration,
+) -> Result<PeerResponse, AskError> {
+    if !host.generations().may_send(Subject::of(group)) {
+        return Err(AskError::Busy);
+    }
+    ask_core(host, to, CoreId(host.peers().owner_at(to, group)), request, time_max).await
+}
+
+/// Sends a request over a one-off connection to the first core of a node whose id is not known yet.
+pub async fn ask_address(
+    host: &impl PeerHost,
+    address: String,
+    request: PeerRequest,
+    time_max: Duration,
+) -> Result<PeerResponse, AskError> {
+    let asked = async {
+        let between = (host.core_id().0, CoreId::FIRST.0);
+        let called = call(&host.peers().inner, address.clone(), Purpose::Question, between).await;
+        let (mut wire, _) = called.map_err(|error| host.peers().unreached(&address, &error))?;
+        let sent = wire.transport.send(frame::plain(Kind::Request, 0, request.encode())).await;
+        sent.map_err(|_| AskError::Broken)?;
+        match receive(&mut wire, &Progress::default()).await {
+            Ok(Frame::Response(0, body)) => understood(body),
+            Ok(_) => Err(AskError::Malformed("expected a response frame".to_owned())),
+            Err(Ended::Frame(error)) => Err(AskError::Malformed(error.to_string())),
+            Err(_) => Err(AskError::Broken),
         }
-        self.ask_core(to, CoreId(self.peers.owner_at(to, group)), request, time_max).await
-    }
-
-    /// Sends a request over a one-off connection to the first core of a node whose id is not known yet.
-    pub async fn ask_address(
-        self: &Rc<Self>,
-        address: String,
-        request: PeerRequest,
-        time_max: Duration,
-    ) -> Result<PeerResponse, AskError> {
-        let asked = async {
-            let between = (self.id.0, CoreId::FIRST.0);
-            let called = call(&self.peers.inner, address.clone(), Purpose::Question, between).await;
-            let (mut wire, _) = called.map_err(|error| self.peers.unreached(&address, &error))?;
-            let sent = wire.transport.send(frame::plain(Kind::Request, 0, request.encode())).await;
-            sent.map_err(|_| AskError::Broken)?;
-            match receive(&mut wire, &Progress::default()).await {
-                Ok(Frame::Response(0, body)) => understood(body),
-                Ok(_) => Err(AskError::Malformed("expected a response frame".to_owned())),
-                Err(Ended::Frame(error)) => Err(AskError::Malformed(error.to_string())),
-                Err(_) => Err(AskError::Broken),
-            }
-        };
-        within(time_max, asked).await.unwrap_or(Err(AskError::TimedOut(time_max)))
-    }
+    };
+    within(time_max, asked).await.unwrap_or(Err(AskError::TimedOut(time_max)))
 }
 
 fn understood(body: Bytes) -> Result<PeerResponse, AskError> {

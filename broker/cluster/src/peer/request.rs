@@ -2,11 +2,11 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_replica::replication::Request;
+use thalweg_replica::replication::repair::RangeRequest;
+use thalweg_replica::replication::shipments::PieceRequest;
 
 use super::frame::FrameError;
-use crate::replication::Request;
-use crate::replication::repair::RangeRequest;
-use crate::replication::shipments::PieceRequest;
 
 /// A file's name in a request: relative to a replica's directory.
 const FILE_NAME_MAX_BYTES: usize = 255;

@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
 use thalweg_model::config::Config;
 use thalweg_protocol::scram::Mechanism;
+use thalweg_transport::tls::read_file;
 use uuid::Uuid;
 
 use super::dial::CallError;
 use super::handshake::{Answer, Call, Facts};
 use super::wire::{Ended, Progress, Wire};
-use crate::security::tls::read_file;
 
 const KEY: &str = "thalweg.rpc.secret.file";
 const FILE_MAX_BYTES: u64 = 4096;
@@ -86,7 +86,7 @@ impl NodeSecrets {
     }
 
     /// A key for each secret, for another purpose than the handshake.
-    pub(crate) fn derive(&self, purpose: &[u8]) -> Vec<Vec<u8>> {
+    pub fn derive(&self, purpose: &[u8]) -> Vec<Vec<u8>> {
         self.secrets.iter().map(|secret| Mechanism::Sha256.hmac(secret, &[b"derived ", purpose].concat())).collect()
     }
 

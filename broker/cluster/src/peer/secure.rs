@@ -7,11 +7,11 @@ use rustls::pki_types::ServerName;
 use thalweg_model::config::HostPort;
 use thalweg_model::limits::TLS_HANDSHAKES_AT_ONCE_MAX;
 use thalweg_reactor::{Budget, Stream};
+use thalweg_transport::{Secured, Transport};
 
 use super::Inner;
 use super::dial::CallError;
 use super::wire::Ended;
-use crate::net::{Secured, Transport};
 
 /// Limits a core's concurrent TLS handshakes. The budgets are separate, so an inbound flood cannot delay outbound ones.
 pub(super) struct Turns {
@@ -27,7 +27,7 @@ impl Default for Turns {
 
 /// Sets up the transport of an outbound connection to `address`.
 pub(super) async fn connect(peers: &Inner, stream: Stream, address: &str) -> Result<Transport, CallError> {
-    let Some(tls) = peers.shared.tls.of_nodes() else { return Ok(Transport::Plain(stream)) };
+    let Some(tls) = peers.local.tls.of_nodes() else { return Ok(Transport::Plain(stream)) };
     let secured = Secured::new(stream, None);
     let shaken = secured.connect(&tls.client, host(address)?, &peers.turns.calling).await;
     settle(&secured, shaken).await?;
@@ -37,7 +37,7 @@ pub(super) async fn connect(peers: &Inner, stream: Stream, address: &str) -> Res
 
 /// Sets up the transport of an inbound connection. The inner error is a refusal that can still be sent to the caller.
 pub(super) async fn accept(peers: &Inner, stream: Stream) -> Result<(Transport, Result<(), String>), Ended> {
-    let Some(tls) = peers.shared.tls.of_nodes() else { return Ok((Transport::Plain(stream), Ok(()))) };
+    let Some(tls) = peers.local.tls.of_nodes() else { return Ok((Transport::Plain(stream), Ok(()))) };
     let secured = Secured::new(stream, None);
     let shaken = secured.accept(&tls.server, &peers.turns.called).await;
     settle(&secured, shaken).await?;

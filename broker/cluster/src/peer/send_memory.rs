@@ -10,7 +10,7 @@ use std::rc::Rc;
 const LANE_MIN_BYTES: usize = 64 << 10;
 
 /// Owned by one core.
-pub(crate) struct SendMemory {
+pub struct SendMemory {
     total_bytes: usize,
     used_bytes: Cell<usize>,
 }
@@ -21,11 +21,11 @@ impl SendMemory {
         Rc::new(Self { total_bytes: unwritten_bytes.saturating_mul(2), used_bytes: Cell::new(0) })
     }
 
-    pub(crate) fn used_bytes(&self) -> usize {
+    pub fn used_bytes(&self) -> usize {
         self.used_bytes.get()
     }
 
-    pub(crate) fn total_bytes(&self) -> usize {
+    pub fn total_bytes(&self) -> usize {
         self.total_bytes
     }
 }

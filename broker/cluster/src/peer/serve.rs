@@ -8,20 +8,23 @@ use bytes::{Bytes, BytesMut};
 use futures::future::{AbortHandle, Abortable, Either, select};
 use thalweg_model::CoreId;
 use thalweg_model::limits::{LARGE_FRAME_BYTES, PEER_ANSWERING_MAX, PEER_QUESTION_MAX_BYTES, READ_BUFFER_BYTES};
+use thalweg_model::metadata::Generation;
+use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, RaftError, raft_id};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Permit, Stream, spawn, yield_now};
+use thalweg_replica::settings;
+use thalweg_transport::{TlsSession, Transport};
 
+use super::Life;
 use super::callers::{Caller, LaneEnds, Opening, size_of_reply};
 use super::frame::{self, Frame, FrameError, Head, Kind};
 use super::handshake::Facts;
-use super::incoming::Asker;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Wire};
+use crate::PeerHost;
 use crate::controller::recovery::Subject;
-use crate::cores::Core;
-use crate::net::{TlsSession, Transport};
-use crate::settings;
+use crate::peer::pulse;
 
 /// How many messages of one frame are handled before yielding.
 const MESSAGES_BEFORE_YIELD: usize = 256;
@@ -40,6 +43,17 @@ pub(super) struct Arrival {
 }
 
 /// Why a connection is closed.
+/// The sender of a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Asker {
+    pub node: NodeId,
+    pub life: Life,
+    /// Whether it belongs to this node's cluster. Others ask [`PeerRequest::Hello`] and [`PeerRequest::Join`] only.
+    pub is_member: bool,
+    /// The generation of its metadata.
+    pub generation: Generation,
+}
+
 #[derive(Debug, thiserror::Error)]
 enum Closed {
     #[error(transparent)]
@@ -62,24 +76,24 @@ impl From<FrameError> for Closed {
     }
 }
 
-pub(super) async fn serve(core: Rc<Core>, arrival: Arrival) {
+pub(super) async fn serve(host: impl PeerHost, arrival: Arrival) {
     let Arrival { stream, session, address, received, facts, lane, is_kin } = arrival;
-    if core.shared.is_stopping() {
+    if host.is_stopping() {
         return;
     }
     let (abort, registration) = AbortHandle::new_pair();
-    let traffic = core.shared.metrics.peers.of(facts.id());
+    let traffic = host.node().figures.peers.of(facts.id());
     let opening = Opening { facts, lane, is_kin, address, traffic, abort };
-    let caller = core.peers.inner.callers.open(opening);
+    let caller = host.peers().inner.callers.open(opening);
     let wire = Wire::new(Transport::new(Stream::new(stream), session.is_some(), session), received);
     let writing = write_answers(&caller, wire.transport.clone());
-    let both = select(Box::pin(read_frames(&core, &caller, wire)), Box::pin(writing));
+    let both = select(Box::pin(read_frames(&host, &caller, wire)), Box::pin(writing));
     let ended = Abortable::new(both, registration).await;
-    core.peers.inner.callers.close(&caller);
+    host.peers().inner.callers.close(&caller);
     // Discard responses that complete later.
     caller.cut();
     if let Some((_, wanted)) = caller.lane {
-        lane_ended(&core, &caller, wanted);
+        lane_ended(&host, &caller, wanted);
     }
     let closed = match ended {
         Ok(Either::Left((closed, _)) | Either::Right((closed, _))) => closed,
@@ -87,19 +101,19 @@ pub(super) async fn serve(core: Rc<Core>, arrival: Arrival) {
     };
     if !matches!(closed, Closed::Ended(Ended::Closed | Ended::Midway | Ended::Io(_))) {
         let line = format!("closing a connection from node {} at {}: {closed}", caller.facts.node, address.ip());
-        if core.peers.inner.recent_lines.is_news(&line, Instant::now()) {
+        if host.peers().inner.recent_lines.is_news(&line, Instant::now()) {
             tracing::warn!("{line}");
         }
     }
 }
 
-fn lane_ended(core: &Rc<Core>, caller: &Caller, wanted: usize) {
+fn lane_ended(host: &impl PeerHost, caller: &Caller, wanted: usize) {
     let node = caller.facts.id();
     if wanted != CoreId::FIRST.0 {
-        return core.peer_missed(node);
+        return host.peer_missed(node);
     }
     // This lane may have carried messages for all cores, before the peer knew the core count.
-    core.cores().for_each(|each| core.tell(each, move |core| core.peer_missed(node)));
+    host.cores().for_each(|each| host.tell(each, move |host| host.peer_missed(node)));
 }
 
 async fn write_answers(caller: &Caller, transport: Transport) -> Closed {
@@ -118,56 +132,60 @@ async fn write_answers(caller: &Caller, transport: Transport) -> Closed {
     }
 }
 
-async fn read_frames(core: &Rc<Core>, caller: &Rc<Caller>, mut wire: Wire) -> Closed {
+async fn read_frames(host: &impl PeerHost, caller: &Rc<Caller>, mut wire: Wire) -> Closed {
     loop {
-        if let Err(closed) = take_frame(core, caller, &mut wire).await {
+        if let Err(closed) = take_frame(host, caller, &mut wire).await {
             return closed;
         }
     }
 }
 
-async fn take_frame(core: &Rc<Core>, caller: &Rc<Caller>, wire: &mut Wire) -> Result<(), Closed> {
-    let config = &core.shared.config;
+async fn take_frame(host: &impl PeerHost, caller: &Rc<Caller>, wire: &mut Wire) -> Result<(), Closed> {
+    let config = &host.node().config;
     let frame_max_bytes = if caller.lane.is_some() { config.peer_frame_max_bytes() } else { PEER_QUESTION_MAX_BYTES };
     let head = wire.head(frame_max_bytes, &caller.progress).await?;
     if caller.lane.is_none() && matches!(head.kind, Kind::Raft | Kind::Pulse) {
         return Err(Closed::NotALane);
     }
-    let _permit = admit(core, caller, wire, &head).await?;
+    let _permit = admit(host, caller, wire, &head).await?;
     let frame = wire.frame(&head, &settings::message_limits(config), &caller.progress).await?;
     caller.traffic.received_bytes.add(caller.progress.bytes.take());
     caller.traffic.received_frames.add(1);
-    if core.id == CoreId::FIRST && caller.lane.is_some() {
-        core.heard(&caller.facts);
+    if host.core_id() == CoreId::FIRST && caller.lane.is_some() {
+        pulse::heard(host, &caller.facts);
     }
     match frame {
         Frame::Pulse => Ok(()),
-        Frame::Raft(messages) => take_messages(core, caller, messages).await,
-        Frame::Request(id, body) => answer(core, caller, id, PeerRequest::decode(body)?),
+        Frame::Raft(messages) => take_messages(host, caller, messages).await,
+        Frame::Request(id, body) => answer(host, caller, id, PeerRequest::decode(body)?),
         Frame::Response(..) => Err(Closed::Answer),
     }
 }
 
 /// Reserves a large frame's memory after its first bytes arrive, so a header alone reserves nothing.
-async fn admit(core: &Core, caller: &Caller, wire: &mut Wire, head: &Head) -> Result<Option<Permit>, Closed> {
+async fn admit(host: &impl PeerHost, caller: &Caller, wire: &mut Wire, head: &Head) -> Result<Option<Permit>, Closed> {
     if head.rest <= LARGE_FRAME_BYTES {
         return Ok(None);
     }
     wire.buffer_up_to(READ_BUFFER_BYTES, &caller.progress).await?;
     caller.progress.held_up.set(true);
-    let permit = core.peers.inner.memory.take(head.rest).await;
+    let permit = host.peers().inner.memory.take(head.rest).await;
     caller.progress.held_up.set(false);
     caller.progress.began.set(Some(Instant::now()));
     Ok(Some(permit))
 }
 
-async fn take_messages(core: &Rc<Core>, caller: &Caller, messages: Vec<(GroupId, PeerMessage)>) -> Result<(), Closed> {
-    let (from, to) = (raft_id(caller.facts.id()), raft_id(core.shared.config.node_id));
+async fn take_messages(
+    host: &impl PeerHost,
+    caller: &Caller,
+    messages: Vec<(GroupId, PeerMessage)>,
+) -> Result<(), Closed> {
+    let (from, to) = (raft_id(caller.facts.id()), raft_id(host.node().config.node_id));
     for (number, (group, message)) in messages.into_iter().enumerate() {
         if message.from != from || message.to != to {
             return Err(Closed::Misdirected);
         }
-        take_message(core, caller, group, message)?;
+        take_message(host, caller, group, message)?;
         if number % MESSAGES_BEFORE_YIELD == MESSAGES_BEFORE_YIELD - 1 {
             yield_now().await;
         }
@@ -175,28 +193,28 @@ async fn take_messages(core: &Rc<Core>, caller: &Caller, messages: Vec<(GroupId,
     Ok(())
 }
 
-fn take_message(core: &Rc<Core>, caller: &Caller, group: GroupId, message: PeerMessage) -> Result<(), Closed> {
+fn take_message<H: PeerHost>(host: &H, caller: &Caller, group: GroupId, message: PeerMessage) -> Result<(), Closed> {
     let (sender, lane) = (caller.facts.id(), caller.lane);
     let generation = caller.facts.generation;
-    let step = move |core: &Rc<Core>, message| {
-        if !core.shared.generations.accepts(Subject::of(group), generation) {
+    let step = move |host: &H, message| {
+        if !host.generations().accepts(Subject::of(group), generation) {
             return Ok(());
         }
-        if let Some((from_core, _)) = lane.filter(|_| core.partition(group).is_some()) {
-            core.peers.heard_from(sender, group, from_core);
+        if let Some((from_core, _)) = lane.filter(|_| host.replicas().get(group).is_some()) {
+            host.peers().heard_from(sender, group, from_core);
         }
-        is_in_order(core.peer_message(group, message))
+        is_in_order(host.peer_message(group, message))
     };
-    let owner = core.owner(group);
-    if owner == core.id {
-        return step(core, message).map_err(Closed::Raft);
+    let owner = host.owner(group);
+    if owner == host.core_id() {
+        return step(host, message).map_err(Closed::Raft);
     }
     // The other node did not know how many cores this one has, or that the replica has migrated.
-    let (here, node) = (core.id, message.from);
-    core.tell(owner, move |core| {
-        if let Err(error) = step(&core, message) {
+    let (here, node) = (host.core_id(), message.from);
+    host.tell(owner, move |host| {
+        if let Err(error) = step(&host, message) {
             tracing::warn!(%group, %error, "closing a peer's connections: invalid Raft message");
-            core.tell(here, move |core| core.peers.inner.callers.cut_node(node));
+            host.tell(here, move |host| host.peers().inner.callers.cut_node(node));
         }
     });
     Ok(())
@@ -215,7 +233,7 @@ fn is_in_order(stepped: Result<(), RaftError>) -> Result<(), RaftError> {
 }
 
 /// Handles a request. Responses return on the same connection, in order of completion.
-fn answer(core: &Rc<Core>, caller: &Rc<Caller>, id: u64, request: PeerRequest) -> Result<(), Closed> {
+fn answer(host: &impl PeerHost, caller: &Rc<Caller>, id: u64, request: PeerRequest) -> Result<(), Closed> {
     if request.is_for_members() && !caller.is_kin {
         return Err(Closed::Stranger);
     }
@@ -224,7 +242,7 @@ fn answer(core: &Rc<Core>, caller: &Rc<Caller>, id: u64, request: PeerRequest) -
         return Ok(());
     }
     caller.answering.set(caller.answering.get() + 1);
-    let (core, caller) = (Rc::clone(core), Rc::clone(caller));
+    let (host, caller) = (host.clone(), Rc::clone(caller));
     spawn(async move {
         let asker = Asker {
             node: caller.facts.id(),
@@ -232,7 +250,7 @@ fn answer(core: &Rc<Core>, caller: &Rc<Caller>, id: u64, request: PeerRequest) -
             is_member: caller.is_kin,
             generation: caller.facts.generation,
         };
-        let response = core.answer(asker, request).await;
+        let response = host.answer(asker, request).await;
         caller.answering.set(caller.answering.get() - 1);
         caller.reply(frame::plain(Kind::Response, id, response.encode()));
     })

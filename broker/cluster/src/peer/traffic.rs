@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
+use thalweg_model::counters::Counter;
 use thalweg_protocol::NodeId;
-
-use crate::metrics::{Counter, Metric, Series};
 
 /// The limit on tracked peers. Traffic of further peers is not counted.
 const NODES_MAX: usize = 1000;
@@ -32,6 +31,10 @@ pub struct Traffic {
 }
 
 impl Traffic {
+    pub fn all(&self) -> BTreeMap<NodeId, Arc<NodeTraffic>> {
+        self.nodes.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// The counters of a node.
     pub fn of(&self, node: NodeId) -> Arc<NodeTraffic> {
         if let Some(counters) = self.nodes.read().unwrap_or_else(PoisonError::into_inner).get(&node) {
@@ -42,18 +45,5 @@ impl Traffic {
             return Arc::default();
         }
         Arc::clone(nodes.entry(node).or_default())
-    }
-
-    pub(crate) fn report(&self, series: &mut Series) {
-        for (node, traffic) in &*self.nodes.read().unwrap_or_else(PoisonError::into_inner) {
-            let node = &[node.0.into()];
-            series.add(Metric::peer_sent_bytes_total, node, traffic.sent_bytes.get());
-            series.add(Metric::peer_sent_frames_total, node, traffic.sent_frames.get());
-            series.add(Metric::peer_received_bytes_total, node, traffic.received_bytes.get());
-            series.add(Metric::peer_received_frames_total, node, traffic.received_frames.get());
-            series.add(Metric::peer_connects_total, node, traffic.connects.get());
-            series.add(Metric::peer_connect_failures_total, node, traffic.connect_failures.get());
-            series.add(Metric::peer_dropped_messages_total, node, traffic.dropped_messages.get());
-        }
     }
 }

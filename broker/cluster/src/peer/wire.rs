@@ -9,10 +9,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thalweg_model::limits::{FRAME_GROWTH_MAX_BYTES, IDLE_READ_BYTES, LARGE_FRAME_BYTES};
 use thalweg_raft::MessageLimits;
+use thalweg_transport::Transport;
 
 use super::frame::{Frame, FrameError, HEAD_BYTES, Head};
 use super::handshake::{self, HandshakeError, PREFIX_BYTES};
-use crate::net::Transport;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]

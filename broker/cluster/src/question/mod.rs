@@ -1,34 +1,36 @@
 //! Requests between nodes, other than Raft messages. They are infrequent, so they use JSON.
 
-use std::rc::Rc;
+pub mod lag;
+pub mod share;
+pub mod transactions;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use thalweg_model::CoreId;
 use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::{Command, Generation, Outcome, Rejection};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::error::ErrorCode;
+use thalweg_replica::replication::forgetting::{Contradiction, Runs};
+use thalweg_replica::replication::notices::LeaderNotice;
+use thalweg_replica::replication::recovery::LogEnd;
+use thalweg_replica::replication::slow_drives::DriveReport;
 use uuid::Uuid;
 
-use super::balance::{NodeLoad, Space};
-use super::elections::Election;
-use super::forming::Hello;
-use super::identity::ClusterIdentity;
-use super::share::{ShareQuestion, ShareReply};
-use super::transactions::{Marking, Vouching};
-use super::voters::Placing;
-use crate::controller::recovery::{self, MetadataHere, Subject};
+use crate::PeerHost;
+use crate::balance::{NodeLoad, Space};
+use crate::controller::recovery::{MetadataHere, Subject};
 use crate::controller::{ControllerError, QuorumState};
-use crate::cores::Core;
-use crate::metrics::{Backlog, Position};
+use crate::leadership::elections::Election;
+use crate::membership::forming::Hello;
+use crate::membership::identity::ClusterIdentity;
+use crate::membership::voters::Placing;
+use crate::peer::questions::{self, ask_address};
 use crate::peer::{AskError, PeerRequest, PeerResponse};
-use crate::replication::forgetting::{Contradiction, Runs};
-use crate::replication::notices::LeaderNotice;
-use crate::replication::recovery::LogEnd;
-use crate::replication::slow_drives::DriveReport;
+use crate::question::lag::{Backlog, Position};
+use crate::question::share::{ShareQuestion, ShareReply};
+use crate::question::transactions::{Marking, Vouching};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -134,7 +136,7 @@ impl Joining {
 }
 
 impl Question {
-    fn subject(&self) -> Subject {
+    pub fn subject(&self) -> Subject {
         match self {
             Self::Hello
             | Self::Join(_)
@@ -168,7 +170,7 @@ impl Question {
     }
 
     /// Rejects JSON that does not match the envelope's kind.
-    fn from_request(request: &PeerRequest) -> Option<Self> {
+    pub fn from_request(request: &PeerRequest) -> Option<Self> {
         let (PeerRequest::Hello(text) | PeerRequest::Join(text) | PeerRequest::Question(text)) = request else {
             return None;
         };
@@ -183,6 +185,13 @@ impl Question {
 }
 
 impl Reply {
+    pub fn into_response(self) -> PeerResponse {
+        match serde_json::to_vec(&self) {
+            Ok(text) => PeerResponse::Answer(text.into()),
+            Err(error) => PeerResponse::Refused(error.to_string()),
+        }
+    }
+
     fn from_response(response: PeerResponse) -> Result<Self, AskError> {
         match response {
             PeerResponse::Answer(text) => {
@@ -194,125 +203,43 @@ impl Reply {
     }
 }
 
-impl Core {
-    /// Sends a request to a peer's first core.
-    pub(crate) async fn ask_question(
-        self: &Rc<Self>,
-        node: NodeId,
-        question: Question,
-        time_max: Duration,
-    ) -> Result<Reply, AskError> {
-        if !self.shared.generations.may_send(question.subject()) {
-            return Err(AskError::Busy);
-        }
-        Reply::from_response(self.ask(node, question.into_request()?, time_max).await?)
+/// Sends a request to a peer's first core.
+pub async fn ask_question(
+    host: &impl PeerHost,
+    node: NodeId,
+    question: Question,
+    time_max: Duration,
+) -> Result<Reply, AskError> {
+    if !host.generations().may_send(question.subject()) {
+        return Err(AskError::Busy);
     }
-
-    /// Sends a request to a node whose id is not known yet.
-    pub(crate) async fn ask_question_at(
-        self: &Rc<Self>,
-        address: HostPort,
-        question: Question,
-        time_max: Duration,
-    ) -> Result<Reply, AskError> {
-        Reply::from_response(self.ask_address(address.to_string(), question.into_request()?, time_max).await?)
-    }
-
-    /// Decodes a peer's JSON request, handles it and encodes the response.
-    pub(crate) async fn answer_request(self: &Rc<Self>, request: &PeerRequest, sender: Generation) -> PeerResponse {
-        let Some(question) = Question::from_request(request) else {
-            return PeerResponse::Refused("unknown or malformed request".to_owned());
-        };
-        // `recovery::hear` must first pardon the kept node.
-        let is_early = matches!(question, Question::Runs { .. }) && sender > self.shared.generations.heard();
-        if is_early || !self.shared.generations.accepts(question.subject(), sender) {
-            return PeerResponse::Busy;
-        }
-        let reply = Rc::clone(self).answer_question(question).await;
-        match serde_json::to_vec(&reply) {
-            Ok(text) => PeerResponse::Answer(text.into()),
-            Err(error) => PeerResponse::Refused(error.to_string()),
-        }
-    }
-
-    /// Forwards commands to the controller's leader.
-    pub(crate) async fn forward_commands(
-        self: &Rc<Self>,
-        leader: NodeId,
-        commands: Vec<Command>,
-    ) -> Result<(Vec<Result<Outcome, Rejection>>, u64), ControllerError> {
-        match self.ask_question(leader, Question::Propose(commands), PEER_ANSWER_TIME_MAX).await {
-            Ok(Reply::Proposed(outcomes, version)) => Ok((outcomes, version)),
-            Ok(Reply::NotController) => Err(ControllerError::NotController),
-            Ok(Reply::Refused(why)) => Err(ControllerError::Unwritable(why)),
-            // The request had no effect, so a retry is safe.
-            Err(AskError::Unreached(_) | AskError::Refused(_) | AskError::Busy) => Err(ControllerError::NotController),
-            Ok(_) | Err(_) => Err(ControllerError::Unheard),
-        }
-    }
-
-    /// Handles a peer's request on the core that received it.
-    pub(crate) async fn answer_question(self: Rc<Self>, question: Question) -> Reply {
-        match question {
-            Question::Hello => Reply::Hello(self.shared.hello()),
-            Question::Leaders(notices) => Reply::Unknown(self.learn_leaders(&notices)),
-            Question::Vouch(vouching) => Reply::Codes(self.vouch(vouching).await),
-            Question::Mark(marking) => Reply::Codes(self.mark(marking).await),
-            Question::Share(question) => Reply::Share(self.answer_of_shares(question).await),
-            Question::Elect(elections) => {
-                Reply::Codes(self.elect(elections).await.iter().map(|code| code.code()).collect())
-            }
-            Question::Quorum => {
-                let looked = self.on(CoreId::FIRST, |core| std::future::ready(core.look_at_quorum())).await;
-                looked.ok().flatten().map_or(Reply::NotController, Reply::Quorum)
-            }
-            Question::Date => Reply::Date(crate::clocks::host_date().0),
-            Question::Load(spaces) => {
-                self.shared.note_spaces(&spaces);
-                Reply::Load(super::balance::measure::measure_load(&self).await)
-            }
-            Question::Admin(request) => {
-                let asked = self.on(CoreId::FIRST, move |core| std::future::ready(core.answer_as_balancer(&request)));
-                asked.await.ok().flatten().map_or(Reply::NotController, Reply::Admin)
-            }
-            Question::Place(placing) => {
-                let placed = self.on(CoreId::FIRST, move |core| async move { core.place(placing).await }).await;
-                Reply::Codes(vec![placed.unwrap_or(ErrorCode::NotController).code()])
-            }
-            Question::Runs { node, runs } => crate::replicas::forgetting::hear_runs(&self.shared, NodeId(node), &runs),
-            Question::Drives { node, report } => Reply::Drives(self.shared.drives.answer(NodeId(node), report)),
-            Question::Ends(groups) => self.log_ends(groups).await,
-            Question::Backlogs(positions) => Reply::Backlogs(crate::metrics::backlogs_here(&self, positions).await),
-            Question::SecretsKey => Reply::SecretsKey(self.shared.config.secret_keys.first().map(|key| key.id.clone())),
-            Question::Metadata => {
-                let asked = self.on(CoreId::FIRST, |core| async move { recovery::describe(&core).await }).await;
-                asked.map_or_else(|stopping| Reply::Refused(stopping.to_string()), Reply::Metadata)
-            }
-            Question::Promise(generation) => done_or_refused(recovery::promise(&self, generation)),
-            Question::KeepMetadata => {
-                let kept = self.on(CoreId::FIRST, |core| async move { recovery::keep_here(&core).await }).await;
-                done_or_refused(kept.unwrap_or_else(|stopping| Err(stopping.to_string())))
-            }
-            Question::Join(joining) => {
-                let joined = self.on(CoreId::FIRST, move |core| async move { core.take_in(joining).await }).await;
-                joined.unwrap_or_else(|stopping| Reply::Refused(stopping.to_string()))
-            }
-            Question::Propose(commands) => {
-                let proposed =
-                    self.on(CoreId::FIRST, move |core| async move { core.propose_commands(commands).await }).await;
-                match proposed.map_err(ControllerError::from).and_then(std::convert::identity) {
-                    Ok((outcomes, version)) => Reply::Proposed(outcomes, version),
-                    Err(ControllerError::NotController) => Reply::NotController,
-                    Err(ControllerError::Unheard | ControllerError::Stopping(_)) => Reply::Undecided,
-                    Err(error) => Reply::Refused(error.to_string()),
-                }
-            }
-        }
-    }
+    Reply::from_response(questions::ask(host, node, question.into_request()?, time_max).await?)
 }
 
-fn done_or_refused(result: Result<(), String>) -> Reply {
-    result.map_or_else(Reply::Refused, |()| Reply::Done)
+/// Sends a request to a node whose id is not known yet.
+pub(crate) async fn ask_question_at(
+    host: &impl PeerHost,
+    address: HostPort,
+    question: Question,
+    time_max: Duration,
+) -> Result<Reply, AskError> {
+    Reply::from_response(ask_address(host, address.to_string(), question.into_request()?, time_max).await?)
+}
+
+/// Forwards commands to the controller's leader.
+pub(crate) async fn forward_commands(
+    host: &impl PeerHost,
+    leader: NodeId,
+    commands: Vec<Command>,
+) -> Result<(Vec<Result<Outcome, Rejection>>, u64), ControllerError> {
+    match ask_question(host, leader, Question::Propose(commands), PEER_ANSWER_TIME_MAX).await {
+        Ok(Reply::Proposed(outcomes, version)) => Ok((outcomes, version)),
+        Ok(Reply::NotController) => Err(ControllerError::NotController),
+        Ok(Reply::Refused(why)) => Err(ControllerError::Unwritable(why)),
+        // The request had no effect, so a retry is safe.
+        Err(AskError::Unreached(_) | AskError::Refused(_) | AskError::Busy) => Err(ControllerError::NotController),
+        Ok(_) | Err(_) => Err(ControllerError::Unheard),
+    }
 }
 
 #[cfg(test)]

@@ -37,6 +37,9 @@ use uuid::Uuid;
 
 use crate::config::client_metrics::Subscriptions;
 
+/// Holds each link's newest cut that has arrived.
+pub const CUTS_TOPIC: &str = "__thalweg_links";
+
 /// The cluster's metadata at one point of the controller's log.
 #[derive(Clone, Default)]
 pub struct ClusterImage {

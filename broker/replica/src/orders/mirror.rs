@@ -1,4 +1,4 @@
-//! What a link asks of a mirror's leader on its own node. `broker/src/replication/mirror.rs` carries it out.
+//! What a link asks of a mirror's leader on its own node. [`crate::replication::mirror`] carries it out.
 
 use bytes::Bytes;
 use thalweg_protocol::link::{End, Stage};

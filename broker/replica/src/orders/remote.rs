@@ -1,6 +1,7 @@
-//! The uploads' view of a partition's leader on their own node. `broker/src/replication/remote.rs` gives it.
+//! The uploads' view of a partition's leader on their own node. [`crate::replication::remote`] gives it.
 
 use bytes::Bytes;
+use thalweg_model::metadata::Topic;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft_types::remote::{RemoteChange, RemoteSegment};
 use thalweg_raft_types::{GroupId, Term};
@@ -84,7 +85,23 @@ pub struct Standing {
     pub seed: Option<(u64, bool)>,
 }
 
-/// A node's replicas, among those that [`crate::may_be_uploaded`].
+impl Standing {
+    /// Whether a cut includes the partition's records.
+    pub const fn is_saved(&self) -> bool {
+        self.policy.is_backed_up && !self.is_frozen()
+    }
+
+    pub const fn is_frozen(&self) -> bool {
+        self.policy.is_tiered && self.policy.is_copy_disabled
+    }
+
+    /// Compaction may have purged the tombstone of a record that was uploaded before. The older objects then must go.
+    pub fn must_replace(&self, from: KafkaOffset) -> bool {
+        self.compacted_end > from
+    }
+}
+
+/// A node's replicas, among those that [`may_be_uploaded`].
 #[derive(Default)]
 pub struct Inventory {
     /// The Raft group and the term of each.
@@ -106,4 +123,9 @@ impl Inventory {
         self.terms.extend(other.terms);
         self.led.extend(other.led);
     }
+}
+
+/// The coordinators' topics are not uploaded. A cut has the groups' offsets instead.
+pub fn may_be_uploaded(topic: &Topic) -> bool {
+    !topic.internal && !topic.name.starts_with("__thalweg")
 }

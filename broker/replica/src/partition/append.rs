@@ -13,9 +13,9 @@ use thalweg_storage::store::Urgency;
 use super::{Ack, Completion, Host, Partition, WrittenAck};
 
 /// The wire value of acks=all: the response waits for the commit.
-pub(crate) const ACKS_ALL: i16 = -1;
+pub const ACKS_ALL: i16 = -1;
 /// The response waits for the leader's write only.
-pub(crate) const ACKS_LEADER: i16 = 1;
+pub const ACKS_LEADER: i16 = 1;
 
 /// One partition's part of a produce request.
 pub struct Sent<'a> {
@@ -251,14 +251,16 @@ impl Partition {
     }
 
     /// Records in `completion` when the last pending write is committed or fails.
-    pub(crate) fn time_commit(&mut self, completion: &Completion) {
+    #[inline]
+    pub fn time_commit(&mut self, completion: &Completion) {
         if let Some(ack) = self.acks.back_mut() {
             ack.stamp.get_or_insert_with(|| completion.stamp());
         }
     }
 
     /// Records in `completion` when the entries so far are durable here, if the write-ahead log does not tell.
-    pub(crate) fn time_write(&mut self, completion: &Completion) {
+    #[inline]
+    pub fn time_write(&mut self, completion: &Completion) {
         let (index, stamp) = (self.log.borrow().last_index(), Some(completion.stamp()));
         match self.written_acks.back_mut().filter(|ack| ack.index == index && ack.stamp.is_none()) {
             Some(ack) => ack.stamp = stamp,
@@ -267,6 +269,7 @@ impl Partition {
     }
 
     /// Resolves once everything appended so far is committed.
+    #[inline]
     pub fn await_all(&mut self) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let end = self.log.borrow().next_offset();
         self.await_commit(end, None)

@@ -31,6 +31,7 @@ struct Run {
 }
 
 impl Cached {
+    #[inline]
     pub(super) fn push(&mut self, index: RaftIndex, now: MonotonicMs) {
         match self.runs.back_mut() {
             Some(run) if run.last.next() == index && run.appended == now => run.last = index,
@@ -67,6 +68,7 @@ impl Partition {
     }
 
     /// Takes Raft's report that all voters have the log up to `index`.
+    #[inline]
     pub fn note_received(&mut self, index: RaftIndex) {
         let before = self.high_watermark();
         self.cached.received = index;
@@ -89,11 +91,13 @@ impl Partition {
 
     /// Share groups get only committed records. They could not detect a truncation, and would skip the records that
     /// take the lost offsets.
-    pub(crate) fn end_for_share_groups(&self, read_committed: bool) -> KafkaOffset {
+    #[inline]
+    pub fn end_for_share_groups(&self, read_committed: bool) -> KafkaOffset {
         if read_committed { self.last_stable_offset().min(self.committed_offset()) } else { self.committed_offset() }
     }
 
     /// Called when the role changes. The next leader decides about the exposed batches.
+    #[inline]
     pub(super) fn forget_cached(&mut self) {
         self.cached = Cached::default();
         self.log.borrow_mut().forget_exposed();

@@ -1,7 +1,5 @@
 //! The environment that a partition needs for appending.
 
-use std::rc::Rc;
-
 use bytes::Bytes;
 use thalweg_raft::ProposeError;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
@@ -24,30 +22,4 @@ pub trait Host {
     fn note_produced(&self, group: GroupId, bytes: u64, records: u64);
     /// Whether there is memory for one more idempotent producer. Reports a shortage to the operator.
     fn has_room_for_producer(&self) -> bool;
-}
-
-impl<H: Host> Host for Rc<H> {
-    fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
-        self.as_ref().propose(group, batch)
-    }
-
-    fn cache(&self, group: GroupId, index: RaftIndex) -> bool {
-        self.as_ref().cache(group, index)
-    }
-
-    fn store(&self) -> &Store {
-        self.as_ref().store()
-    }
-
-    fn verifies_transactions(&self) -> bool {
-        self.as_ref().verifies_transactions()
-    }
-
-    fn note_produced(&self, group: GroupId, bytes: u64, records: u64) {
-        self.as_ref().note_produced(group, bytes, records);
-    }
-
-    fn has_room_for_producer(&self) -> bool {
-        self.as_ref().has_room_for_producer()
-    }
 }

@@ -72,7 +72,7 @@ impl Partition {
     }
 
     /// Whether this is the only replica, and the last check knew that.
-    pub(crate) fn is_alone(&self) -> bool {
+    pub fn is_alone(&self) -> bool {
         self.replicas.len() == 1 && self.replication.available == 1 && !self.replication.lacks_majority
     }
 
@@ -119,7 +119,7 @@ impl Partition {
 
     /// Whether fewer replicas are in sync than assigned. Replicas that are being added do not count, as in Kafka,
     /// unless they replace those that a recovery discarded.
-    pub(crate) fn is_under_replicated(&self) -> bool {
+    pub fn is_under_replicated(&self) -> bool {
         self.replicas_expected > 1
             && thalweg_admin::health::is_under_replicated(self.in_sync().len(), self.replicas_expected)
     }

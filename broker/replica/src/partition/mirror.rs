@@ -2,7 +2,6 @@
 
 use bytes::{Bytes, BytesMut};
 use thalweg_coordinator::{MonotonicMs, Now};
-use thalweg_link::Error;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::link::{Stage, Stop};
 use thalweg_protocol::records::{BatchHeader, FILLER_OFFSETS_MAX, Marker, ProduceRejection, control, filler};
@@ -11,13 +10,14 @@ use thalweg_storage::log::LogConfig;
 use thalweg_storage::log::producers::MIRRORED;
 
 use super::{ACKS_ALL, AppendError, Host, Partition};
+use crate::orders::OrderError;
 
 /// For this long a fenced topic lets producers retry, so that they can be pointed at the other cluster.
 const FENCE_RETRY_MS: i64 = 5 * 60_000;
 /// Each filler of a wider gap takes a segment of its own.
 const GAP_OFFSETS_MAX: i64 = 4096 * FILLER_OFFSETS_MAX as i64;
 
-impl From<AppendError> for Error {
+impl From<AppendError> for OrderError {
     fn from(error: AppendError) -> Self {
         match error {
             AppendError::Propose(error @ thalweg_raft::ProposeError::TooMuchUncommitted) => {
@@ -30,7 +30,7 @@ impl From<AppendError> for Error {
 
 impl Partition {
     /// `None` unless a link copies the topic, or has promoted it.
-    pub(crate) fn stage(&self) -> Option<Stage> {
+    pub fn stage(&self) -> Option<Stage> {
         self.mirror.as_ref().map(|mirror| mirror.stage)
     }
 
@@ -83,25 +83,25 @@ impl Partition {
         }
     }
 
-    pub(crate) fn check_appendable(&self, core: &impl Host) -> Result<(), Error> {
+    pub(crate) fn check_appendable(&self, core: &impl Host) -> Result<(), OrderError> {
         self.check_writable(core, ACKS_ALL).map_err(|rejection| match rejection.code {
-            ErrorCode::NotLeaderOrFollower => Error::Moved,
-            _ => Error::Unavailable(rejection.message),
+            ErrorCode::NotLeaderOrFollower => OrderError::Moved,
+            _ => OrderError::Unavailable(rejection.message),
         })
     }
 
     /// Appends a source's batch as it is. The leader's epoch must be above the batch's.
-    pub(crate) fn append_mirrored(&mut self, core: &impl Host, batch: Bytes) -> Result<(), Error> {
+    pub(crate) fn append_mirrored(&mut self, core: &impl Host, batch: Bytes) -> Result<(), OrderError> {
         let end = self.log.borrow().next_offset();
         let header =
             self.log.borrow().check_mirrored(&batch).map_err(|problem| Stop::Invalid { offset: end.0, problem })?;
         let is_known = !header.has_producer_id() || self.log.borrow().producers().get(header.producer_id).is_some();
         if !is_known && !core.has_room_for_producer() {
             let why = "the node has no memory for more idempotent producers; raise thalweg.state.memory.bytes";
-            return Err(Error::Unavailable(why.to_owned()));
+            return Err(OrderError::Unavailable(why.to_owned()));
         }
         if header.base_offset < end {
-            return Err(Error::Moved);
+            return Err(OrderError::Moved);
         }
         self.fill_to(core, header.base_offset)?;
         core.note_produced(self.group, batch.len() as u64, header.records_count.unsigned_abs().into());
@@ -109,7 +109,7 @@ impl Partition {
         Ok(())
     }
 
-    pub(crate) fn fill_to(&mut self, core: &impl Host, offset: KafkaOffset) -> Result<(), Error> {
+    pub(crate) fn fill_to(&mut self, core: &impl Host, offset: KafkaOffset) -> Result<(), OrderError> {
         let (mut end, epoch) = (self.log.borrow().next_offset(), self.log.borrow().filler_epoch());
         if offset.since(end) > GAP_OFFSETS_MAX {
             return Err(Stop::Invalid { offset: offset.0, problem: format!("it follows offset {end}") }.into());
@@ -122,13 +122,16 @@ impl Partition {
     }
 
     /// Ends the transactions that were open when the topic was promoted.
-    pub(crate) fn abort_mirrored(&mut self, core: &impl Host, now: TimestampMs) -> Result<(), Error> {
+    pub(crate) fn abort_mirrored(&mut self, core: &impl Host, now: TimestampMs) -> Result<(), OrderError> {
         let open = self.log.borrow().mirrored_transactions();
         for (producer, epoch) in open {
             self.check_appendable(core)?;
             // With this coordinator epoch the producer still counts as mirrored.
             let marker = control::marker_batch(Marker::Abort, MIRRORED, producer, epoch, now);
-            self.lead_append(core, BytesMut::from(marker.map_err(|error| Error::Unavailable(error.to_string()))?))?;
+            self.lead_append(
+                core,
+                BytesMut::from(marker.map_err(|error| OrderError::Unavailable(error.to_string()))?),
+            )?;
         }
         Ok(())
     }

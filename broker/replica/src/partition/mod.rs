@@ -16,7 +16,7 @@ mod in_sync;
 mod log_start;
 mod mirror;
 mod read;
-pub(crate) mod remote;
+pub mod remote;
 pub mod replay;
 mod stamp;
 mod transaction;
@@ -29,13 +29,13 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
-pub(crate) use append::{ACKS_ALL, ACKS_LEADER};
+pub use append::{ACKS_ALL, ACKS_LEADER};
 pub use append::{Admitted, AppendError, Appended, Checked, Produced, Sent};
 pub use followers::Moment;
 use futures::channel::oneshot;
 pub use host::Host;
 pub use read::EpochCheck;
-pub(crate) use stamp::{Completion, Stamp};
+pub use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;
 use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::{Config, TopicConfig};
@@ -195,11 +195,13 @@ impl Partition {
     }
 
     /// Whether clients may read and write here.
+    #[inline]
     pub fn serves(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
 
     /// The term in which this replica leads.
+    #[inline]
     pub(crate) fn term(&self) -> Option<Term> {
         match self.role {
             Role::Elected(term) | Role::Leader(term) => Some(term),
@@ -208,15 +210,17 @@ impl Partition {
     }
 
     /// The epoch in which this replica leads; -1 if it does not.
+    #[inline]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         self.term().map_or(LeaderEpoch::NONE, Term::leader_epoch)
     }
 
+    #[inline]
     pub fn incarnation(&self) -> Incarnation {
         self.log.borrow().descriptor().incarnation
     }
 
-    pub(crate) fn is_recovering(&self) -> bool {
+    pub fn is_recovering(&self) -> bool {
         self.is_recovering
     }
 
@@ -231,7 +235,7 @@ impl Partition {
     }
 
     /// Whether no other replica can be elected.
-    pub(crate) fn is_sole_voter(&self) -> bool {
+    pub fn is_sole_voter(&self) -> bool {
         self.majority == 1
     }
 
@@ -258,12 +262,14 @@ impl Partition {
     }
 
     /// Whether this leader throttles replication to lagging followers.
-    pub(crate) fn is_leader_throttled(&self) -> bool {
+    #[inline]
+    pub fn is_leader_throttled(&self) -> bool {
         self.config.leader_throttled.has(self.index(), self.node.0)
     }
 
     /// Whether this replica is throttled while it lags.
-    pub(crate) fn is_follower_throttled(&self) -> bool {
+    #[inline]
+    pub fn is_follower_throttled(&self) -> bool {
         self.config.follower_throttled.has(self.index(), self.node.0)
     }
 
@@ -276,7 +282,8 @@ impl Partition {
         &self.replicas
     }
 
-    pub(crate) fn note_traffic(&mut self, bytes: usize) {
+    #[inline]
+    pub fn note_traffic(&mut self, bytes: usize) {
         let (all, requests) = self.traffic;
         self.traffic = (all + bytes as u64, requests + 1);
         self.note_work(bytes);
@@ -289,7 +296,8 @@ impl Partition {
     }
 
     /// This replica's load on its core since the last call, as leader or follower, in bytes.
-    pub(crate) fn take_work(&mut self) -> u64 {
+    #[inline]
+    pub fn take_work(&mut self) -> u64 {
         std::mem::take(&mut self.work)
     }
 
@@ -298,30 +306,35 @@ impl Partition {
         self.leader = leader;
     }
 
+    #[inline]
     pub(crate) fn has_uncommitted(&self) -> bool {
         let log = self.log.borrow();
         log.commit_index() < log.last_index()
     }
 
     /// Bytes and requests since this replica was opened.
-    pub(crate) fn traffic(&self) -> (u64, u64) {
+    pub fn traffic(&self) -> (u64, u64) {
         self.traffic
     }
 
+    #[inline]
     pub fn high_watermark(&self) -> KafkaOffset {
         self.log.borrow().high_watermark()
     }
 
     /// The offset after the committed records. The high watermark is higher only with write caching.
+    #[inline]
     pub fn committed_offset(&self) -> KafkaOffset {
         self.log.borrow().committed_offset()
     }
 
+    #[inline]
     pub fn log_start_offset(&self) -> KafkaOffset {
         self.log.borrow().log_start_offset()
     }
 
     /// The offset after the last record that a `read_committed` consumer may see.
+    #[inline]
     pub fn last_stable_offset(&self) -> KafkaOffset {
         self.log.borrow().last_stable_offset()
     }
@@ -342,6 +355,7 @@ impl Partition {
     }
 
     /// Fails pending writes and wakes waiting fetches when the replica leaves this core.
+    #[inline]
     pub fn close(&mut self) {
         self.role = Role::Follower;
         self.forget_cached();

@@ -42,6 +42,7 @@ impl Partition {
 
     /// Checks that an offset is between the log start and the log end. An offset above the high watermark is valid and
     /// returns no records yet, because a consumer may seek to a record that was acknowledged with acks=1.
+    #[inline]
     pub fn check_offset(&self, offset: KafkaOffset) -> Result<(), ErrorCode> {
         if offset < self.log_start_offset() || offset > self.log.borrow().next_offset() {
             return Err(ErrorCode::OffsetOutOfRange);
@@ -52,6 +53,7 @@ impl Partition {
     /// The diverging epoch to report to a consumer (KIP-595's fetch field, KIP-320's rule). It is the largest epoch up
     /// to `last_fetched`, with its end offset. The logs diverge if that epoch is smaller than `last_fetched` or ends
     /// before `offset`.
+    #[inline]
     pub fn divergence(&self, last_fetched: LeaderEpoch, offset: KafkaOffset) -> Option<(LeaderEpoch, KafkaOffset)> {
         if last_fetched == LeaderEpoch::NONE {
             return None;

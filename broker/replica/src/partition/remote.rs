@@ -3,10 +3,10 @@
 use thalweg_model::metadata::Origin;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft_types::{RaftIndex, Term};
-use thalweg_remote::{Policy, Standing};
 use thalweg_storage::log::{LogPoint, Tiering};
 
 use super::Partition;
+use crate::orders::remote::{Policy, Standing};
 
 /// A restored log begins at this index, which leaves indexes for the segments that it downloads.
 const RESTORED_INDEX: RaftIndex = RaftIndex(1 << 32);

@@ -32,7 +32,7 @@ pub enum ReplayError {
 
 /// Passes every committed batch to `apply`, in order, after verifying its checksum. `from` must be a batch boundary.
 /// Batches that are committed during the replay are excluded.
-pub(crate) async fn replay<E: Display>(
+pub async fn replay<E: Display>(
     log: &LogRef,
     from: KafkaOffset,
     apply: impl FnMut(BatchView<'_>) -> Result<(), E>,

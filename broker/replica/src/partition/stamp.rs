@@ -6,18 +6,20 @@ use std::time::Instant;
 
 /// The time at which the last of its [`Stamp`]s was dropped.
 #[derive(Default)]
-pub(crate) struct Completion(Rc<Cell<Option<Instant>>>);
+pub struct Completion(Rc<Cell<Option<Instant>>>);
 
 /// Held for as long as a write is pending.
-pub(crate) struct Stamp(Rc<Cell<Option<Instant>>>);
+pub struct Stamp(Rc<Cell<Option<Instant>>>);
 
 impl Completion {
-    pub(crate) fn stamp(&self) -> Stamp {
+    #[inline]
+    pub fn stamp(&self) -> Stamp {
         Stamp(Rc::clone(&self.0))
     }
 
     /// `None` while a write is pending, or if there was none.
-    pub(crate) fn time(&self) -> Option<Instant> {
+    #[inline]
+    pub fn time(&self) -> Option<Instant> {
         self.0.get().filter(|_| Rc::strong_count(&self.0) == 1)
     }
 }

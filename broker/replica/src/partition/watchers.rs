@@ -22,6 +22,7 @@ pub struct Changes {
 
 impl Changes {
     /// Empties the list. It may name a slot twice, or a slot that another partition has taken since.
+    #[inline]
     pub fn take(&self) -> Vec<usize> {
         std::mem::take(&mut self.lock())
     }
@@ -35,7 +36,8 @@ impl Changes {
         .await;
     }
 
-    pub(crate) fn push(&self, slot: usize) {
+    #[inline]
+    pub fn push(&self, slot: usize) {
         self.lock().push(slot);
         self.waiting.wake();
     }
@@ -55,6 +57,7 @@ pub struct Watchers {
 }
 
 impl Watchers {
+    #[inline]
     pub fn add_signal(&mut self, signal: &Rc<Signal>) {
         // Most watchers are stale by now: their fetch found data elsewhere or timed out.
         if self.signals.len() == self.signals.capacity() {
@@ -73,6 +76,7 @@ impl Watchers {
         self.sessions.insert(Arc::as_ptr(changes).addr(), (Arc::downgrade(changes), slot));
     }
 
+    #[inline]
     pub fn remove(&mut self, changes: &Arc<Changes>) {
         self.sessions.remove(&Arc::as_ptr(changes).addr());
     }

@@ -1,12 +1,12 @@
-//! A core's part in a cut of this cluster. `thalweg_link::cut` leads the steps, and judges the answers.
+//! A core's part in a cut of this cluster. `thalweg_service::cut` leads the steps, and judges the answers.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
 use thalweg_coordinator::transaction::{STATE_TOPIC, TransactionShard};
-use thalweg_link::{HOLD_TIME_MAX, Selection};
 use thalweg_model::metadata::ClusterImage;
+use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Bounds, CutStep, End, Stage, Survey};
 use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
@@ -16,6 +16,9 @@ use super::ReplicaHost;
 use super::served_end::{ServedEnd, await_commits};
 use crate::shards::Hosted;
 use crate::shards::drive::{self, ShardHost};
+
+/// A source's coordinators resume their markers after this time, whatever becomes of the cut.
+const HOLD_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The markers in progress get this long to finish.
 const SETTLE_TIME_MAX: Duration = Duration::from_millis(500);

@@ -107,7 +107,7 @@ pub fn fence(host: &impl ReplicaHost, group: GroupId, known: Incarnation) {
     }
 }
 
-pub(crate) fn is_sole_voter(host: &impl ReplicaHost, group: GroupId) -> bool {
+pub fn is_sole_voter(host: &impl ReplicaHost, group: GroupId) -> bool {
     let members = host.replicas().raft.borrow().membership(group).unwrap_or_default();
     members.voters == [raft_id(host.replicas().node)] && members.voters_outgoing.is_empty()
 }

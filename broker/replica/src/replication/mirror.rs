@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use thalweg_link::{Append, Done, Error, Order, Position, Result};
 use thalweg_protocol::link::{End, Stage, Stop};
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
@@ -12,6 +11,8 @@ use thalweg_storage::log::{LogRef, read};
 use thalweg_storage::wal::RECORD_LEN_MAX;
 
 use super::{ReplicaHost, log_start, pace};
+use crate::orders::mirror::{Append, Done, Order, Position};
+use crate::orders::{OrderError, Result};
 use crate::partition::{Partition, PartitionRef};
 
 /// A mirror's leader epoch stays at least this far above its source's, and jumps twice as far. Clients that have seen
@@ -33,9 +34,9 @@ struct Leading<'a, H> {
 }
 
 /// # Errors
-/// [`Error::Moved`] unless the replica leads in this epoch, and its mirror is in the order's stage.
+/// [`OrderError::Moved`] unless the replica leads in this epoch, and its mirror is in the order's stage.
 pub async fn execute(host: &impl ReplicaHost, group: GroupId, epoch: LeaderEpoch, order: Order) -> Result<Done> {
-    let leading = Leading { host, group, epoch, partition: host.replicas().get(group).ok_or(Error::Moved)? };
+    let leading = Leading { host, group, epoch, partition: host.replicas().get(group).ok_or(OrderError::Moved)? };
     match order {
         Order::Follow { source_epoch } => leading.follow(LeaderEpoch(source_epoch)).await.map(Done::Position),
         Order::Rest(stage) => leading.rest(stage).await.map(Done::Position),
@@ -57,7 +58,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
         let mut partition = self.partition.borrow_mut();
         let serves = partition.serves() && partition.leader_epoch() == self.epoch && !self.host.is_stopping();
         if !serves || !partition.stage().is_some_and(is_wanted) || partition.log.borrow().is_rewinding() {
-            return Err(Error::Moved);
+            return Err(OrderError::Moved);
         }
         act(&mut partition)
     }
@@ -72,14 +73,14 @@ impl<H: ReplicaHost> Leading<'_, H> {
         replicas.turn.raise();
         let batches = self.with(|_| true, |partition| Ok(partition.await_all()))?;
         let committed = async {
-            batches.await.map_err(|_| Error::Moved)?.map_err(|_| Error::Moved)?;
+            batches.await.map_err(|_| OrderError::Moved)?.map_err(|_| OrderError::Moved)?;
             while log.borrow().commit_index() < last {
                 self.with(|_| true, |_| Ok(()))?;
                 replicas.progress.wait(replicas.progress.count()).await;
             }
             Ok(())
         };
-        let late = || Err(Error::Unavailable("the mirror's followers do not acknowledge".to_owned()));
+        let late = || Err(OrderError::Unavailable("the mirror's followers do not acknowledge".to_owned()));
         self.host.within(COMMIT_TIME_MAX, committed).await.unwrap_or_else(late)
     }
 
@@ -109,7 +110,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
         self.host.replicas().raft.borrow_mut().campaign_above(self.group, term);
         // The partition must learn of its term before its next proposal.
         self.host.take_turn_now();
-        Err(Error::Moved)
+        Err(OrderError::Moved)
     }
 
     async fn follow(&self, source_epoch: LeaderEpoch) -> Result<Position> {
@@ -133,7 +134,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
         })?;
         // A deposed leader cannot commit it, and so reports no end that its successor has passed.
         if stage != Stage::Promoted {
-            log_start::propose(self.host, self.group, start).map_err(|_| Error::Moved)?;
+            log_start::propose(self.host, self.group, start).map_err(|_| OrderError::Moved)?;
         }
         self.commit().await?;
         self.with(is_wanted, |partition| Ok(Self::position(partition)))
@@ -150,14 +151,14 @@ impl<H: ReplicaHost> Leading<'_, H> {
             let mut epoch = LeaderEpoch::NONE;
             self.with(Stage::is_copying, |partition| {
                 if partition.log.borrow().next_offset() != end {
-                    return Err(Error::Moved);
+                    return Err(OrderError::Moved);
                 }
                 partition.check_appendable(self.host)?;
                 let mut slice_bytes = 0;
                 while let Some(batch) = batches.as_slice().first().cloned()
                     && !Limit::MirrorSliceBytes.is_reached(slice_bytes, slice_max_bytes)
                 {
-                    let header = BatchHeader::parse(&batch).map_err(|_| Error::Moved)?;
+                    let header = BatchHeader::parse(&batch).map_err(|_| OrderError::Moved)?;
                     if batch.len() > size_max_bytes {
                         let problem = format!("its {} bytes exceed socket.request.max.bytes", batch.len());
                         return Err(Stop::Invalid { offset: header.base_offset.0, problem }.into());
@@ -185,7 +186,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
         }
         let start = KafkaOffset(log_start).min(end);
         if start > self.log().borrow().log_start_offset() {
-            log_start::propose(self.host, self.group, start).map_err(|_| Error::Moved)?;
+            log_start::propose(self.host, self.group, start).map_err(|_| OrderError::Moved)?;
         }
         self.commit().await?;
         self.with(|_| true, |partition| Ok(Self::position(partition).end))
@@ -214,9 +215,9 @@ impl<H: ReplicaHost> Leading<'_, H> {
     async fn read(&self, from: KafkaOffset, size_max_bytes: usize) -> Result<Vec<Bytes>> {
         let end = self.with(|_| true, |partition| Ok(partition.committed_offset()))?;
         match read(&self.log(), from, end, size_max_bytes).await {
-            Ok(found) if found.out_of_range => Err(Error::Moved),
+            Ok(found) if found.out_of_range => Err(OrderError::Moved),
             Ok(found) => Ok(found.batches),
-            Err(error) => Err(Error::Unavailable(error.to_string())),
+            Err(error) => Err(OrderError::Unavailable(error.to_string())),
         }
     }
 
@@ -227,12 +228,12 @@ impl<H: ReplicaHost> Leading<'_, H> {
             let log = partition.log.borrow();
             let is_replaced = rewind.may_be_compacted && log.is_compacted_beyond(rewind.stable_offset());
             if log.next_offset().0 != end || log.committed_offset().0 != end || is_replaced {
-                return Err(Error::Moved);
+                return Err(OrderError::Moved);
             }
             drop(log);
             let replicas = self.host.replicas();
             let (index, term) =
-                replicas.raft.borrow_mut().propose_rewind(self.group, rewind).map_err(|_| Error::Moved)?;
+                replicas.raft.borrow_mut().propose_rewind(self.group, rewind).map_err(|_| OrderError::Moved)?;
             self.host
                 .store()
                 .persist_entry(self.group, LogEntry { index, term, kind: EntryKind::Rewind, data: rewind.encode() });

@@ -40,7 +40,7 @@ pub mod remote;
 pub mod repair;
 pub mod rewind;
 pub mod screening;
-pub(crate) mod served_end;
+pub mod served_end;
 pub mod shipments;
 pub mod slow_drives;
 pub mod snapshots;
@@ -111,6 +111,7 @@ impl ReplicaSet {
         }
     }
 
+    #[inline]
     pub fn get(&self, group: GroupId) -> Option<PartitionRef> {
         self.partitions.borrow().get(&group).cloned()
     }
@@ -131,15 +132,18 @@ impl ReplicaSet {
         groups
     }
 
+    #[inline]
     pub fn leads(&self, group: GroupId) -> bool {
         self.with(group, |partition| partition.leads()) == Some(true)
     }
 
+    #[inline]
     pub fn serves(&self, group: GroupId) -> bool {
         self.with(group, |partition| partition.serves()) == Some(true)
     }
 
     /// Whether this core has seen the cluster's metadata. Until then its replicas have default settings.
+    #[inline]
     pub fn is_reconciled(&self) -> bool {
         self.level.get().is_some()
     }

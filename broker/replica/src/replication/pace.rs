@@ -34,11 +34,13 @@ pub struct Pace {
 }
 
 impl Pace {
+    #[inline]
     pub fn note_producer(&self) {
         self.is_produced.set(true);
     }
 
     /// Uploads get twice these bytes as credit, so they gain on any load, also on one that comes in bursts.
+    #[inline]
     pub fn note_appended(&self, bytes: u64) {
         self.credit_bytes.update(|credit| credit.saturating_add(2 * bytes));
     }
@@ -55,6 +57,7 @@ impl Pace {
     }
 
     /// Like [`Self::take_turn`], for the part of an upload's bytes that its credit does not cover.
+    #[inline]
     pub(super) fn take_upload_turn(&self, bytes: usize, per_second: f64, now: Instant) -> Option<Duration> {
         let goes_on = self.uploaded_at.replace(Some(now)).is_some_and(|at| now < at + CREDIT_TIME);
         let credit = if goes_on { self.credit_bytes.get() } else { 0 };

@@ -6,11 +6,12 @@ use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::remote::RemoteChange;
 use thalweg_raft_types::{EntryKind, GroupId, Limit, LogEntry, RaftIndex, Term};
-use thalweg_remote::{Done, Error, Holding, Inventory, Order, Result, Standing, may_be_uploaded};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogRef, aborted_transactions, read};
 
 use super::{ReplicaHost, log_start};
+use crate::orders::remote::{Done, Holding, Inventory, Order, Standing, may_be_uploaded};
+use crate::orders::{OrderError, Result};
 use crate::partition::{Partition, PartitionRef};
 
 const READ_BYTES: usize = 1 << 20;
@@ -59,10 +60,11 @@ pub fn inventory(host: &impl ReplicaHost) -> Inventory {
 }
 
 /// # Errors
-/// [`Error::Moved`] unless the replica leads in this term, before the order and after it.
+/// [`OrderError::Moved`] unless the replica leads in this term, before the order and after it.
 pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order: Order) -> Result<Done> {
-    let partition = host.replicas().get(group).ok_or(Error::Moved)?;
-    let check = || Some(&partition.borrow()).filter(|it| it.uploads_in() == Some(term)).map(drop).ok_or(Error::Moved);
+    let partition = host.replicas().get(group).ok_or(OrderError::Moved)?;
+    let check =
+        || Some(&partition.borrow()).filter(|it| it.uploads_in() == Some(term)).map(drop).ok_or(OrderError::Moved);
     check()?;
     let log = LogRef::clone(&partition.borrow().log);
     let index = match order {
@@ -76,7 +78,11 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
             if let Some(wait) = host.replicas().pace.take_upload_turn(found.size_bytes(), rate, host.instant()) {
                 host.sleep(wait).await;
             }
-            return check().and(if found.out_of_range { Err(Error::Moved) } else { Ok(Done::Batches(found.batches)) });
+            return check().and(if found.out_of_range {
+                Err(OrderError::Moved)
+            } else {
+                Ok(Done::Batches(found.batches))
+            });
         }
         Order::Aborts { from, up_to } => {
             let stable = log.borrow().last_stable_offset().min(up_to);
@@ -86,7 +92,7 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
             return check().map(|()| Done::Aborts(aborted, stable));
         }
         Order::Record(change) => propose(host, group, &change)?,
-        Order::MoveStart(offset) => log_start::propose(host, group, offset).map_err(|_| Error::Moved)?,
+        Order::MoveStart(offset) => log_start::propose(host, group, offset).map_err(|_| OrderError::Moved)?,
     };
     let committed = async {
         let progress = &host.replicas().progress;
@@ -94,24 +100,25 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
             progress.wait(progress.count()).await;
         }
     };
-    let late = || Error::Unavailable("the partition's followers do not acknowledge".to_owned());
+    let late = || OrderError::Unavailable("the partition's followers do not acknowledge".to_owned());
     host.within(COMMIT_TIME_MAX, committed).await.ok_or_else(late)?;
     check()?;
-    let standing = standing(host, &host.metadata(), &partition.borrow()).ok_or(Error::Moved)?;
+    let standing = standing(host, &host.metadata(), &partition.borrow()).ok_or(OrderError::Moved)?;
     Ok(Done::Standing(Box::new(standing)))
 }
 
-fn failed(error: StorageError) -> Error {
+fn failed(error: StorageError) -> OrderError {
     match error {
-        StorageError::LogReplaced { .. } => Error::Moved,
-        error => Error::Unavailable(error.to_string()),
+        StorageError::LogReplaced { .. } => OrderError::Moved,
+        error => OrderError::Unavailable(error.to_string()),
     }
 }
 
 /// Like a batch, the entry goes into the log at once.
 fn propose(host: &impl ReplicaHost, group: GroupId, change: &RemoteChange) -> Result<RaftIndex> {
     let (replicas, data) = (host.replicas(), change.encode());
-    let (index, term) = replicas.raft.borrow_mut().propose_remote(group, data.clone()).map_err(|_| Error::Moved)?;
+    let (index, term) =
+        replicas.raft.borrow_mut().propose_remote(group, data.clone()).map_err(|_| OrderError::Moved)?;
     host.store().persist_entry(group, LogEntry { index, term, kind: EntryKind::Remote, data });
     replicas.turn.raise();
     Ok(index)

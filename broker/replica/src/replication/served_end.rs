@@ -11,21 +11,21 @@ use super::ReplicaHost;
 use crate::partition::PartitionRef;
 
 /// A leader's high watermark at one moment.
-pub(crate) struct ServedEnd {
+pub struct ServedEnd {
     partition: PartitionRef,
     term: Option<Term>,
-    pub(crate) offset: KafkaOffset,
+    pub offset: KafkaOffset,
 }
 
 impl ServedEnd {
-    pub(crate) fn of(partition: PartitionRef) -> Self {
+    pub fn of(partition: PartitionRef) -> Self {
         let term = partition.borrow().term();
         let offset = partition.borrow().high_watermark();
         Self { partition, term, offset }
     }
 
     /// False after a change of the leader, because other records may have taken the offsets.
-    pub(crate) fn is_committed(&self) -> bool {
+    pub fn is_committed(&self) -> bool {
         let partition = self.partition.borrow();
         partition.term() == self.term && partition.committed_offset() >= self.offset
     }
@@ -36,7 +36,7 @@ impl ServedEnd {
 }
 
 /// Waits until each end is committed or has lost its leader, for at most `time_max`.
-pub(crate) async fn await_commits(host: &impl ReplicaHost, ends: &[ServedEnd], time_max: Duration) {
+pub async fn await_commits(host: &impl ReplicaHost, ends: &[ServedEnd], time_max: Duration) {
     let progress = &host.replicas().progress;
     let decided = async {
         for end in ends {

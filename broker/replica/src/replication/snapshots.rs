@@ -127,7 +127,7 @@ pub(super) fn offer_to(host: &impl ReplicaHost, group: GroupId, follower: u64) {
 }
 
 /// Gives Raft a snapshot at `place` for lagging followers. Returns false if Raft rejects the position.
-pub(crate) fn offer(
+pub fn offer(
     host: &impl ReplicaHost,
     group: GroupId,
     place: LogPoint,

@@ -1,13 +1,11 @@
 //! The admin listener's connection limit and idle timeout.
 
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use axum::serve::Listener;
 use thalweg_service::{Patience, Placed, Places};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -28,24 +26,15 @@ impl Limited {
     pub(super) fn new(listener: TcpListener, places: Arc<Places>) -> Self {
         Self { listener, places }
     }
-}
 
-impl Listener for Limited {
-    type Io = Guest;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (Guest, SocketAddr) {
+    pub(super) async fn accept(&self) -> Guest {
         loop {
-            if let Ok((stream, address)) = self.listener.accept().await {
+            if let Ok((stream, _)) = self.listener.accept().await {
                 let stream = self.places.take(PATIENCE).await.with(stream);
-                return (Guest { stream, leaves: Box::pin(sleep(IDLE_MAX)) }, address);
+                return Guest { stream, leaves: Box::pin(sleep(IDLE_MAX)) };
             }
             sleep(ACCEPT_AGAIN).await;
         }
-    }
-
-    fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
     }
 }
 

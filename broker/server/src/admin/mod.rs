@@ -4,60 +4,95 @@
 mod in_sync;
 mod listener;
 
+use std::future::pending;
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use axum::Router;
-use axum::extract::{RawQuery, State};
-use axum::http::{StatusCode, header};
-use axum::response::IntoResponse;
-use axum::routing::get;
+use futures::FutureExt as _;
+use hyper::body::Incoming;
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
+use hyper::{Method, Request, Response, StatusCode};
+use thalweg_service::http::HttpServer;
 
 use self::listener::Limited;
 use crate::cores::Shared;
 use crate::metrics::{Query, scrape};
+
+const HTTP: HttpServer = HttpServer { head_bytes_max: 408 << 10, capitalizes_headers: false };
 
 /// Serves until the process ends. The listener is bound already.
 pub fn start(shared: Arc<Shared>, listener: TcpListener) -> std::io::Result<()> {
     listener.set_nonblocking(true)?;
     thalweg_service::spawn("admin", async move {
         let places = Arc::clone(&shared.services.sockets.admin);
-        let routes = Router::new()
-            .route("/ready", get(ready))
-            .route("/in-sync", get(in_sync))
-            .route("/metrics", get(metrics))
-            .with_state(shared);
-        let served = match tokio::net::TcpListener::from_std(listener) {
-            Ok(listener) => axum::serve(Limited::new(listener, places), routes).await,
-            Err(error) => Err(error),
-        };
-        if let Err(error) = served {
-            tracing::error!(%error, "the admin listener ended");
+        match tokio::net::TcpListener::from_std(listener) {
+            Ok(listener) => serve(shared, Limited::new(listener, places)).await,
+            Err(error) => tracing::error!(%error, "the admin listener ended"),
         }
     })
 }
 
+async fn serve(shared: Arc<Shared>, listener: Limited) {
+    loop {
+        let guest = listener.accept().await;
+        let shared = Arc::clone(&shared);
+        let exchange = move |request| answer(Arc::clone(&shared), request).map(Ok);
+        // A guest's stream times out by itself.
+        tokio::spawn(HTTP.serve(guest, exchange, pending()));
+    }
+}
+
+async fn answer(shared: Arc<Shared>, request: Request<Incoming>) -> Response<String> {
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    match request.uri().path() {
+        "/ready" if is_read => ready(&shared),
+        "/in-sync" if is_read => in_sync(&shared),
+        "/metrics" if is_read => metrics(shared, request.uri().query().unwrap_or_default()).await,
+        "/ready" | "/in-sync" | "/metrics" => {
+            let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "");
+            response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET,HEAD"));
+            response
+        }
+        _ => text(StatusCode::NOT_FOUND, ""),
+    }
+}
+
+fn text(status: StatusCode, body: impl Into<String>) -> Response<String> {
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
+}
+
 /// 200 once the node serves clients, 503 before and while it stops.
-async fn ready(State(shared): State<Arc<Shared>>) -> impl IntoResponse {
-    if shared.is_ready() { (StatusCode::OK, "ready\n") } else { (StatusCode::SERVICE_UNAVAILABLE, "not ready\n") }
+fn ready(shared: &Shared) -> Response<String> {
+    if shared.is_ready() {
+        text(StatusCode::OK, "ready\n")
+    } else {
+        text(StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
+    }
 }
 
 /// 200 while the node is ready and has caught up.
-async fn in_sync(State(shared): State<Arc<Shared>>) -> impl IntoResponse {
+fn in_sync(shared: &Shared) -> Response<String> {
     if !shared.is_ready() {
-        return (StatusCode::SERVICE_UNAVAILABLE, "not ready\n".to_owned());
+        return text(StatusCode::SERVICE_UNAVAILABLE, "not ready\n");
     }
     match in_sync::lack(&shared.services.image.load(), shared.config.node_id.0) {
-        Some(lack) => (StatusCode::SERVICE_UNAVAILABLE, format!("{lack}\n")),
-        None => (StatusCode::OK, "in sync\n".to_owned()),
+        Some(lack) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{lack}\n")),
+        None => text(StatusCode::OK, "in sync\n"),
     }
 }
 
 /// Prometheus text: this broker's figures, and those that its clients pushed.
-async fn metrics(State(shared): State<Arc<Shared>>, RawQuery(parameters): RawQuery) -> impl IntoResponse {
-    match parse_query(&parameters.unwrap_or_default()) {
-        Ok(query) => Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], scrape(shared, query).await)),
-        Err(why) => Err((StatusCode::BAD_REQUEST, format!("{why}\n"))),
+async fn metrics(shared: Arc<Shared>, parameters: &str) -> Response<String> {
+    match parse_query(parameters) {
+        Ok(query) => {
+            let mut response = text(StatusCode::OK, scrape(shared, query).await);
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; version=0.0.4"));
+            response
+        }
+        Err(why) => text(StatusCode::BAD_REQUEST, format!("{why}\n")),
     }
 }
 

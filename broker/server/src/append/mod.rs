@@ -4,7 +4,6 @@
 pub(crate) mod own;
 mod timing;
 
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -15,11 +14,13 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::ProduceRejection;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{spawn, within};
+use thalweg_replica::partition::{
+    ACKS_ALL, ACKS_LEADER, Admitted, Appended, Beginning, Checked, Completion, Produced, Sent,
+};
 
 use self::timing::Stopwatch;
 pub(crate) use self::timing::Timing;
 use crate::cores::Core;
-use crate::partition::{ACKS_ALL, ACKS_LEADER, Admitted, Appended, Beginning, Checked, Completion, Produced, Sent};
 
 /// The least time that a request waits for memory. Clients that do not wait for responses send a timeout of 0.
 const ADMISSION_TIME_MIN: Duration = Duration::from_secs(5);
@@ -54,7 +55,7 @@ pub(crate) struct Part {
 
 /// Appends, or queues for memory, before returning. The future resolves once `acks` is satisfied for all batches.
 pub(crate) fn execute(
-    core: Rc<Core>,
+    core: Core,
     items: Vec<Item>,
     acks: i16,
     timeout: Duration,
@@ -79,7 +80,7 @@ pub(crate) fn execute(
 }
 
 fn append(
-    core: Rc<Core>,
+    core: Core,
     items: Vec<Item>,
     acks: i16,
     timeout: Duration,
@@ -127,7 +128,7 @@ fn append(
 
 /// Appends one of the broker's own batches on the partition's owner; resolves once it is committed.
 async fn append_own(
-    core: &Rc<Core>,
+    core: &Core,
     group: GroupId,
     records: Bytes,
     timeout: Duration,

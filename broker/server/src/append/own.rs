@@ -1,9 +1,10 @@
 //! Writes the broker's own records to a user topic. The partition's leader may be on any node.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use thalweg_cluster::peer::questions::ask_owner;
+use thalweg_cluster::peer::{AskError, PeerRequest, PeerResponse};
 use thalweg_model::metadata::Topic;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::header::parse_head;
@@ -17,7 +18,6 @@ use uuid::Uuid;
 
 use super::append_own;
 use crate::cores::Core;
-use crate::peer::{AskError, PeerRequest, PeerResponse};
 
 /// The Produce version used between nodes.
 const VERSION: i16 = 13;
@@ -33,19 +33,14 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(35);
 /// # Errors
 /// After `REQUEST_TIMED_OUT` the leader has the batch and may still commit it. After `NETWORK_EXCEPTION` the outcome is
 /// unknown. The caller can retry after any other retriable error.
-pub(crate) async fn append(
-    core: &Rc<Core>,
-    topic: &Topic,
-    index: PartitionIndex,
-    records: Bytes,
-) -> Result<(), ErrorCode> {
+pub(crate) async fn append(core: &Core, topic: &Topic, index: PartitionIndex, records: Bytes) -> Result<(), ErrorCode> {
     let info = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     let leader = core.peers.leader_of(info).node.ok_or(ErrorCode::LeaderNotAvailable)?;
     if leader == core.shared.config.node_id {
         return append_here(core, info.group, records).await;
     }
     let request = PeerRequest::Kafka(encode(topic.id, index, records).ok_or(ErrorCode::MessageTooLarge)?);
-    match core.ask_owner(leader, info.group, request, ANSWER_TIME_MAX).await {
+    match ask_owner(core, leader, info.group, request, ANSWER_TIME_MAX).await {
         Ok(PeerResponse::Answer(answer)) => decode(answer),
         Ok(PeerResponse::Refused(_) | PeerResponse::Busy) => Err(ErrorCode::NotLeaderOrFollower),
         Err(AskError::TimedOut(_) | AskError::Broken) => Err(ErrorCode::NetworkException),
@@ -53,13 +48,13 @@ pub(crate) async fn append(
     }
 }
 
-async fn append_here(core: &Rc<Core>, group: GroupId, records: Bytes) -> Result<(), ErrorCode> {
+async fn append_here(core: &Core, group: GroupId, records: Bytes) -> Result<(), ErrorCode> {
     let appended = append_own(core, group, records, COMMIT_TIME_MAX).await;
     appended.map(drop).map_err(|rejection| rejection.code)
 }
 
 /// Handles the request that [`append`] sends from a peer.
-pub(crate) async fn answer(core: &Rc<Core>, mut request: Bytes) -> PeerResponse {
+pub(crate) async fn answer(core: &Core, mut request: Bytes) -> PeerResponse {
     let head = parse_head(&mut request).ok().filter(|head| head.known_api() == Some(ApiKey::Produce));
     let Some(body) = head.and_then(|head| ProduceBody::read(&request, head.api_version).ok()) else {
         return PeerResponse::Refused("expected a valid Produce request".to_owned());

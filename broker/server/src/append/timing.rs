@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
+use thalweg_replica::partition::Completion;
+
 use crate::cores::Core;
-use crate::partition::Completion;
 use crate::timeline::Spent;
 
 /// Appends in flight on their owner.

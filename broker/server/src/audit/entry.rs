@@ -9,7 +9,7 @@ use thalweg_protocol::audit::{Actor, Event, OK};
 use thalweg_protocol::error::ErrorCode;
 
 use super::Stream;
-use super::requests::{operation_name, resource_type_name};
+use super::names::{operation_name, resource_type_name};
 
 const TEXT_MAX_BYTES: usize = 1024;
 const DETAILS_MAX_BYTES: usize = 16 * 1024;

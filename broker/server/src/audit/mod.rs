@@ -8,14 +8,13 @@
 //! Events form two [`Stream`]s with separate queues, files and partitions, so a client without rights cannot displace
 //! the record of a change. A core only appends to a queue; it never waits for a sink.
 
-mod commits;
 mod entry;
 mod files;
+pub(crate) mod names;
 mod queue;
 mod reader;
 mod record;
 mod repeats;
-pub(crate) mod requests;
 pub(crate) mod topic;
 mod writer;
 
@@ -69,7 +68,7 @@ pub struct Audit {
     reading: Arc<futures::lock::Mutex<()>>,
     writer: OnceLock<Thread>,
     /// Audited requests that have no result yet.
-    in_flight: AtomicU64,
+    pub(crate) in_flight: AtomicU64,
 }
 
 impl Audit {

@@ -14,8 +14,8 @@ use thalweg_reactor::unblock;
 use super::entry::unix_ms;
 use super::files::Files;
 use super::{Audit, Stream};
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 /// The bytes of each stream that one request scans. It exceeds the longest line.
 const SCAN_BYTES: usize = 256 * 1024;

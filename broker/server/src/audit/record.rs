@@ -1,20 +1,13 @@
 //! The calls with which the rest of the broker records events.
 
-use std::rc::Rc;
-use std::sync::atomic::Ordering;
-
-use futures::FutureExt as _;
-use futures::channel::oneshot;
 use thalweg_model::security::Principal;
-use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::audit::Actor;
 use thalweg_protocol::error::ErrorCode;
 
 use super::Entry;
 use super::entry::clip;
+use crate::clients::Client;
 use crate::cores::Core;
-use crate::dispatch::Context;
-use crate::net::Client;
 
 impl Core {
     /// Records an action of the node itself.
@@ -47,38 +40,5 @@ impl Core {
 
     fn record_event(&self, actor: Option<Actor>, entry: Entry) {
         self.shared.audit.record(&self.config().audit, actor, entry);
-    }
-}
-
-impl Context {
-    pub(crate) fn audit(&self, entry: Entry) {
-        self.core.audit_client(&self.client, self.client_id.as_deref(), entry);
-    }
-
-    pub(crate) fn audit_denial(&self, operation: Operation, resource: ResourceType, name: &str) {
-        self.audit(Entry::denial(operation, resource, name));
-    }
-
-    /// Runs a change and its audit in a task of their own.
-    ///
-    /// A connection drops its request when the client disconnects, but a proposed change still takes effect. The task
-    /// keeps the request's memory permit, which bounds the number of such tasks.
-    pub(crate) async fn run_to_end<T: 'static, F>(&self, work: impl FnOnce(Self) -> F) -> T
-    where
-        F: Future<Output = T> + 'static,
-    {
-        let (sender, receiver) = oneshot::channel();
-        let (core, work) = (Rc::clone(&self.core), work(self.clone()));
-        core.shared.audit.in_flight.fetch_add(1, Ordering::AcqRel);
-        let task = work.map(move |output| {
-            core.shared.audit.in_flight.fetch_sub(1, Ordering::AcqRel);
-            drop(sender.send(output));
-        });
-        thalweg_reactor::spawn(task.boxed_local()).detach();
-        match receiver.await {
-            Ok(output) => output,
-            // Only a reactor that ends drops a detached task, and it drops the caller too.
-            Err(oneshot::Canceled) => std::future::pending().await,
-        }
     }
 }

@@ -3,26 +3,25 @@
 //! The topic is identified by its name and the image's `internal` flag. No client can set that flag for this name, and
 //! all releases refuse Produce for a topic that has it. Dead-letter queues cannot begin with `__`.
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_cluster::balance::Placer;
+use thalweg_cluster::controller::propose;
 use thalweg_model::metadata::{Command, Topic};
 use thalweg_protocol::audit::TOPIC;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{PartitionIndex, TimestampMs};
 use thalweg_reactor::sleep;
+use thalweg_replica::errors;
 
 use super::{Entry, Stream};
 use crate::append::own;
-use crate::cluster::balance::Placer;
 use crate::cluster::creation::{self, NewTopic};
 use crate::cores::Core;
-use crate::errors;
-use crate::handlers::configs::Resource;
 use crate::refused::Refused;
 
 /// With one batch per interval, each stream writes at most about 5 MiB per second.
@@ -47,21 +46,13 @@ pub(crate) fn protect(topic: &Topic) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Like [`protect`], for any resource that has settings.
-pub(crate) fn protect_settings(resource: Resource) -> Result<Resource, Refused> {
-    if let Resource::Topic(topic) = &resource {
-        protect(topic)?;
-    }
-    Ok(resource)
-}
-
 impl Core {
     /// Records the node's start, and begins to write to the topic. Runs on the first core.
-    pub(crate) fn start_audit(self: &Rc<Self>) {
+    pub(crate) fn start_audit(&self) {
         self.audit(Entry::node("node.start", self.shared.audit.node).with("version", thalweg_version::VERSION));
         if self.shared.audit.to_topic.is_enabled {
             for stream in Stream::ALL {
-                self.in_background(Rc::clone(self).run_audit_topic(stream));
+                self.in_background(self.clone().run_audit_topic(stream));
             }
         }
     }
@@ -80,7 +71,7 @@ impl Core {
         }
     }
 
-    async fn run_audit_topic(self: Rc<Self>, stream: Stream) {
+    async fn run_audit_topic(self, stream: Stream) {
         let began = Instant::now();
         while self.awaits_founders() && began.elapsed() < FOUNDERS_TIME_MAX {
             sleep(WRITE_INTERVAL).await;
@@ -101,7 +92,7 @@ impl Core {
     }
 
     /// A batch with an unknown outcome is sent again, so the topic can hold duplicates.
-    async fn write_audit_batch(self: &Rc<Self>, stream: Stream) -> Result<(), Refused> {
+    async fn write_audit_batch(&self, stream: Stream) -> Result<(), Refused> {
         let audit = &self.shared.audit;
         audit.report_losses(&audit.to_topic, stream);
         if audit.to_topic.queue(stream).len() == 0 {
@@ -118,7 +109,7 @@ impl Core {
         Ok(appended?)
     }
 
-    async fn audit_topic(self: &Rc<Self>) -> Result<Arc<Topic>, Refused> {
+    async fn audit_topic(&self) -> Result<Arc<Topic>, Refused> {
         if self.image().topic(TOPIC).is_none() {
             self.create_audit_topic().await?;
         }
@@ -130,7 +121,7 @@ impl Core {
         Ok(topic)
     }
 
-    async fn create_audit_topic(self: &Rc<Self>) -> Result<(), Refused> {
+    async fn create_audit_topic(&self) -> Result<(), Refused> {
         let settings = &self.shared.config.audit;
         let mut placer = Placer::new(self, &self.image());
         let factor = settings.topic_replication_factor.among(placer.nodes());
@@ -144,14 +135,14 @@ impl Core {
 
     /// Applies changed retention settings. Only the node with the lowest id among the live ones does so, because the
     /// nodes disagree during a rolling restart.
-    async fn configure_audit_topic(self: &Rc<Self>, topic: &Topic) -> Result<(), Refused> {
+    async fn configure_audit_topic(&self, topic: &Topic) -> Result<(), Refused> {
         let image = self.image();
         let lowest =
             image.brokers.values().filter(|broker| !self.peers.is_fenced(broker)).map(|broker| broker.node_id).min();
         let mut set = self.shared.config.audit.topic_configs();
         set.retain(|key, value| topic.configs.get(key) != Some(value));
         if lowest == Some(self.shared.audit.node) && !set.is_empty() {
-            self.change(Command::SetTopicConfigs { id: topic.id, set, unset: Default::default() }).await?;
+            propose::change(self, Command::SetTopicConfigs { id: topic.id, set, unset: Default::default() }).await?;
         }
         Ok(())
     }

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use thalweg_replica::errors;
+
 use super::{Audit, SinkStats, Stream, lock};
 use crate::cores::Shared;
-use crate::errors;
 
 /// The longest wait of an access event. A change wakes the writer at once.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);

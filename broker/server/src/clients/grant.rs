@@ -23,11 +23,11 @@ impl Grant {
     }
 
     /// The socket took only `taken_bytes` within a lease. Half of that leaves room to grow before the next overstay.
-    pub(super) fn shrink(&self, taken_bytes: usize) {
+    pub(crate) fn shrink(&self, taken_bytes: usize) {
         self.bytes.set((taken_bytes / 2).max(GRANT_MIN_BYTES));
     }
 
-    pub(super) fn grow(&self) {
+    pub(crate) fn grow(&self) {
         self.bytes.set(self.bytes().saturating_add(self.bytes() / GROWTH_SHARE));
     }
 }

@@ -1,18 +1,9 @@
-//! Client networking: the connections of a core, request framing and response delivery.
+//! The state of a core's client connections.
 
-mod connection;
 mod grant;
-mod intake;
-mod listener;
 mod origin;
-mod placement;
-mod request_memory;
-mod response;
-mod run;
-mod session;
-mod slow_reader;
-mod transport;
-mod writer;
+pub(crate) mod placement;
+pub mod share_sessions;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::HashMap;
@@ -21,13 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub use connection::{Arrival, serve};
 use futures::future::AbortHandle;
-pub use listener::{bind, run_accept};
-pub use origin::{Origin, endpoint};
-pub use request_memory::RequestMemory;
-pub(crate) use response::Loan;
-pub(crate) use session::Session as TlsSession;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::limits::{AUTHENTICATION_TIME_MAX, HANG_UP_NOTICED_AFTER};
@@ -36,15 +21,15 @@ use thalweg_model::security::Principal;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::diagnostics::{CONNECTIONS_PER_CORE_MAX, ClientConnection};
 use thalweg_reactor::Signal;
-pub(crate) use transport::{Secured, Transport};
 
 use self::grant::Grant;
 use self::placement::Placement;
+use crate::clients::share_sessions::Member;
 use crate::cores::Core;
-use crate::handlers::share::session::Member;
 use crate::metrics::ClientUsage;
 use crate::quota::Pause;
 use crate::security::sasl::Session;
+pub use origin::{Origin, endpoint};
 
 /// The part of a client id that a connection keeps for the list of connections.
 const CLIENT_ID_KEPT_CHARS: usize = 128;
@@ -88,22 +73,22 @@ pub struct Client {
     /// The last share session opened on this connection. It ends with the connection, as in Kafka.
     share_session: RefCell<Option<Member>>,
     /// The start of the receive timeout for the current, incomplete frame.
-    frame_began: Cell<Option<Instant>>,
+    pub(crate) frame_began: Cell<Option<Instant>>,
     /// When the latest chunk of an unfinished response was passed to the socket.
-    sending: Cell<Option<Instant>>,
+    pub(crate) sending: Cell<Option<Instant>>,
     /// The limit on the records of the next fetch.
     pub(crate) grant: Grant,
-    requests_in_flight: Cell<usize>,
+    pub(crate) requests_in_flight: Cell<usize>,
     /// Raised periodically while a request waits, so that the reader checks for a disconnect.
-    looks: Signal,
+    pub(crate) looks: Signal,
     /// The pending throttle delay.
     pause: Cell<Option<Pause>>,
     /// The client's quotas, cached from the last lookup.
     quotas: RefCell<Option<Rc<ClientQuotas>>>,
     /// The client's counters, from the first request after authentication on.
     usage: OnceCell<Arc<ClientUsage>>,
-    placement: Placement,
-    abort: AbortHandle,
+    pub(crate) placement: Placement,
+    pub(crate) abort: AbortHandle,
 }
 
 /// A client library and its version (KIP-511).
@@ -121,19 +106,19 @@ impl Default for Software {
 }
 
 /// The state that moves with a connection to another core.
-struct ConnectionState {
-    name: Option<ConnectionName>,
-    opened: Instant,
-    client_id: OnceCell<Box<str>>,
-    principal: Arc<Principal>,
-    sasl: Option<Session>,
-    software: Software,
-    share_session: Option<Member>,
-    usage: OnceCell<Arc<ClientUsage>>,
+pub(crate) struct ConnectionState {
+    pub(crate) name: Option<ConnectionName>,
+    pub(crate) opened: Instant,
+    pub(crate) client_id: OnceCell<Box<str>>,
+    pub(crate) principal: Arc<Principal>,
+    pub(crate) sasl: Option<Session>,
+    pub(crate) software: Software,
+    pub(crate) share_session: Option<Member>,
+    pub(crate) usage: OnceCell<Arc<ClientUsage>>,
 }
 
 impl Connections {
-    fn open(
+    pub(crate) fn open(
         &self,
         address: SocketAddr,
         origin: Origin,
@@ -170,7 +155,7 @@ impl Connections {
         client
     }
 
-    fn close(&self, id: u64) {
+    pub(crate) fn close(&self, id: u64) {
         self.open.borrow_mut().remove(&id);
     }
 
@@ -331,7 +316,7 @@ impl Client {
         self.pause.take()
     }
 
-    fn carried_state(&self) -> ConnectionState {
+    pub(crate) fn carried_state(&self) -> ConnectionState {
         ConnectionState {
             name: Some(self.name),
             opened: self.opened,
@@ -345,7 +330,7 @@ impl Client {
     }
 
     /// Restarts the idle timeout, and returns the current time.
-    fn touch(&self) -> Instant {
+    pub(crate) fn touch(&self) -> Instant {
         self.active.set(Instant::now());
         self.active.get()
     }

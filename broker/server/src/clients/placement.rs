@@ -13,7 +13,7 @@ use thalweg_model::CoreId;
 const STREAK_BEFORE_MOVE: u32 = 16;
 
 /// Tracks a connection's requests to decide which core should serve it.
-pub(super) struct Placement {
+pub(crate) struct Placement {
     me: CoreId,
     moves: u32,
     streak: Cell<(CoreId, u32)>,
@@ -21,17 +21,17 @@ pub(super) struct Placement {
 }
 
 impl Placement {
-    pub(super) fn new(me: CoreId, moves: u32) -> Self {
+    pub(crate) fn new(me: CoreId, moves: u32) -> Self {
         Self { me, moves, streak: Cell::new((me, 0)), destination: Cell::new(None) }
     }
 
     /// The connection's current core.
-    pub(super) fn here(&self) -> CoreId {
+    pub(crate) fn here(&self) -> CoreId {
         self.me
     }
 
     /// Records a request for partitions on these cores.
-    pub(super) fn note(&self, owners: impl Iterator<Item = CoreId>) {
+    pub(crate) fn note(&self, owners: impl Iterator<Item = CoreId>) {
         let Some(owner) = only(owners) else { return self.streak.set((self.me, 0)) };
         let (core, streak) = self.streak.get();
         let streak = if owner == core { streak.saturating_add(1) } else { 1 };
@@ -43,7 +43,7 @@ impl Placement {
 
     /// Records a fetch that opens a session, which lists all partitions that the connection will read. Returns whether
     /// the connection moves.
-    pub(super) fn settle(&self, owners: impl Iterator<Item = CoreId>) -> bool {
+    pub(crate) fn settle(&self, owners: impl Iterator<Item = CoreId>) -> bool {
         let Some(owner) = only(owners) else { return false };
         let moves = owner != self.me && self.moves == 0;
         if moves {
@@ -53,12 +53,12 @@ impl Placement {
     }
 
     /// The core to move to before the next request.
-    pub(super) fn destination(&self) -> Option<CoreId> {
+    pub(crate) fn destination(&self) -> Option<CoreId> {
         self.destination.get()
     }
 
     /// The number of moves, including the pending one.
-    pub(super) fn moves_after(&self) -> u32 {
+    pub(crate) fn moves_after(&self) -> u32 {
         self.moves + 1
     }
 }

@@ -14,7 +14,7 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
-use crate::net::ConnectionName;
+use crate::clients::ConnectionName;
 
 /// The epoch of a request that opens a session.
 pub const INITIAL_EPOCH: i32 = 0;

@@ -1,16 +1,15 @@
 //! Runs the comparison on the broker's first core, and reports a disagreement in the log, in health and as a metric.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use thalweg_cluster::clocks::{Answer, ClockHost, Comparison, NodeClock, ROUND_INTERVAL, compare, host_date};
+use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_coordinator::CLOCK_TOLERANCE_MS;
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::admin::Concern;
 use thalweg_protocol::{NodeId, TimestampMs};
 
-use super::{Answer, ClockHost, Comparison, NodeClock, ROUND_INTERVAL, compare, host_date};
-use crate::cluster::question::{Question, Reply};
 use crate::cores::{Core, Shared};
 
 const SUBJECT: &str = "clock";
@@ -20,7 +19,7 @@ const SILENCE_TIME_MAX: Duration = Duration::from_secs(10);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 const NODES_NAMED_MAX: usize = 3;
 
-impl ClockHost for Rc<Core> {
+impl ClockHost for Core {
     fn node_clock(&self) -> &NodeClock {
         &self.shared.clock
     }
@@ -47,7 +46,7 @@ impl ClockHost for Rc<Core> {
             return Answer::OlderRelease;
         }
 
-        match self.ask_question(node, Question::Date, ANSWER_TIME_MAX).await {
+        match ask_question(self, node, Question::Date, ANSWER_TIME_MAX).await {
             Ok(Reply::Date(date_ms)) => Answer::Date(TimestampMs(date_ms)),
             _ => Answer::Silent,
         }
@@ -55,14 +54,14 @@ impl ClockHost for Rc<Core> {
 }
 
 /// Returns after the first round, so that a node with a wrong clock has the cluster's date before it serves.
-pub(crate) async fn start(core: &Rc<Core>) {
+pub(crate) async fn start(core: &Core) {
     let mut comparison = Comparison::default();
     compare(core, &mut comparison).await;
 
-    core.in_background(run(Rc::clone(core), comparison));
+    core.in_background(run(core.clone(), comparison));
 }
 
-async fn run(core: Rc<Core>, mut comparison: Comparison) {
+async fn run(core: Core, mut comparison: Comparison) {
     let mut reporter = Reporter { agreed_at: Instant::now(), warned_at: None };
 
     loop {

@@ -1,8 +1,10 @@
 //! Topic creation, shared by CreateTopics, CreatePartitions, auto-creation and the coordinators.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
+use thalweg_cluster::balance::Placer;
+use thalweg_cluster::controller::{ControllerError, LOG_TOPIC, propose};
+use thalweg_cluster::leadership::leaders;
 use thalweg_model::limits::TOPIC_NAME_LENGTH_MAX;
 use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_protocol::error::ErrorCode;
@@ -10,8 +12,6 @@ use thalweg_protocol::messages::BrokerId;
 use uuid::Uuid;
 
 use crate::audit::Entry;
-use crate::cluster::balance::Placer;
-use crate::controller::{ControllerError, LOG_TOPIC};
 use crate::cores::Core;
 use crate::refused::Refused;
 
@@ -29,7 +29,7 @@ pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
     check_name(name)
         .map_err(|why| Refused::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {why}")))?;
     // The directory of the controller's log is next to the topics' directories, so the names would clash.
-    if name == LOG_TOPIC || name == thalweg_link::CUTS_TOPIC {
+    if name == LOG_TOPIC || name == thalweg_model::metadata::CUTS_TOPIC {
         let message = format!("Creation of internal topic {name} is prohibited.");
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
     }
@@ -66,11 +66,11 @@ pub fn assign(
 }
 
 /// Brings the image up to date if it lacks one of these brokers, which may just have joined.
-pub async fn learn_of(core: &Rc<Core>, brokers: impl Iterator<Item = BrokerId>) {
+pub async fn learn_of(core: &Core, brokers: impl Iterator<Item = BrokerId>) {
     let wanted: BTreeSet<_> = brokers.collect();
     let has_all = |image: &ClusterImage| wanted.iter().all(|id| image.brokers.contains_key(&id.0));
     // The request's validation names the missing brokers.
-    let _ = core.check_current(|image| has_all(image).then_some(()).ok_or(())).await;
+    let _ = propose::check_current(core, |image| has_all(image).then_some(()).ok_or(())).await;
 }
 
 /// Validates a manual assignment. Every partition needs the same, non-zero number of distinct, registered brokers.
@@ -101,7 +101,7 @@ pub fn check_assignments(image: &ClusterImage, assignments: &[Vec<i32>]) -> Resu
 }
 
 /// Creates topics together; the results are in the topics' order.
-pub async fn create(core: &Rc<Core>, new: Vec<NewTopic>) -> Vec<Result<Uuid, Refused>> {
+pub async fn create(core: &Core, new: Vec<NewTopic>) -> Vec<Result<Uuid, Refused>> {
     let ids: Vec<Uuid> = new.iter().map(|_| Uuid::new_v4()).collect();
     let commands = new.into_iter().zip(&ids).map(|(topic, id)| Command::CreateTopic {
         name: topic.name,
@@ -110,10 +110,10 @@ pub async fn create(core: &Rc<Core>, new: Vec<NewTopic>) -> Vec<Result<Uuid, Ref
         assignments: topic.assignments,
         configs: topic.configs,
     });
-    match core.change_all(commands.collect()).await {
+    match propose::change_all(core, commands.collect()).await {
         Ok(outcomes) => {
             // Clients ask for the new topics' leaders next.
-            core.await_in_sync(|topic| ids.contains(&topic.id)).await;
+            leaders::await_in_sync(core, |topic| ids.contains(&topic.id)).await;
             let outcomes = outcomes.into_iter().zip(&ids);
             outcomes
                 .map(|(outcome, id)| outcome.map(|_| *id).map_err(|why| ControllerError::from(why).into()))
@@ -151,7 +151,7 @@ pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTop
 }
 
 /// Creates a topic that share groups can use as a dead-letter queue.
-pub async fn create_dead_letter_queue(core: &Rc<Core>, name: &str) -> Result<(), Refused> {
+pub async fn create_dead_letter_queue(core: &Core, name: &str) -> Result<(), Refused> {
     let image = core.image();
     check_free(&image, name)?;
     let mut topic = by_default(core, &mut Placer::new(core, &image), name)?;

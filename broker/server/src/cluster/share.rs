@@ -1,10 +1,11 @@
 //! Share group requests between nodes. The partition's leader, the share state coordinator and the group coordinator
 //! can be on three different nodes.
 
-use std::rc::Rc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use thalweg_cluster::leadership::leaders;
+use thalweg_cluster::question::share::{Kept, ShareName, ShareQuestion, ShareReply};
+use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
@@ -13,77 +14,17 @@ use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_reactor::{join_all, sleep};
 use uuid::Uuid;
 
-use super::question::{Question, Reply};
-use crate::coordination::locate;
+use crate::coordination::{locate, share_queries};
 use crate::cores::Core;
-use crate::handlers::share;
 
 /// Retries for a coordinator that is moving or loading, as in Kafka's `PersisterStateManager`.
 const ATTEMPTS_MAX: usize = 25;
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
 
-/// A share-partition.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct ShareName {
-    pub group: String,
-    pub topic: Uuid,
-    pub partition: i32,
-}
-
-/// A share-partition's stored state, and the epoch of the leader that wrote it.
-pub type Kept = (ShareName, KeptState, i32);
-
-/// A share group request to a peer.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ShareQuestion {
-    /// Sent to the leader of the `__share_group_state` partition.
-    State(ShareName, Ask),
-    /// Get a group's stored state from the partitions that the receiver leads.
-    States(String),
-    /// Delete a group's stored state, for all topics or for one.
-    Forget(String, Option<Uuid>),
-    /// Invalidate a group's in-memory state.
-    Reload(String, Option<Uuid>),
-    /// Check that the group exists, and whether it has members. Sent to its coordinator.
-    HasMembers(String),
-    /// Get the end offsets of partitions that the receiver leads.
-    Ends(Vec<(Uuid, i32)>),
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ShareReply {
-    Kept(Option<KeptState>),
-    States(Vec<Kept>),
-    Done,
-    HasMembers(bool),
-    /// -1 for a partition that the node does not lead.
-    Ends(Vec<i64>),
-    /// Kafka's error code.
-    Failed(i16),
-}
-
-impl ShareName {
-    pub fn of(key: &StateKey) -> Self {
-        Self { group: key.group.to_string(), topic: key.topic, partition: key.partition }
-    }
-
-    pub fn key(&self) -> StateKey {
-        StateKey { group: StrBytes::from_string(self.group.clone()), topic: self.topic, partition: self.partition }
-    }
-}
-
-impl ShareReply {
-    fn failed(code: ErrorCode) -> Self {
-        Self::Failed(code.code())
-    }
-}
-
 impl Core {
     /// Runs an operation on a share-partition's state coordinator. A read returns the state. All operations are
     /// idempotent, so they are retried while the coordinator moves or loads.
-    pub(crate) async fn share_state(self: &Rc<Self>, key: &StateKey, ask: Ask) -> Result<Option<KeptState>, ErrorCode> {
+    pub(crate) async fn share_state(&self, key: &StateKey, ask: Ask) -> Result<Option<KeptState>, ErrorCode> {
         let mut result = self.try_share_state(key, ask.clone()).await;
         for _ in 1..ATTEMPTS_MAX {
             let moves = matches!(
@@ -101,7 +42,7 @@ impl Core {
         result
     }
 
-    async fn try_share_state(self: &Rc<Self>, key: &StateKey, ask: Ask) -> Result<Option<KeptState>, ErrorCode> {
+    async fn try_share_state(&self, key: &StateKey, ask: Ask) -> Result<Option<KeptState>, ErrorCode> {
         match locate::leader_for(self, STATE_TOPIC, &key.coordinator_key()) {
             Some(node) if node != self.shared.config.node_id => {
                 match self.ask_of_shares(node, ShareQuestion::State(ShareName::of(key), ask)).await? {
@@ -115,7 +56,7 @@ impl Core {
     }
 
     /// Whether the group has members. Fails if it does not exist or is not a share group.
-    pub(crate) async fn share_group_has_members(self: &Rc<Self>, group: &StrBytes) -> Result<bool, ErrorCode> {
+    pub(crate) async fn share_group_has_members(&self, group: &StrBytes) -> Result<bool, ErrorCode> {
         match locate::leader_for(self, thalweg_coordinator::group::OFFSETS_TOPIC, group) {
             Some(node) if node != self.shared.config.node_id => {
                 match self.ask_of_shares(node, ShareQuestion::HasMembers(group.to_string())).await? {
@@ -123,13 +64,13 @@ impl Core {
                     _ => Err(ErrorCode::UnknownServerError),
                 }
             }
-            _ => share::has_members_here(self, group).await,
+            _ => share_queries::has_members_here(self, group).await,
         }
     }
 
     /// Collects a group's stored state from all nodes.
-    pub(crate) async fn share_states(self: &Rc<Self>, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
-        let mut all = share::states_here(self, group).await?;
+    pub(crate) async fn share_states(&self, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
+        let mut all = share_queries::states_here(self, group).await?;
         for reply in self.ask_all_of_shares(&ShareQuestion::States(group.to_string())).await {
             match reply? {
                 ShareReply::States(states) => all.extend(states),
@@ -140,18 +81,14 @@ impl Core {
     }
 
     /// Deletes a group's stored state on all nodes, for all topics or for one.
-    pub(crate) async fn forget_share_states(
-        self: &Rc<Self>,
-        group: &StrBytes,
-        topic: Option<Uuid>,
-    ) -> Result<(), ErrorCode> {
+    pub(crate) async fn forget_share_states(&self, group: &StrBytes, topic: Option<Uuid>) -> Result<(), ErrorCode> {
         let image = self.image();
         let mut kept_in = image.topic(STATE_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
         if kept_in.any(|info| self.peers.leader_of(info).node.is_none()) {
             // A recreated group of the same name would inherit the state left there.
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
-        share::forget_here(self, group, topic).await?;
+        share_queries::forget_here(self, group, topic).await?;
         for reply in self.ask_all_of_shares(&ShareQuestion::Forget(group.to_string(), topic)).await {
             reply?;
         }
@@ -160,17 +97,13 @@ impl Core {
 
     /// Invalidates a group's in-memory state on all cores of all nodes. A node that misses this is down, or detects the
     /// changed state epoch at its next write.
-    pub(crate) async fn reload_share_group(self: &Rc<Self>, group: &StrBytes, topic: Option<Uuid>) {
-        share::reload_here(self, group, topic);
+    pub(crate) async fn reload_share_group(&self, group: &StrBytes, topic: Option<Uuid>) {
+        share_queries::reload_here(self, group, topic);
         self.ask_all_of_shares(&ShareQuestion::Reload(group.to_string(), topic)).await;
     }
 
     /// Requests the end offsets of partitions that a peer leads.
-    pub(crate) async fn ask_for_ends(
-        self: &Rc<Self>,
-        node: NodeId,
-        of: Vec<(Uuid, i32)>,
-    ) -> Result<Vec<i64>, ErrorCode> {
+    pub(crate) async fn ask_for_ends(&self, node: NodeId, of: Vec<(Uuid, i32)>) -> Result<Vec<i64>, ErrorCode> {
         let count = of.len();
         match self.ask_of_shares(node, ShareQuestion::Ends(of)).await? {
             ShareReply::Ends(ends) if ends.len() == count => Ok(ends),
@@ -178,13 +111,13 @@ impl Core {
         }
     }
 
-    async fn ask_all_of_shares(self: &Rc<Self>, question: &ShareQuestion) -> Vec<Result<ShareReply, ErrorCode>> {
-        let nodes = self.other_nodes().into_iter().filter(|node| !self.peers.is_down(*node));
+    async fn ask_all_of_shares(&self, question: &ShareQuestion) -> Vec<Result<ShareReply, ErrorCode>> {
+        let nodes = leaders::other_nodes(self).into_iter().filter(|node| !self.peers.is_down(*node));
         join_all(nodes.map(|node| self.ask_of_shares(node, question.clone()))).await
     }
 
-    async fn ask_of_shares(self: &Rc<Self>, node: NodeId, question: ShareQuestion) -> Result<ShareReply, ErrorCode> {
-        match self.ask_question(node, Question::Share(question), PEER_ANSWER_TIME_MAX).await {
+    async fn ask_of_shares(&self, node: NodeId, question: ShareQuestion) -> Result<ShareReply, ErrorCode> {
+        match ask_question(self, node, Question::Share(question), PEER_ANSWER_TIME_MAX).await {
             Ok(Reply::Share(ShareReply::Failed(code))) => {
                 Err(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
             }
@@ -194,22 +127,24 @@ impl Core {
         }
     }
 
-    pub(super) async fn answer_of_shares(self: &Rc<Self>, question: ShareQuestion) -> ShareReply {
+    pub(super) async fn answer_of_shares(&self, question: ShareQuestion) -> ShareReply {
         let text = StrBytes::from_string;
         let answer = match question {
             ShareQuestion::State(name, ask) => self.share_state_here(&name.key(), ask).await.map(ShareReply::Kept),
-            ShareQuestion::States(group) => share::states_here(self, &text(group)).await.map(ShareReply::States),
+            ShareQuestion::States(group) => {
+                share_queries::states_here(self, &text(group)).await.map(ShareReply::States)
+            }
             ShareQuestion::Forget(group, topic) => {
-                share::forget_here(self, &text(group), topic).await.map(|()| ShareReply::Done)
+                share_queries::forget_here(self, &text(group), topic).await.map(|()| ShareReply::Done)
             }
             ShareQuestion::Reload(group, topic) => {
-                share::reload_here(self, &text(group), topic);
+                share_queries::reload_here(self, &text(group), topic);
                 Ok(ShareReply::Done)
             }
             ShareQuestion::HasMembers(group) => {
-                share::has_members_here(self, &text(group)).await.map(ShareReply::HasMembers)
+                share_queries::has_members_here(self, &text(group)).await.map(ShareReply::HasMembers)
             }
-            ShareQuestion::Ends(of) => Ok(ShareReply::Ends(share::ends_here(self, &of).await)),
+            ShareQuestion::Ends(of) => Ok(ShareReply::Ends(share_queries::ends_here(self, &of).await)),
         };
         answer.unwrap_or_else(ShareReply::failed)
     }

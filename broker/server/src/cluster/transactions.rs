@@ -1,9 +1,9 @@
 //! Transaction requests between a coordinator and partition leaders on other nodes.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
+use thalweg_cluster::question::transactions::{Marking, Vouching};
+use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_coordinator::transaction::{Producer, TransactionVersion};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
@@ -13,49 +13,19 @@ use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 
-use super::question::{Question, Reply};
-use crate::coordination::TxnMarker;
+use crate::coordination::transaction_routes;
 use crate::cores::Core;
-use crate::handlers::transactions;
-
-/// A request to the coordinator to verify that partitions are in a transaction, or to add them (KIP-890).
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Vouching {
-    pub id: String,
-    pub producer_id: i64,
-    pub producer_epoch: i16,
-    pub partitions: Vec<(String, i32)>,
-    pub add: bool,
-    /// An image version in which the partitions exist.
-    #[serde(default)]
-    pub metadata_version: u64,
-}
-
-/// A request to a leader to write transaction markers.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Marking {
-    pub marker: TxnMarker,
-    /// The level of `transaction.version`.
-    pub version: i8,
-    /// The partitions' group ids. A topic name could have been reused meanwhile.
-    pub groups: Vec<u64>,
-}
 
 impl Core {
     /// Returns one code per partition: COORDINATOR_NOT_AVAILABLE if the coordinator is unreachable.
-    pub(crate) async fn ask_to_vouch(
-        self: &Rc<Self>,
-        node: NodeId,
-        vouching: Vouching,
-        count: usize,
-    ) -> Vec<ErrorCode> {
-        match self.ask_question(node, Question::Vouch(vouching), PEER_ANSWER_TIME_MAX).await {
+    pub(crate) async fn ask_to_vouch(&self, node: NodeId, vouching: Vouching, count: usize) -> Vec<ErrorCode> {
+        match ask_question(self, node, Question::Vouch(vouching), PEER_ANSWER_TIME_MAX).await {
             Ok(Reply::Codes(codes)) if codes.len() == count => from_wire(&codes),
             _ => vec![ErrorCode::CoordinatorNotAvailable; count],
         }
     }
 
-    pub(super) async fn vouch(self: &Rc<Self>, vouching: Vouching) -> Vec<i16> {
+    pub(super) async fn vouch(&self, vouching: Vouching) -> Vec<i16> {
         let Vouching { id, producer_id, producer_epoch, partitions, add, metadata_version } = vouching;
         let producer = Producer {
             id: thalweg_protocol::ProducerId(producer_id),
@@ -66,26 +36,28 @@ impl Core {
             return vec![ErrorCode::CoordinatorNotAvailable.code(); count];
         }
         let named: Vec<_> = partitions.into_iter().map(|(topic, index)| (name(topic), index)).collect();
-        let partitions: Vec<_> = named.iter().map(|(topic, index)| transactions::partition(topic, *index)).collect();
+        let partitions: Vec<_> =
+            named.iter().map(|(topic, index)| transaction_routes::partition(topic, *index)).collect();
         let codes = if add {
-            let code = transactions::add_partitions(self, &id, producer, partitions, TransactionVersion::V2).await;
+            let code =
+                transaction_routes::add_partitions(self, &id, producer, partitions, TransactionVersion::V2).await;
             vec![code; count]
         } else {
-            transactions::verify_partitions(self, &id, producer, partitions).await
+            transaction_routes::verify_partitions(self, &id, producer, partitions).await
         };
         codes.iter().map(|code| code.code()).collect()
     }
 
     /// Requests markers in partitions that a peer leads. The results are in request order.
-    pub(crate) async fn ask_to_mark(self: &Rc<Self>, node: NodeId, marking: Marking) -> Vec<Result<(), ErrorCode>> {
+    pub(crate) async fn ask_to_mark(&self, node: NodeId, marking: Marking) -> Vec<Result<(), ErrorCode>> {
         let count = marking.groups.len();
-        match self.ask_question(node, Question::Mark(marking), PEER_ANSWER_TIME_MAX).await {
+        match ask_question(self, node, Question::Mark(marking), PEER_ANSWER_TIME_MAX).await {
             Ok(Reply::Codes(codes)) if codes.len() == count => from_wire(&codes).into_iter().map(result).collect(),
             _ => vec![Err(ErrorCode::NotLeaderOrFollower); count],
         }
     }
 
-    pub(super) async fn mark(self: &Rc<Self>, marking: Marking) -> Vec<i16> {
+    pub(super) async fn mark(&self, marking: Marking) -> Vec<i16> {
         let Marking { marker, version, groups } = marking;
         let mut codes = vec![ErrorCode::NotLeaderOrFollower; groups.len()];
         let mut by_owner = BTreeMap::<CoreId, Vec<(usize, GroupId)>>::new();
@@ -95,7 +67,7 @@ impl Core {
         let written = by_owner.into_iter().map(|(owner, groups)| {
             self.on(owner, move |core| async move {
                 let ends = groups.into_iter().map(|(slot, group)| {
-                    let core = Rc::clone(&core);
+                    let core = core.clone();
                     async move { (slot, core.end_transaction(group, marker, version).await) }
                 });
                 join_all(ends).await

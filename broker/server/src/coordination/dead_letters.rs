@@ -17,13 +17,13 @@ use thalweg_model::metadata::{ClusterLevel, Topic, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
 use thalweg_reactor::sleep;
+use thalweg_replica::errors;
+use thalweg_replica::shards::share_partitions::Hosted;
 
 use crate::append::own;
 use crate::cluster::creation;
 use crate::cores::Core;
-use crate::errors;
 use crate::refused::Refused;
-use crate::shards::share_partitions::Hosted;
 
 /// The first level of `share.version` with dead-letter queues.
 const SINCE: i16 = 2;
@@ -65,15 +65,15 @@ impl Core {
     }
 
     /// Queues dead letters for the undeliverable records in a range. Their archiving state must be durable.
-    pub(super) fn bury(self: &Rc<Self>, hosted: &Rc<Hosted>, (first, last): (i64, i64)) {
+    pub(super) fn bury(&self, hosted: &Rc<Hosted>, (first, last): (i64, i64)) {
         let given_up = hosted.with(|share| share.given_up_within(first, last)).unwrap_or_default();
         if hosted.give_up(given_up) {
-            let (core, hosted) = (Rc::clone(self), Rc::clone(hosted));
+            let (core, hosted) = (self.clone(), Rc::clone(hosted));
             thalweg_reactor::spawn(async move { core.write_letters(&hosted).await }).detach();
         }
     }
 
-    async fn write_letters(self: &Rc<Self>, hosted: &Rc<Hosted>) {
+    async fn write_letters(&self, hosted: &Rc<Hosted>) {
         while let Some(given_up) = hosted.next_given_up() {
             let mut letters = Letters::new(self.source_of(hosted), given_up);
             match self.deliver(hosted, &mut letters).await {
@@ -106,7 +106,7 @@ impl Core {
     }
 
     /// Writes dead letters and removes them from `letters`. Retries for up to `DEAD_LETTERS_TIME_MAX` per batch.
-    async fn deliver(self: &Rc<Self>, hosted: &Rc<Hosted>, letters: &mut Letters) -> Result<(), Undelivered> {
+    async fn deliver(&self, hosted: &Rc<Hosted>, letters: &mut Letters) -> Result<(), Undelivered> {
         let mut deadline = Instant::now() + DEAD_LETTERS_TIME_MAX;
         while letters.next().is_some() {
             match self.deliver_some(hosted, letters).await {
@@ -123,7 +123,7 @@ impl Core {
         Ok(())
     }
 
-    async fn deliver_some(self: &Rc<Self>, hosted: &Rc<Hosted>, letters: &Letters) -> Result<Round, Undelivered> {
+    async fn deliver_some(&self, hosted: &Rc<Hosted>, letters: &Letters) -> Result<Round, Undelivered> {
         if self.shared.is_stopping() || hosted.with(|_| ()).is_err() {
             return Err(Undelivered::Left);
         }
@@ -150,7 +150,7 @@ impl Core {
     }
 
     /// The dead-letter topic of a group. Creates it if it is missing and the settings allow that.
-    async fn dead_letter_queue(self: &Rc<Self>, group: &str) -> Result<Arc<Topic>, Undelivered> {
+    async fn dead_letter_queue(&self, group: &str) -> Result<Arc<Topic>, Undelivered> {
         let (image, config) = (self.image(), self.config());
         let name = self.dead_letter_queue_of(group).unwrap_or_default();
         let topic = image.topic(&name);
@@ -196,7 +196,7 @@ impl Core {
         }
     }
 
-    fn archive(self: &Rc<Self>, hosted: &Rc<Hosted>, pieces: &[(i64, i64)]) {
+    fn archive(&self, hosted: &Rc<Hosted>, pieces: &[(i64, i64)]) {
         if let Ok(Some(change)) = hosted.with(|share| share.archive(pieces)) {
             // There is no need to wait: if this write is lost, the next leader repeats the dead letters.
             drop(self.keep_share(hosted, change));

@@ -13,10 +13,10 @@ use thalweg_model::config::group::streams::StreamsSettings;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::StrBytes;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::shards::{Coordinators, Hosted, PendingAppend};
 
 use super::shards::Kind;
 use crate::cores::Core;
-use crate::shards::{Coordinators, Hosted, PendingAppend};
 
 impl Kind for GroupShard {
     fn of(core: &Core) -> &Coordinators<Self> {
@@ -30,7 +30,7 @@ impl Kind for GroupShard {
         shard
     }
 
-    fn run(core: &Rc<Core>, hosted: &Rc<Hosted<Self>>, errand: Errand) {
+    fn run(core: &Core, hosted: &Rc<Hosted<Self>>, errand: Errand) {
         let group = hosted.group;
         let (token, appended) = match errand {
             Errand::Offsets { token, batch, guard } => (token, core.append_offsets(group, &batch, guard)),
@@ -64,7 +64,7 @@ impl Core {
 
     /// Deletes the committed offsets of a deleted topic. Loads shards if necessary, because a new topic with the same
     /// name must not inherit the offsets.
-    pub(crate) fn forget_offsets(self: &Rc<Self>, topic: &Topic) {
+    pub(crate) fn forget_offsets(&self, topic: &Topic) {
         let (name, id) = (StrBytes::from_string(topic.name.to_string()), topic.id);
         self.notify_shards(OFFSETS_TOPIC, move |shard: &mut GroupShard, now| shard.topic_deleted(&name, id, now));
     }

@@ -1,10 +1,8 @@
 //! Writes transaction markers, which carry the coordinator's decision to the partitions of a transaction.
 
-use std::rc::Rc;
-
 use bytes::Bytes;
 use futures::channel::oneshot;
-use serde::{Deserialize, Serialize};
+use thalweg_cluster::question::transactions::TxnMarker;
 use thalweg_coordinator::Guard;
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC, Response};
 use thalweg_protocol::error::ErrorCode;
@@ -14,16 +12,6 @@ use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_raft_types::GroupId;
 
 use crate::cores::Core;
-
-/// The decision of a transaction, with the epochs of its producer and coordinator.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct TxnMarker {
-    pub producer_id: i64,
-    pub producer_epoch: i16,
-    /// A partition rejects markers with an older coordinator epoch.
-    pub coordinator_epoch: i32,
-    pub commit: bool,
-}
 
 /// Resolves when the append commits or fails.
 type Appending = oneshot::Receiver<Result<(), ErrorCode>>;
@@ -36,7 +24,7 @@ impl Core {
     /// # Errors
     /// The errors of Kafka's WriteTxnMarkers. `NOT_LEADER_OR_FOLLOWER` is retriable; a fenced epoch is not.
     pub async fn end_transaction(
-        self: &Rc<Self>,
+        &self,
         group: GroupId,
         marker: TxnMarker,
         transaction_version: i8,
@@ -54,13 +42,9 @@ impl Core {
     }
 
     /// The marker goes through the group shard, so that it takes effect after the shard's earlier appends.
-    async fn end_transaction_of_groups(
-        self: &Rc<Self>,
-        group: GroupId,
-        end: EndRequest,
-        commit: bool,
-    ) -> Result<(), ErrorCode> {
-        let asked = Rc::clone(self)
+    async fn end_transaction_of_groups(&self, group: GroupId, end: EndRequest, commit: bool) -> Result<(), ErrorCode> {
+        let asked = self
+            .clone()
             .ask_shard::<GroupShard>(group, move |shard, token, now| shard.end_transaction(end, commit, token, now));
         let code = match asked.await {
             Ok(Response::TransactionEnd(code)) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),

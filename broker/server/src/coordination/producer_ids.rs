@@ -1,13 +1,12 @@
 //! Allocates producer ids. They come in blocks from the controller, which makes them unique in the cluster.
 
 use std::cell::Cell;
-use std::rc::Rc;
 
+use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_model::limits::PRODUCER_ID_BLOCK_SIZE;
 use thalweg_model::metadata::{Command, OWN_PRODUCER_IDS, Outcome};
 use thalweg_protocol::ProducerId;
 
-use crate::controller::ControllerError;
 use crate::cores::Core;
 
 /// A core's unused producer ids: the next one, and the end of its block.
@@ -16,7 +15,7 @@ pub(crate) struct ProducerIds(Cell<(i64, i64)>);
 
 impl ProducerIds {
     /// Requests another block if this one is empty.
-    pub(crate) async fn next(&self, core: &Rc<Core>) -> Result<ProducerId, ControllerError> {
+    pub(crate) async fn next(&self, core: &Core) -> Result<ProducerId, ControllerError> {
         let (next, end) = self.0.get();
         // A block from before the cluster's first link may hold the ids of mirrored producers.
         if next < end && (next >= OWN_PRODUCER_IDS.start || !core.image().has_had_links()) {
@@ -26,7 +25,7 @@ impl ProducerIds {
         let node_id = core.shared.config.node_id.0;
         let allocate = Command::AllocateProducerIds { node_id, count: PRODUCER_ID_BLOCK_SIZE };
         // The cores need not adopt the resulting image first.
-        let (outcomes, _) = core.command(vec![allocate]).await?;
+        let (outcomes, _) = propose::commit_commands(core, vec![allocate]).await?;
         match outcomes.into_iter().next().ok_or(ControllerError::NotController)?? {
             Outcome::ProducerIds(first) => {
                 self.0.set((first + 1, first + PRODUCER_ID_BLOCK_SIZE));

@@ -11,11 +11,11 @@ use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARD_RETRY_INTERVAL};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::sleep;
+use thalweg_replica::partition::PartitionRef;
+use thalweg_replica::shards::drive::{self, ShardHost};
+use thalweg_replica::shards::{Coordinators, Hosted, PendingAppend};
 
 use crate::cores::Core;
-use crate::partition::PartitionRef;
-use crate::shards::drive::ShardHost;
-use crate::shards::{Coordinators, Hosted, PendingAppend, drive};
 
 /// A kind of shard that a core hosts.
 pub trait Kind: Shard {
@@ -29,10 +29,10 @@ pub trait Kind: Shard {
     fn open(core: &Core, group: GroupId) -> Self;
 
     /// Executes an effect other than a reply or an append.
-    fn run(core: &Rc<Core>, hosted: &Rc<Hosted<Self>>, errand: Self::Errand);
+    fn run(core: &Core, hosted: &Rc<Hosted<Self>>, errand: Self::Errand);
 }
 
-impl<S: Kind> ShardHost<S> for Rc<Core> {
+impl<S: Kind> ShardHost<S> for Core {
     fn coordinator_time(&self) -> Now {
         Core::now(self)
     }
@@ -57,7 +57,7 @@ impl<S: Kind> ShardHost<S> for Rc<Core> {
 impl Core {
     /// Passes a request to a partition's shard, and waits for the response.
     pub async fn ask_shard<S: Kind>(
-        self: Rc<Self>,
+        self,
         group: GroupId,
         handle: impl FnOnce(&mut S, ReplyToken, Now) -> Effects<S>,
     ) -> Result<S::Response, ErrorCode> {
@@ -71,7 +71,7 @@ impl Core {
     }
 
     /// Returns the shard of a partition after it has loaded.
-    pub async fn shard<S: Kind>(self: &Rc<Self>, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
+    pub async fn shard<S: Kind>(&self, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
         let hosted = self.host_shard::<S>(group)?;
         let mut seen = 0;
         while !hosted.loaded.get() {
@@ -81,7 +81,7 @@ impl Core {
     }
 
     /// Returns the shard of a partition, and starts loading it if necessary.
-    pub(super) fn host_shard<S: Kind>(self: &Rc<Self>, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
+    pub(super) fn host_shard<S: Kind>(&self, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
         if let Some(hosted) = S::of(self).get(group) {
             return Ok(hosted);
         }
@@ -90,15 +90,11 @@ impl Core {
             return Err(ErrorCode::NotCoordinator);
         }
         let (hosted, queue) = S::of(self).host(group, S::open(self, group));
-        thalweg_reactor::spawn(Rc::clone(self).load_shard(Rc::clone(&hosted), queue)).detach();
+        thalweg_reactor::spawn(self.clone().load_shard(Rc::clone(&hosted), queue)).detach();
         Ok(hosted)
     }
 
-    async fn load_shard<S: Kind>(
-        self: Rc<Self>,
-        hosted: Rc<Hosted<S>>,
-        queue: mpsc::UnboundedReceiver<PendingAppend<S>>,
-    ) {
+    async fn load_shard<S: Kind>(self, hosted: Rc<Hosted<S>>, queue: mpsc::UnboundedReceiver<PendingAppend<S>>) {
         if drive::load(&self, &hosted).await {
             drive::report_appends(&self, &hosted, queue).await;
         } else {
@@ -114,14 +110,14 @@ impl Core {
 
     /// Gives an event to every shard of an internal topic that this core leads. Shards that are not loaded yet are loaded first.
     pub(super) fn notify_shards<S: Kind>(
-        self: &Rc<Self>,
+        &self,
         topic: &str,
         handle: impl FnOnce(&mut S, Now) -> Effects<S> + Clone + 'static,
     ) {
         let image = self.image();
         let partitions = image.topic(topic).into_iter().flat_map(|topic| &topic.partitions);
         for group in partitions.filter(|info| self.hosts(info)).map(|info| info.group) {
-            let (core, handle) = (Rc::clone(self), handle.clone());
+            let (core, handle) = (self.clone(), handle.clone());
             thalweg_reactor::spawn(async move {
                 // If another node leads the partition, that node handles the event.
                 let Ok(hosted) = core.shard::<S>(group).await else { return };
@@ -132,19 +128,19 @@ impl Core {
         }
     }
 
-    pub(super) fn act_on<S: Kind>(self: &Rc<Self>, hosted: &Rc<Hosted<S>>, effects: Effects<S>) {
+    pub(super) fn act_on<S: Kind>(&self, hosted: &Rc<Hosted<S>>, effects: Effects<S>) {
         drive::act_on(self, hosted, effects);
     }
 
     /// Starts the timer tasks of shards and acquisition locks.
-    pub(crate) fn watch_deadlines(self: &Rc<Self>) {
-        self.in_background(Rc::clone(self).run_deadlines::<GroupShard>());
-        self.in_background(Rc::clone(self).run_deadlines::<TransactionShard>());
-        self.in_background(Rc::clone(self).run_deadlines::<ShareStateShard>());
-        self.in_background(Rc::clone(self).run_holds());
+    pub(crate) fn watch_deadlines(&self) {
+        self.in_background(self.clone().run_deadlines::<GroupShard>());
+        self.in_background(self.clone().run_deadlines::<TransactionShard>());
+        self.in_background(self.clone().run_deadlines::<ShareStateShard>());
+        self.in_background(self.clone().run_holds());
     }
 
-    async fn run_deadlines<S: Kind>(self: Rc<Self>) {
+    async fn run_deadlines<S: Kind>(self) {
         loop {
             S::of(&self).alarm.wait(|| self.now().monotonic).await;
             self.tick_all::<S>();
@@ -156,25 +152,25 @@ impl Core {
         }
     }
 
-    fn tick_all<S: Kind>(self: &Rc<Self>) {
+    fn tick_all<S: Kind>(&self) {
         for hosted in S::of(self).all() {
             self.tick_shard(&hosted);
         }
     }
 
-    pub(super) fn tick_shard<S: Kind>(self: &Rc<Self>, hosted: &Rc<Hosted<S>>) {
+    pub(super) fn tick_shard<S: Kind>(&self, hosted: &Rc<Hosted<S>>) {
         drive::tick(self, hosted);
     }
 
     /// Unloads a partition's shards and share-partitions, and fails their pending requests.
-    pub(crate) fn drop_shards(self: &Rc<Self>, group: GroupId) {
+    pub(crate) fn drop_shards(&self, group: GroupId) {
         self.drop_shard::<GroupShard>(group);
         self.drop_shard::<TransactionShard>(group);
         self.drop_shard::<ShareStateShard>(group);
         self.drop_shares(group);
     }
 
-    fn drop_shard<S: Kind>(self: &Rc<Self>, group: GroupId) {
+    fn drop_shard<S: Kind>(&self, group: GroupId) {
         if let Some(hosted) = S::of(self).remove(group) {
             drive::unload(self, &hosted);
         }

@@ -13,17 +13,17 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::sleep;
+use thalweg_replica::errors;
+use thalweg_replica::partition::EpochCheck;
+use thalweg_replica::replication::log_start::delete_records;
+use thalweg_replica::replication::served_end::{ServedEnd, await_commits};
+use thalweg_replica::shards::share_partitions::{Hosted, joined};
+use thalweg_replica::shards::{Coordinators, Hosted as HostedShard};
 use uuid::Uuid;
 
 use super::shards::Kind;
 use crate::coordination::locate;
 use crate::cores::{Core, SHARE_PARTITION_BYTES};
-use crate::errors;
-use crate::partition::EpochCheck;
-use crate::replication::log_start::delete_records;
-use crate::replication::served_end::{ServedEnd, await_commits};
-use crate::shards::share_partitions::{Hosted, joined};
-use crate::shards::{Coordinators, Hosted as HostedShard};
 
 impl Kind for ShareStateShard {
     fn of(core: &Core) -> &Coordinators<Self> {
@@ -40,8 +40,8 @@ impl Kind for ShareStateShard {
         Self::new(config).with_memory(Arc::clone(&core.shared.state_memory))
     }
 
-    fn run(core: &Rc<Core>, hosted: &Rc<HostedShard<Self>>, Errand::DeleteBefore(offset): Errand) {
-        let (core, group) = (Rc::clone(core), hosted.group);
+    fn run(core: &Core, hosted: &Rc<HostedShard<Self>>, Errand::DeleteBefore(offset): Errand) {
+        let (core, group) = (core.clone(), hosted.group);
         let deleted = async move {
             if let Err(code) = delete_records(&core, group, Some(offset)).await {
                 tracing::warn!(%code, %offset, %group, "cannot prune a partition of {STATE_TOPIC}");
@@ -82,14 +82,14 @@ impl Core {
     }
 
     /// Returns a share-partition of this core after it has loaded.
-    pub async fn share_partition(self: &Rc<Self>, group: GroupId, key: &StateKey) -> Result<Rc<Hosted>, ErrorCode> {
+    pub async fn share_partition(&self, group: GroupId, key: &StateKey) -> Result<Rc<Hosted>, ErrorCode> {
         self.partition_here(group)?.borrow().check_leader(EpochCheck(LeaderEpoch::NONE))?;
         let hosted = match self.coordination.shares.get(group, &key.group) {
             Some(hosted) => hosted,
             None => {
                 self.make_room_for_share()?;
                 let hosted = self.coordination.shares.host(group, key.clone());
-                let (core, loading) = (Rc::clone(self), Rc::clone(&hosted));
+                let (core, loading) = (self.clone(), Rc::clone(&hosted));
                 thalweg_reactor::spawn(async move { core.load_share(&loading).await }).detach();
                 hosted
             }
@@ -121,7 +121,7 @@ impl Core {
         Err(ErrorCode::CoordinatorNotAvailable)
     }
 
-    async fn load_share(self: Rc<Self>, hosted: &Rc<Hosted>) {
+    async fn load_share(self, hosted: &Rc<Hosted>) {
         let settings = self.share_settings(&hosted.key.group);
         match self.read_share(hosted, settings.reset).await {
             Ok(kept) => {
@@ -139,7 +139,7 @@ impl Core {
 
     /// Reads the stored state. A new share-partition stores its start offset first, so that a restart finds the same
     /// one.
-    async fn read_share(self: &Rc<Self>, hosted: &Rc<Hosted>, reset: ShareReset) -> Result<KeptState, ErrorCode> {
+    async fn read_share(&self, hosted: &Rc<Hosted>, reset: ShareReset) -> Result<KeptState, ErrorCode> {
         let leader_epoch = self.leader_epoch(hosted.group);
         if leader_epoch == LeaderEpoch::NONE.0 {
             return Err(ErrorCode::NotLeaderOrFollower);
@@ -155,7 +155,7 @@ impl Core {
         self.share_state(&hosted.key, read).await?.ok_or(ErrorCode::CoordinatorNotAvailable)
     }
 
-    async fn share_start(self: &Rc<Self>, group: GroupId, reset: ShareReset) -> Result<i64, ErrorCode> {
+    async fn share_start(&self, group: GroupId, reset: ShareReset) -> Result<i64, ErrorCode> {
         /// The member retries if cached records take longer to be committed.
         const COMMIT_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(5);
 
@@ -187,15 +187,11 @@ impl Core {
     }
 
     /// Sends a request to the share-partition's shard on this node. A read returns the stored state.
-    pub(crate) async fn share_state_here(
-        self: &Rc<Self>,
-        key: &StateKey,
-        ask: Ask,
-    ) -> Result<Option<KeptState>, ErrorCode> {
+    pub(crate) async fn share_state_here(&self, key: &StateKey, ask: Ask) -> Result<Option<KeptState>, ErrorCode> {
         let found = locate::partition_of(self, STATE_TOPIC, &key.coordinator_key());
         let (_, group) = found.ok_or(ErrorCode::CoordinatorNotAvailable)?;
         let key = key.clone();
-        let asked = self.on(self.owner(group), move |core: Rc<Self>| {
+        let asked = self.on(self.owner(group), move |core: Self| {
             core.ask_shard(group, move |shard: &mut ShareStateShard, token, now| shard.handle(&key, &ask, token, now))
         });
         match asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))? {
@@ -206,20 +202,16 @@ impl Core {
 
     /// Stores a change; the receiver resolves when it is durable. A failure evicts the share-partition, so that the
     /// next request reloads the durable state.
-    pub fn keep_share(
-        self: &Rc<Self>,
-        hosted: &Rc<Hosted>,
-        change: StateChange,
-    ) -> oneshot::Receiver<Result<(), ErrorCode>> {
+    pub fn keep_share(&self, hosted: &Rc<Hosted>, change: StateChange) -> oneshot::Receiver<Result<(), ErrorCode>> {
         let (written, begin) = hosted.enqueue(change);
         if begin {
-            let (core, hosted) = (Rc::clone(self), Rc::clone(hosted));
+            let (core, hosted) = (self.clone(), Rc::clone(hosted));
             thalweg_reactor::spawn(async move { core.write_shares(&hosted).await }).detach();
         }
         written
     }
 
-    async fn write_shares(self: Rc<Self>, hosted: &Rc<Hosted>) {
+    async fn write_shares(self, hosted: &Rc<Hosted>) {
         while let Some(changes) = hosted.next_changes() {
             let (state_epoch, leader_epoch) = (hosted.state_epoch.get(), hosted.leader_epoch.get());
             let change = joined(&changes);
@@ -245,7 +237,7 @@ impl Core {
     }
 
     /// Releases acquisition locks as they expire.
-    pub(super) async fn run_holds(self: Rc<Self>) {
+    pub(super) async fn run_holds(self) {
         loop {
             self.coordination.shares.alarm.wait(|| self.now().monotonic).await;
             self.end_holds();
@@ -256,7 +248,7 @@ impl Core {
         }
     }
 
-    fn end_holds(self: &Rc<Self>) {
+    fn end_holds(&self) {
         let now = self.now().monotonic;
         for hosted in self.coordination.shares.all() {
             if hosted.next_deadline().is_none_or(|deadline| deadline > now) {
@@ -288,7 +280,7 @@ impl Core {
     }
 
     /// Deletes the share state of a deleted topic.
-    pub(crate) fn forget_share_state(self: &Rc<Self>, topic: Uuid) {
+    pub(crate) fn forget_share_state(&self, topic: Uuid) {
         self.notify_shards(STATE_TOPIC, move |shard: &mut ShareStateShard, now| {
             shard.delete(|key| key.topic == topic, None, now.date)
         });

@@ -3,10 +3,10 @@
 use thalweg_coordinator::group::GroupShard;
 use thalweg_coordinator::share::ShareStateShard;
 use thalweg_coordinator::transaction::TransactionShard;
+use thalweg_replica::shards::Coordinators;
+use thalweg_replica::shards::share_partitions::SharePartitions;
 
 use super::producer_ids::ProducerIds;
-use crate::shards::Coordinators;
-use crate::shards::share_partitions::SharePartitions;
 
 /// The shards whose partitions this core leads.
 #[derive(Default)]

@@ -5,6 +5,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::future;
+use thalweg_cluster::Stopping;
+use thalweg_cluster::controller::propose;
+use thalweg_cluster::question::transactions::TxnMarker;
 use thalweg_coordinator::transaction::{
     Effect, Marking, Response, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard, TransactionVersion,
 };
@@ -15,11 +18,10 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
+use thalweg_replica::shards::{Coordinators, Hosted};
 
-use super::markers::TxnMarker;
 use super::shards::Kind;
-use crate::cores::{Core, Stopping};
-use crate::shards::{Coordinators, Hosted};
+use crate::cores::Core;
 
 /// The result of one partition's marker.
 type Marked = (TopicPartition, Result<(), ErrorCode>);
@@ -36,8 +38,8 @@ impl Kind for TransactionShard {
         Self::new(core.transaction_config(group), epoch.0).with_memory(Arc::clone(&core.shared.state_memory))
     }
 
-    fn run(core: &Rc<Core>, hosted: &Rc<Hosted<Self>>, marking: Marking) {
-        let (core, hosted) = (Rc::clone(core), Rc::clone(hosted));
+    fn run(core: &Core, hosted: &Rc<Hosted<Self>>, marking: Marking) {
+        let (core, hosted) = (core.clone(), Rc::clone(hosted));
         thalweg_reactor::spawn(async move {
             // The other effects of the same event must run first.
             thalweg_reactor::yield_now().await;
@@ -53,7 +55,7 @@ impl Kind for TransactionShard {
 impl Core {
     /// Like [`Self::ask_shard`], but first supplies the shard with a producer id.
     pub async fn ask_with_producer_ids(
-        self: Rc<Self>,
+        self,
         group: GroupId,
         handle: impl FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect>,
     ) -> Result<Response, ErrorCode> {
@@ -64,7 +66,7 @@ impl Core {
         self.ask_shard(group, handle).await
     }
 
-    async fn supply_producer_id(self: &Rc<Self>, hosted: &Hosted<TransactionShard>) -> Result<(), ErrorCode> {
+    async fn supply_producer_id(&self, hosted: &Hosted<TransactionShard>) -> Result<(), ErrorCode> {
         let id = self.coordination.producer_ids.next(self).await.map_err(|error| {
             tracing::warn!(%error, "cannot allocate a producer id for a transactional id");
             ErrorCode::CoordinatorNotAvailable
@@ -74,12 +76,12 @@ impl Core {
     }
 
     /// Sends the markers of a decision to the partitions' leaders, and reports the results as they arrive.
-    async fn write_markers(self: Rc<Self>, hosted: Rc<Hosted<TransactionShard>>, marking: Marking) {
+    async fn write_markers(self, hosted: Rc<Hosted<TransactionShard>>, marking: Marking) {
         let mut by_owner: BTreeMap<CoreId, Vec<(GroupId, TopicPartition)>> = BTreeMap::new();
         let mut by_node: BTreeMap<NodeId, Vec<(GroupId, TopicPartition)>> = BTreeMap::new();
         let mut gone = Vec::new();
         // Catch up with the controller first. In a stale image, a new partition would look deleted.
-        if marking.inherited && self.change(Command::nothing()).await.is_err() {
+        if marking.inherited && propose::change(&self, Command::nothing()).await.is_err() {
             let all = marking.partitions.iter().map(|at| (at.clone(), Err(ErrorCode::NotLeaderOrFollower))).collect();
             return self.report_marked(&hosted, &marking, all);
         }
@@ -120,7 +122,7 @@ impl Core {
         let version = i8::try_from(marking.version.level()).unwrap_or(i8::MAX);
         let elsewhere = by_node.into_iter().map(|(node, partitions)| async move {
             let groups = partitions.iter().map(|(group, _)| group.0).collect();
-            let asked = crate::cluster::transactions::Marking { marker, version, groups };
+            let asked = thalweg_cluster::question::transactions::Marking { marker, version, groups };
             let answers = core.ask_to_mark(node, asked).await;
             core.report_marked(
                 hosted,
@@ -131,7 +133,7 @@ impl Core {
         future::join(join_all(reports), join_all(elsewhere)).await;
     }
 
-    fn report_marked(self: &Rc<Self>, hosted: &Rc<Hosted<TransactionShard>>, marking: &Marking, marked: Vec<Marked>) {
+    fn report_marked(&self, hosted: &Rc<Hosted<TransactionShard>>, marking: &Marking, marked: Vec<Marked>) {
         for (partition, result) in &marked {
             if let Err(code) = result {
                 let id = &*marking.transactional_id;
@@ -147,10 +149,7 @@ impl Core {
 
     /// The Raft group and leader of a partition, if it exists. Falls back to the controller's image, because this
     /// core's may be older than the one used to add the partition to the transaction.
-    async fn find_partition(
-        self: &Rc<Self>,
-        partition: &TopicPartition,
-    ) -> Result<Option<(GroupId, Option<NodeId>)>, Stopping> {
+    async fn find_partition(&self, partition: &TopicPartition) -> Result<Option<(GroupId, Option<NodeId>)>, Stopping> {
         let find = |image: &ClusterImage, topic: &str, index: i32| {
             let info = image.topic(topic)?.partition(PartitionIndex(index))?;
             Some((info.group, info.leadership.leader().node))
@@ -166,7 +165,7 @@ impl Core {
     }
 
     /// Loads the transaction shards that this core leads. Their timeouts and markers cannot wait for a request.
-    pub(crate) fn host_transactions(self: &Rc<Self>, image: &ClusterImage) {
+    pub(crate) fn host_transactions(&self, image: &ClusterImage) {
         let Some(topic) = image.topic(STATE_TOPIC) else { return };
         for info in topic.partitions.iter().filter(|info| self.owner(info.group) == self.id) {
             // This fails unless this node leads the partition.
@@ -175,7 +174,7 @@ impl Core {
     }
 
     /// Loads the shard when this core starts to serve a partition of `__transaction_state`.
-    pub(crate) fn host_transactions_of(self: &Rc<Self>, group: GroupId) {
+    pub(crate) fn host_transactions_of(&self, group: GroupId) {
         let image = self.image();
         let is_ours = image.groups.get(&group).is_some_and(|(topic, _)| &**topic == STATE_TOPIC);
         if is_ours {
@@ -192,13 +191,13 @@ impl Core {
     }
 
     /// Supplies a producer id to each non-empty shard that has none. An abort after a timeout may need one.
-    pub(crate) fn stock_producer_ids(self: &Rc<Self>) {
+    pub(crate) fn stock_producer_ids(&self) {
         let short = |hosted: &Rc<Hosted<TransactionShard>>| {
             let shard = hosted.shard.borrow();
             shard.wants_producer_id() && shard.transactions_count() > 0
         };
         for hosted in self.coordination.transactions.all().into_iter().filter(short) {
-            let core = Rc::clone(self);
+            let core = self.clone();
             thalweg_reactor::spawn(async move {
                 // A failure is already logged, and the next round retries.
                 let _ = core.supply_producer_id(&hosted).await;
@@ -222,14 +221,14 @@ impl Core {
 
 /// Runs on the owner of the partitions.
 async fn write_on_owner(
-    core: Rc<Core>,
+    core: Core,
     partitions: Vec<(GroupId, TopicPartition)>,
     marker: TxnMarker,
     version: TransactionVersion,
 ) -> Vec<Marked> {
     let version = i8::try_from(version.level()).unwrap_or(i8::MAX);
     let written = partitions.into_iter().map(|(group, partition)| {
-        let core = Rc::clone(&core);
+        let core = core.clone();
         async move { (partition, core.end_transaction(group, marker, version).await) }
     });
     join_all(written).await

@@ -5,14 +5,15 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use thalweg_cluster::LocalNode;
 use thalweg_model::CoreId;
 
 use super::Shared;
-use crate::handlers::fetch::session::FetchSessions;
-use crate::handlers::fetch::watch::Watch;
-use crate::handlers::share::session::ShareSessions;
-use crate::net::Connections;
+use crate::clients::Connections;
+use crate::clients::share_sessions::ShareSessions;
 use crate::quota::Quotas;
+use crate::reads::session::FetchSessions;
+use crate::reads::watch::Watch;
 
 /// Connections, and the state that outlives a request.
 pub(crate) struct Clients {
@@ -28,7 +29,8 @@ pub(crate) struct Clients {
 
 impl Clients {
     pub(super) fn new(core: CoreId, shared: &Shared) -> Self {
-        let Shared { config, cores, state_memory, .. } = shared;
+        let Shared { node, state_memory, .. } = shared;
+        let LocalNode { config, cores, .. } = &**node;
         let fetch_slots = config.fetch_session_slots / cores;
         let share_slots = config.share.max_share_sessions.div_ceil(*cores);
         Self {

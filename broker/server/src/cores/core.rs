@@ -1,8 +1,13 @@
 //! The state that one core owns.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Deref;
+use std::rc::Rc;
 use std::sync::Arc;
 
+use thalweg_cluster::controller::Controller;
+use thalweg_cluster::leadership::LeadershipWork;
+use thalweg_cluster::peer::Peers;
 use thalweg_coordinator::Now;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
@@ -11,7 +16,9 @@ use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::MultiRaft;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::Task;
+use thalweg_reactor::{Task, spawn};
+use thalweg_replica::partition::{Partition, PartitionRef};
+use thalweg_replica::settings;
 use thalweg_storage::store::Store;
 
 use super::Shared;
@@ -19,20 +26,28 @@ use super::budgets::Budgets;
 use super::clients::Clients;
 use super::mesh::Mesh;
 use super::view::MetadataView;
-use crate::cluster::LeadershipWork;
-use crate::controller::Controller;
 use crate::coordination::Coordination;
 use crate::metrics::Recorder;
-use crate::partition::{Partition, PartitionRef};
-use crate::peer::Peers;
 use crate::replicas::Replicas;
-use crate::settings;
 use crate::traces::Tracer;
+
+/// A handle to the core of this thread. It is the host of the core's replicas.
+#[derive(Clone)]
+pub struct Core(Rc<CoreState>);
+
+impl Deref for Core {
+    type Target = CoreState;
+
+    #[inline]
+    fn deref(&self) -> &CoreState {
+        &self.0
+    }
+}
 
 /// One core's state, grouped by purpose. It exists on its own thread only; other cores reach it with [`Core::on`].
 ///
 /// **Invariant:** no borrow of a cell lives across an `.await`.
-pub struct Core {
+pub struct CoreState {
     pub id: CoreId,
     pub shared: Arc<Shared>,
     pub(crate) store: Store,
@@ -48,15 +63,15 @@ pub struct Core {
     pub(crate) tracer: Option<Tracer>,
     /// On [`CoreId::FIRST`] only.
     pub(crate) controller: Option<Controller>,
-    pub(super) mesh: Mesh,
+    pub(crate) mesh: Mesh,
     /// Tasks that run until the core stops. They may append to the WAL.
-    pub(super) background: RefCell<Vec<Task<()>>>,
+    pub(crate) background: RefCell<Vec<Task<()>>>,
     /// The WAL's own I/O, which ends last.
-    pub(super) log_io: Cell<Option<Task<()>>>,
+    pub(crate) log_io: Cell<Option<Task<()>>>,
 }
 
 impl Core {
-    pub(super) fn new(
+    pub(crate) fn new(
         id: CoreId,
         shared: Arc<Shared>,
         store: Store,
@@ -65,7 +80,7 @@ impl Core {
         tracer: Option<Tracer>,
     ) -> Self {
         let config = &shared.config;
-        Self {
+        Self(Rc::new(CoreState {
             id,
             view: MetadataView::new(config),
             clients: Clients::new(id, &shared),
@@ -73,7 +88,7 @@ impl Core {
             replicas: Replicas::new(config.node_id, MultiRaft::new(settings::raft_config(config, id.0)), &store),
             coordination: Coordination::default(),
             leadership: LeadershipWork::default(),
-            peers: Peers::new(id, Arc::clone(&shared)),
+            peers: Peers::new(id, Arc::clone(&shared.node)),
             controller: (id == CoreId::FIRST).then(|| Controller::new(config.node_id, shared.known_levels)),
             recorder,
             tracer,
@@ -82,7 +97,13 @@ impl Core {
             log_io: Cell::default(),
             store,
             shared,
-        }
+        }))
+    }
+
+    /// Runs a future until this core stops and closes its WAL.
+    pub(crate) fn in_background(&self, future: impl Future<Output = ()> + 'static) {
+        let task = spawn(future);
+        self.background.borrow_mut().push(task);
     }
 
     /// Both kinds of time. Callers pass them into sans-IO code.

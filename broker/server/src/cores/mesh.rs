@@ -8,12 +8,12 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
-use std::rc::Rc;
 use std::task::Poll;
 
 use futures::channel::oneshot;
 use futures::future::{Either, LocalBoxFuture};
 use rustc_hash::FxHashMap;
+use thalweg_cluster::Stopping;
 use thalweg_model::CoreId;
 use thalweg_model::limits::MESH_QUEUE_MESSAGES_MAX;
 use thalweg_reactor::queue::{Receiver, Sender, bounded};
@@ -22,8 +22,8 @@ use thalweg_reactor::{Signal, spawn, yield_now};
 use super::Core;
 
 type Reply = Box<dyn Any + Send>;
-type Job = Box<dyn FnOnce(Rc<Core>) -> LocalBoxFuture<'static, Reply> + Send>;
-type Notice = Box<dyn FnOnce(Rc<Core>) + Send>;
+type Job = Box<dyn FnOnce(Core) -> LocalBoxFuture<'static, Reply> + Send>;
+type Notice = Box<dyn FnOnce(Core) + Send>;
 
 /// The number of envelopes that a core receives from one queue before it yields to other tasks.
 const TAKEN_BEFORE_YIELD: usize = 32;
@@ -34,11 +34,6 @@ pub(crate) enum Envelope {
     Notice(Notice),
     Reply { id: u64, value: Reply },
 }
-
-/// The target core exited before it replied, because the process is stopping.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("the broker is shutting down")]
-pub struct Stopping;
 
 /// One core's ends of the queues, indexed by the other core. Its own index holds `None`.
 pub(crate) struct Ends {
@@ -164,17 +159,17 @@ impl Core {
     /// Runs `job` on core `target`. Its synchronous part runs in order with this core's other jobs for that target. If
     /// the target is this core, that part runs before `on` returns.
     pub fn on<R, F, Fut>(
-        self: &Rc<Self>,
+        &self,
         target: CoreId,
         job: F,
     ) -> impl Future<Output = Result<R, Stopping>> + 'static + use<R, F, Fut>
     where
         R: Send + 'static,
-        F: FnOnce(Rc<Self>) -> Fut + Send + 'static,
+        F: FnOnce(Self) -> Fut + Send + 'static,
         Fut: Future<Output = R> + 'static,
     {
         if target == self.mesh.me {
-            let local = job(Rc::clone(self));
+            let local = job(self.clone());
             return Either::Left(async move { Ok(local.await) });
         }
         let (id, receiver) = self.mesh.expect(target);
@@ -191,9 +186,9 @@ impl Core {
 
     /// Runs `notice` on core `target` without a reply, in order with this core's jobs for that target. A stopping core
     /// may drop it.
-    pub fn tell(self: &Rc<Self>, target: CoreId, notice: impl FnOnce(Rc<Self>) + Send + 'static) {
+    pub fn tell(&self, target: CoreId, notice: impl FnOnce(Self) + Send + 'static) {
         if target == self.mesh.me {
-            notice(Rc::clone(self));
+            notice(self.clone());
         } else {
             self.mesh.post(target, Envelope::Notice(Box::new(notice)));
         }
@@ -205,10 +200,10 @@ impl Core {
     }
 
     /// Starts the tasks that receive envelopes and drain the overflows.
-    pub(crate) fn run_mesh(self: &Rc<Self>, receivers: Vec<Option<Receiver<Envelope>>>) {
+    pub(crate) fn run_mesh(&self, receivers: Vec<Option<Receiver<Envelope>>>) {
         for (peer, receiver) in receivers.into_iter().enumerate() {
             let Some(mut receiver) = receiver else { continue };
-            let core = Rc::clone(self);
+            let core = self.clone();
             self.in_background(async move {
                 let mut taken = 0_usize;
                 while let Some(envelope) = receiver.receive().await {
@@ -220,7 +215,7 @@ impl Core {
                 }
                 core.mesh.gone(CoreId(peer));
             });
-            let core = Rc::clone(self);
+            let core = self.clone();
             self.in_background(async move {
                 if let Some(lane) = core.mesh.lanes.get(peer) {
                     lane.drain().await;
@@ -229,13 +224,13 @@ impl Core {
         }
     }
 
-    fn receive(self: &Rc<Self>, from: CoreId, envelope: Envelope) {
+    fn receive(&self, from: CoreId, envelope: Envelope) {
         match envelope {
             Envelope::Reply { id, value } => self.mesh.answered(id, value),
-            Envelope::Notice(notice) => notice(Rc::clone(self)),
+            Envelope::Notice(notice) => notice(self.clone()),
             Envelope::Job { id, job } => {
-                let running = job(Rc::clone(self));
-                let core = Rc::clone(self);
+                let running = job(self.clone());
+                let core = self.clone();
                 spawn(async move {
                     let value = running.await;
                     core.mesh.post(from, Envelope::Reply { id, value });

@@ -1,8 +1,7 @@
 //! The budget for reads whose records go to no client: lookups by time, skips of share groups, and loads of shards.
 
 use thalweg_reactor::{Budget, Permit};
-
-use crate::partition::PartitionRef;
+use thalweg_replica::partition::PartitionRef;
 
 /// A search reads this much at a time, and the whole batch that it ends in.
 const SEARCH_STEP_BYTES: usize = 64 << 10;

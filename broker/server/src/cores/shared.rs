@@ -2,33 +2,33 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
+use thalweg_cluster::clocks::NodeClock;
+use thalweg_cluster::controller::recovery::Generations;
+use thalweg_cluster::membership::identity::ClusterIdentity;
+use thalweg_cluster::peer::{Directory, NodeSecrets};
+use thalweg_cluster::{ClusterFigures, Concerns, LocalNode};
 use thalweg_host::Encryption;
 use thalweg_model::config::{Config, Ignored};
-use thalweg_model::metadata::{ClusterLevel, KnownLevels};
+use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::quota::accounts::Accounts;
 use thalweg_model::state_memory::StateMemory;
+use thalweg_replica::replication::forgetting::Witness;
 use thalweg_storage::log::CacheShare;
 use thalweg_storage::store::LostCores;
+use thalweg_transport::tls;
 use uuid::Uuid;
 
-use super::Concerns;
 use crate::audit::Audit;
-use crate::clocks::NodeClock;
-use crate::cluster::ClusterIdentity;
-use crate::cluster::balance::Space;
-use crate::controller::recovery::Generations;
 use crate::metrics::Metrics;
-use crate::peer::{Directory, NodeSecrets};
 use crate::preflight::Identity;
 use crate::replicas::{Recovery, WatchedDrives};
-use crate::replication::forgetting::Witness;
 use crate::security::sasl::{Kerberos, ProviderKeys};
-use crate::security::tls;
 use crate::security::token_index::TokenIndex;
 use crate::service_manager::StartStatus;
 use crate::services::Services;
@@ -36,59 +36,29 @@ use crate::telemetry::Telemetry;
 
 /// Shared by all cores and the admin thread.
 pub struct Shared {
-    pub config: Config,
-    pub cores: usize,
-    /// The node's cluster. Unset while the node is forming or joining one.
-    pub cluster: OnceLock<ClusterIdentity>,
-    /// The id of the node's previous cluster, if it must rejoin.
-    pub was_in: Option<String>,
-    /// The mutable part of the cluster identity; see [`Self::identity`].
-    pub(crate) generations: Generations,
-    /// The id of the first data directory, which holds the controller's log.
-    pub directory_id: Uuid,
+    pub node: Arc<LocalNode>,
     /// Cores of a previous run whose WALs were lost with their drives.
     pub lost_cores: Option<LostCores>,
     /// See [`Identity::directory_before_lost_cores`].
     pub directory_before_lost_cores: Option<Uuid>,
     /// `None` only in tests that start cores without a process.
     pub witness: Option<Arc<Witness>>,
-    /// A random id, chosen at each start of the process.
-    pub incarnation: u64,
-    /// The cluster levels that this process supports. `cluster_level` is the one in effect.
-    pub known_levels: KnownLevels,
-    pub cluster_level: AtomicU16,
-    /// The peer addresses of the cluster's nodes.
-    pub directory: Directory,
     pub metrics: Metrics,
     /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
-    /// The disk space of each node, as last seen by the balancer.
-    spaces: Mutex<BTreeMap<i32, Space>>,
     /// By core.
-    pub(super) storage_health: Vec<StorageHealth>,
-    /// Set once the node serves; `GET /ready` reads it.
-    pub ready: AtomicBool,
+    pub(crate) storage_health: Vec<StorageHealth>,
     /// The step of the start that the node is at.
     pub(crate) status: StartStatus,
-    /// Set when a shutdown is requested. The node keeps serving while it transfers its leaderships.
-    pub leaving: AtomicBool,
     /// The number of cores that have finished their leadership transfers.
     pub left_cores: AtomicUsize,
     /// Set if the process must restart after the shutdown.
     pub starts_anew: AtomicBool,
-    /// Set when the node stops accepting connections and requests.
-    pub stopping: AtomicBool,
     /// The number of cores that have drained their requests during the shutdown.
     pub drained_cores: AtomicUsize,
-    pub clock: Arc<NodeClock>,
-    pub concerns: Concerns,
     pub admission: Admission,
     pub(crate) services: Services,
     pub audit: Audit,
-    /// The TLS state of the listeners that use TLS.
-    pub tls: tls::Listeners,
-    /// The secrets with which peers authenticate each other.
-    pub node_secrets: Option<NodeSecrets>,
     /// The keys of the identity providers that sign clients' bearer tokens.
     pub provider_keys: ProviderKeys,
     pub kerberos: Kerberos,
@@ -109,9 +79,9 @@ pub struct Shared {
 
 /// The state of a core's storage at its last housekeeping.
 #[derive(Default)]
-pub(super) struct StorageHealth {
-    pub(super) is_full: AtomicBool,
-    pub(super) damaged_replicas: AtomicUsize,
+pub(crate) struct StorageHealth {
+    pub(crate) is_full: AtomicBool,
+    pub(crate) damaged_replicas: AtomicUsize,
 }
 
 /// Counts connections per core, to choose the least loaded core, and per address, to enforce the limits.
@@ -185,70 +155,67 @@ impl Admission {
     }
 }
 
+impl Deref for Shared {
+    type Target = LocalNode;
+
+    #[inline]
+    fn deref(&self) -> &LocalNode {
+        &self.node
+    }
+}
+
 impl Shared {
     /// The state at startup, before the node serves.
-    pub fn new(config: Config, identity: &Identity) -> Self {
-        Self {
+    pub fn new(config: Config, identity: &Identity, tls: tls::Listeners, node_secrets: Option<NodeSecrets>) -> Self {
+        let node = Arc::new(LocalNode {
             cores: config.cores,
             cluster: identity.cluster.clone().map_or_else(OnceLock::new, OnceLock::from),
             was_in: identity.was_in.clone(),
             generations: Generations::of(identity.cluster.as_ref().map(ClusterIdentity::lineage).unwrap_or_default()),
             directory_id: identity.directory_id,
+            incarnation: Uuid::new_v4().as_u64_pair().0,
+            known_levels: thalweg_cluster::membership::levels::known_levels(),
+            cluster_level: AtomicU16::new(ClusterLevel::FIRST.0),
+            directory: Directory::default(),
+            spaces: Mutex::default(),
+            ready: AtomicBool::new(false),
+            leaving: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
+            clock: Arc::new(NodeClock::new(Instant::now())),
+            concerns: Concerns::default(),
+            tls,
+            node_secrets,
+            figures: ClusterFigures::default(),
+            config,
+        });
+
+        let config = &node.config;
+        Self {
             lost_cores: identity.lost_cores.clone(),
             directory_before_lost_cores: identity.directory_before_lost_cores,
             witness: None,
-            incarnation: Uuid::new_v4().as_u64_pair().0,
-            known_levels: crate::cluster::levels::known_levels(),
-            cluster_level: AtomicU16::new(ClusterLevel::FIRST.0),
-            directory: Directory::default(),
             metrics: Metrics::new(config.cores),
             telemetry: Telemetry::default(),
-            spaces: Mutex::default(),
             storage_health: (0..config.cores).map(|_| StorageHealth::default()).collect(),
-            ready: AtomicBool::new(false),
             status: StartStatus::default(),
-            leaving: AtomicBool::new(false),
             left_cores: AtomicUsize::new(0),
             starts_anew: AtomicBool::new(false),
-            stopping: AtomicBool::new(false),
             drained_cores: AtomicUsize::new(0),
-            clock: Arc::new(NodeClock::new(Instant::now())),
-            concerns: Concerns::default(),
             admission: Admission::new(config.cores),
-            services: Services::new(&config),
-            audit: Audit::new(&config),
-            tls: tls::Listeners::default(),
-            node_secrets: None,
+            services: Services::new(config),
+            audit: Audit::new(config),
             provider_keys: ProviderKeys::default(),
             kerberos: Kerberos::default(),
             ignored_settings: Vec::new(),
             token_index: TokenIndex::default(),
             encryption: BTreeMap::new(),
             recovery: Recovery::default(),
-            drives: WatchedDrives::new(&config),
+            drives: WatchedDrives::new(config),
             quotas: Accounts::new(config.quota_windows, config.controller_quota_burst),
             state_memory: StateMemory::new(config.remembered_bytes()),
             cache_share: CacheShare::default(),
-            config,
+            node,
         }
-    }
-
-    /// The node's cluster identity, with the current generation.
-    pub(crate) fn identity(&self) -> Option<ClusterIdentity> {
-        Some(self.cluster.get()?.clone().with(self.generations.lineage()))
-    }
-
-    /// The id of the cluster; empty while there is none.
-    pub fn cluster_id(&self) -> &str {
-        self.cluster.get().map_or("", |cluster| &cluster.id)
-    }
-
-    pub(crate) fn spaces(&self) -> BTreeMap<i32, Space> {
-        self.spaces.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    pub(crate) fn note_spaces(&self, spaces: &[(i32, Space)]) {
-        *self.spaces.lock().unwrap_or_else(PoisonError::into_inner) = spaces.iter().copied().collect();
     }
 
     pub(crate) fn is_disk_full(&self) -> bool {
@@ -257,30 +224,5 @@ impl Shared {
 
     pub(crate) fn damaged_replicas(&self) -> usize {
         self.storage_health.iter().map(|core| core.damaged_replicas.load(Ordering::Relaxed)).sum()
-    }
-
-    /// Whether the node serves clients and no shutdown was requested.
-    pub(crate) fn is_ready(&self) -> bool {
-        self.ready.load(Ordering::Acquire) && !self.is_leaving()
-    }
-
-    /// Requests a shutdown. Returns whether one was already requested.
-    pub fn ask_to_stop(&self) -> bool {
-        let before = self.leaving.swap(true, Ordering::AcqRel);
-        if !self.ready.load(Ordering::Acquire) {
-            // A starting node may be blocked waiting for peers, and has no clients to drain.
-            self.stopping.store(true, Ordering::Release);
-        }
-        before
-    }
-
-    /// Whether a shutdown was requested.
-    pub fn is_leaving(&self) -> bool {
-        self.leaving.load(Ordering::Acquire) || self.is_stopping()
-    }
-
-    /// Whether new requests and connections are rejected.
-    pub fn is_stopping(&self) -> bool {
-        self.stopping.load(Ordering::Acquire)
     }
 }

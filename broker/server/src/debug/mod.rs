@@ -4,7 +4,6 @@ mod host;
 mod profile;
 mod raft;
 
-use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use crate::cores::Core;
 use crate::logging;
 
 /// Collects one part. Only the Raft state is read on the cores.
-pub(crate) async fn collect(core: &Rc<Core>, part: BundlePart) -> Result<Vec<BundleFile>, String> {
+pub(crate) async fn collect(core: &Core, part: BundlePart) -> Result<Vec<BundleFile>, String> {
     let shared = Arc::clone(&core.shared);
     match part {
         BundlePart::Log => Ok(vec![BundleFile::new("thalwegd.log", unblock(logging::recent).await)]),

@@ -1,6 +1,5 @@
 //! The Raft and log state of a node's replicas, as JSON lines.
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -14,7 +13,7 @@ const REPLICAS_PER_YIELD: usize = 32;
 /// A stuck core must not hide the state of the others.
 const CORE_TIME_MAX: Duration = Duration::from_secs(5);
 
-pub(super) async fn replicas(core: &Rc<Core>) -> String {
+pub(super) async fn replicas(core: &Core) -> String {
     let asked = core.cores().map(|owner| async move {
         let lines = within(CORE_TIME_MAX, core.on(owner, replicas_of_core)).await.and_then(Result::ok);
         lines.unwrap_or_else(|| format!("{}\n", json!({ "core": owner.0, "error": "the core did not respond" })))
@@ -22,7 +21,7 @@ pub(super) async fn replicas(core: &Rc<Core>) -> String {
     join_all(asked).await.concat()
 }
 
-async fn replicas_of_core(core: Rc<Core>) -> String {
+async fn replicas_of_core(core: Core) -> String {
     let groups: Vec<GroupId> = core.replicas.raft.borrow().groups().collect();
     let mut lines = String::new();
     for chunk in groups.chunks(REPLICAS_PER_YIELD) {

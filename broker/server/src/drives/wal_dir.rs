@@ -9,7 +9,8 @@ use thalweg_storage::store::Lost;
 use uuid::Uuid;
 
 use super::mounts::Mounts;
-use crate::cores::{Shared, run_alone};
+use crate::cores::Shared;
+use crate::preflight::run_alone;
 
 /// Finds and locks the write-ahead logs, before any is read. The data directories must be locked.
 ///

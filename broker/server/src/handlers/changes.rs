@@ -1,13 +1,12 @@
 //! Metadata changes that need a minimum cluster level. A node of an older release stops at an unknown command.
 
-use std::rc::Rc;
 use std::time::Instant;
 
+use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX};
 use thalweg_model::metadata::{ClusterLevel, Command, SecurityChange};
 use thalweg_protocol::error::ErrorCode;
 
-use crate::controller::ControllerError;
 use crate::cores::Core;
 use crate::refused::Refused;
 
@@ -25,16 +24,13 @@ pub async fn await_level(core: &Core, level: ClusterLevel) -> Result<(), Refused
 }
 
 /// Submits the changes to the controller together, so that they share a write to the drive.
-pub async fn change_security(
-    core: &Rc<Core>,
-    changes: impl IntoIterator<Item = SecurityChange>,
-) -> Result<(), Refused> {
+pub async fn change_security(core: &Core, changes: impl IntoIterator<Item = SecurityChange>) -> Result<(), Refused> {
     let commands: Vec<_> = changes.into_iter().map(Command::from).collect();
     if commands.is_empty() {
         return Ok(());
     }
     await_level(core, ClusterLevel::SECURITY).await?;
-    for outcome in core.change_all(commands).await? {
+    for outcome in propose::change_all(core, commands).await? {
         outcome.map_err(ControllerError::from)?;
     }
     Ok(())

@@ -1,10 +1,10 @@
 //! Creates the coordinators' topics on first use.
 
+use thalweg_cluster::balance::Placer;
 use thalweg_protocol::error::ErrorCode;
 
-use crate::cluster::balance::Placer;
 use crate::cluster::creation;
-use crate::dispatch::Context;
+use crate::request::Context;
 
 /// Creates a coordinator's topic if it is not there yet.
 pub async fn ensure_topic(context: &Context, name: &str) -> Result<(), ErrorCode> {

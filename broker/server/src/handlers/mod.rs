@@ -1,6 +1,7 @@
 //! Request handlers, in one folder per area. Each Kafka API has a file named after its key, such as
 //! `produce/k00_produce.rs`. Files without a key hold supporting code.
 
+pub(crate) mod audited;
 pub mod capacity;
 pub mod changes;
 pub mod clients;
@@ -22,5 +23,5 @@ pub mod twins;
 pub fn is_broker_owned(core: &crate::cores::Core, name: &str) -> bool {
     crate::cluster::creation::is_internal(name)
         || crate::audit::topic::is_audit_topic(core, name)
-        || name == thalweg_link::CUTS_TOPIC
+        || name == thalweg_model::metadata::CUTS_TOPIC
 }

@@ -1,7 +1,6 @@
 //! Splits a request's partitions by owner, and merges the owners' results in request order.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use futures::FutureExt as _;
 use thalweg_model::CoreId;
@@ -14,7 +13,7 @@ use thalweg_reactor::{join_all, join_bounded};
 
 use super::topics;
 use crate::cores::Core;
-use crate::dispatch::Context;
+use crate::request::Context;
 
 /// One partition of a request, with its query.
 pub struct Asked<Q> {
@@ -34,7 +33,7 @@ pub async fn ask_owners<Q, A, F, Fut>(
 where
     Q: Clone + Send + 'static,
     A: Send + 'static,
-    F: Fn(Rc<Core>, GroupId, Q) -> Fut + Copy + Send + 'static,
+    F: Fn(Core, GroupId, Q) -> Fut + Copy + Send + 'static,
     Fut: Future<Output = Result<A, ErrorCode>> + 'static,
 {
     let mut answers: Vec<Option<Result<A, ErrorCode>>> = Vec::with_capacity(asked.len());
@@ -55,7 +54,7 @@ where
     let parts = by_owner.into_iter().map(|(owner, items)| {
         context.core.on(owner, move |core| async move {
             let running = items.into_iter().map(|(slot, group, question)| {
-                execute(Rc::clone(&core), group, question).map(move |answer| (slot, answer))
+                execute(core.clone(), group, question).map(move |answer| (slot, answer))
             });
             join_bounded(running).await
         })

@@ -12,6 +12,7 @@ use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::{ParseError, Targets};
 
 use super::lock;
+use super::names::{BROKER_LOGGERS, logger_of};
 
 const DYNAMIC_LEVELS_MAX: usize = 256;
 const NAME_LENGTH_MAX: usize = 128;
@@ -42,8 +43,11 @@ const ALIASES: [(&str, &[&str]); 2] = [
 
 /// `kafka-configs` alters only the loggers that the broker lists, so modules are listed before their first line.
 static MODULES: LazyLock<Vec<String>> = LazyLock::new(|| {
-    let own = include_str!("../lib.rs").lines().filter_map(|line| line.split_once("mod ")?.1.strip_suffix(';'));
-    own.map(|name| format!("thalweg_broker::{name}")).chain(OTHER_MODULES.map(str::to_owned)).collect()
+    BROKER_LOGGERS
+        .iter()
+        .map(|name| format!("thalweg_broker::{name}"))
+        .chain(OTHER_MODULES.map(str::to_owned))
+        .collect()
 });
 
 static CURRENT: LazyLock<Mutex<Levels>> = LazyLock::new(|| {
@@ -182,7 +186,8 @@ fn refresh_call_sites() {
 }
 
 pub(super) fn enables(metadata: &Metadata<'_>) -> bool {
-    *metadata.level() <= lock(&CURRENT).level(metadata.target(), |name| metadata.fields().field(name).is_some())
+    *metadata.level()
+        <= lock(&CURRENT).level(&logger_of(metadata.target()), |name| metadata.fields().field(name).is_some())
 }
 
 pub(super) fn most_verbose() -> LevelFilter {

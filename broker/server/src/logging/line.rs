@@ -10,6 +10,8 @@ use tracing::field::{Field, Visit};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 
+use super::names::logger_of;
+
 const VALUE_SIZE_MAX_BYTES: usize = 2048;
 /// Docker splits lines at 16 KiB and journald at 48 KiB. The second piece would look like a line of its own.
 const TEXT_SIZE_MAX_BYTES: usize = 15 << 10;
@@ -81,7 +83,8 @@ impl Line {
     }
 
     pub(super) fn json(&self, node: NodeId) -> String {
-        let Self { time, level, logger, .. } = self;
+        let Self { time, level, .. } = self;
+        let logger = logger_of(self.logger);
         let message = Value::from(self.message.as_str());
         let mut object =
             format!(r#"{{"time":"{time}","level":"{level}","node":{node},"logger":"{logger}","message":{message}"#);

@@ -10,6 +10,7 @@
 mod flood;
 pub mod levels;
 mod line;
+mod names;
 mod recent;
 mod stderr;
 mod subscriber;
@@ -84,6 +85,7 @@ pub fn start(config: &Config) -> io::Result<()> {
         images: Mutex::default(),
         stderr,
     });
+    thalweg_replica::errors::report_fatal_with(report_exit);
     let loaded = levels::load_environment();
     tracing::subscriber::set_global_default(log).map_err(io::Error::other)?;
     if let Err(error) = loaded {

@@ -1,10 +1,10 @@
 //! The metrics of the groups and transactions that one core coordinates.
 
 use std::collections::{BTreeMap, HashMap};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use thalweg_cluster::question::lag::{Backlog, Position};
 use thalweg_coordinator::group::{GroupShard, GroupSummary, OFFSETS_TOPIC};
 use thalweg_model::config::monitoring::Detail;
 use thalweg_model::metadata::{ClusterImage, Topic};
@@ -12,7 +12,7 @@ use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_reactor::{join_all, yield_now};
 
 use super::series::Label;
-use super::{Backlog, Metric, Position, Series};
+use super::{Metric, Series};
 use crate::coordination::locate::all_shards;
 use crate::cores::Core;
 
@@ -45,7 +45,7 @@ struct Offset {
 
 /// Collects the positions to measure.
 struct Survey<'a> {
-    core: &'a Rc<Core>,
+    core: &'a Core,
     image: Arc<ClusterImage>,
     by_leader: BTreeMap<NodeId, Vec<Position>>,
     offsets_left: usize,
@@ -54,7 +54,7 @@ struct Survey<'a> {
 }
 
 impl GroupsSample {
-    pub(super) async fn take(core: &Rc<Core>) -> Self {
+    pub(super) async fn take(core: &Core) -> Self {
         let mut sample = Self::default();
         let (image, offsets_left) = (core.image(), OFFSETS_MAX / core.shared.cores);
         let mut survey = Survey { core, image, by_leader: BTreeMap::new(), offsets_left, has_share_states: true };

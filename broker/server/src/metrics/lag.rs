@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize};
 use thalweg_admin::groups::lag::unread;
+use thalweg_cluster::question::lag::{Backlog, Position};
+use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::records::BatchHeader;
@@ -16,7 +17,6 @@ use thalweg_reactor::{join_all, yield_now};
 use thalweg_storage::log::{LogRef, read};
 
 use super::per_core::ITEMS_PER_STEP;
-use crate::cluster::question::{Question, Reply};
 use crate::cores::Core;
 
 const POSITIONS_PER_QUESTION: usize = 1024;
@@ -29,28 +29,12 @@ const SKIPPED_BATCHES_MAX: usize = 16;
 
 const TIMESTAMPS_KEPT_MAX: usize = 1 << 15;
 
-/// A group's offset in a partition.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub struct Position {
-    /// The partition's Raft group.
-    pub group: u64,
-    pub offset: i64,
-}
-
-/// The committed records from a [`Position`] on, without those that retention has deleted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Backlog {
-    pub records: u64,
-    /// The age of the first batch by its timestamp. 0 if there is none, or if it was not read.
-    pub age_ms: u64,
-}
-
 /// Timestamps that were read before, so that an idle group costs no reads.
 #[derive(Default)]
 pub(super) struct Timestamps(RefCell<HashMap<(GroupId, KafkaOffset), TimestampMs>>);
 
 /// Asks a leader. Omits the positions that it does not serve, and all that remain after a failure.
-pub(super) async fn backlogs_on(core: &Rc<Core>, node: NodeId, positions: &[Position]) -> Vec<(Position, Backlog)> {
+pub(super) async fn backlogs_on(core: &Core, node: NodeId, positions: &[Position]) -> Vec<(Position, Backlog)> {
     let mut found = Vec::with_capacity(positions.len());
     for some in positions.chunks(POSITIONS_PER_QUESTION).map(<[_]>::to_vec) {
         if node == core.shared.config.node_id {
@@ -58,7 +42,7 @@ pub(super) async fn backlogs_on(core: &Rc<Core>, node: NodeId, positions: &[Posi
             continue;
         }
         // An older release refuses the question.
-        let reply = core.ask_question(node, Question::Backlogs(some), PEER_ANSWER_TIME_MAX).await;
+        let reply = ask_question(core, node, Question::Backlogs(some), PEER_ANSWER_TIME_MAX).await;
         let Ok(Reply::Backlogs(backlogs)) = reply else { break };
         found.extend(backlogs);
     }
@@ -66,7 +50,7 @@ pub(super) async fn backlogs_on(core: &Rc<Core>, node: NodeId, positions: &[Posi
 }
 
 /// Measures the positions in the partitions that this node leads.
-pub(crate) async fn backlogs_here(core: &Rc<Core>, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
+pub(crate) async fn backlogs_here(core: &Core, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
     let mut by_owner = BTreeMap::<CoreId, Vec<Position>>::new();
     for position in positions {
         by_owner.entry(core.owner(GroupId(position.group))).or_default().push(position);
@@ -75,7 +59,7 @@ pub(crate) async fn backlogs_here(core: &Rc<Core>, positions: Vec<Position>) -> 
     join_all(asked).await.into_iter().flatten().flatten().collect()
 }
 
-async fn measure_all(core: Rc<Core>, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
+async fn measure_all(core: Core, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
     let deadline = Instant::now() + READ_TIME_MAX;
     let mut found = Vec::with_capacity(positions.len());
     for step in positions.chunks(ITEMS_PER_STEP) {

@@ -1,7 +1,7 @@
 //! The metrics of links.
 
-use thalweg_link::service::Figures;
 use thalweg_protocol::link::{PartitionStatus, Stage};
+use thalweg_service::figures::LinkFigures;
 
 use super::Metric;
 use super::series::Series;
@@ -9,8 +9,8 @@ use crate::cores::Shared;
 
 pub(super) fn report(series: &mut Series, shared: &Shared) {
     let image = shared.services.image.load();
-    for figures in shared.services.links.get().map(|links| links.figures()).unwrap_or_default() {
-        let Figures { link, is_copying, is_leading, received_bytes, progress } = &figures;
+    for figures in shared.services.hooks.links.get().map(|links| links.figures()).unwrap_or_default() {
+        let LinkFigures { link, is_copying, is_leading, received_bytes, progress } = &figures;
         let own = &[link.as_str().into()];
         series.add(Metric::link_received_bytes_total, own, *received_bytes);
         for (topic, partitions) in &progress.partitions {

@@ -4,6 +4,7 @@
 //! [`Metrics`]. A [`scrape`] asks each core for a sample, then merges and encodes the samples on a worker thread.
 
 mod clients;
+pub(crate) mod cluster;
 mod exposition;
 mod groups;
 mod lag;
@@ -23,14 +24,11 @@ mod series;
 mod source;
 mod table;
 mod throttled;
-mod values;
 
 pub(crate) use self::clients::ClientUsage;
 pub(crate) use self::lag::backlogs_here;
-pub use self::lag::{Backlog, Position};
 pub use self::node::Metrics;
 pub(crate) use self::recorder::Recorder;
 pub(crate) use self::scrape::{Query, run_samples, scrape};
 pub(crate) use self::series::Series;
 pub(crate) use self::table::Metric;
-pub use self::values::{Counter, Gauge};

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use thalweg_model::counters::{Counter, Gauge};
+
 use super::clients::ClientTable;
 use super::process::StartTime;
 use super::scrape::Sources;
 use super::throttled::Throttled;
-use super::{Counter, Gauge, Metric, Series};
-use crate::peer::Traffic;
+use super::{Metric, Series};
 
 macro_rules! node_metrics {
     ($($field:ident: $kind:ident = $metric:ident;)*) => {
@@ -16,7 +17,6 @@ macro_rules! node_metrics {
         pub struct Metrics {
             $(pub $field: $kind,)*
             pub throttled: Throttled,
-            pub peers: Traffic,
             pub(crate) clients: ClientTable,
             pub(super) started: StartTime,
             /// By core.
@@ -47,14 +47,9 @@ node_metrics! {
     authentications_failed: Counter = authentications_failed_total;
     dead_letters: Counter = dead_letters_total;
     dead_letters_failed: Counter = dead_letters_failed_total;
-    peer_refused: Counter = peer_refused_total;
-    brokers: Gauge = brokers;
     ignored_settings: Gauge = ignored_settings;
     wal_drive_missing_bytes: Gauge = wal_drive_missing_bytes;
     clock_disagrees: Gauge = clock_disagrees;
-    metadata_leaderless: Gauge = metadata_leaderless;
-    metadata_recoveries: Gauge = metadata_recoveries;
-    metadata_lost_votes: Gauge = metadata_lost_votes;
     forgotten_replicas: Gauge = forgotten_replicas;
     traces_exported: Counter = traces_exported_total;
     traces_dropped: Counter = traces_dropped_total;
@@ -67,7 +62,6 @@ impl Metrics {
 
     pub(super) fn report(&self, series: &mut Series) {
         report_fields(self, series);
-        self.peers.report(series);
         self.throttled.report(series);
         self.clients.report(series);
     }

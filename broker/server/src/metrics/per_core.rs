@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use thalweg_cluster::controller::GROUP;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::config::monitoring::Detail;
@@ -12,7 +13,6 @@ use thalweg_storage::store::Store;
 use super::replicas::ReplicasSample;
 use super::series::Label;
 use super::{Metric, Series};
-use crate::controller::GROUP;
 use crate::cores::Core;
 
 /// The number of replicas or connections that a core samples before it yields to other tasks.

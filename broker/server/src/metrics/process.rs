@@ -39,7 +39,13 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     report_logs(series, shared);
     super::links::report(series, shared);
     super::remote::report(series, shared);
-    shared.services.registry.get().into_iter().for_each(|registry| report_registry(series, &registry.stats(), config));
+    shared
+        .services
+        .hooks
+        .registry
+        .get()
+        .into_iter()
+        .for_each(|registry| report_registry(series, &registry.figures(), config));
     for (dir, encryption) in &shared.encryption {
         series.add(Metric::drive_encrypted, &[dir.as_path().into()], *encryption != Encryption::None);
     }
@@ -125,7 +131,7 @@ fn report_security(series: &mut Series, shared: &Shared, config: &Config) {
     }
 }
 
-fn report_registry(series: &mut Series, stats: &thalweg_registry::Stats, config: &Config) {
+fn report_registry(series: &mut Series, stats: &thalweg_service::figures::RegistryFigures, config: &Config) {
     for (status, count) in stats.requests {
         series.add(Metric::registry_requests_total, &[status.into()], count);
     }

@@ -11,7 +11,7 @@ use super::schema::{Kind, PREFIX};
 
 const HEAD: &str = "# Metrics
 
-<!-- Generated from broker/src/metrics/table.rs. -->
+<!-- Generated from broker/server/src/metrics/table.rs. -->
 All metrics of `GET /metrics`. [monitoring.md](../operations/monitoring.md) explains the stages, the lag and the limits on series. A metric with a detail needs at least that
 `thalweg.metrics.detail`.
 ";
@@ -33,7 +33,7 @@ fn page() -> String {
 
 #[test]
 fn reference_page_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/metrics.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
     if std::env::var_os("THALWEG_WRITE_DOCS").is_some() {
         fs::write(&path, page()).unwrap();
     }

@@ -1,13 +1,13 @@
 //! The metrics of the remote store.
 
-use thalweg_remote::Operation;
+use thalweg_service::figures::Operation;
 
 use super::Metric;
 use super::series::Series;
 use crate::cores::Shared;
 
 pub(super) fn report(series: &mut Series, shared: &Shared) {
-    let Some(figures) = shared.services.remote.get().map(|remote| remote.figures()) else { return };
+    let Some(figures) = shared.services.hooks.store.get().map(|remote| remote.figures()) else { return };
     series.add(Metric::remote_bytes, &[], figures.status.remote_bytes);
     series.add(Metric::remote_segments, &[], figures.status.segments);
     series.add(Metric::remote_waiting_bytes, &[], figures.status.waiting_bytes);

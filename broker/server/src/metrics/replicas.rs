@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use thalweg_cluster::controller::GROUP;
 use thalweg_model::config::Config;
 use thalweg_model::config::monitoring::Detail;
 use thalweg_model::metadata::ClusterImage;
@@ -13,14 +14,13 @@ use thalweg_protocol::{KafkaOffset, NodeId, TimestampMs};
 use thalweg_raft::node_id;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_reactor::yield_now;
+use thalweg_replica::partition::Partition;
 
 use super::per_core::ITEMS_PER_STEP;
 use super::recorder::Flow;
 use super::series::Label;
 use super::{Metric, Series};
-use crate::controller::GROUP;
 use crate::cores::Core;
-use crate::partition::Partition;
 
 #[derive(Default)]
 pub(super) struct ReplicasSample {

@@ -1,6 +1,5 @@
 //! One scrape: gathers the cores' samples and the node's counters.
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,7 +11,7 @@ use super::per_core::CoreSample;
 use super::schema::PREFIX;
 use super::series::Label;
 use super::source::{Source, Taken};
-use super::{Metric, Series, process};
+use super::{Metric, Series, cluster, process};
 use crate::cores::{Core, Shared};
 
 /// After this time a core counts as unresponsive.
@@ -52,7 +51,7 @@ pub(super) struct Sources {
 }
 
 /// Takes samples when a scrape requests them.
-pub(crate) async fn run_samples(core: Rc<Core>) {
+pub(crate) async fn run_samples(core: Core) {
     let Some(sources) = core.shared.metrics.sources.get(core.id.0) else { return };
     futures::join!(
         sources.core.serve(async || CoreSample::take(&core).await),
@@ -92,6 +91,7 @@ fn gather(shared: &Shared, query: &Query, asked: Instant) -> Series {
     let lag_since = asked.checked_sub(config.monitoring.lag_interval).filter(|_| !names_lag).unwrap_or(asked);
     report_groups(&mut series, sources, lag_since, detail);
     shared.metrics.report(&mut series);
+    cluster::report(&mut series, &shared.figures);
     process::report(&mut series, shared, config);
 
     series.0.retain(|metric, _| query.wants(*metric, detail));

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use thalweg_model::counters::Counter;
 use thalweg_model::quota::Kind;
 
-use super::{Counter, Metric, Series};
+use super::{Metric, Series};
 
 /// In the order of [`Kind::ALL`].
 #[derive(Default)]

@@ -19,17 +19,16 @@ use thalweg_model::security::Principal;
 use thalweg_protocol::frame::{FrameLimits, frame_len};
 use thalweg_reactor::{Budget, Stream, within};
 use thalweg_service::Caller;
+use thalweg_transport::{Secured, TlsSession, Transport};
 
 use super::intake::Intake;
-use super::placement::Placement;
-use super::request_memory::RequestMemory;
-use super::session::Session;
-use super::transport::{Secured, Transport};
 use super::writer::{InFlight, write_answers};
-use super::{Client, ConnectionState, Origin, Software};
+use crate::clients::placement::Placement;
+use crate::clients::{Client, ConnectionState, Origin, Software};
 use crate::cores::Core;
-use crate::dispatch::{self, Started, Starting};
+use crate::dispatch::{self, Started};
 use crate::metrics::Recorder;
+use crate::request::{RequestMemory, Starting};
 use crate::security::sasl;
 use crate::timeline::Timeline;
 
@@ -64,7 +63,7 @@ pub struct Arrival {
     /// Bytes received after the last request.
     received: BytesMut,
     /// The TLS session of a connection that has moved, or that came through the peer listener.
-    session: Option<Box<Session>>,
+    session: Option<Box<TlsSession>>,
     carried_state: ConnectionState,
 }
 
@@ -80,7 +79,7 @@ impl Arrival {
     }
 
     /// Continues a connection after its peer handshake.
-    pub(crate) fn after_handshake(self, session: Option<Box<Session>>, received: BytesMut) -> Self {
+    pub(crate) fn after_handshake(self, session: Option<Box<TlsSession>>, received: BytesMut) -> Self {
         Self { received, session, ..self }
     }
 
@@ -106,13 +105,13 @@ enum Left {
     Moves {
         to: CoreId,
         stream: TcpStream,
-        session: Option<Box<Session>>,
+        session: Option<Box<TlsSession>>,
         received: BytesMut,
     },
 }
 
 /// Serves a connection until either side ends it, or it moves to another core.
-pub async fn serve(core: Rc<Core>, arrival: Arrival) {
+pub async fn serve(core: Core, arrival: Arrival) {
     let Arrival { stream, address, origin, moves, received, session, mut carried_state } = arrival;
     let listener = origin.listener();
     if moves == 0 && listener.is_some_and(|listener| core.shared.config.sasl.of(listener).is_some()) {
@@ -126,7 +125,7 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
     let client = core.clients.connections.open(address, origin.clone(), placement, carried_state, abort);
     let metrics = &core.shared.metrics;
     if moves == 0 { &metrics.connections_opened } else { &metrics.connections_moved }.add(1);
-    let both = run(Rc::clone(&core), Rc::clone(&client), Frames { transport, buffer: received }, moves == 0);
+    let both = run(core.clone(), Rc::clone(&client), Frames { transport, buffer: received }, moves == 0);
     let ended = futures::future::Abortable::new(both, registration).await;
     core.clients.connections.close(client.id);
     match ended {
@@ -158,7 +157,7 @@ pub async fn serve(core: Rc<Core>, arrival: Arrival) {
     }
 }
 
-async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: bool) -> Result<Left, Ended> {
+async fn run(core: Core, client: Rc<Client>, mut frames: Frames, is_new: bool) -> Result<Left, Ended> {
     if is_new && let Some((listener, secured)) = client.origin.listener().zip(frames.transport.secured()) {
         let greeted = greet(&core, &client, listener, secured).await;
         if !matches!(greeted, Err(Ended::ByClient)) {
@@ -170,7 +169,7 @@ async fn run(core: Rc<Core>, client: Rc<Client>, mut frames: Frames, is_new: boo
     let (queue, queued) = mpsc::channel(CONNECTION_REQUESTS_IN_FLIGHT_MAX);
     // The writer is a separate task, so responses are sent while the reader waits for bytes.
     let (writer, writer_abort) =
-        abortable(write_answers(Rc::clone(&core), Rc::clone(&client), frames.transport.clone(), queued));
+        abortable(write_answers(core.clone(), Rc::clone(&client), frames.transport.clone(), queued));
     let writer = thalweg_reactor::spawn(writer);
     let to = match read_requests(&core, &client, &mut frames, queue).await {
         Ok(core) => Some(core),
@@ -214,7 +213,7 @@ async fn greet(core: &Core, client: &Client, listener: usize, secured: &Secured)
 
 /// Starts requests in order until the connection ends or must move. Returns the destination core of the move.
 async fn read_requests(
-    core: &Rc<Core>,
+    core: &Core,
     client: &Rc<Client>,
     frames: &mut Frames,
     mut queue: mpsc::Sender<InFlight>,

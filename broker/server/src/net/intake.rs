@@ -13,8 +13,8 @@ use thalweg_model::limits::{
 };
 use thalweg_reactor::{Budget, Permit, within};
 
-use super::Client;
 use super::connection::{Ended, Frames};
+use crate::clients::Client;
 use crate::cores::Core;
 
 /// One frame whose length prefix has been read.

@@ -2,8 +2,7 @@
 
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::AsRawFd as _;
-use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use thalweg_model::CoreId;
 use thalweg_model::quota::connections::Verdict;
@@ -12,35 +11,11 @@ use thalweg_reactor::{Listener, sleep, spawn};
 use super::connection::{Arrival, serve};
 use crate::cores::Core;
 
-/// How long startup retries a port that is in use. After `kill -9`, the kernel closes the sockets of an `io_uring`
-/// shortly after it reports the exit of the process.
-const BIND_PATIENCE: Duration = Duration::from_millis(1500);
-
-/// Binds a listener before any core starts. The error is one line with the cause and the setting to change (`key`).
-pub fn bind(address: &str, key: &str) -> Result<TcpListener, String> {
-    let deadline = Instant::now() + BIND_PATIENCE;
-    loop {
-        match TcpListener::bind(address) {
-            Ok(listener) => return Ok(listener),
-            Err(error) if error.kind() == std::io::ErrorKind::AddrInUse && Instant::now() < deadline => {
-                std::thread::sleep(Duration::from_millis(10));
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {
-                return Err(format!(
-                    "cannot listen on {address}: address already in use; stop the process that uses it, \
-                     or set `{key}` to another address"
-                ));
-            }
-            Err(error) => return Err(format!("cannot listen on {address}: {error}; check `{key}`")),
-        }
-    }
-}
-
 /// Accepts connections until the process stops.
-pub async fn run_accept(core: Rc<Core>, listener: TcpListener, index: usize) {
+pub async fn run_accept(core: Core, listener: TcpListener, index: usize) {
     let listener = match Listener::new(listener) {
         Ok(listener) => listener,
-        Err(error) => crate::errors::fatal(&format!("cannot accept connections on a listener: {error}")),
+        Err(error) => thalweg_replica::errors::fatal(&format!("cannot accept connections on a listener: {error}")),
     };
     loop {
         match listener.accept().await {
@@ -57,7 +32,7 @@ pub async fn run_accept(core: Rc<Core>, listener: TcpListener, index: usize) {
 
 /// Enforces the connection rate limits. Above the broker's limit, accepting pauses. Above the limit of one address, its
 /// new connections are held and then closed.
-async fn admit(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
+async fn admit(core: &Core, accepted: TcpStream, listener: usize) {
     let Ok(address) = accepted.peer_addr() else {
         return; // the client has already disconnected
     };
@@ -79,13 +54,13 @@ async fn admit(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
 }
 
 /// Delays the close, because a client that is rejected immediately would reconnect immediately.
-fn close_after(core: &Rc<Core>, accepted: TcpStream, wait: Duration) {
+fn close_after(core: &Core, accepted: TcpStream, wait: Duration) {
     let connections = &core.clients.quotas.connections;
     if connections.borrow().held >= core.shared.config.file_shares().throttled {
         return;
     }
     connections.borrow_mut().held += 1;
-    let core = Rc::clone(core);
+    let core = core.clone();
     let held = async move {
         sleep(wait).await;
         drop(accepted);
@@ -95,7 +70,7 @@ fn close_after(core: &Rc<Core>, accepted: TcpStream, wait: Duration) {
 }
 
 /// Hands a connection to the least loaded core, or closes it if a connection limit is reached.
-fn place(core: &Rc<Core>, accepted: TcpStream, listener: usize) {
+fn place(core: &Core, accepted: TcpStream, listener: usize) {
     let Ok(address) = accepted.peer_addr() else {
         return; // the client has already disconnected
     };

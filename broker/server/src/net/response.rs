@@ -3,38 +3,11 @@
 use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
-use thalweg_raft_types::GroupId;
 use thalweg_reactor::Outgoing;
 
 use super::run::Run;
-use crate::handlers::fetch::memory::Held;
-
-/// The reservation for a response's records, and their partitions.
-pub(crate) struct Loan {
-    _held: Held,
-    shares: Vec<PartitionShare>,
-}
-
-/// One partition's records: consecutive pieces of the response.
-struct PartitionShare {
-    group: GroupId,
-    /// Identifies the first piece. A response is laid out without copying records.
-    address: usize,
-    size_bytes: usize,
-}
-
-impl Loan {
-    pub(crate) const fn new(held: Held) -> Self {
-        Self { _held: held, shares: Vec::new() }
-    }
-
-    /// Notes one partition's chunks, each of whole batches.
-    pub(crate) fn cover(&mut self, group: GroupId, chunks: &[Bytes]) {
-        if let Some(first) = chunks.iter().find(|chunk| !chunk.is_empty()) {
-            self.shares.push(PartitionShare { group, address: first.as_ptr().addr(), size_bytes: size_of_all(chunks) });
-        }
-    }
-}
+use crate::reads::memory::Held;
+use crate::request::{Loan, PartitionShare};
 
 enum Part {
     Kept(Bytes),

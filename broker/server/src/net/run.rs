@@ -15,8 +15,8 @@ use thalweg_storage::io::BLOCK_SIZE_BYTES;
 use thalweg_storage::log::{LogRef, ReadResult, RemoteError, read_within};
 
 use crate::cores::Core;
-use crate::handlers::fetch::memory::Held;
-use crate::services::remote::awaits_store;
+use crate::reads::memory::Held;
+use crate::reads::remote::awaits_store;
 
 /// A larger run is a single batch.
 const RUN_BYTES: usize = 256 << 10;
@@ -91,7 +91,7 @@ impl Run {
     }
 
     /// Reserves memory on this core, and has the owner read exactly the bytes that were given back.
-    pub(super) async fn read_again(&self, core: &Rc<Core>) -> Result<Reread, Unreadable> {
+    pub(super) async fn read_again(&self, core: &Core) -> Result<Reread, Unreadable> {
         let memory_bytes = self.read_bytes() + if self.is_copied() { self.size_bytes } else { 0 };
         for _ in 0..ATTEMPTS_MAX {
             let turn = core.budgets.rereads.take(memory_bytes).await;
@@ -122,7 +122,7 @@ impl Run {
     }
 
     /// Returns the records, and the memory that they hold.
-    async fn read_on_owner(self, core: Rc<Core>) -> Result<(Bytes, usize), Unreadable> {
+    async fn read_on_owner(self, core: Core) -> Result<(Bytes, usize), Unreadable> {
         let log = core.with_partition(self.group, |partition| Rc::clone(&partition.log));
         let log = log.ok_or(Unreadable::Unavailable)?;
 
@@ -139,7 +139,7 @@ impl Run {
         if found == Some(vec![self]) { Ok((records, held_bytes)) } else { Err(Unreadable::Changed) }
     }
 
-    async fn copy(&self, core: &Rc<Core>, log: &LogRef) -> Result<Bytes, Unreadable> {
+    async fn copy(&self, core: &Core, log: &LogRef) -> Result<Bytes, Unreadable> {
         let mut records = BytesMut::with_capacity(self.size_bytes);
         let mut next = self.offsets.start;
         while records.len() < self.size_bytes {
@@ -158,7 +158,7 @@ impl Run {
         Ok(records.freeze())
     }
 
-    async fn read_from(&self, core: &Rc<Core>, log: &LogRef, from: KafkaOffset) -> Result<ReadResult, Unreadable> {
+    async fn read_from(&self, core: &Core, log: &LogRef, from: KafkaOffset) -> Result<ReadResult, Unreadable> {
         // The log may start within the first batch.
         let from = from.max(log.borrow().log_start_offset());
         if awaits_store(core, log, from) {

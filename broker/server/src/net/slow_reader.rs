@@ -5,15 +5,15 @@
 
 use std::cell::Cell;
 use std::io;
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::limits::{READ_BUFFER_BYTES, SLOW_CLIENT_GRACE, SOCKET_LEASE};
 use thalweg_reactor::{Permit, within};
+use thalweg_transport::Transport;
 
 use super::response::Response;
 use super::run::{Reread, Unreadable};
-use super::{Client, Transport};
+use crate::clients::Client;
 use crate::cores::Core;
 
 /// The lease of records that were read again. Their client is known to be slow.
@@ -33,7 +33,7 @@ pub(super) enum Unsent {
 }
 
 pub(super) struct SlowReader<'a> {
-    core: &'a Rc<Core>,
+    core: &'a Core,
     client: &'a Client,
     response: &'a mut Response,
     /// The kept bytes of the responses that are ready after this one.
@@ -71,7 +71,7 @@ impl Lease {
 
 impl<'a> SlowReader<'a> {
     pub(super) fn new(
-        core: &'a Rc<Core>,
+        core: &'a Core,
         client: &'a Client,
         response: &'a mut Response,
         queued_bytes: &'a Cell<usize>,

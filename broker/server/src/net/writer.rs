@@ -11,12 +11,13 @@ use futures::channel::{mpsc, oneshot};
 use futures::future::{self, Either, LocalBoxFuture};
 use futures::{Stream, StreamExt as _};
 use thalweg_reactor::Permit;
+use thalweg_transport::Transport;
 
 use super::response::Response;
 use super::slow_reader::{SlowReader, Unsent};
-use super::{Client, RequestMemory, Transport};
+use crate::clients::Client;
 use crate::cores::Core;
-use crate::dispatch::Answer;
+use crate::request::{Answer, RequestMemory};
 use crate::timeline::Timeline;
 
 /// A request in flight: its future response, and the memory it holds until the response is ready.
@@ -62,7 +63,7 @@ impl InFlight {
 }
 
 pub(super) async fn write_answers(
-    core: Rc<Core>,
+    core: Core,
     client: Rc<Client>,
     transport: Transport,
     queued: mpsc::Receiver<InFlight>,
@@ -108,7 +109,7 @@ pub(super) async fn write_answers(
 
 /// Meanwhile completes the later requests into `ready`, so that they release their memory.
 async fn send_rest(
-    core: &Rc<Core>,
+    core: &Core,
     client: &Client,
     transport: &Transport,
     response: &mut Response,

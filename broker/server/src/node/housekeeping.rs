@@ -1,16 +1,16 @@
 //! The periodic work of a core.
 
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use thalweg_cluster::controller::publish;
 use thalweg_model::CoreId;
 use thalweg_model::limits::HOUSEKEEPING_INTERVAL;
 use thalweg_model::state_memory::StateMemory;
+use thalweg_replica::replication;
 
-use super::Core;
 use super::open_files::FileShortage;
-use crate::replication;
+use crate::cores::Core;
 
 /// The minimum interval between warnings about exhausted state memory.
 const REFUSALS_TOLD_INTERVAL: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ impl Refusals {
     }
 }
 
-pub(super) async fn run_housekeeping(core: Rc<Core>) {
+pub(super) async fn run_housekeeping(core: Core) {
     core.watch_deadlines();
     let mut refusals = Refusals::default();
     let mut file_shortage = FileShortage::default();
@@ -63,7 +63,7 @@ pub(super) async fn run_housekeeping(core: Rc<Core>) {
         core.stock_producer_ids();
         replication::tick(&core);
         // The controller's leader caches the result for later requests.
-        let _ = core.look_at_quorum();
+        let _ = publish::look_at_quorum(&core);
         core.recorder.forget_deleted(&core.image());
         if let Some(health) = core.shared.storage_health.get(core.id.0) {
             health.is_full.store(core.store.is_disk_full(), Ordering::Relaxed);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::admin::Concern;
 use thalweg_storage::io::descriptors;
 
-use super::Shared;
+use crate::cores::Shared;
 
 const SUBJECT: &str = "open files";
 /// The concern outlasts storage's last wait by this time.

@@ -1,36 +1,80 @@
-//! The broker's three entry points for peer input: Raft messages, liveness changes and requests.
+//! A core as the host of peer input: Raft messages, liveness changes and requests.
 
-use std::rc::Rc;
+use std::net::SocketAddr;
 
-use thalweg_model::metadata::Generation;
+use thalweg_cluster::controller::recovery::Subject;
+use thalweg_cluster::controller::{GROUP, snapshot};
+use thalweg_cluster::peer::{Asker, PeerRequest, PeerResponse, PeerState, Peers, ServiceConnection};
+use thalweg_cluster::{LocalNode, PeerHost};
+use thalweg_model::CoreId;
+use thalweg_model::security::Principal;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, RaftError};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::spawn;
+use thalweg_service::Caller;
 
-use super::liveness::{Life, PeerState};
-use super::request::{PeerRequest, PeerResponse};
 use crate::append::own;
-use crate::controller::recovery::Subject;
-use crate::controller::{GROUP, snapshot};
+use crate::clients::Origin;
 use crate::cores::Core;
+use crate::net;
 
-/// The sender of a request.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Asker {
-    pub node: NodeId,
-    pub life: Life,
-    /// Whether it belongs to this node's cluster. Others ask [`PeerRequest::Hello`] and [`PeerRequest::Join`] only.
-    pub is_member: bool,
-    /// The generation of its metadata.
-    pub generation: Generation,
+/// Another node's service, with its place among this node's connections.
+pub struct AdmittedService {
+    origin: Origin,
+    caller: Caller,
 }
 
-impl Core {
+impl PeerHost for Core {
+    type Service = AdmittedService;
+
+    fn node(&self) -> &LocalNode {
+        &self.shared.node
+    }
+
+    fn core_id(&self) -> CoreId {
+        self.id
+    }
+
+    fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    fn owner(&self, group: GroupId) -> CoreId {
+        Core::owner(self, group)
+    }
+
+    fn tell(&self, target: CoreId, notice: impl FnOnce(Self) + Send + 'static) {
+        Core::tell(self, target, notice);
+    }
+
+    fn peer_state(&self, node: NodeId, state: PeerState) {
+        self.peer_changed(node, state);
+    }
+
+    fn peer_missed(&self, node: NodeId) {
+        Core::peer_missed(self, node);
+    }
+
+    fn admit_service(&self, name: &str, principal: Principal, address: SocketAddr) -> Result<Self::Service, String> {
+        let place = self.shared.services.admit(&principal)?;
+        Ok(AdmittedService { origin: Origin::service(name, place), caller: Caller { principal, address } })
+    }
+
+    fn serve_service(&self, connection: ServiceConnection<Self::Service>) {
+        let ServiceConnection { service, stream, session, received } = connection;
+        let arrival =
+            net::Arrival::of_service(stream, service.origin, service.caller).after_handshake(session, received);
+
+        let target = self.shared.services.next_core(self.shared.cores);
+        self.tell(target, move |core| spawn(net::serve(core, arrival)).detach());
+    }
+
     /// A Raft message of another node, for a group of this core.
     ///
     /// # Errors
     /// [`RaftError::BadMessage`] closes the connection that it came over; others are late or early messages.
-    pub(crate) fn peer_message(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
+    fn peer_message(&self, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
         if group == GROUP && message.snapshot.is_some() {
             snapshot::receive(self, message);
             return Ok(());
@@ -38,13 +82,8 @@ impl Core {
         self.receive_message(group, message)
     }
 
-    /// Handles a peer's state change on every core. [`Peers::is_up`](super::Peers::is_up) already reflects it.
-    pub(crate) fn peer_state(self: &Rc<Self>, node: NodeId, state: PeerState) {
-        self.peer_changed(node, state);
-    }
-
     /// Handles a peer's request on the core that received it.
-    pub(crate) async fn answer(self: &Rc<Self>, asker: Asker, request: PeerRequest) -> PeerResponse {
+    async fn answer(&self, asker: Asker, request: PeerRequest) -> PeerResponse {
         match request {
             PeerRequest::Hello(_) | PeerRequest::Join(_) | PeerRequest::Question(_) => {
                 self.answer_request(&request, asker.generation).await

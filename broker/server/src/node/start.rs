@@ -8,29 +8,33 @@ use std::sync::atomic::Ordering;
 
 use futures::future::{LocalBoxFuture, select};
 use rustix::thread::{CpuSet, sched_getaffinity};
+use thalweg_cluster::balance;
+use thalweg_cluster::controller::{ControllerError, GROUP, LOG_TOPIC, propose, publish};
+use thalweg_cluster::leadership::{elections, leaders, maintenance, room};
+use thalweg_cluster::membership::{begin, levels, lost_majority, owed_votes, solitude};
+use thalweg_cluster::peer::{self, pulse};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
 use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::PartitionIndex;
 use thalweg_reactor::{Thread, sleep, spawn, spawn_thread, within};
+use thalweg_replica::errors::fatal;
+use thalweg_replica::replication::{self, lifecycle};
+use thalweg_replica::settings;
 use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::{LostCores, RecoveredGroup, Store, cores_on_full_drive};
 
-use super::housekeeping;
-use super::mesh::{Ends, Mesh, connect};
-use super::{Core, Shared, stop};
-use crate::controller::{ControllerError, GROUP, LOG_TOPIC};
-use crate::errors::fatal;
-use crate::metrics::Recorder;
-use crate::preflight::explain_ring_error;
+use super::{housekeeping, stop};
+use crate::cores::mesh::{Ends, Mesh, connect};
+use crate::cores::{Core, Shared};
+use crate::drives;
+use crate::metrics::{self, Recorder};
+use crate::preflight::{explain_ring_error, run_alone};
 use crate::replicas::{WatchedDrives, forgetting};
-use crate::replication::{self, lifecycle};
 use crate::security::{renewal, tokens};
 use crate::traces::{Tracer, start_exporter};
-use crate::{cluster, metrics};
-use crate::{drives, peer, settings};
 
 /// The running reactors.
 pub struct Node {
@@ -49,7 +53,7 @@ impl Node {
 }
 
 /// A task that runs on the first core while the node serves.
-type Guest = Box<dyn FnOnce(Rc<Core>) -> LocalBoxFuture<'static, ()> + Send>;
+type Guest = Box<dyn FnOnce(Core) -> LocalBoxFuture<'static, ()> + Send>;
 
 /// The bound sockets on which the first core accepts connections.
 #[derive(Default)]
@@ -111,17 +115,6 @@ pub fn count_on_full_drive(config: &Config) -> Option<usize> {
     count.ok()?.filter(|count| *count != config.cores)
 }
 
-/// Runs a future to completion on this thread, before the cores exist.
-///
-/// # Errors
-/// If the kernel cannot create an `io_uring`.
-pub fn run_alone<F>(future: F) -> Result<F::Output, String>
-where
-    F: Future<Output: 'static> + 'static,
-{
-    thalweg_reactor::run(future).map_err(|error| format!("cannot start a reactor: {}", explain_ring_error(&error, 1)))
-}
-
 /// The main function of a core. Only the first core receives `first`.
 async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>, first: Option<(Listeners, Guest)>) {
     let drives: Vec<_> =
@@ -131,7 +124,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
     store.set_date_check(shared.clock.date_check());
     let reach = forgetting::begin(&shared, id, &store).await;
     let (mesh, receivers) = Mesh::new(id, ends);
-    let core = Rc::new(Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer));
+    let core = Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer);
     // This must come first: an earlier image would find no replicas and recreate them. A task spawned here starts at
     // once, not at the next await.
     recovered.into_iter().for_each(|group| lifecycle::open(&core, group.log));
@@ -141,7 +134,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
     WatchedDrives::start(&core, backlogs);
     if let Some((doors, guest)) = first {
         core.lead_the_way(doors).await;
-        core.in_background(guest(Rc::clone(&core)));
+        core.in_background(guest(core.clone()));
     }
     thalweg_reactor::poll_before_sleep(core.shared.config.cpu_poll);
     core.serve_until_stopped().await;
@@ -159,18 +152,12 @@ async fn open_store(shared: &Arc<Shared>, id: CoreId, disk: Rc<dyn Disk>) -> (St
 }
 
 impl Core {
-    /// Runs a future until this core stops and closes its WAL.
-    pub(crate) fn in_background(&self, future: impl Future<Output = ()> + 'static) {
-        let task = spawn(future);
-        self.background.borrow_mut().push(task);
-    }
-
-    fn run_background(self: &Rc<Self>) {
+    fn run_background(&self) {
         self.store.set_move_rate(self.config().move_bytes_per_second_max / self.shared.cores as f64);
         self.store.set_scrub_budget(settings::scrub_budget(&self.config(), self.shared.cores));
         let store = self.store.clone();
         let wal = store.wal().clone();
-        let this = Rc::clone(self);
+        let this = self.clone();
         self.log_io.set(Some(spawn(async move {
             if let Err(error) = wal.run().await
                 && !this.shared.is_stopping()
@@ -178,9 +165,9 @@ impl Core {
                 this.storage_failed(&error);
             }
         })));
-        let this = Rc::clone(self);
-        if let Some(remote) = self.shared.services.remote.get() {
-            store.set_remote_reader(Rc::new(remote.clone()));
+        let this = self.clone();
+        if let Some(remote) = self.shared.services.hooks.store.get() {
+            store.set_remote_reader(remote.reader());
         }
         // This task ends when the store closes.
         spawn(async move {
@@ -191,35 +178,35 @@ impl Core {
             }
         })
         .detach();
-        self.in_background(Rc::clone(self).run_turns());
-        self.in_background(Rc::clone(self).run_persisted());
-        self.in_background(Rc::clone(self).run_ticks());
-        self.in_background(Rc::clone(self).run_reconcile());
-        self.in_background(Rc::clone(self).run_leader_news());
-        self.in_background(Rc::clone(self).run_rebalance());
-        self.in_background(cluster::run_relief(Rc::clone(self)));
+        self.in_background(self.clone().run_turns());
+        self.in_background(self.clone().run_persisted());
+        self.in_background(self.clone().run_ticks());
+        self.in_background(self.clone().run_reconcile());
+        self.in_background(leaders::run_leader_news(self.clone()));
+        self.in_background(elections::run_rebalance(self.clone()));
+        self.in_background(maintenance::run_relief(self.clone()));
         if self.id == CoreId::FIRST {
-            self.in_background(cluster::run_room(Rc::clone(self)));
+            self.in_background(room::run_room(self.clone()));
             self.in_background(drives::wal_space::watch(Arc::clone(&self.shared)));
             self.in_background(drives::strays::watch(Arc::clone(&self.shared)));
-            self.in_background(Rc::clone(self).run_owed_votes());
-            self.in_background(replication::recovery::run_unclean_elections(Rc::clone(self)));
-            self.in_background(Rc::clone(self).run_balancer());
-            self.in_background(crate::replicas::migration::run_migrations(Rc::clone(self)));
-            self.in_background(Rc::clone(self).run_metadata_watch());
+            self.in_background(owed_votes::run_owed_votes(self.clone()));
+            self.in_background(replication::recovery::run_unclean_elections(self.clone()));
+            self.in_background(balance::run_balancer(self.clone()));
+            self.in_background(crate::replicas::migration::run_migrations(self.clone()));
+            self.in_background(lost_majority::run_metadata_watch(self.clone()));
         }
-        self.in_background(replication::members::run(Rc::clone(self)));
-        self.in_background(replication::repair::run(Rc::clone(self)));
-        self.in_background(replication::rewind::run(Rc::clone(self)));
-        self.in_background(replication::recovery::run(Rc::clone(self)));
-        self.in_background(Rc::clone(self).run_peer_events());
-        self.in_background(crate::handlers::fetch::watch::run_log_starts(Rc::clone(self)));
-        self.in_background(metrics::run_samples(Rc::clone(self)));
-        self.in_background(housekeeping::run_housekeeping(Rc::clone(self)));
+        self.in_background(replication::members::run(self.clone()));
+        self.in_background(replication::repair::run(self.clone()));
+        self.in_background(replication::rewind::run(self.clone()));
+        self.in_background(replication::recovery::run(self.clone()));
+        self.in_background(pulse::run_peer_events(self.clone()));
+        self.in_background(crate::reads::watch::run_log_starts(self.clone()));
+        self.in_background(metrics::run_samples(self.clone()));
+        self.in_background(housekeeping::run_housekeeping(self.clone()));
     }
 
     /// Creates the controller's Raft group if the node has none. Runs on the first core.
-    pub(crate) async fn open_controller(self: &Rc<Self>) {
+    pub(crate) async fn open_controller(&self) {
         let Some(cluster) = self.shared.identity() else { return };
         if self.partition(GROUP).is_none() {
             let index = PartitionIndex(0);
@@ -242,37 +229,37 @@ impl Core {
     }
 
     /// The first core's part of the startup: the controller, the broker's registration and the listeners.
-    async fn lead_the_way(self: &Rc<Self>, doors: Listeners) {
+    async fn lead_the_way(&self, doors: Listeners) {
         if let Some(listener) = doors.nodes {
-            self.in_background(peer::run_accept(Rc::clone(self), listener));
+            self.in_background(peer::run_accept(self.clone(), listener));
         }
         // Start renewal early, so that a node whose certificate its peers reject can join with a replacement.
-        self.in_background(renewal::run_tls_renewal(Rc::clone(self)));
-        self.begin_cluster().await;
-        self.refresh_directory();
-        self.in_background(Rc::clone(self).run_pulses());
+        self.in_background(renewal::run_tls_renewal(self.clone()));
+        begin::begin_cluster(self).await;
+        begin::refresh_directory(self);
+        self.in_background(pulse::run_pulses(self.clone()));
         self.open_controller().await;
         if self.shared.is_stopping() {
             return;
         }
-        self.load_controller().await;
-        self.screen_replicas();
-        self.in_background(crate::controller::recovery::run(Rc::clone(self)));
+        publish::load_controller(self).await;
+        lost_majority::screen_replicas(self);
+        self.in_background(thalweg_cluster::controller::recovery::run(self.clone()));
         self.shared.status.set("waiting for a majority of the controller's voters");
         let clients = self.register_with_patience(doors.clients).await;
         if self.shared.is_stopping() {
             // An unregistered node's image may lack the replicas that were last created here.
             return;
         }
-        crate::clocks::start(self).await;
+        crate::cluster::clocks::start(self).await;
         // Publish only after catching up. A partial image would make the cores delete replicas created later in the
         // log.
-        self.in_background(Rc::clone(self).run_publisher());
-        self.in_background(crate::controller::snapshot::run(Rc::clone(self)));
-        self.in_background(Rc::clone(self).run_levels());
-        self.in_background(cluster::solitude::report(Rc::clone(self)));
-        self.in_background(crate::controller::secrets::run_encryption(Rc::clone(self)));
-        self.in_background(tokens::run_token_expiry(Rc::clone(self)));
+        self.in_background(publish::run_publisher(self.clone()));
+        self.in_background(thalweg_cluster::controller::snapshot::run(self.clone()));
+        self.in_background(levels::run_levels(self.clone()));
+        self.in_background(solitude::report(self.clone()));
+        self.in_background(thalweg_cluster::controller::secrets::run_encryption(self.clone()));
+        self.in_background(tokens::run_token_expiry(self.clone()));
         if let Some(controller) = &self.controller {
             let version = controller.image().version;
             // This fails only during a shutdown.
@@ -280,18 +267,18 @@ impl Core {
         }
         self.shared.status.set("waiting for the partitions' leaders");
         // The first client should not see leaderless partitions.
-        self.await_known_leaders().await;
+        leaders::await_known_leaders(self).await;
         // Dynamic settings from previous runs must apply to the first client.
         renewal::renew_tls(self).await;
         renewal::renew_provider_keys(self).await;
-        self.in_background(renewal::run_provider_key_renewal(Rc::clone(self)));
+        self.in_background(renewal::run_provider_key_renewal(self.clone()));
         self.start_audit();
         self.accept_clients(clients);
         self.shared.ready.store(true, Ordering::Release);
-        self.in_background(crate::services::run_openings(Rc::clone(self)));
-        self.in_background(crate::services::links::run_jobs(Rc::clone(self)));
-        self.in_background(crate::services::remote::run_jobs(Rc::clone(self)));
-        self.in_background(Rc::clone(self).run_returned());
+        self.in_background(crate::net::run_openings(self.clone()));
+        self.in_background(crate::services::jobs::run_jobs(self.clone()));
+
+        self.in_background(self.clone().run_returned());
         tracing::info!(
             topics = self.image().topics.len(),
             partitions = self.image().partition_count(),
@@ -300,7 +287,7 @@ impl Core {
     }
 
     /// Registers this broker with the controller, with retries, and waits until this node has applied the registration.
-    pub(crate) async fn register(self: &Rc<Self>) {
+    pub(crate) async fn register(&self) {
         let config = &self.shared.config;
         let register = Command::RegisterBroker {
             node_id: config.node_id.0,
@@ -327,10 +314,10 @@ impl Core {
     /// Sends the registration, preceded by a report of the cores lost with failed drives. Below
     /// `ClusterLevel::FULL_NODES` there is no such report. All of the node's replicas then rejoin their Raft groups,
     /// because its directory id has changed.
-    async fn introduce(self: &Rc<Self>, register: Command) -> Result<u64, ControllerError> {
+    async fn introduce(&self, register: Command) -> Result<u64, ControllerError> {
         let mut commands = vec![register];
         if let Some(LostCores { of, lost, migrated }) = &self.shared.lost_cores {
-            let (_, version) = self.command(vec![Command::nothing()]).await?;
+            let (_, version) = propose::commit_commands(self, vec![Command::nothing()]).await?;
             self.await_metadata(version).await;
             let image = self.controller.as_ref().map(|controller| controller.image()).unwrap_or_default();
             let registered = image.brokers.get(&self.shared.config.node_id.0).map(|broker| broker.directory_id);
@@ -342,7 +329,7 @@ impl Core {
                     .insert(0, Command::LoseCores { node_id, directory_id, cores: *of, lost: lost.clone(), migrated });
             }
         }
-        self.command(commands).await.map(|(_, version)| version)
+        propose::commit_commands(self, commands).await.map(|(_, version)| version)
     }
 
     async fn await_metadata(&self, version: u64) {
@@ -352,7 +339,7 @@ impl Core {
         {}
     }
 
-    async fn serve_until_stopped(self: &Rc<Self>) {
+    async fn serve_until_stopped(&self) {
         while !self.shared.is_leaving() {
             sleep(stop::LOOK_INTERVAL).await;
         }

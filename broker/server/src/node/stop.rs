@@ -1,12 +1,11 @@
 //! The clean stop of a core.
 
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use thalweg_reactor::within;
 
-use super::Core;
+use crate::cores::Core;
 
 /// The interval between checks for a shutdown request. Each check wakes an idle core, and the core serves until it
 /// notices the request.
@@ -20,10 +19,10 @@ const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
 impl Core {
     /// Drains the requests in flight, closes the connections, and closes the WAL cleanly.
-    pub(super) async fn stop(self: &Rc<Self>) {
+    pub(super) async fn stop(&self) {
         let began = Instant::now();
         while self.clients.connections.requests_in_flight() > 0 && began.elapsed() < DRAIN_TIME_MAX {
-            crate::handlers::fetch::watch::call_off_all(self);
+            crate::reads::watch::call_off_all(self);
             thalweg_reactor::sleep(DRAIN_INTERVAL).await;
         }
         if self.id == thalweg_model::CoreId::FIRST {

@@ -2,32 +2,22 @@
 //! remaining metadata and run `thalweg cluster recover --metadata`.
 
 use std::net::TcpListener;
-use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{Either, select};
-use thalweg_protocol::admin;
-use thalweg_protocol::messages::ApiKey;
 use thalweg_reactor::sleep;
 
-use super::Core;
+use crate::cores::Core;
 use crate::net;
 
 /// Longer than an election, or a simultaneous start of several nodes.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Whether an API is served before the node is ready: only ApiVersions, SASL and the admin API are.
-pub(crate) fn is_answered_early(api_key: i16) -> bool {
-    let early = [ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
-    api_key == admin::API_KEY || early.iter().any(|key| *key as i16 == api_key)
-}
-
 impl Core {
     /// Registers this broker, without a time limit. Opens the listeners to operators after `PATIENCE`. Returns the
     /// listeners that are not accepting yet.
-    pub(super) async fn register_with_patience(self: &Rc<Self>, doors: Vec<TcpListener>) -> Vec<TcpListener> {
+    pub(super) async fn register_with_patience(&self, doors: Vec<TcpListener>) -> Vec<TcpListener> {
         match select(Box::pin(self.register()), Box::pin(sleep(PATIENCE))).await {
             Either::Left(_) => doors,
             Either::Right((_, registering)) => {
@@ -38,7 +28,7 @@ impl Core {
         }
     }
 
-    async fn open_to_operators(self: &Rc<Self>, doors: Vec<TcpListener>) {
+    async fn open_to_operators(&self, doors: Vec<TcpListener>) {
         let Some(controller) = &self.controller else { return };
         // Authentication and ACLs need the image. It may be stale, so the replicas are not reconciled with it.
         let image = controller.image();
@@ -52,14 +42,9 @@ impl Core {
         self.accept_clients(doors);
     }
 
-    pub(super) fn accept_clients(self: &Rc<Self>, doors: Vec<TcpListener>) {
+    pub(super) fn accept_clients(&self, doors: Vec<TcpListener>) {
         for (index, listener) in doors.into_iter().enumerate() {
-            self.in_background(net::run_accept(Rc::clone(self), listener, index));
+            self.in_background(net::run_accept(self.clone(), listener, index));
         }
-    }
-
-    /// Whether the node currently serves this API.
-    pub(crate) fn answers(&self, api_key: i16) -> bool {
-        self.shared.ready.load(Ordering::Acquire) || is_answered_early(api_key)
     }
 }

@@ -32,7 +32,7 @@ fn may_have_data(dir: &Path) -> bool {
 
 /// Shows the ignored settings in health and the metrics. They are no ailment, which would stop a rolling upgrade at
 /// the first node.
-pub(crate) fn report_ignored_settings(shared: &Shared, config: &Config) {
+pub fn report_ignored_settings(shared: &Shared, config: &Config) {
     let mut lines: Vec<String> = shared.ignored_settings.iter().map(|setting| setting.warning.to_string()).collect();
     lines.extend(ignored_dynamic(&config.layers));
 

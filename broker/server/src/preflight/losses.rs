@@ -3,17 +3,17 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use thalweg_cluster::controller::LOG_TOPIC;
 use thalweg_model::config::Config;
+use thalweg_replica::replication::forgetting::{Inquiry, NewRun, Premises, Witness};
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::log::LogDescriptor;
 use uuid::Uuid;
 
 use super::meta::{Life, Meta};
 use super::{Identity, place};
-use crate::controller::LOG_TOPIC;
-use crate::cores::run_alone;
 use crate::drives::{emptied_dir, wal_dir};
-use crate::replication::forgetting::{Inquiry, NewRun, Premises, Witness};
+use crate::preflight::run_alone;
 
 /// Begins the node's run. A node that has forgotten takes another directory id, and keeps what is left.
 ///

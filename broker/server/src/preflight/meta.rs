@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 
+use thalweg_cluster::membership::identity::ClusterIdentity;
 use thalweg_model::config::Config;
 use thalweg_storage::io::descriptors::with_retries;
 use uuid::Uuid;
-
-use crate::cluster::ClusterIdentity;
 
 /// The format version of a data directory. The broker refuses any other version.
 const FORMAT_VERSION: u32 = 1;

@@ -6,10 +6,10 @@
 
 use thalweg_protocol::{KafkaOffset, NodeId, StrBytes};
 use thalweg_raft::raft_id;
+use thalweg_replica::partition::Partition;
 
+use crate::clients::endpoint;
 use crate::cores::Core;
-use crate::net::endpoint;
-use crate::partition::Partition;
 
 /// The sender of a fetch.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]

@@ -1,4 +1,4 @@
-//! The partitions of a fetch session, or of one fetch without a session. Sans-IO: [`super::gather`] drives it.
+//! The partitions of a fetch session, or of one fetch without a session. Sans-IO: `handlers::fetch::gather` drives it.
 //!
 //! | state | meaning | ends when |
 //! |---|---|---|
@@ -17,12 +17,12 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_replica::partition::Changes;
 use thalweg_storage::log::Extent;
 use uuid::Uuid;
 
 use super::read::{Look, Offsets, Outcome};
 use super::room::{Allotment, Room, Unfit};
-use crate::partition::Changes;
 
 /// The memory of one partition: its entry, and an allowance for the hash table, the lists and its watch.
 pub const PARTITION_BYTES: usize = size_of::<(Key, Entry)>() + 160;
@@ -236,7 +236,7 @@ pub(super) mod tests {
     use thalweg_raft_types::GroupId;
 
     use super::*;
-    use crate::handlers::fetch::read::Records;
+    use crate::reads::read::Records;
 
     pub(crate) fn key(partition: i32) -> Key {
         Key { topic: TopicName::default(), topic_id: Uuid::from_u128(7), partition }

@@ -13,6 +13,8 @@ use thalweg_protocol::records::{BatchHeader, batches, without_fillers};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
+use thalweg_replica::errors;
+use thalweg_replica::partition::{Changes, EpochCheck};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{
     AbortedTransaction, Extent, LogRef, MemoryRead, ReadResult, RemoteError, aborted_transactions, read_ahead,
@@ -21,11 +23,9 @@ use thalweg_storage::log::{
 
 use super::closest::{Reader, closer_replica};
 use super::partition_set::Wanted;
+use super::remote::awaits_store;
 use super::room::{Allotment, Room};
 use crate::cores::Core;
-use crate::errors;
-use crate::partition::{Changes, EpochCheck};
-use crate::services::remote::awaits_store;
 use crate::timeline::Spent;
 
 /// The limit on one order's reads in flight. Each may also load a segment's index.
@@ -133,7 +133,7 @@ impl Source {
     }
 }
 
-pub(super) async fn execute(core: Rc<Core>, order: Order) -> (Vec<Look>, Spent) {
+pub async fn execute(core: Core, order: Order) -> (Vec<Look>, Spent) {
     let (mut looks, mut sources) = (Vec::with_capacity(order.items.len()), Vec::new());
     for item in &order.items {
         match look_at(&core, item, &order) {
@@ -177,7 +177,7 @@ fn read_tail(source: &Source, allotment: Allotment) -> Option<ReadResult> {
 
 /// Returns the time spent waiting for the drive. Reads from memory cost no look at the clock.
 async fn read_concurrently(
-    core: &Rc<Core>,
+    core: &Core,
     sources: Vec<(Source, Allotment)>,
     read_committed: bool,
     looks: &mut Vec<Look>,
@@ -210,7 +210,7 @@ async fn read_concurrently(
 }
 
 async fn read(
-    core: &Rc<Core>,
+    core: &Core,
     source: &Source,
     allotment: Allotment,
     read_committed: bool,
@@ -228,8 +228,8 @@ async fn read(
 }
 
 /// The store is slow or away. That is no error for a consumer, whose fetch just has no records.
-fn look_again_later(core: &Rc<Core>, group: GroupId) {
-    let core = Rc::clone(core);
+fn look_again_later(core: &Core, group: GroupId) {
+    let core = core.clone();
     let task = async move {
         thalweg_reactor::sleep(core.shared.config.remote.fetch_wait).await;
         core.with_partition(group, |partition| partition.watchers.wake());
@@ -238,7 +238,7 @@ fn look_again_later(core: &Rc<Core>, group: GroupId) {
 }
 
 /// Loads the window after `result` in the background, if its reader is about to need it.
-pub(crate) fn begin_read_ahead(core: &Rc<Core>, log: &LogRef, result: &ReadResult) {
+pub(crate) fn begin_read_ahead(core: &Core, log: &LogRef, result: &ReadResult) {
     let next = result.ahead.filter(|next| !core.shared.is_stopping() && !awaits_store(core, log, *next));
     if let Some(read) = next.and_then(|next| read_ahead(log, next)) {
         thalweg_reactor::spawn(read).detach();
@@ -289,7 +289,7 @@ enum Found {
 }
 
 /// Validates the client's epochs and offset. The watch is set in the same step, so no later change is missed.
-fn look_at(core: &Rc<Core>, item: &Item, order: &Order) -> Result<Found, ErrorCode> {
+fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> {
     let partition = core.partition_here(item.group)?;
     partition.borrow_mut().watchers.add(&order.changes, item.slot);
     let (partition, wanted) = (partition.borrow(), &item.wanted);

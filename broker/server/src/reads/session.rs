@@ -174,7 +174,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::*;
-    use crate::handlers::fetch::partition_set::tests::{key, wanted};
+    use crate::reads::partition_set::tests::{key, wanted};
 
     fn naming(partitions: &[i32]) -> Update {
         let (principal, address) = (Arc::new(Principal::anonymous()), Ipv4Addr::LOCALHOST.into());

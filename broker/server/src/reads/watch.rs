@@ -32,16 +32,16 @@ impl Watch {
 
 /// A watch in its core's table, until this is dropped.
 pub struct Registered {
-    core: Rc<Core>,
+    core: Core,
     name: (CoreId, u64),
     pub watch: Rc<Watch>,
 }
 
 impl Registered {
-    pub fn new(core: &Rc<Core>, name: (CoreId, u64)) -> Self {
+    pub fn new(core: &Core, name: (CoreId, u64)) -> Self {
         let watch = Rc::<Watch>::default();
         core.clients.watches.borrow_mut().insert(name, Rc::clone(&watch));
-        Self { core: Rc::clone(core), name, watch }
+        Self { core: core.clone(), name, watch }
     }
 }
 
@@ -52,7 +52,7 @@ impl Drop for Registered {
 }
 
 /// The future's output, or `None` at the deadline or at shutdown. The future is polled at least once.
-pub async fn until<T>(core: &Rc<Core>, deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
+pub async fn until<T>(core: &Core, deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
     let mut future = pin!(future);
     if let Poll::Ready(output) = futures::poll!(future.as_mut()) {
         return Some(output);
@@ -70,14 +70,14 @@ pub async fn until<T>(core: &Rc<Core>, deadline: Instant, future: impl Future<Ou
 
 /// One request's waits on other cores. Dropping this cancels them, so a disconnected client leaks no waits.
 pub struct Waits {
-    core: Rc<Core>,
+    core: Core,
     names: Vec<(CoreId, (CoreId, u64))>,
 }
 
 impl Waits {
     /// `names` has the waiting core and the key of each wait.
-    pub fn new(core: &Rc<Core>, names: Vec<(CoreId, (CoreId, u64))>) -> Self {
-        Self { core: Rc::clone(core), names }
+    pub fn new(core: &Core, names: Vec<(CoreId, (CoreId, u64))>) -> Self {
+        Self { core: core.clone(), names }
     }
 
     pub fn call_off(&mut self) {
@@ -99,7 +99,7 @@ pub(crate) fn call_off_all(core: &Core) {
 }
 
 /// Notifies fetches of moved log starts. Retention moves them within the store, where no partition notices.
-pub(crate) async fn run_log_starts(core: Rc<Core>) {
+pub(crate) async fn run_log_starts(core: Core) {
     loop {
         for group in core.store.moved_starts().await {
             core.with_partition(group, |partition| partition.watchers.wake());

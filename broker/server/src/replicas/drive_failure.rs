@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use thalweg_replica::errors::fatal;
 use thalweg_storage::StorageError;
 
 use crate::cores::Core;
 use crate::drives;
-use crate::errors::fatal;
 
 /// A failing drive may never respond.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(5);

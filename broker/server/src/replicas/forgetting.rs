@@ -1,31 +1,30 @@
-//! A core as the host of [`crate::replication::forgetting`], and what the operator sees of it.
+//! A core as the host of [`thalweg_replica::replication::forgetting`], and what the operator sees of it.
 
-use std::rc::Rc;
 use std::time::Duration;
 
+use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::Concern;
 use thalweg_reactor::{join_all, sleep};
+use thalweg_replica::errors::fatal;
+use thalweg_replica::replication::forgetting::{self, Contradiction, Runs, WitnessHost};
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::Store;
 use thalweg_storage::store::losses::ReachWriter;
 
-use crate::cluster::question::{Question, Reply};
 use crate::cores::{Core, Shared};
 use crate::drives;
-use crate::errors::fatal;
-use crate::replication::forgetting::{self, Contradiction, Runs, WitnessHost};
 
 const SUBJECT: &str = "forgotten records";
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REPORTS_BETWEEN_LINES: u64 = 30;
 
-impl WitnessHost for Rc<Core> {
+impl WitnessHost for Core {
     async fn tell_runs(&self, node: NodeId, runs: Runs) -> Option<Result<(), Contradiction>> {
         let question = Question::Runs { node: self.shared.config.node_id.0, runs };
-        match self.ask_question(node, question, PEER_ANSWER_TIME_MAX).await.ok()? {
+        match ask_question(self, node, question, PEER_ANSWER_TIME_MAX).await.ok()? {
             Reply::Contradicted(contradiction) => Some(Err(contradiction)),
             // An older release refuses the question.
             Reply::Done | Reply::Refused(_) => Some(Ok(())),
@@ -54,21 +53,21 @@ pub(crate) async fn begin(shared: &Shared, id: CoreId, store: &Store) -> Option<
 }
 
 /// Must precede the core's first Raft message.
-pub(crate) fn start(core: &Rc<Core>, reach: Option<ReachWriter>) {
+pub(crate) fn start(core: &Core, reach: Option<ReachWriter>) {
     let Some((witness, reach)) = core.shared.witness.as_ref().zip(reach) else { return };
     core.replicas.gate.guard(witness);
 
-    core.in_background(forgetting::keep_reach(Rc::clone(core), core.id.0, reach));
-    core.in_background(forgetting::recover_sole_copies(Rc::clone(core), direct_disk()));
+    core.in_background(forgetting::keep_reach(core.clone(), core.id.0, reach));
+    core.in_background(forgetting::recover_sole_copies(core.clone(), direct_disk()));
     if core.id == CoreId::FIRST {
-        core.in_background(forgetting::tell_peers(Rc::clone(core)));
-        core.in_background(forgetting::keep_memory(Rc::clone(core), direct_disk()));
-        core.in_background(report(Rc::clone(core)));
+        core.in_background(forgetting::tell_peers(core.clone()));
+        core.in_background(forgetting::keep_memory(core.clone(), direct_disk()));
+        core.in_background(report(core.clone()));
     }
 }
 
 /// Reports the replicas that do not vote. Only a start adds to them, so it ends with the last one.
-async fn report(core: Rc<Core>) {
+async fn report(core: Core) {
     let shared = &core.shared;
     for round in 0_u64.. {
         sleep(REPORT_INTERVAL).await;
@@ -97,8 +96,8 @@ async fn report(core: Rc<Core>) {
     }
 }
 
-async fn count_forgotten(first: &Rc<Core>) -> usize {
-    let count_on = |core: Rc<Core>| {
+async fn count_forgotten(first: &Core) -> usize {
+    let count_on = |core: Core| {
         let logs = core.store.logs();
         std::future::ready(logs.iter().filter(|log| log.borrow().descriptor().has_forgotten()).count())
     };

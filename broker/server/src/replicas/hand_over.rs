@@ -3,17 +3,17 @@
 //! The node keeps serving meanwhile. A partition rejects records only during its own transfer, and then refers clients
 //! to the new leader. Connections close after all possible transfers have finished or timed out.
 
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, stream};
+use thalweg_cluster::leadership::elections;
 use thalweg_model::limits::ELECTIONS_AT_ONCE_MAX;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::in_sync;
 
 use crate::cores::Core;
-use crate::replication::in_sync;
 
 /// The time limit for all transfers. The remaining groups elect their leaders after this node has stopped.
 const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(3);
@@ -26,7 +26,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
     /// Transfers this core's leaderships, waits for the other cores, and sets `stopping`.
-    pub(crate) async fn leave(self: &Rc<Self>) {
+    pub(crate) async fn leave(&self) {
         let began = Instant::now();
         self.hand_over(began).await;
         self.shared.left_cores.fetch_add(1, Ordering::AcqRel);
@@ -37,7 +37,7 @@ impl Core {
         self.shared.stopping.store(true, Ordering::Release);
     }
 
-    async fn hand_over(self: &Rc<Self>, began: Instant) {
+    async fn hand_over(&self, began: Instant) {
         loop {
             let led = self.led_with_others();
             if led.is_empty() || began.elapsed() > HAND_OVER_TIME_MAX {
@@ -51,15 +51,15 @@ impl Core {
     }
 
     /// The groups that this core leads, each with its successor.
-    fn led_with_others(self: &Rc<Self>) -> Vec<(GroupId, NodeId)> {
+    fn led_with_others(&self) -> Vec<(GroupId, NodeId)> {
         let led = self.replicas.groups_where(|partition| partition.leads());
         led.into_iter().filter_map(|group| Some((group, in_sync::successor(self, group)?))).collect()
     }
 
-    async fn hand_over_group(self: &Rc<Self>, group: GroupId, to: NodeId) {
+    async fn hand_over_group(&self, group: GroupId, to: NodeId) {
         if in_sync::transfer(self, group, to) {
             // The next round retries a failed transfer.
-            let _ = thalweg_reactor::within(SUCCESSION_TIME_MAX, self.await_leader(group, to)).await;
+            let _ = thalweg_reactor::within(SUCCESSION_TIME_MAX, elections::await_leader(self, group, to)).await;
         }
     }
 }

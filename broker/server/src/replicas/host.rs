@@ -1,11 +1,16 @@
 //! A core as the host of its partitions and of their replication.
 
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_cluster::controller::recovery::Subject;
+use thalweg_cluster::controller::{GROUP, propose, snapshot};
+use thalweg_cluster::leadership::{last_resort, leaders};
+use thalweg_cluster::peer::questions::ask_owner;
+use thalweg_cluster::peer::{PeerRequest, PeerResponse};
+use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_model::config::Config;
 use thalweg_model::limits::{PEER_ANSWER_TIME_MAX, PIECE_ANSWER_TIME_MAX};
 use thalweg_model::metadata::{ClusterImage, Command, Generation};
@@ -13,20 +18,16 @@ use thalweg_model::state_memory::Kind;
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
+use thalweg_replica::partition::Host;
+use thalweg_replica::replication::recovery::Holding;
+use thalweg_replica::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Store;
 use uuid::Uuid;
 
-use crate::cluster::question::{Question, Reply};
-use crate::controller::recovery::Subject;
-use crate::controller::{GROUP, snapshot};
 use crate::cores::{Core, PRODUCER_BYTES};
 use crate::drives;
-use crate::partition::Host;
-use crate::peer::{PeerRequest, PeerResponse};
-use crate::replication::recovery::Holding;
-use crate::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
 
 impl Host for Core {
     fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError> {
@@ -55,7 +56,7 @@ impl Host for Core {
     }
 }
 
-impl ReplicaHost for Rc<Core> {
+impl ReplicaHost for Core {
     fn replicas(&self) -> &ReplicaSet {
         &self.replicas
     }
@@ -134,7 +135,7 @@ impl ReplicaHost for Rc<Core> {
     }
 
     async fn request(&self, node: NodeId, request: Request) -> Result<Bytes, Unanswered> {
-        match self.ask_owner(node, request.group(), PeerRequest::Replica(request), PIECE_ANSWER_TIME_MAX).await {
+        match ask_owner(self, node, request.group(), PeerRequest::Replica(request), PIECE_ANSWER_TIME_MAX).await {
             Ok(PeerResponse::Answer(bytes)) => Ok(bytes),
             Ok(PeerResponse::Refused(why)) => Err(Unanswered::Refused(why)),
             Ok(PeerResponse::Busy) => Err(Unanswered::Busy),
@@ -144,9 +145,9 @@ impl ReplicaHost for Rc<Core> {
 
     async fn ask_holding(&self, node: NodeId, group: GroupId) -> Holding {
         let reply = if node == self.shared.config.node_id {
-            Ok(self.log_ends(vec![group.0]).await)
+            Ok(last_resort::log_ends(self, vec![group.0]).await)
         } else {
-            self.ask_question(node, Question::Ends(vec![group.0]), PEER_ANSWER_TIME_MAX).await
+            ask_question(self, node, Question::Ends(vec![group.0]), PEER_ANSWER_TIME_MAX).await
         };
         match reply {
             Ok(Reply::Ends(ends)) => {
@@ -160,7 +161,7 @@ impl ReplicaHost for Rc<Core> {
         if !self.shared.generations.may_send(Subject::Partitions) {
             return Err("this node is adopting recovered metadata: try again".to_owned());
         }
-        let outcomes = self.change_all(commands).await.map_err(|error| error.to_string())?;
+        let outcomes = propose::change_all(self, commands).await.map_err(|error| error.to_string())?;
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(|rejection| rejection.to_string()))
     }
 
@@ -214,7 +215,7 @@ impl ReplicaHost for Rc<Core> {
                     controller.apply(committed);
                 }
             }
-            Event::NoticeChanged => self.leader_changed(group),
+            Event::NoticeChanged => leaders::leader_changed(self, group),
             Event::Configured => self.reconfigure_shards(group),
             Event::Closed => {
                 self.drop_shards(group);
@@ -230,11 +231,11 @@ fn resume_partitions(core: &Core) {
     core.peers.introduce_anew();
     for node in core.peers.live() {
         core.peer_missed(node);
-        core.tell_all_leaders(node);
+        leaders::tell_all_leaders(core, node);
     }
 }
 
-fn follow_role(core: &Rc<Core>, group: GroupId, role: &RoleChange) {
+fn follow_role(core: &Core, group: GroupId, role: &RoleChange) {
     core.recorder.note_role(role);
     if role.is_leader() {
         core.leadership.relief.raise();

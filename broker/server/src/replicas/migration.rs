@@ -1,21 +1,21 @@
-//! Drives [migrations](crate::replication::migration) over the mesh. The first core decides, one replica at a time.
+//! Drives [migrations](thalweg_replica::replication::migration) over the mesh. The first core decides, one replica at a time.
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use rustix::time::{ClockId, clock_gettime};
+use thalweg_cluster::Stopping;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Budget, Permit, Signal, sleep};
+use thalweg_replica::replication::migration::{self, Action, CoreLoad, Event, Migration, Migrator, may_relieve};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::{Owners, ParkedLog};
 
-use crate::cores::{Core, Stopping};
-use crate::replication::migration::{self, Action, CoreLoad, Event, Migration, Migrator, may_relieve};
+use crate::cores::Core;
 
 /// The pause before the list of owners is committed again on a full drive.
 const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -68,7 +68,7 @@ fn cpu_time() -> Duration {
 }
 
 /// Drives the node's [`Migrator`], on the first core.
-pub(crate) async fn run_migrations(core: Rc<Core>) {
+pub(crate) async fn run_migrations(core: Core) {
     let config = &core.shared.config;
     let Some(interval) = config.migration_interval.filter(|_| core.shared.cores > 1) else { return };
     let owners = core.replicas.migrations.owners.borrow().clone();
@@ -86,7 +86,7 @@ pub(crate) async fn run_migrations(core: Rc<Core>) {
     }
 }
 
-async fn migrate(core: &Rc<Core>, migrator: &mut Migrator, migration: Migration) -> Result<(), Stopping> {
+async fn migrate(core: &Core, migrator: &mut Migrator, migration: Migration) -> Result<(), Stopping> {
     let (image, mut paused_at) = (core.image(), Instant::now());
     let mut next = Some(migrator.begin(migration, |group| image.groups.contains_key(&group)));
     while let Some(action) = next {
@@ -104,14 +104,13 @@ async fn migrate(core: &Rc<Core>, migrator: &mut Migrator, migration: Migration)
 }
 
 /// `version` is that of the image from which the migrator learned of deleted groups.
-async fn carry_out(first: &Rc<Core>, action: Action, version: u64) -> Result<Event, Stopping> {
+async fn carry_out(first: &Core, action: Action, version: u64) -> Result<Event, Stopping> {
     let (disk, log_dirs) = (direct_disk(), &first.shared.config.log_dirs);
     Ok(match action {
         Action::CheckpointRemovals => {
             first.settle(version).await?;
-            let take = async |core: Rc<Core>| {
-                !core.shared.is_stopping() && core.or_fail(core.store.checkpoint_removals().await)
-            };
+            let take =
+                async |core: Core| !core.shared.is_stopping() && core.or_fail(core.store.checkpoint_removals().await);
             Event::done_if(!on_all(first, take).await?.contains(&false))
         }
         Action::StageOwners(owners) => {
@@ -133,7 +132,7 @@ async fn carry_out(first: &Rc<Core>, action: Action, version: u64) -> Result<Eve
         Action::Hold(migration) => Event::Held(on_all(first, move |core| core.hold(migration)).await?),
         Action::Park { core, group } => Event::Parked(first.on(core, move |core| core.park_replica(group)).await?),
         Action::Take { core, group, log } => {
-            let take = async move |core: Rc<Core>| {
+            let take = async move |core: Core| {
                 !core.shared.is_stopping() && core.or_fail(core.store.take_parked(group, log).await)
             };
             Event::done_if(first.on(core, take).await?)
@@ -150,8 +149,8 @@ async fn carry_out(first: &Rc<Core>, action: Action, version: u64) -> Result<Eve
 }
 
 async fn on_all<R, Fut>(
-    first: &Rc<Core>,
-    job: impl FnOnce(Rc<Core>) -> Fut + Clone + Send + 'static,
+    first: &Core,
+    job: impl FnOnce(Core) -> Fut + Clone + Send + 'static,
 ) -> Result<Vec<R>, Stopping>
 where
     R: Send + 'static,
@@ -162,7 +161,7 @@ where
 
 // On each core.
 impl Core {
-    fn take_load(self: &Rc<Self>) -> CoreLoad {
+    fn take_load(&self) -> CoreLoad {
         let now = (Instant::now(), cpu_time());
         let (began, cpu_before) = self.replicas.migrations.measured.replace(now);
         let busy_percent = ((now.1 - cpu_before).div_duration_f64(now.0 - began) * 100.0) as u64;
@@ -174,13 +173,13 @@ impl Core {
     }
 
     /// Share-partitions keep their state on their core.
-    fn may_migrate(self: &Rc<Self>, group: GroupId) -> bool {
+    fn may_migrate(&self, group: GroupId) -> bool {
         !self.coordination.shares.all().iter().any(|share| share.group == group) && migration::may_migrate(self, group)
     }
 
     /// Pauses reconciliation, and Produce requests for the group. Returns this core's settled image version, or `None`
     /// if reconciliation is pending.
-    async fn hold(self: Rc<Self>, Migration { group, from, .. }: Migration) -> Option<u64> {
+    async fn hold(self, Migration { group, from, .. }: Migration) -> Option<u64> {
         let (image, version) = (self.image(), self.view.settled_version.get());
         let turn = self.replicas.migrations.turn.try_take(1).filter(|_| image.version == version)?;
         self.replicas.migrations.hold.replace(Some(Hold { group, image }));
@@ -189,13 +188,13 @@ impl Core {
         self.on(from, async |_| ()).await.ok().map(|()| version)
     }
 
-    async fn park_replica(self: Rc<Self>, group: GroupId) -> Option<ParkedLog> {
+    async fn park_replica(self, group: GroupId) -> Option<ParkedLog> {
         // A batch that waits for memory here would be overtaken on the other core.
         let is_allowed = || self.replicas.admission.is_idle() && self.may_migrate(group);
         self.or_fail(migration::park(&self, group, is_allowed).await)
     }
 
-    async fn resume_replica(self: Rc<Self>, group: GroupId) {
+    async fn resume_replica(self, group: GroupId) {
         let image = self.replicas.migrations.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image));
         if let Some(image) = image {
             migration::resume(&self, &image, group).await;

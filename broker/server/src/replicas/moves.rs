@@ -1,7 +1,6 @@
 //! Moving replicas of this core between the data directories.
 
 use std::path::Path;
-use std::rc::Rc;
 
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::spawn;
@@ -10,12 +9,12 @@ use thalweg_storage::store::MoveAsked;
 use crate::cores::Core;
 
 /// Starts moving a replica to `log_dir`, if necessary. Returns false if the replica is not on this core.
-pub fn move_replica(core: &Rc<Core>, group: GroupId, log_dir: &Path) -> bool {
+pub fn move_replica(core: &Core, group: GroupId, log_dir: &Path) -> bool {
     match core.store.ask_move(group, log_dir) {
         MoveAsked::UnknownGroup => false,
         MoveAsked::Nothing => true,
         MoveAsked::Begun(token) => {
-            let core = Rc::clone(core);
+            let core = core.clone();
             // This task ends with the store, which abandons unfinished copies when it closes.
             spawn(async move {
                 if let Err(error) = core.store.execute_move(group, token).await

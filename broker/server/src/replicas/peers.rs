@@ -1,29 +1,28 @@
 //! The input from peers that concerns a core's replicas, and a core's view of their leaders.
 
-use std::rc::Rc;
-
+use thalweg_cluster::leadership::leaders;
+use thalweg_cluster::peer::{PeerResponse, PeerState};
 use thalweg_model::metadata::PartitionInfo;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::RefusingPartition;
 use thalweg_raft::{PeerMessage, RaftError, raft_id};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::{Request, in_sync, messages};
 
 use crate::cores::Core;
-use crate::peer::{PeerResponse, PeerState};
-use crate::replication::{Request, in_sync, messages};
 
 impl Core {
     /// Handles a peer's Raft message for a group of this core.
     ///
     /// # Errors
     /// If a correct peer would never send the message.
-    pub fn receive_message(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
+    pub fn receive_message(&self, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
         let due = messages::admit(self, group, message)?.and_then(|message| self.hold_append(group, message));
         due.map_or(Ok(()), |message| messages::step(self, group, message))
     }
 
     /// Serves a peer's request for bytes of a replica, on the core that owns it.
-    pub(crate) async fn answer_for_replica(self: &Rc<Self>, asker: NodeId, request: Request) -> PeerResponse {
+    pub(crate) async fn answer_for_replica(&self, asker: NodeId, request: Request) -> PeerResponse {
         let answer =
             self.on(self.owner(request.group()), move |core| async move { request.answer(&core, asker).await });
         let answer = answer.await.unwrap_or_else(|stopping| Err(stopping.to_string()));
@@ -65,13 +64,13 @@ impl Core {
     }
 
     /// Handles a peer that came up, went down or restarted.
-    pub fn peer_changed(self: &Rc<Self>, node: NodeId, state: PeerState) {
+    pub fn peer_changed(&self, node: NodeId, state: PeerState) {
         // A restarted process leads no groups, and may have lost state.
         if !matches!(state, PeerState::Up(_)) {
             in_sync::peer_changed(self, node, false);
         }
         if state != PeerState::Down {
-            self.tell_all_leaders(node);
+            leaders::tell_all_leaders(self, node);
             in_sync::peer_changed(self, node, true);
         }
     }

@@ -1,17 +1,18 @@
 //! Applies each image to a core: its settings, its coordinators and, through [`reconcile`], its replicas.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
+use thalweg_cluster::Stopping;
+use thalweg_cluster::leadership::leaders;
 use thalweg_model::CoreId;
 use thalweg_model::limits::{METADATA_SETTLE_TIME_MAX, REMOVAL_RETRY_INTERVAL};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_reactor::{sleep, within};
+use thalweg_replica::replication::{lifecycle, reconcile};
+use thalweg_replica::settings;
 
-use crate::cores::{Core, Stopping};
-use crate::replication::{lifecycle, reconcile};
-use crate::settings;
+use crate::cores::Core;
 
 impl Core {
     /// Adopts a newer image. The replicas are reconciled in the background.
@@ -27,7 +28,7 @@ impl Core {
     }
 
     /// Waits until every core has applied an image of at least this version.
-    pub async fn settle(self: &Rc<Self>, version: u64) -> Result<(), Stopping> {
+    pub async fn settle(&self, version: u64) -> Result<(), Stopping> {
         let waits = self.cores().map(|target| {
             self.on(target, move |core| async move {
                 let mut seen = core.view.settled.count();
@@ -40,7 +41,7 @@ impl Core {
     }
 
     /// Like [`Self::settle`], for a version seen by another node or core. Returns `false` on a timeout or shutdown.
-    pub async fn catch_up(self: &Rc<Self>, version: u64) -> bool {
+    pub async fn catch_up(&self, version: u64) -> bool {
         if self.view.settled_everywhere.get() < version {
             match within(METADATA_SETTLE_TIME_MAX, self.settle(version)).await {
                 Some(Ok(())) => self.view.settled_everywhere.set(version.max(self.view.settled_everywhere.get())),
@@ -51,7 +52,7 @@ impl Core {
     }
 
     /// Reconciles whenever a new image is adopted.
-    pub async fn run_reconcile(self: Rc<Self>) {
+    pub async fn run_reconcile(self) {
         let mut seen = 0;
         loop {
             seen = self.view.adopted.wait(seen).await;
@@ -63,7 +64,7 @@ impl Core {
         }
     }
 
-    async fn reconcile(self: &Rc<Self>, plan: &reconcile::Plan) {
+    async fn reconcile(&self, plan: &reconcile::Plan) {
         let (before, image) = (&plan.before, &plan.image);
         if before.broker_configs != image.broker_configs {
             self.take_settings(image);
@@ -88,10 +89,10 @@ impl Core {
         self.host_transactions(image);
     }
 
-    fn follow_brokers(self: &Rc<Self>, before: &ClusterImage, image: &ClusterImage) {
+    fn follow_brokers(&self, before: &ClusterImage, image: &ClusterImage) {
         // A sole voter can become leader before this node knows its peers, so they missed the announcement.
-        let strangers = self.other_nodes().into_iter().filter(|node| !before.brokers.contains_key(&node.0));
-        strangers.for_each(|node| self.tell_all_leaders(node));
+        let strangers = leaders::other_nodes(self).into_iter().filter(|node| !before.brokers.contains_key(&node.0));
+        strangers.for_each(|node| leaders::tell_all_leaders(self, node));
         self.leadership.relief.raise();
         self.leadership.balancer.wake.raise();
         if before.brokers.keys().any(|node| !before.may_lead(NodeId(*node)) && image.may_lead(NodeId(*node))) {
@@ -100,10 +101,10 @@ impl Core {
     }
 
     /// A node that was marked absent creates no replicas of new partitions until it has registered again.
-    fn register_if_absent(self: &Rc<Self>, image: &ClusterImage) {
+    fn register_if_absent(&self, image: &ClusterImage) {
         let is_absent = image.brokers.get(&self.shared.config.node_id.0).is_some_and(|me| me.absent_after.is_some());
         if is_absent && !self.replicas.is_registering.replace(true) {
-            let core = Rc::clone(self);
+            let core = self.clone();
             thalweg_reactor::spawn(async move {
                 // The registration waits for the controller, which is on the first core.
                 let _stopping = core.on(CoreId::FIRST, async |first| first.register().await).await;
@@ -115,7 +116,7 @@ impl Core {
 
     /// Waits until the other cores have removed their deleted replicas. A recreated topic needs the same directory
     /// names.
-    async fn make_way(self: &Rc<Self>, version: u64) {
+    async fn make_way(&self, version: u64) {
         let others = self.cores().filter(|other| *other != self.id).map(|other| {
             self.on(other, move |core| async move {
                 let mut seen = core.view.dropped.count();
@@ -135,7 +136,7 @@ impl Core {
     }
 
     /// Applies changed dynamic broker settings, which can affect the defaults of every topic.
-    fn take_settings(self: &Rc<Self>, image: &ClusterImage) {
+    fn take_settings(&self, image: &ClusterImage) {
         let node_id = self.shared.config.node_id.0;
         let set = |resource: Option<i32>| image.broker_configs.get(&resource).cloned().unwrap_or_default();
         match self.shared.config.with_dynamic(set(Some(node_id)), set(None)) {

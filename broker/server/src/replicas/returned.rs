@@ -1,6 +1,5 @@
 //! Handles the return of a failed drive. Its replicas are restored if no other node has their partitions.
 
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -18,13 +17,13 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Core {
     /// Runs on the first core, after the node starts serving.
-    pub(crate) async fn run_returned(self: Rc<Self>) {
+    pub(crate) async fn run_returned(self) {
         if let Err(error) = self.look_after_returned().await {
             tracing::error!(%error, "cannot use the replicas on a returned drive");
         }
     }
 
-    async fn look_after_returned(self: &Rc<Self>) -> Result<(), StorageError> {
+    async fn look_after_returned(&self) -> Result<(), StorageError> {
         let dirs = with_returned(direct_disk(), &self.shared.config.log_dirs).await?;
         let mut before = Vec::new();
         while !dirs.is_empty() {
@@ -58,7 +57,7 @@ impl Core {
         all.filter(|info| image.is_lost(info, me)).map(|info| info.group).collect()
     }
 
-    async fn without_leader_or_log(self: &Rc<Self>, groups: Vec<GroupId>) -> Vec<GroupId> {
+    async fn without_leader_or_log(&self, groups: Vec<GroupId>) -> Vec<GroupId> {
         let image = self.image();
         let has_none = |group: &GroupId| {
             image.partition_of_group(*group).is_some_and(|info| self.peers.leader_of(info).node.is_none())

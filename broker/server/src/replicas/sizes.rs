@@ -30,7 +30,7 @@ impl Replicas {
     /// The log sizes of this core's partitions, excluding the controller's log.
     pub(crate) fn log_sizes(&self) -> Vec<LogSize> {
         let partitions = self.partitions.borrow();
-        let logs = partitions.iter().filter(|(group, _)| **group != crate::controller::GROUP);
+        let logs = partitions.iter().filter(|(group, _)| **group != thalweg_cluster::controller::GROUP);
         logs.map(|(_, partition)| {
             let partition = partition.borrow();
             let log = partition.log.borrow();

@@ -6,14 +6,14 @@ use std::ops::Deref;
 
 use thalweg_protocol::NodeId;
 use thalweg_raft::MultiRaft;
+use thalweg_replica::partition::Stamp;
+use thalweg_replica::replication::ReplicaSet;
 use thalweg_storage::store::Store;
 use thalweg_storage::types::WalSequence;
 
 use super::back_pressure::Admission;
 use super::migration::Migrations;
 use super::throttle::HeldAppends;
-use crate::partition::Stamp;
-use crate::replication::ReplicaSet;
 
 /// Owned by one core.
 pub(crate) struct Replicas {

@@ -7,16 +7,15 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, VecDeque};
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::limits::HELD_APPENDS_MAX_BYTES;
 use thalweg_raft::{PeerMessage, PeerMessageKind};
 use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_replica::replication::messages;
 
 use super::byte_rate::ByteRate;
 use crate::cores::Core;
-use crate::replication::messages;
 
 /// The deferred appends of a core get the budget of its unwritten records, divided by this.
 const HELD_SHARE: usize = 2;
@@ -96,7 +95,7 @@ impl Core {
     }
 
     /// Defers an append while this follower is throttled. Returns any message that Raft should process now.
-    pub(super) fn hold_append(self: &Rc<Self>, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
+    pub(super) fn hold_append(&self, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
         let last = message.entries.last().filter(|_| message.kind == PeerMessageKind::Append).map(|entry| entry.index);
         let Some(last) = last else { return Some(message) };
         let all_bytes = &self.replicas.held_appends.size_bytes;
@@ -126,12 +125,12 @@ impl Core {
         all_bytes.update(|all| all + data_bytes(&message));
         let held = Held { waiting: VecDeque::new(), bytes: 0, last };
         self.replicas.held_appends.by_group.borrow_mut().insert(group, held);
-        let core = Rc::clone(self);
+        let core = self.clone();
         thalweg_reactor::spawn(async move { core.deliver_deferred(group, message, wait).await }).detach();
         None
     }
 
-    async fn deliver_deferred(self: &Rc<Self>, group: GroupId, mut message: PeerMessage, mut wait: Duration) {
+    async fn deliver_deferred(&self, group: GroupId, mut message: PeerMessage, mut wait: Duration) {
         loop {
             pause(wait).await;
             if self.shared.is_stopping() {

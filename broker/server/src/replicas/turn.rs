@@ -1,15 +1,14 @@
 //! A turn processes the pending work of all of a core's Raft groups together, so that they share one WAL write.
 
 use std::pin::pin;
-use std::rc::Rc;
 
 use futures::future::{Either, select};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::partition::Completion;
+use thalweg_replica::replication::ready;
 use thalweg_storage::types::WalSequence;
 
 use crate::cores::Core;
-use crate::partition::Completion;
-use crate::replication::ready;
 
 impl Core {
     /// Proposes a stamped batch to a group, and requests a turn.
@@ -24,7 +23,7 @@ impl Core {
     }
 
     /// Runs a turn whenever one is requested. Yields first, so that other runnable tasks can add their batches.
-    pub(crate) async fn run_turns(self: Rc<Self>) {
+    pub(crate) async fn run_turns(self) {
         let mut seen = 0;
         loop {
             seen = self.replicas.turn.wait(seen).await;
@@ -34,7 +33,7 @@ impl Core {
     }
 
     /// Processes the groups' Readies until none is left, then flushes the WAL.
-    pub(crate) fn take_turn(self: &Rc<Self>) {
+    pub(crate) fn take_turn(&self) {
         self.note_unreachable();
         loop {
             self.note_persisted();
@@ -61,7 +60,7 @@ impl Core {
 
     /// Reports durable Readies to their groups, in order. A Ready of the current turn may already be durable, because a
     /// batch's write starts when it is proposed.
-    fn note_persisted(self: &Rc<Self>) {
+    fn note_persisted(&self) {
         let durable = self.store.wal().durable();
         self.complete_timed_writes(durable);
         ready::note_persisted(self, durable);
@@ -83,7 +82,7 @@ impl Core {
     }
 
     /// Runs a turn whenever a write of the WAL, a direct append or a flush has finished.
-    pub(crate) async fn run_persisted(self: Rc<Self>) {
+    pub(crate) async fn run_persisted(self) {
         let mut seen = self.store.wal().durable();
         loop {
             let durable = match select(pin!(self.store.wal().wait_durable(seen)), pin!(self.store.changed())).await {
@@ -106,7 +105,7 @@ impl Core {
     }
 
     /// Raft's clock.
-    pub(crate) async fn run_ticks(self: Rc<Self>) {
+    pub(crate) async fn run_ticks(self) {
         loop {
             thalweg_reactor::sleep(thalweg_model::limits::RAFT_TICK_INTERVAL).await;
             if self.replicas.raft.borrow_mut().tick() {

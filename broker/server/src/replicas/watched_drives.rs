@@ -6,18 +6,18 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::Concern;
 use thalweg_reactor::{join_all, sleep, within};
+use thalweg_replica::errors::fatal;
+use thalweg_replica::replication::slow_drives::{self, Delay, DriveHost, DriveReport, DriveWatch, PeerDrives};
 use thalweg_storage::io::{Backlog, Canary};
 
-use crate::cluster::question::{Question, Reply};
 use crate::cores::Core;
-use crate::errors::fatal;
 use crate::metrics::{Metric, Series};
-use crate::replication::slow_drives::{self, Delay, DriveHost, DriveReport, DriveWatch, PeerDrives};
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 const TELL_INTERVAL: Duration = Duration::from_millis(250);
@@ -60,11 +60,11 @@ impl WatchedDrives {
     }
 
     /// Starts a core's tasks.
-    pub(crate) fn start(core: &Rc<Core>, backlogs: Vec<Rc<Backlog>>) {
-        core.in_background(slow_drives::run_hand_over(Rc::clone(core), core.id, backlogs));
+    pub(crate) fn start(core: &Core, backlogs: Vec<Rc<Backlog>>) {
+        core.in_background(slow_drives::run_hand_over(core.clone(), core.id, backlogs));
         if core.id == CoreId::FIRST {
-            core.in_background(slow_drives::run_checks(Rc::clone(core)));
-            core.in_background(run_telling(Rc::clone(core)));
+            core.in_background(slow_drives::run_checks(core.clone()));
+            core.in_background(run_telling(core.clone()));
         }
     }
 
@@ -142,7 +142,7 @@ impl Drive {
 }
 
 /// Keeps the health report and the log current.
-async fn run_telling(core: Rc<Core>) {
+async fn run_telling(core: Core) {
     let mut told = None;
     loop {
         sleep(TELL_INTERVAL).await;
@@ -161,7 +161,7 @@ async fn run_telling(core: Rc<Core>) {
     }
 }
 
-impl DriveHost for Rc<Core> {
+impl DriveHost for Core {
     fn with_watch<R>(&self, act: impl FnOnce(&mut DriveWatch) -> R) -> R {
         act(&mut self.shared.drives.lock())
     }
@@ -180,7 +180,7 @@ impl DriveHost for Rc<Core> {
 
     async fn exchange_reports(&self, node: NodeId, own: DriveReport) -> Option<PeerDrives> {
         let question = Question::Drives { node: self.shared.config.node_id.0, report: own };
-        match self.ask_question(node, question, ANSWER_TIME_MAX).await {
+        match ask_question(self, node, question, ANSWER_TIME_MAX).await {
             Ok(Reply::Drives(report)) => Some(PeerDrives::Reported(report)),
             // Releases up to 0.3.0 refuse a question that they do not know.
             Ok(Reply::Refused(_)) => Some(PeerDrives::Unmeasured),

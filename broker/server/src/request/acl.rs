@@ -8,7 +8,7 @@ use std::sync::Arc;
 use thalweg_model::security::acl::{AclIndex, Authorizer, Operation, ResourceType, Rights, Subject};
 use thalweg_protocol::error::ErrorCode;
 
-use crate::dispatch::Context;
+use crate::request::Context;
 
 /// The value of a response's authorized operations if the client did not request them.
 pub const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
@@ -86,7 +86,7 @@ impl Context {
 mod tests {
     #[test]
     fn it_is_documented_what_each_api_asks_for() {
-        let page = include_str!("../../../docs/security/acls.md");
+        let page = include_str!("../../../../docs/security/acls.md");
         let missing = crate::dispatch::APIS.iter().map(|api| format!("{:?} ({})", api.key, api.key as i16));
         let missing: Vec<_> = missing.filter(|api| !page.contains(api)).collect();
         assert!(missing.is_empty(), "docs/security/acls.md says nothing of {missing:?}");

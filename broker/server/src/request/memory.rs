@@ -19,7 +19,7 @@ pub struct RequestMemory {
 }
 
 impl RequestMemory {
-    pub(super) const fn new(received: Permit) -> Self {
+    pub(crate) const fn new(received: Permit) -> Self {
         Self {
             received: Cell::new(Some(received)),
             decoded: Cell::new(None),
@@ -54,7 +54,7 @@ impl RequestMemory {
     }
 
     /// Releases all permits once the response is ready, and returns the response's own reservation.
-    pub(super) fn release(&self) -> Option<Loan> {
+    pub(crate) fn release(&self) -> Option<Loan> {
         self.let_go();
         self.waiting.take();
         self.loan.take()

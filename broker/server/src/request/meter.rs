@@ -14,10 +14,10 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::set_throttle_time;
 
-use super::Pause;
+use super::{Answer, Context, Pending, Starting};
+use crate::clients::Client;
 use crate::cores::Core;
-use crate::dispatch::{Answer, Context, Pending, Starting};
-use crate::net::Client;
+use crate::quota::Pause;
 use crate::refused::Refused;
 
 /// The largest value that fits `throttle_time_ms`.
@@ -25,7 +25,7 @@ const THROTTLE_TIME_MAX: Duration = Duration::from_millis(i32::MAX as u64);
 
 /// Shared by the request's handler and the future that completes its response.
 pub struct Meter {
-    core: Rc<Core>,
+    core: Core,
     client: Rc<Client>,
     api: ApiKey,
     version: i16,
@@ -59,7 +59,7 @@ impl Meter {
         let Context { core, client, client_id, .. } = context;
         let quotas = if is_exempt(api) { None } else { client.quotas(core, client_id.as_ref()) }?;
         let meter = Self {
-            core: Rc::clone(core),
+            core: core.clone(),
             client: Rc::clone(client),
             api,
             version: context.version,
@@ -216,6 +216,11 @@ impl<F: Future + Unpin> Future for Timed<F> {
 }
 
 impl Context {
+    /// Stops reading from the client for `time`.
+    pub fn pause(&self, time: Duration) {
+        self.client.pause(Pause { until: Instant::now() + time, generation: self.core.clients.quotas.generation() });
+    }
+
     /// Charges created or deleted partitions to the client's quota. From version `strict_since` on, a change over the
     /// quota is rejected (KIP-599).
     pub fn change_partitions(&self, count: usize, strict_since: i16) -> Result<(), Refused> {

@@ -1,6 +1,5 @@
 //! Periodic reloads of certificates and of token providers' keys.
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -10,7 +9,7 @@ use thalweg_reactor::{sleep, unblock};
 use crate::cores::Core;
 
 /// Certificates are replaced while the broker runs.
-pub(crate) async fn run_tls_renewal(core: Rc<Core>) {
+pub(crate) async fn run_tls_renewal(core: Core) {
     while !core.shared.tls.is_empty() {
         sleep(TLS_LOOK_INTERVAL).await;
         renew_tls(&core).await;
@@ -25,7 +24,7 @@ pub(crate) async fn renew_tls(core: &Core) {
 }
 
 /// Token providers rotate their keys.
-pub(crate) async fn run_provider_key_renewal(core: Rc<Core>) {
+pub(crate) async fn run_provider_key_renewal(core: Core) {
     loop {
         sleep(PROVIDER_KEYS_LOOK_INTERVAL).await;
         renew_provider_keys(&core).await;

@@ -1,15 +1,13 @@
 //! Delegation tokens (KIP-48) let a client act as the token's owner for a limited time, without the owner's password.
 
-use std::rc::Rc;
-
+use thalweg_cluster::controller::{GROUP, propose};
 use thalweg_model::metadata::{Command, SecurityChange};
 use thalweg_reactor::sleep;
 
-use crate::controller::GROUP;
 use crate::cores::Core;
 
 /// Periodically removes expired tokens while this node leads the controller.
-pub async fn run_token_expiry(core: Rc<Core>) {
+pub async fn run_token_expiry(core: Core) {
     let Some(interval) = core.shared.config.sasl.tokens.as_ref().map(|tokens| tokens.expiry_check_interval) else {
         return;
     };
@@ -28,7 +26,7 @@ pub async fn run_token_expiry(core: Rc<Core>) {
             continue;
         }
         tracing::info!(tokens = commands.len(), "removing expired delegation tokens");
-        if let Err(error) = core.change_all(commands).await {
+        if let Err(error) = propose::change_all(&core, commands).await {
             tracing::warn!(%error, "cannot remove expired delegation tokens; will retry");
         }
     }

@@ -11,6 +11,7 @@ use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::Principal;
 use thalweg_protocol::audit::Actor;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_service::hooks::Hooks;
 use thalweg_service::schemas::Schemas;
 use thalweg_service::{Caller, Credentials, Denial, Event, Host, Login, Sockets};
 
@@ -31,8 +32,12 @@ impl Host for Shared {
         &self.services.sockets
     }
 
+    fn hooks(&self) -> &Hooks {
+        &self.services.hooks
+    }
+
     fn cluster_id(&self) -> &str {
-        self.cluster_id()
+        self.node.cluster_id()
     }
 
     fn date_ms(&self) -> i64 {
@@ -74,7 +79,7 @@ impl Host for Shared {
     }
 
     fn schemas(&self) -> Option<&dyn Schemas> {
-        self.services.registry.get().map(|registry| registry as _)
+        self.services.hooks.registry.get().map(|registry| &**registry as _)
     }
 
     fn audit(&self, service: &str, caller: &Caller, event: Event) {

@@ -1,71 +1,53 @@
-//! The cores' side of the link service: its jobs, and the admin API's requests for it.
+//! Carries out the jobs of services.
 
+use std::future::ready;
 use std::rc::Rc;
 
+use thalweg_cluster::balance::Placer;
+use thalweg_cluster::controller::{GROUP, propose};
 use thalweg_coordinator::group::GroupShard;
 use thalweg_coordinator::transaction::TransactionShard;
-use thalweg_link::service::Job;
-use thalweg_link::{Error, Members, Placing};
-use thalweg_model::metadata::{ClusterLevel, Command};
-use thalweg_model::security::acl::Operation;
+use thalweg_model::metadata::Command;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::link::{CutStep, LinkReply, LinkRequest, RemoteRequest, Survey};
+use thalweg_protocol::link::{CutStep, Survey};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, spawn};
+use thalweg_replica::orders::remote::{Inventory, Standing};
+use thalweg_replica::replication::cut::{self, CutHost};
+use thalweg_replica::replication::{mirror, remote};
+use thalweg_replica::shards::Hosted;
+use thalweg_service::Job;
+use thalweg_service::cluster::{Error, Members, Placing};
 
-use crate::cluster::balance::Placer;
 use crate::cluster::creation;
-use crate::controller::GROUP;
 use crate::cores::Core;
-use crate::dispatch::Context;
-use crate::handlers::changes::await_level;
-use crate::refused::Refused;
-use crate::replication::cut::{self, CutHost};
-use crate::replication::mirror;
-use crate::shards::Hosted;
-
-/// The right on the cluster that a request needs.
-pub(crate) const fn operation(request: &LinkRequest) -> Operation {
-    match request {
-        LinkRequest::Status { .. } => Operation::Describe,
-        LinkRequest::Remote(RemoteRequest::Cut { .. }) | LinkRequest::Node(_) => Operation::ClusterAction,
-        _ => Operation::Alter,
-    }
-}
-
-pub(crate) async fn answer(context: &Context, request: LinkRequest) -> Result<LinkReply, Refused> {
-    let core = &context.core;
-    match request {
-        LinkRequest::Node(_) if !context.client.is_service_itself() => {
-            return Err(Refused::new(
-                ErrorCode::ClusterAuthorizationFailed,
-                "only the cluster's nodes send this request",
-            ));
-        }
-        LinkRequest::Status { .. } => {}
-        _ => await_level(core, ClusterLevel::INCARNATIONS).await?,
-    }
-    let starting = || Refused::new(ErrorCode::BrokerNotAvailable, "this node is starting");
-    let links = core.shared.services.links.get().ok_or_else(starting)?;
-    links.ask(request).await.map_err(|error| Refused::new(error.code(), error.to_string()))
-}
 
 /// Runs on the first core.
-pub(crate) async fn run_jobs(core: Rc<Core>) {
-    let Some(mut jobs) = core.shared.services.take_link_jobs() else { return };
+pub(crate) async fn run_jobs(core: Core) {
+    let Some(mut jobs) = core.shared.services.take_jobs() else { return };
     while let Some(job) = jobs.recv().await {
         // The task that has asked may have ended, and then takes no reply.
         match job {
-            Job::Order { group, epoch, order, reply } => core.tell(core.owner(group), move |core| {
+            Job::Mirror { group, epoch, order, reply } => core.tell(core.owner(group), move |core| {
                 spawn(async move { drop(reply.send(mirror::execute(&core, group, epoch, order).await)) }).detach();
             }),
+            Job::Upload { group, term, order, reply } => core.tell(core.owner(group), move |core| {
+                spawn(async move { drop(reply.send(remote::execute(&core, group, term, order).await)) }).detach();
+            }),
+            Job::Scan { reply } => {
+                let core = core.clone();
+                spawn(async move { drop(reply.send(scan(&core).await)) }).detach();
+            }
+            Job::Inventory { reply } => {
+                let core = core.clone();
+                spawn(async move { drop(reply.send(inventory(&core).await)) }).detach();
+            }
             Job::Submit { commands, reply } => {
-                let core = Rc::clone(&core);
+                let core = core.clone();
                 spawn(async move { drop(reply.send(submit(&core, commands).await)) }).detach();
             }
             Job::Survey { step, reply } => {
-                let core = Rc::clone(&core);
+                let core = core.clone();
                 spawn(async move { drop(reply.send(survey(&core, step).await)) }).detach();
             }
             Job::Place { wanted, reply } => drop(reply.send(place(&core, &wanted))),
@@ -78,12 +60,12 @@ pub(crate) async fn run_jobs(core: Rc<Core>) {
     }
 }
 
-async fn submit(core: &Rc<Core>, commands: Vec<Command>) -> Result<(), Error> {
-    let outcomes = core.change_all(commands).await.map_err(|error| Error::Unavailable(error.to_string()))?;
+async fn submit(core: &Core, commands: Vec<Command>) -> Result<(), Error> {
+    let outcomes = propose::change_all(core, commands).await.map_err(|error| Error::Unavailable(error.to_string()))?;
     outcomes.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(|why| Error::Invalid(why.to_string())))
 }
 
-async fn survey(core: &Rc<Core>, step: CutStep) -> Survey {
+async fn survey(core: &Core, step: CutStep) -> Survey {
     let step = std::sync::Arc::new(step);
     let asked = core.cores().map(|owner| {
         let step = std::sync::Arc::clone(&step);
@@ -111,7 +93,7 @@ fn place(core: &Core, wanted: &[Placing]) -> Vec<Result<Vec<Vec<i32>>, String>> 
     wanted.iter().map(|placing| place(placing).map_err(|refused| refused.message)).collect()
 }
 
-impl CutHost for Rc<Core> {
+impl CutHost for Core {
     fn transactions(&self, group: GroupId) -> Option<Rc<Hosted<TransactionShard>>> {
         self.coordination.transactions.get(group)
     }
@@ -119,4 +101,21 @@ impl CutHost for Rc<Core> {
     async fn groups(&self, group: GroupId) -> Option<Rc<Hosted<GroupShard>>> {
         self.shard(group).await.ok()
     }
+}
+
+async fn scan(core: &Core) -> Result<Vec<Standing>, Error> {
+    Ok(on_all(core, remote::scan).await?.concat())
+}
+
+async fn inventory(core: &Core) -> Result<Inventory, Error> {
+    let mut all = Inventory::default();
+    for part in on_all(core, remote::inventory).await? {
+        all.add(part);
+    }
+    Ok(all)
+}
+
+async fn on_all<T: Send + 'static>(core: &Core, look: fn(&Core) -> T) -> Result<Vec<T>, Error> {
+    let asked = core.cores().map(|owner| core.on(owner, move |core| ready(look(&core))));
+    join_all(asked).await.into_iter().collect::<Result<_, _>>().map_err(|error| Error::Unavailable(error.to_string()))
 }

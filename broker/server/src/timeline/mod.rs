@@ -12,8 +12,9 @@ use thalweg_protocol::{ErrorCode, StrBytes};
 use thalweg_raft_types::GroupId;
 
 pub(crate) use self::stages::{Spent, Stage, Stages};
+use crate::clients::Client;
 use crate::cores::Core;
-use crate::net::Client;
+use crate::metrics::Recorder;
 use crate::traces::Parent;
 
 /// Shared by the connection and the handler, on the connection's core.
@@ -100,9 +101,9 @@ impl Timeline {
     }
 
     /// Counts an error code of the response.
-    pub(crate) fn note_error(&self, core: &Core, error: ErrorCode) {
+    pub(crate) fn note_error(&self, recorder: &Recorder, error: ErrorCode) {
         let Some(head) = self.head.get().filter(|_| error.is_error()) else { return };
-        core.recorder.requests.borrow_mut().of(head.api).note_error(error);
+        recorder.requests.borrow_mut().of(head.api).note_error(error);
         self.error.update(|first| if first.is_error() { first } else { error });
     }
 
@@ -120,7 +121,7 @@ impl Timeline {
         let partition = self.partition.get();
         let finished = || Finished { head, client, stages, request_bytes, response_bytes, error, partition };
         if is_slow {
-            slow_log::write(core, &finished());
+            slow_log::write(&core.image(), &finished());
         }
         if let Some(tracer) = &core.tracer {
             tracer.offer(core, &finished(), self.parents.get().map_or(&[], Vec::as_slice));

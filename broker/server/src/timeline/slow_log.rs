@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use thalweg_model::metadata::ClusterImage;
+
 use super::Finished;
-use crate::cores::Core;
 
 #[cold]
-pub(super) fn write(core: &Core, request: &Finished<'_>) {
+pub(super) fn write(image: &ClusterImage, request: &Finished<'_>) {
     let Finished { head, client, stages, error, .. } = request;
-    let image = core.image();
+
     let named = request.partition.and_then(|group| image.groups.get(&group));
     let [queued_ms, executed_ms, device_ms, replicated_ms, waited_ms, answered_ms] =
         stages.times.map(|time| (!time.is_zero()).then(|| milliseconds(time)));

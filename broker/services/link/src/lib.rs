@@ -7,30 +7,24 @@
 //! | `lead` | the controller's leader | follows topics, settings and offsets; moves mirrors through their stages |
 //! | [`cut`] | a node of the source | takes a consistent cut |
 //! | [`operate`] | the node that an operator asks | turns requests into changes of the metadata |
-//! | [`service`] | the thread `links` of `thalwegd` | Kafka's protocol, keys, access rules, quotas and drills |
+//! | `service` | the thread `links` of `thalwegd` | Kafka's protocol, keys, access rules, quotas and drills |
 //!
 //! **Invariant:** only `service` has sockets, files and clocks. The other modules reach their own cluster through
 //! [`Site`] and the other through [`Source`], so the simulation runs them as they are.
 
 mod copy;
 pub mod cut;
-mod error;
 mod lead;
 mod limits;
 mod node;
 pub mod operate;
-mod order;
-mod selection;
-pub mod service;
+mod service;
 mod site;
 mod status;
 
-pub use self::error::{Error, Result};
-pub use self::limits::{CUTS_TOPIC, HOLD_TIME_MAX};
+pub use thalweg_service::cluster::{Error, Result};
+
 pub use self::node::Node;
-pub use self::order::{Append, Done, Order, Position};
-pub use self::selection::Selection;
-pub use self::site::{
-    Fetched, Lane, Members, Placing, Setting, Settings, Site, Source, Task, TopicOffsets, Wanted, unless,
-};
+pub use self::service::start;
+pub use self::site::{Fetched, Lane, Setting, Settings, Site, Source, Wanted};
 pub use self::status::status;

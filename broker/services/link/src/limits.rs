@@ -2,12 +2,8 @@
 
 use std::time::Duration;
 
-/// Holds each link's newest cut that has arrived.
-pub const CUTS_TOPIC: &str = "__thalweg_links";
-
 pub(crate) const LINKS_MAX: usize = 32;
 pub(crate) const NAME_BYTES_MAX: usize = 64;
-pub(crate) const EXPRESSION_BYTES_MAX: usize = 64 << 10;
 pub(crate) const LOGIN_BYTES_MAX: usize = 512 << 10;
 
 /// The connections of a node to one broker of a source, each with one fetch in flight.
@@ -35,9 +31,6 @@ pub(crate) const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) const SWITCH_INTERVAL: Duration = Duration::from_millis(25);
 pub(crate) const GROUPS_IN_FLIGHT_MAX: usize = 16;
 
-/// A source's coordinators resume their markers after this time, whatever becomes of the cut.
-pub const HOLD_TIME_MAX: Duration = Duration::from_secs(2);
-pub(crate) const NODE_ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
 /// A failed cut has held transactions up, so the next one waits.
 pub(crate) const CUT_RETRY: Duration = Duration::from_secs(3);
 pub(crate) const PENDING_CUTS_MAX: usize = 16;

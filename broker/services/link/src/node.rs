@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use thalweg_model::metadata::Link;
 use thalweg_protocol::link::Progress;
+use thalweg_service::tasks::Task;
 
 use crate::copy::Copier;
-use crate::site::Task;
 use crate::{Result, Site, lead};
 
 const INTERVAL: Duration = Duration::from_millis(250);

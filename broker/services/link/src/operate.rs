@@ -5,13 +5,14 @@ use std::sync::Arc;
 use thalweg_model::metadata::{
     ClusterImage, Command, Fence, Link, LinkChange, MirrorPartition, NewMirror, OWN_PRODUCER_IDS,
 };
+use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{End, LinkSpec, LinkState, Plan, PlannedTopic, SharedTopic, Stage, Stop};
 use uuid::Uuid;
 
 use crate::lead::discover::{LATEST, Missing};
 use crate::lead::plan;
 use crate::limits::{LINKS_MAX, NAME_BYTES_MAX};
-use crate::{Error, Result, Selection, Site, Source, status};
+use crate::{Error, Result, Site, Source, status};
 
 fn invalid<T>(reason: impl Into<String>) -> Result<T> {
     Err(Error::Invalid(reason.into()))
@@ -60,7 +61,9 @@ pub fn check(spec: &LinkSpec) -> Result<()> {
     if spec.from.len() > 4096 || spec.bandwidth == Some(0) || spec.replication_factor == Some(0) {
         return invalid("the addresses exceed 4096 bytes, or the bandwidth or the replication factor is 0");
     }
-    Selection::parse(&spec.topics).and(Selection::parse(&spec.groups)).map(drop)
+    Selection::parse(&spec.topics)?;
+    Selection::parse(&spec.groups)?;
+    Ok(())
 }
 
 /// # Errors

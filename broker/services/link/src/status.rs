@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use thalweg_model::metadata::Link;
 use thalweg_protocol::link::{LinkStatus, MirrorStatus, PartitionStatus, Progress, Stage};
+use thalweg_service::cut::NODE_ANSWER_TIME_MAX;
+use thalweg_service::tasks::unless;
 
 use crate::Site;
-use crate::limits::NODE_ANSWER_TIME_MAX;
-use crate::site::unless;
 
 /// The problems that a status lists.
 const PROBLEMS_MAX: usize = 100;

@@ -26,25 +26,24 @@ use std::io;
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use thalweg_service::{Broker, workers};
+use thalweg_model::config::Config;
+use thalweg_service::{Broker, bind, workers};
 use tokio::runtime::Handle;
 
 use self::service::Service;
-pub use self::stats::Stats;
-pub use self::validation::Batch;
 
 /// The name of the service, in client ids and the audit log.
 const NAME: &str = "registry";
 
 /// A node's registry. Without a listener it is idle until a record is validated.
-pub struct Registry {
+struct Registry {
     service: Arc<Service>,
     runtime: Handle,
 }
 
 impl Registry {
     /// Starts the registry's thread, which runs until the process ends.
-    pub fn start(broker: Broker, listener: Option<TcpListener>) -> io::Result<Self> {
+    fn start(broker: Broker, listener: Option<TcpListener>) -> io::Result<Self> {
         let runtime = workers::runtime(NAME)?;
         let registry = Self { service: Arc::new(Service::new(broker)), runtime: runtime.handle().clone() };
         if let Some(listener) = listener {
@@ -57,8 +56,29 @@ impl Registry {
         workers::start_thread(NAME, move || runtime.block_on(service.store.run()))?;
         Ok(registry)
     }
+}
 
-    pub fn stats(&self) -> Stats {
-        self.service.stats()
-    }
+/// Starts the registry. Without a listener, it still serves the node's other services and validates records.
+pub fn start(broker: Broker) -> Result<(), String> {
+    let listener = listen(&broker.host().config())?;
+    let registry = Registry::start(broker.clone(), listener)
+        .map_err(|error| format!("cannot start the schema registry: {error}"))?;
+    broker.host().hooks().registry.get_or_init(|| Box::new(registry));
+    Ok(())
+}
+
+fn listen(config: &Config) -> Result<Option<TcpListener>, String> {
+    let settings = &config.registry;
+    let Some(mut address) = settings.listener.clone() else { return Ok(None) };
+    let listener = match bind(&address.to_string(), "thalweg.registry.listener") {
+        Err(why) if settings.is_optional => {
+            tracing::warn!("this node serves no schema registry: {why}");
+            return Ok(None);
+        }
+        bound => bound?,
+    };
+    address.port = listener.local_addr().map_or(address.port, |bound| bound.port());
+    let has_tls = config.listeners.get(settings.security_listener).is_some_and(|listener| listener.protocol.has_tls());
+    tracing::info!("the schema registry is at {}://{address}", if has_tls { "https" } else { "http" });
+    Ok(Some(listener))
 }

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use thalweg_protocol::ErrorCode;
 use thalweg_schema::Schema;
+use thalweg_service::figures::RegistryFigures;
 use thalweg_service::workers::Workers;
 use thalweg_service::{Broker, Caller, Event};
 
@@ -13,7 +14,7 @@ use crate::error::{Code, Error, Result};
 use crate::limits::{HIT_TIMEOUT, LEASE, READ_TIMEOUT, WORKERS, WRITE_TIMEOUT};
 use crate::model::Subject;
 use crate::parser::Parser;
-use crate::stats::{Counter, Stats};
+use crate::stats::Counter;
 use crate::store::{Appended, Snapshot, Store};
 
 pub(crate) struct Service {
@@ -192,10 +193,10 @@ impl Service {
         })
     }
 
-    pub(crate) fn stats(&self) -> Stats {
+    pub(crate) fn stats(&self) -> RegistryFigures {
         let snapshot = self.store.snapshot();
         let ((subjects, versions, schemas), [fine, refused, failed]) = (snapshot.state.counts(), &self.requests);
-        Stats {
+        RegistryFigures {
             requests: [("2xx", fine.get()), ("4xx", refused.get()), ("5xx", failed.get())],
             stale_reads: self.stale_reads.get(),
             subjects,

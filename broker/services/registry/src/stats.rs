@@ -14,19 +14,3 @@ impl Counter {
         self.0.load(Ordering::Relaxed)
     }
 }
-
-/// Counts include soft-deleted versions.
-pub struct Stats {
-    /// By the class of their status: 2xx, 4xx and 5xx.
-    pub requests: [(&'static str, u64); 3],
-    /// Reads that were answered although the end of the topic was not reached.
-    pub stale_reads: u64,
-    pub subjects: usize,
-    pub versions: usize,
-    pub schemas: usize,
-    pub memory_bytes: usize,
-    pub skipped_records: u64,
-    /// Another registry writes to the topic.
-    pub has_rival: bool,
-    pub refused_batches: u64,
-}

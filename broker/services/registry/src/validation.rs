@@ -6,12 +6,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use thalweg_model::config::{SchemaRule, SchemaRules, SubjectStrategy};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::records::{BatchView, ProduceRejection, RecordRef, RecordRefs};
 use thalweg_schema::Schema;
 use thalweg_schema::wire::{Framed, KEY_HEADER, MessagePath, SchemaKey, VALUE_HEADER};
+use thalweg_service::figures::RegistryFigures;
+use thalweg_service::hooks::{Batch, RegistryHook};
 
 use crate::Registry;
 use crate::limits::READ_TIMEOUT;
@@ -25,17 +27,9 @@ const INLINE_PAYLOAD_BYTES_MAX: usize = 32 << 10;
 /// A refusal names this many records.
 const REASONS_MAX: usize = 100;
 
-/// One partition's records in a Produce request.
-#[derive(Clone)]
-pub struct Batch {
-    pub topic: Arc<str>,
-    pub rules: SchemaRules,
-    pub records: Bytes,
-}
-
-impl Registry {
+impl RegistryHook for Registry {
     /// Whether the batch is valid at a glance. If not, [`Self::validate`] decides.
-    pub fn accepts(&self, topic: &str, rules: SchemaRules, records: &[u8]) -> bool {
+    fn accepts(&self, topic: &str, rules: SchemaRules, records: &[u8]) -> bool {
         let bytes_max = if rules.checks_payloads() { INLINE_PAYLOAD_BYTES_MAX } else { INLINE_BYTES_MAX };
         let Ok(batch) = BatchView::first(records) else { return false };
         let Some(body) = batch.decompressed(bytes_max).ok().filter(|body| body.len() <= bytes_max) else {
@@ -48,13 +42,13 @@ impl Registry {
     }
 
     /// `bytes_max` limits the decompressed batch. The future can be awaited on any thread.
-    pub fn validate(
-        &self,
-        batch: Batch,
-        bytes_max: usize,
-    ) -> impl Future<Output = Result<(), ProduceRejection>> + use<> {
+    fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), ProduceRejection>> {
         let task = self.runtime.spawn(Arc::clone(&self.service).validate(batch, bytes_max));
-        async { task.await.expect("a panic ends the process, and the runtime never stops") }
+        Box::pin(async { task.await.expect("a panic ends the process, and the runtime never stops") })
+    }
+
+    fn figures(&self) -> RegistryFigures {
+        self.service.stats()
     }
 }
 

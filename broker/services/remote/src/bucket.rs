@@ -7,9 +7,11 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use thalweg_link::{Site as _, unless};
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::figures::{Counters, Operation};
+use thalweg_service::tasks::unless;
 use thalweg_storage::object::{Index, ObjectWriter};
 
 use crate::{Error, Listing, Parts, Result, Site, Store as _};
@@ -77,36 +79,6 @@ impl std::fmt::Display for File {
         let dash = if self.label.is_empty() { "" } else { "-" };
         write!(f, "{}/{:015}{dash}{}", folder(self.owner, self.kind), self.round, self.label)
     }
-}
-
-#[derive(Clone, Copy)]
-pub enum Operation {
-    Put,
-    Get,
-    List,
-    Delete,
-}
-
-impl Operation {
-    pub const ALL: [Self; 4] = [Self::Put, Self::Get, Self::List, Self::Delete];
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Put => "put",
-            Self::Get => "get",
-            Self::List => "list",
-            Self::Delete => "delete",
-        }
-    }
-}
-
-/// The totals of one operation.
-#[derive(Clone, Copy, Default)]
-pub struct Counters {
-    pub requests: u64,
-    pub failures: u64,
-    pub bytes: u64,
-    pub time: Duration,
 }
 
 /// The time by which the bytes so far are within a rate.

@@ -1,6 +1,8 @@
 //! The errors of the remote store.
 
 use thalweg_protocol::ErrorCode;
+use thalweg_replica::orders::OrderError;
+use thalweg_service::hooks::Refused;
 use thalweg_storage::log::RemoteError;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -40,8 +42,8 @@ impl Error {
     }
 }
 
-impl From<thalweg_link::Error> for Error {
-    fn from(error: thalweg_link::Error) -> Self {
+impl From<thalweg_service::cluster::Error> for Error {
+    fn from(error: thalweg_service::cluster::Error) -> Self {
         Self::Unavailable(error.to_string())
     }
 }
@@ -52,5 +54,21 @@ impl From<Error> for RemoteError {
             Error::Missing(_) | Error::Unreadable { .. } => Self::Unreadable(error.to_string()),
             Error::Invalid(_) | Error::Unavailable(_) | Error::Moved => Self::Unavailable(error.to_string()),
         }
+    }
+}
+
+impl From<OrderError> for Error {
+    fn from(error: OrderError) -> Self {
+        match error {
+            OrderError::Unavailable(why) => Self::Unavailable(why),
+            OrderError::Moved => Self::Moved,
+            OrderError::Stopped(stop) => Self::Unavailable(stop.to_string()),
+        }
+    }
+}
+
+impl From<Error> for Refused {
+    fn from(error: Error) -> Self {
+        Self { code: error.code(), message: error.to_string() }
     }
 }

@@ -8,7 +8,7 @@
 //! | `lead` | the controller's leader | takes cuts, collects unused objects, and runs operators' jobs |
 //! | `point` | | the content of a cut's file |
 //! | [`Node`] | every node | starts those tasks, and answers requests |
-//! | [`service`] | the thread `remote` of `thalwegd` | `object_store`, credentials and the way to the cores |
+//! | `service` | the thread `remote` of `thalwegd` | `object_store`, credentials and the way to the cores |
 //!
 //! **Invariant:** only `service` has sockets, files and clocks. The other modules reach the cluster and the store
 //! through [`Site`], so the simulation runs them as they are.
@@ -19,17 +19,15 @@ mod error;
 mod lead;
 mod limits;
 mod node;
-mod order;
 mod parts;
 mod point;
 mod reader;
-pub mod service;
+mod service;
 mod site;
 mod upload;
 
-pub use self::bucket::{Counters, Operation};
 pub use self::error::{Error, Result};
 pub use self::node::Node;
-pub use self::order::{Done, Holding, Inventory, Order, Policy, Standing};
 pub use self::parts::Parts;
-pub use self::site::{Listing, Site, Store, may_be_uploaded};
+pub use self::service::start;
+pub use self::site::{Listing, Site, Store};

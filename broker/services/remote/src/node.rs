@@ -7,10 +7,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use thalweg_link::{Site as _, Task};
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::remote::{NodeRequest, NodeStatus, PartitionStatus, StoreReply, StoreRequest, StoreStatus};
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment};
+use thalweg_replica::orders::remote::Standing;
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::figures::Counters;
+use thalweg_service::tasks::Task;
 use thalweg_storage::log::{AbortedTransaction, WantedBlock};
 
 use crate::bucket::{Bucket, File, folder_name};
@@ -19,7 +22,7 @@ use crate::limits::{SCAN_INTERVAL, Sizes};
 use crate::point::Point;
 use crate::reader::Reader;
 use crate::upload::Uploader;
-use crate::{Counters, Error, Result, Site, Standing};
+use crate::{Error, Result, Site};
 
 pub struct Node<S: Site> {
     shared: Rc<Shared<S>>,
@@ -180,7 +183,7 @@ impl<S: Site> Node<S> {
         self.shared.tell(subject, problem);
     }
 
-    /// By [`crate::Operation`].
+    /// By [`thalweg_service::figures::Operation`].
     pub fn counters(&self) -> [Counters; 4] {
         self.shared.bucket.counters()
     }

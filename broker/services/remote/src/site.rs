@@ -6,15 +6,16 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use thalweg_model::metadata::Topic;
 use thalweg_protocol::remote::{NodeRequest, StoreReply};
 use thalweg_raft_types::{GroupId, Term};
+use thalweg_replica::orders::remote::{Done, Inventory, Order, Standing};
+use thalweg_service::cluster::Cluster;
 use thalweg_storage::object::Keys;
 
-use crate::{Done, Inventory, Order, Parts, Result, Standing};
+use crate::{Parts, Result};
 
-/// Implemented by the service in `thalwegd`, and by the simulation. It derefs to the cluster, as links see it.
-pub trait Site: Clone + Deref<Target: thalweg_link::Site> + 'static {
+/// Implemented by the service in `thalwegd`, and by the simulation. It derefs to the cluster.
+pub trait Site: Clone + Deref<Target: Cluster> + 'static {
     type Store: Store;
 
     fn store(&self) -> &Self::Store;
@@ -49,9 +50,4 @@ pub trait Store {
 pub struct Listing {
     pub objects: Vec<String>,
     pub folders: Vec<String>,
-}
-
-/// The coordinators' topics are not uploaded. A cut has the groups' offsets instead.
-pub fn may_be_uploaded(topic: &Topic) -> bool {
-    !topic.internal && !topic.name.starts_with("__thalweg")
 }

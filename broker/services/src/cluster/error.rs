@@ -1,7 +1,11 @@
-//! The errors of links.
+//! The errors of a service's work on a cluster.
 
+use thalweg_model::selection::InvalidSelection;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::link::Stop;
+use thalweg_replica::orders::OrderError;
+
+use crate::hooks::Refused;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -33,7 +37,33 @@ impl Error {
         }
     }
 
-    pub(crate) fn unexpected_reply() -> Self {
+    pub fn stopping() -> Self {
+        Self::Unavailable("this node is shutting down".to_owned())
+    }
+
+    pub fn unexpected_reply() -> Self {
         Self::Unavailable("the reply does not fit the request".to_owned())
+    }
+}
+
+impl From<OrderError> for Error {
+    fn from(error: OrderError) -> Self {
+        match error {
+            OrderError::Unavailable(why) => Self::Unavailable(why),
+            OrderError::Moved => Self::Moved,
+            OrderError::Stopped(stop) => Self::Stopped(stop),
+        }
+    }
+}
+
+impl From<InvalidSelection> for Error {
+    fn from(error: InvalidSelection) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
+
+impl From<Error> for Refused {
+    fn from(error: Error) -> Self {
+        Self { code: error.code(), message: error.to_string() }
     }
 }

@@ -9,10 +9,10 @@ use super::stores;
 
 /// The earliest expiry in each store, in seconds after the Unix epoch.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Expiry {
-    pub(crate) key_store: Option<i64>,
+pub struct Expiry {
+    pub key_store: Option<i64>,
     /// `None` if the listener checks no client certificates.
-    pub(crate) trust_store: Option<i64>,
+    pub trust_store: Option<i64>,
 }
 
 impl Expiry {

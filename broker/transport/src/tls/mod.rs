@@ -1,4 +1,4 @@
-//! TLS configuration for client listeners and peers: settings, certificates, keys and principal mapping. [`crate::net`]
+//! TLS configuration for client listeners and peers: settings, certificates, keys and principal mapping. [`crate::Transport`]
 //! does the I/O.
 //!
 //! [`Listeners::renew`] reloads the files, so certificates can be replaced without a restart.
@@ -30,7 +30,7 @@ pub(crate) use self::nodes::NodeTls;
 use self::own::Own;
 use self::renewed::Renewed;
 use self::settings::TlsSettings;
-pub(crate) use self::stores::read_file;
+pub use self::stores::read_file;
 
 /// A TLS configuration error, with the key to fix.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -58,8 +58,8 @@ pub struct Listeners {
 
 /// A listener's TLS configuration for new connections.
 pub struct ListenerTls {
-    pub(crate) protocol: SecurityProtocol,
-    pub(crate) server: Arc<ServerConfig>,
+    pub protocol: SecurityProtocol,
+    pub server: Arc<ServerConfig>,
     principals: PrincipalMapper,
     expiry: Expiry,
 }
@@ -77,39 +77,39 @@ impl Listeners {
     }
 
     /// The current configuration of the listener at this index; `None` for plaintext.
-    pub(crate) fn of(&self, listener: usize) -> Option<Arc<ListenerTls>> {
+    pub fn of(&self, listener: usize) -> Option<Arc<ListenerTls>> {
         self.clients.get(listener)?.as_ref().map(Renewed::current)
     }
 
     /// The current configuration for peer connections; `None` for plaintext.
-    pub(crate) fn of_nodes(&self) -> Option<Arc<NodeTls>> {
+    pub fn of_nodes(&self) -> Option<Arc<NodeTls>> {
         self.nodes.as_ref().map(Renewed::current)
     }
 
     /// Whether the listener of this number has TLS.
-    pub(crate) fn is_for(&self, listener: usize) -> bool {
+    pub fn is_for(&self, listener: usize) -> bool {
         matches!(self.clients.get(listener), Some(Some(_)))
     }
 
     /// The name of each listener with TLS, and the expiry of its certificates.
-    pub(crate) fn expiries(&self) -> impl Iterator<Item = (&str, Expiry)> {
+    pub fn expiries(&self) -> impl Iterator<Item = (&str, Expiry)> {
         let clients = self.clients.iter().flatten().map(|tls| (tls.listener.as_str(), tls.current().expiry));
         clients.chain(self.nodes.iter().map(|tls| (tls.listener.as_str(), tls.current().expiry)))
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.clients.iter().all(Option::is_none) && self.nodes.is_none()
     }
 
     /// Reloads changed settings and files. Blocks. On an error, the listener logs it and keeps its previous
     /// configuration. Open connections are unaffected.
-    pub(crate) fn renew(&self, layers: &BrokerLayers) {
+    pub fn renew(&self, layers: &BrokerLayers) {
         self.clients.iter().flatten().for_each(|listener| listener.renew(layers));
         self.nodes.iter().for_each(|nodes| nodes.renew(layers));
     }
 
     /// Like [`Self::renew`] with the settings in use, but reads all files, whatever their times and lengths.
-    pub(crate) fn reload(&self) {
+    pub fn reload(&self) {
         self.clients.iter().flatten().for_each(Renewed::reload);
         self.nodes.iter().for_each(Renewed::reload);
     }
@@ -130,7 +130,7 @@ impl ListenerTls {
     ///
     /// # Errors
     /// If the subject matches no rule.
-    pub(crate) fn principal(&self, certificate: Option<&CertificateDer<'_>>) -> Result<Principal, String> {
+    pub fn principal(&self, certificate: Option<&CertificateDer<'_>>) -> Result<Principal, String> {
         certificate.map_or(Ok(Principal::anonymous()), |certificate| self.principals.principal(certificate))
     }
 }

@@ -76,7 +76,7 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     use super::*;
-    use crate::security::tls::stores;
+    use crate::tls::stores;
 
     /// What Java 17 says of a certificate that has a bit of everything.
     #[test]

@@ -19,9 +19,9 @@ use super::{TlsError, client, server};
 const LISTENER: &str = "rpc";
 
 /// The TLS configuration for inbound and outbound peer connections.
-pub(crate) struct NodeTls {
-    pub(crate) server: Arc<ServerConfig>,
-    pub(crate) client: Arc<ClientConfig>,
+pub struct NodeTls {
+    pub server: Arc<ServerConfig>,
+    pub client: Arc<ClientConfig>,
     pub(super) expiry: Expiry,
     principals: PrincipalMapper,
     super_users: Arc<BTreeSet<Principal>>,
@@ -60,7 +60,7 @@ impl NodeTls {
     ///
     /// # Errors
     /// A one-line reason for the operator.
-    pub(crate) fn check(&self, certificate: Option<&CertificateDer<'_>>) -> Result<(), String> {
+    pub fn check(&self, certificate: Option<&CertificateDer<'_>>) -> Result<(), String> {
         let principal = self.principals.principal(certificate.ok_or("it presented no certificate")?)?;
         if principal.name.is_empty() {
             return Err("a node's certificate must have a subject that identifies the node".to_owned());

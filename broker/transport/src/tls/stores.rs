@@ -50,7 +50,7 @@ pub(super) fn trusted(settings: &TlsSettings) -> Result<Certificates, TlsError> 
 }
 
 /// Reads a whole file of at most `size_max_bytes`.
-pub(crate) fn read_file(path: &Path, size_max_bytes: u64) -> Result<Vec<u8>, String> {
+pub fn read_file(path: &Path, size_max_bytes: u64) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path).map_err(|error| error.to_string())?;
     file.take(size_max_bytes + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;

@@ -15,7 +15,7 @@ const KEY: &str = include_str!("testdata/key.pem");
 const CERTIFICATE: &str = include_str!("testdata/certificate.pem");
 
 fn file(name: &str) -> String {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/security/tls/testdata").join(name).display().to_string()
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/tls/testdata").join(name).display().to_string()
 }
 
 fn layers(settings: &[(&str, &str)]) -> BrokerLayers {

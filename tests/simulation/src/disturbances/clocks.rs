@@ -3,8 +3,7 @@
 //!
 //! One host's clock steps among all other faults. Sequences that random steps seldom form follow in the healed cluster.
 
-use thalweg_broker::controller::GROUP;
-use thalweg_broker::replication::ReplicaHost as _;
+use thalweg_cluster::controller::GROUP;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::transaction::{
     Effect, Response, STATE_TOPIC, State, TopicPartition, TransactionShard, TransactionVersion,
@@ -14,6 +13,7 @@ use thalweg_model::metadata::Command;
 use thalweg_protocol::{ErrorCode, KafkaOffset, StrBytes};
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_storage::io::PlantedBug;
 use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::executor::block_on;
-use thalweg_broker::controller::{GROUP, LOG_TOPIC};
-use thalweg_broker::replication::ReplicaHost as _;
-use thalweg_broker::replication::forgetting::{
-    self, Contradiction, Inquiry, NewRun, Premises, Runs, Witness, WitnessHost,
-};
+use thalweg_cluster::controller::{GROUP, LOG_TOPIC};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
+use thalweg_replica::replication::ReplicaHost as _;
+use thalweg_replica::replication::forgetting::{
+    self, Contradiction, Inquiry, NewRun, Premises, Runs, Witness, WitnessHost,
+};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::Disk as _;
 use thalweg_storage::io::sim::{SimDisk, SimRandom};

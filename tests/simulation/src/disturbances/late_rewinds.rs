@@ -7,8 +7,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::future::{Either, select};
-use thalweg_broker::replication::{ReplicaHost as _, rewind};
 use thalweg_raft_types::Limit;
+use thalweg_replica::replication::{ReplicaHost as _, rewind};
 
 use crate::process::SimCore;
 

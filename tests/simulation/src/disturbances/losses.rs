@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use thalweg_broker::controller::{self, GROUP};
-use thalweg_broker::replication::recovery::Refusal;
-use thalweg_broker::replication::{ReplicaHost as _, recovery};
+use thalweg_cluster::controller::{self, GROUP};
 use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::ReplicaHost as _;
+use thalweg_replica::replication::recovery::{self, Refusal};
 
 use crate::machine::Machine;
 use crate::model::Verdict;

@@ -11,8 +11,8 @@ pub(super) mod slow_drives;
 mod snapshots;
 mod split;
 
-use thalweg_broker::partition::Partition;
 use thalweg_model::metadata::ClusterLevel;
+use thalweg_replica::partition::Partition;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::SimRandom;
 

@@ -1,7 +1,7 @@
 //! Drives that fill up.
 
-use thalweg_broker::replication::ReplicaHost as _;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::ReplicaHost as _;
 
 use crate::machine::{RESERVE_BYTES, Room};
 use crate::model::Verdict;

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::Rc;
 
-use thalweg_broker::controller::GROUP;
-use thalweg_broker::replication::ReplicaHost as _;
-use thalweg_broker::replication::slow_drives::{self, DriveHost, DriveReport, DriveWatch, PeerDrives};
+use thalweg_cluster::controller::GROUP;
 use thalweg_model::CoreId;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Term};
+use thalweg_replica::replication::ReplicaHost as _;
+use thalweg_replica::replication::slow_drives::{self, DriveHost, DriveReport, DriveWatch, PeerDrives};
 use thalweg_storage::io::Backlog;
 use thalweg_storage::io::sim::{Access, Brake, SimRandom, Slowness};
 

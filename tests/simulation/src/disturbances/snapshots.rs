@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use futures::executor::block_on;
-use thalweg_broker::controller::GROUP;
+use thalweg_cluster::controller::GROUP;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::corruption::files;

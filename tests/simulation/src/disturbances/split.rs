@@ -1,10 +1,10 @@
 //! Two lines of the metadata that give out the same numbers. Random faults seldom reach that state, so some runs start
 //! from it. The lost hosts then return among the usual faults.
 
-use thalweg_broker::controller::GROUP;
-use thalweg_broker::replication::ReplicaHost as _;
+use thalweg_cluster::controller::GROUP;
 use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::NodeId;
+use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_storage::io::sim::SimRandom;
 
 use crate::draw::choices::Choose as _;

@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use thalweg_broker::replication::ReplicaHost as _;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::share::{self, Ask, StateKey};
 use thalweg_coordinator::transaction::{self, Response, State, TopicPartition, TransactionVersion};
@@ -12,6 +11,7 @@ use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_protocol::messages::OffsetCommitRequest;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::{ErrorCode, StrBytes};
+use thalweg_replica::replication::ReplicaHost as _;
 use uuid::Uuid;
 
 use super::Feature;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use thalweg_broker::controller::GROUP;
-use thalweg_broker::replication::repair;
+use thalweg_cluster::controller::GROUP;
 use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::repair;
 use uuid::Uuid;
 
 use super::Draw;

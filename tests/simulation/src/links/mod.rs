@@ -11,12 +11,13 @@ mod wire;
 
 use std::collections::BTreeSet;
 
-use thalweg_broker::controller::GROUP;
+use thalweg_cluster::controller::GROUP;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_link::{Site as _, operate};
 use thalweg_model::metadata::{Command, Link, Topic};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::link::{Follows, LinkSpec, LinkState, SET_ASIDE_SUFFIX, Stage};
+use thalweg_service::cluster::Cluster as _;
 use uuid::Uuid;
 
 pub(super) use self::plot::{Plot, Twist, run};

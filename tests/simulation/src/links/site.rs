@@ -6,13 +6,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use thalweg_broker::partition::{Produced, Sent};
-use thalweg_broker::replication::cut::{CutHost, survey};
-use thalweg_broker::replication::{ReplicaHost as _, mirror};
-use thalweg_broker::shards::Hosted;
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC, Response};
 use thalweg_coordinator::transaction::TransactionShard;
-use thalweg_link::{Done, Error, Members, Order, Placing, Result, Site, TopicOffsets};
+use thalweg_link::{Error, Result, Site};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Link};
 use thalweg_protocol::link::{Cut, CutStep, GroupOffsets, Progress, Survey};
@@ -20,6 +16,12 @@ use thalweg_protocol::messages::OffsetCommitRequest;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::{LeaderEpoch, NodeId, StrBytes};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::orders::mirror::{Done, Order};
+use thalweg_replica::partition::{Produced, Sent};
+use thalweg_replica::replication::cut::{CutHost, survey};
+use thalweg_replica::replication::{ReplicaHost as _, mirror};
+use thalweg_replica::shards::Hosted;
+use thalweg_service::cluster::{Cluster, Members, Placing, TopicOffsets};
 use uuid::Uuid;
 
 use super::LinkFault;
@@ -89,9 +91,7 @@ impl SimSite {
     }
 }
 
-impl Site for SimSite {
-    type Source = SimSource;
-
+impl Cluster for SimSite {
     fn node(&self) -> i32 {
         self.core().birth.node.0
     }
@@ -124,20 +124,8 @@ impl Site for SimSite {
         self.core().sleep(time).await;
     }
 
-    async fn pause(&self, time: Duration) {
-        let version = self.image().version;
-        let until = self.now() + time;
-        while self.now() < until && self.image().version == version {
-            self.sleep(Duration::from_millis(1)).await;
-        }
-    }
-
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
         self.core().spawn_task(task);
-    }
-
-    fn source(&self, _: &Link) -> SimSource {
-        SimSource(self.clone())
     }
 
     async fn members(&self) -> Members {
@@ -156,22 +144,6 @@ impl Site for SimSite {
         Ok(wanted.iter().map(|it| Ok((0..it.partitions).map(|_| replicas(it.replication_factor)).collect())).collect())
     }
 
-    async fn order(&self, group: GroupId, epoch: LeaderEpoch, order: Order) -> Result<Done> {
-        let owner = self.owner(group);
-        let (sender, done) = oneshot::channel();
-        self.spawn(async move {
-            drop(sender.send(mirror::execute(&owner, group, epoch, order).await));
-            owner.touch(group);
-        });
-        done.await.map_err(|_| Error::Moved)?
-    }
-
-    async fn progress_of(&self, node: i32, link: &str) -> Result<Progress> {
-        let (key, link) = ((self.site, NodeId(node)), link.to_owned());
-        let progress = move |wire: &Wire| Some(wire.nodes.borrow().get(&key)?.upgrade()?.progress(&link));
-        self.with_wire(progress).await?.ok_or_else(unanswered)
-    }
-
     async fn survey_of(&self, node: i32, step: CutStep) -> Result<Survey> {
         let work = move |_, cores: Vec<SimCore>| async move {
             let mut all = Survey::default();
@@ -186,28 +158,6 @@ impl Site for SimSite {
 
     async fn is_empty(&self, _: &str) -> Result<bool> {
         unreachable!("no site has schemas");
-    }
-
-    async fn append(&self, topic: &str, batch: Bytes) -> Result<()> {
-        if self.wire.fault == LinkFault::NothingSetAside {
-            return Ok(());
-        }
-        let group = self.image().topic(topic).ok_or(Error::Moved)?.partitions[0].group;
-        let work = move |core: SimCore, _| async move {
-            let produced =
-                core.replicas.with(group, |it| it.produce(&core, Sent::new(&batch), core.now_dated(core.timestamp())));
-            let Some(Produced::Pending(_, committed)) = produced else { return Err(unanswered()) };
-            committed.await.ok().and_then(Result::ok).ok_or_else(unanswered)
-        };
-        self.call(self.site, move |run| run.leader(group), work).await
-    }
-
-    async fn offsets(&self, group: &str) -> Result<TopicOffsets> {
-        let group = group.to_owned();
-        let work = move |core: SimCore, _| async move {
-            Ok(offsets_on(&core, |id| id == group).ok_or_else(unanswered)?.remove(&group).unwrap_or_default())
-        };
-        self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
     }
 
     async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
@@ -236,6 +186,60 @@ impl Site for SimSite {
             };
             let is_done = response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0);
             is_done.then_some(true).ok_or_else(unanswered)
+        };
+        self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
+    }
+}
+
+impl Site for SimSite {
+    type Source = SimSource;
+
+    async fn pause(&self, time: Duration) {
+        let version = self.image().version;
+        let until = self.now() + time;
+        while self.now() < until && self.image().version == version {
+            self.sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    fn source(&self, _: &Link) -> SimSource {
+        SimSource(self.clone())
+    }
+
+    async fn order(&self, group: GroupId, epoch: LeaderEpoch, order: Order) -> Result<Done> {
+        let owner = self.owner(group);
+        let (sender, done) = oneshot::channel();
+        self.spawn(async move {
+            drop(sender.send(mirror::execute(&owner, group, epoch, order).await));
+            owner.touch(group);
+        });
+        Ok(done.await.map_err(|_| Error::Moved)??)
+    }
+
+    async fn progress_of(&self, node: i32, link: &str) -> Result<Progress> {
+        let (key, link) = ((self.site, NodeId(node)), link.to_owned());
+        let progress = move |wire: &Wire| Some(wire.nodes.borrow().get(&key)?.upgrade()?.progress(&link));
+        self.with_wire(progress).await?.ok_or_else(unanswered)
+    }
+
+    async fn append(&self, topic: &str, batch: Bytes) -> Result<()> {
+        if self.wire.fault == LinkFault::NothingSetAside {
+            return Ok(());
+        }
+        let group = self.image().topic(topic).ok_or(Error::Moved)?.partitions[0].group;
+        let work = move |core: SimCore, _| async move {
+            let produced =
+                core.replicas.with(group, |it| it.produce(&core, Sent::new(&batch), core.now_dated(core.timestamp())));
+            let Some(Produced::Pending(_, committed)) = produced else { return Err(unanswered()) };
+            committed.await.ok().and_then(Result::ok).ok_or_else(unanswered)
+        };
+        self.call(self.site, move |run| run.leader(group), work).await
+    }
+
+    async fn offsets(&self, group: &str) -> Result<TopicOffsets> {
+        let group = group.to_owned();
+        let work = move |core: SimCore, _| async move {
+            Ok(offsets_on(&core, |id| id == group).ok_or_else(unanswered)?.remove(&group).unwrap_or_default())
         };
         self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
     }

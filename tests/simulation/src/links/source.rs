@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use thalweg_broker::replication::ReplicaHost as _;
 use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
-use thalweg_link::{Fetched, Lane, Result, Selection, Setting, Settings, Site as _, Source, Wanted, cut, operate};
+use thalweg_link::{Fetched, Lane, Result, Setting, Settings, Site as _, Source, Wanted, cut, operate};
 use thalweg_model::metadata::ClusterImage;
+use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Cut, GroupOffsets};
 use thalweg_protocol::records::without_fillers;
 use thalweg_protocol::{ErrorCode, KafkaOffset};
+use thalweg_replica::replication::ReplicaHost as _;
+use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::log::read;
 
 use super::LinkFault;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_broker::controller::log::commands;
+use thalweg_cluster::controller::log::commands;
 use thalweg_model::metadata::{ClusterImage, Generation};
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry};

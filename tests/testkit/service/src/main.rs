@@ -4,5 +4,5 @@ mod commands;
 mod service;
 
 fn main() -> std::process::ExitCode {
-    thalweg_broker::process::main(&[service::start])
+    thalweg_broker::process::main(&[thalweg_broker::SERVICES, &[service::start]].concat())
 }

@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, REMOVAL_RETRY_INTERVAL};
+use thalweg_replica::replication::forgetting::has_forgotten;
+use thalweg_replica::replication::lifecycle;
 use thalweg_storage::StorageError;
 
 use super::{Lineage, MetadataHost, keep_here};
 use crate::controller::{Controller, GROUP};
-use crate::replication::forgetting::has_forgotten;
-use crate::replication::lifecycle;
 
 /// The copy may have forgotten other voters. They get this long to connect before it continues alone.
 const PEERS_TIME: Duration = Duration::from_secs(3);

@@ -33,7 +33,7 @@ pub enum Subject {
     Cluster,
     /// Passes within the highest known generation.
     Metadata,
-    /// Passes within one generation, between nodes that have [screened](crate::replication::screening) their replicas.
+    /// Passes within one generation, between nodes that have [screened](thalweg_replica::replication::screening) their replicas.
     Partitions,
 }
 
@@ -60,13 +60,14 @@ pub struct Generations {
 }
 
 impl Generations {
+    #[inline]
     pub fn of(lineage: Lineage) -> Self {
         let generations = Self::default();
         generations.adopt(lineage);
         generations
     }
 
-    pub(crate) fn adopt(&self, lineage: Lineage) {
+    pub fn adopt(&self, lineage: Lineage) {
         self.joined_at.store(lineage.joined_at, Ordering::Relaxed);
         self.heard.fetch_max(lineage.generation.max(lineage.outlived_by).pack(), Ordering::Relaxed);
         self.own.store(lineage.generation.pack(), Ordering::Release);
@@ -77,29 +78,34 @@ impl Generations {
         Lineage { generation: self.own(), outlived_by: Generation::default(), joined_at: self.joined_at() }
     }
 
+    #[inline]
     pub fn own(&self) -> Generation {
         Generation::unpack(self.own.load(Ordering::Acquire))
     }
 
-    pub(crate) fn heard(&self) -> Generation {
+    #[inline]
+    pub fn heard(&self) -> Generation {
         Generation::unpack(self.heard.load(Ordering::Relaxed))
     }
 
     /// Records a peer's generation. Returns whether it exceeds all known ones.
-    pub(crate) fn hear(&self, generation: Generation) -> bool {
+    pub fn hear(&self, generation: Generation) -> bool {
         self.heard.fetch_max(generation.pack(), Ordering::Relaxed) < generation.pack()
     }
 
     /// Whether the metadata was recovered without this node.
+    #[inline]
     pub fn is_outlived(&self) -> bool {
         self.heard() > self.own()
     }
 
+    #[inline]
     pub fn may_send(&self, subject: Subject) -> bool {
         self.accepts(subject, self.own())
     }
 
     /// Whether a message from a node of the generation `sender` counts here.
+    #[inline]
     pub fn accepts(&self, subject: Subject, sender: Generation) -> bool {
         match subject {
             Subject::Cluster => true,

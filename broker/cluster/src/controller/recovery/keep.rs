@@ -9,14 +9,15 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::MetadataReport;
 use thalweg_raft::{node_id, raft_id};
 use thalweg_raft_types::{EntryKind, RaftIndex, Term};
+use thalweg_replica::replication::forgetting::has_forgotten;
+use thalweg_replica::replication::recovery::forced;
 use thalweg_storage::log::read_entries;
 
 use super::generations::PROMISE_TIME;
 use super::survey::{self, Answers, CHANGES_MAX, Change, MetadataHere};
 use super::{Lineage, MetadataHost};
-use crate::controller::{Controller, GROUP, changes_in, snapshot};
-use crate::replication::forgetting::has_forgotten;
-use crate::replication::recovery::forced;
+use crate::controller::told::changes_in;
+use crate::controller::{Controller, GROUP, snapshot};
 
 /// The limit on the log entries scanned for recent changes.
 const ENTRIES_READ_MAX: u64 = 1000;

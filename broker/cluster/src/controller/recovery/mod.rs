@@ -17,12 +17,12 @@ mod survey;
 
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::NodeId;
+use thalweg_replica::replication::ReplicaHost;
 
 pub use self::generations::{Generations, Lineage, Subject};
 pub use self::keep::{describe, is_recovering, keep_here, may_propose, promise, report};
 pub use self::survey::MetadataHere;
 use super::Controller;
-use crate::replication::ReplicaHost;
 
 /// A handle to the core with the controller.
 pub trait MetadataHost: ReplicaHost {

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use thalweg_protocol::NodeId;
 use thalweg_raft::{Member, MemberChange, MembershipChange, raft_id};
+use thalweg_replica::replication::ready::propose_members;
 
 use super::{MetadataHost, is_recovering};
 use crate::controller::GROUP;
-use crate::replication::ready::propose_members;
 
 /// A node must be missing at two checks, which an ordinary join does not span.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -4,11 +4,11 @@
 //! keep their image until the recovered one is loaded.
 
 use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, REMOVAL_RETRY_INTERVAL};
+use thalweg_replica::replication::lifecycle;
 use thalweg_storage::StorageError;
 
 use super::{Lineage, MetadataHost};
 use crate::controller::{Controller, GROUP};
-use crate::replication::lifecycle;
 
 pub(super) async fn rejoin(host: &impl MetadataHost, controller: &Controller) {
     let generations = host.generations();

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
 use thalweg_model::metadata::{ClusterImage, Generation};
+use thalweg_replica::replication::ReplicaHost;
 
 use crate::controller::Controller;
-use crate::replication::ReplicaHost;
 
 impl Controller {
     /// Discards the applied state. No work on a snapshot is in flight when this returns.

@@ -4,14 +4,14 @@ use thalweg_model::limits::PEER_SNAPSHOT_OFFER_MAX_BYTES;
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft::{GroupSnapshot, PeerMessage, RaftError, node_id};
 use thalweg_raft_types::RaftIndex;
+use thalweg_replica::errors::fatal;
+use thalweg_replica::replication::{forgetting, snapshots};
 use thalweg_storage::StorageError;
 
 use super::format::SnapshotError;
 use super::{Snapshot, SnapshotHost, capture, files_beside, reaches};
 use crate::controller::recovery::is_recovering;
 use crate::controller::{Controller, GROUP};
-use crate::errors::fatal;
-use crate::replication::{forgetting, snapshots};
 
 /// The cause of a failed transfer. The leader repeats it.
 #[derive(Debug, thiserror::Error)]

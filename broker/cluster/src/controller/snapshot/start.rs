@@ -4,13 +4,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use thalweg_protocol::KafkaOffset;
+use thalweg_replica::partition::replay::ReplayError;
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogConfig, LogRef};
 
 use super::{Snapshot, SnapshotFiles, SnapshotHost, files_beside, reaches};
 use crate::controller::GROUP;
 use crate::controller::recovery::MetadataHost;
-use crate::partition::replay::ReplayError;
 
 /// The reason why a node has no metadata. It must not start.
 #[derive(Debug, thiserror::Error)]

@@ -1,4 +1,4 @@
-//! SASL mechanisms and their settings. The exchange with a client is in `broker/src/security/sasl/`.
+//! SASL mechanisms and their settings. The exchange with a client is in `broker/server/src/security/sasl/`.
 
 mod gssapi;
 mod jaas;

@@ -14,7 +14,7 @@ use thalweg_protocol::remote::{Job, Source, StoreRequest};
 
 use super::{Audited, Codes, Entry, audit_partitions};
 use crate::audit::clip;
-use crate::dispatch::Context;
+use crate::request::Context;
 
 /// The event of a request to Thalweg's admin API; `None` if it only reads.
 pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entry> {

@@ -10,8 +10,8 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
 
 use super::{Audited, Entry};
-use crate::dispatch::Context;
 use crate::handlers::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::request::Context;
 
 /// Kafka's placeholders for a secret and for the default entity.
 const HIDDEN: &str = "[hidden]";

@@ -9,9 +9,8 @@ use thalweg_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::{Audited, Codes, Entry, audit_partitions, topic_name};
-use crate::audit::commits;
-use crate::dispatch::Context;
+use super::{Audited, Codes, Entry, audit_partitions, commits, topic_name};
+use crate::request::Context;
 
 /// The default reason of Kafka's `Admin.removeMembersFromConsumerGroup`.
 const REMOVED_BY_ADMIN: &str = "member was removed by an admin";

@@ -3,6 +3,7 @@
 //! Error messages are never recorded, because they can quote a secret from the request.
 
 mod cluster;
+mod commits;
 mod configs;
 mod groups;
 mod security;
@@ -18,9 +19,8 @@ use uuid::Uuid;
 
 pub(crate) use self::cluster::admin_entry;
 pub(crate) use self::configs::quota_entry;
-pub(super) use self::security::{operation_name, resource_type_name};
-use super::Entry;
-use crate::dispatch::Context;
+use crate::audit::Entry;
+use crate::request::Context;
 
 /// Keeps a line's list of partitions below the limit on text.
 const PARTITIONS_PER_EVENT_MAX: usize = 32;
@@ -115,7 +115,7 @@ mod tests {
     ];
 
     fn is_listed(key: ApiKey, heading: &str) -> bool {
-        let mut sections = include_str!("../../../../docs/security/audit.md").split("\n## ");
+        let mut sections = include_str!("../../../../../docs/security/audit.md").split("\n## ");
         let section = sections.find(|section| section.starts_with(heading)).unwrap_or_default();
         section.split(|letter: char| !letter.is_alphabetic()).any(|word| word == format!("{key:?}"))
     }

@@ -6,42 +6,8 @@ use thalweg_protocol::messages::{
 };
 
 use super::{Audited, Codes, Entry};
-use crate::dispatch::Context;
-
-// Kafka's names, in the order of their wire codes from 1 on.
-const RESOURCE_TYPES: &[&str] = &["any", "topic", "group", "cluster", "transactional_id", "token", "user"];
-const PATTERNS: &[&str] = &["ANY", "MATCH", "LITERAL", "PREFIXED"];
-const PERMISSIONS: &[&str] = &["ANY", "DENY", "ALLOW"];
-const MECHANISMS: &[&str] = &["SCRAM-SHA-256", "SCRAM-SHA-512"];
-const OPERATIONS: &[&str] = &[
-    "ANY",
-    "ALL",
-    "READ",
-    "WRITE",
-    "CREATE",
-    "DELETE",
-    "ALTER",
-    "DESCRIBE",
-    "CLUSTER_ACTION",
-    "DESCRIBE_CONFIGS",
-    "ALTER_CONFIGS",
-    "IDEMPOTENT_WRITE",
-    "CREATE_TOKENS",
-    "DESCRIBE_TOKENS",
-    "TWO_PHASE_COMMIT",
-];
-
-fn name(names: &[&'static str], code: i8) -> &'static str {
-    usize::try_from(i16::from(code) - 1).ok().and_then(|index| names.get(index)).copied().unwrap_or("unknown")
-}
-
-pub(in crate::audit) fn resource_type_name(code: i8) -> &'static str {
-    name(RESOURCE_TYPES, code)
-}
-
-pub(in crate::audit) fn operation_name(code: i8) -> &'static str {
-    name(OPERATIONS, code)
-}
+use crate::audit::names::{MECHANISMS, PATTERNS, PERMISSIONS, name, operation_name, resource_type_name};
+use crate::request::Context;
 
 fn with_rule(entry: Entry, principal: &str, host: &str, [pattern, operation, permission]: [i8; 3]) -> Entry {
     entry

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::configs::shown;
 use super::{Audited, Codes, Entry, audit_partitions, topic_name};
-use crate::dispatch::Context;
+use crate::request::Context;
 
 impl Audited for CreateTopicsRequest {
     fn is_audited(&self) -> bool {

@@ -12,15 +12,15 @@
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{self, LocalBoxFuture};
-use thalweg_model::metadata::features::Feature;
-use thalweg_model::metadata::{ClusterImage, features};
+use thalweg_model::metadata::ClusterImage;
+use thalweg_model::metadata::features::{self, Feature};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 use thalweg_protocol::{StrBytes, VersionRange, admin, announced_versions};
 
-use crate::dispatch::{APIS, Answer, Api, Context, decode, encode};
-use crate::net::Software;
+use crate::clients::Software;
+use crate::request::{Answer, Context, decode, encode};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
@@ -30,7 +30,11 @@ const SOFTWARE_NAME_LENGTH_MAX: usize = 255;
 /// The node id in a request that expects no particular node.
 const NO_NODE: i32 = -1;
 
-pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
+pub(crate) fn start(
+    context: Context,
+    mut body: Bytes,
+    served: impl Iterator<Item = (ApiKey, VersionRange)>,
+) -> LocalBoxFuture<'static, Answer> {
     let answer = match decode::<ApiVersionsRequest>(&context, &mut body) {
         Err(close) => close,
         Ok(request) => {
@@ -47,7 +51,7 @@ pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static
             {
                 session.borrow_mut().knows_versions();
             }
-            let response = if code.is_error() { refusal(code) } else { response(&context) };
+            let response = if code.is_error() { refusal(code) } else { response(&context, served) };
             context.respond(&response)
         }
     };
@@ -56,7 +60,7 @@ pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static
 
 /// The response to an unsupported version.
 pub(crate) async fn unsupported(context: Context) -> Answer {
-    let ours = APIS.iter().filter(|api| api.key == ApiKey::ApiVersions).map(described).collect();
+    let ours = vec![described(ApiKey::ApiVersions, VERSIONS)];
     encode(context.correlation_id, 0, &refusal(ErrorCode::UnsupportedVersion).with_api_keys(ours))
 }
 
@@ -75,15 +79,15 @@ fn check(context: &Context, request: &ApiVersionsRequest) -> Result<(), ErrorCod
     if request.cluster_id.as_ref().is_none_or(is_here) { Ok(()) } else { Err(ErrorCode::RebootstrapRequired) }
 }
 
-fn described(api: &Api) -> ApiVersion {
-    let versions = announced_versions(api.key, api.versions);
-    ApiVersion::default().with_api_key(api.key as i16).with_min_version(versions.min).with_max_version(versions.max)
+fn described(key: ApiKey, versions: VersionRange) -> ApiVersion {
+    let versions = announced_versions(key, versions);
+    ApiVersion::default().with_api_key(key as i16).with_min_version(versions.min).with_max_version(versions.max)
 }
 
-fn response(context: &Context) -> ApiVersionsResponse {
+fn response(context: &Context, served: impl Iterator<Item = (ApiKey, VersionRange)>) -> ApiVersionsResponse {
     let image = context.core.image();
-    let is_offered = |api: &&Api| !image.client_metrics.is_empty() || !is_telemetry(api.key);
-    let keys = APIS.iter().filter(is_offered).map(described);
+    let offered = served.filter(|(key, _)| !image.client_metrics.is_empty() || !is_telemetry(*key));
+    let keys = offered.map(|(key, versions)| described(key, versions));
     let ours = ApiVersion::default()
         .with_api_key(admin::API_KEY)
         .with_min_version(admin::VERSION)

@@ -13,8 +13,8 @@ use thalweg_protocol::messages::describe_client_quotas_response::{EntityData, En
 use thalweg_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

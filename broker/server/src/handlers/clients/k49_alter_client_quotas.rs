@@ -18,11 +18,11 @@ use thalweg_protocol::messages::{
 };
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::audit::requests::quota_entry;
-use crate::dispatch::Context;
+use crate::handlers::audited::quota_entry;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

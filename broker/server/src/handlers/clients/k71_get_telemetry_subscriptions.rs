@@ -8,7 +8,7 @@ use thalweg_protocol::messages::{GetTelemetrySubscriptionsRequest, GetTelemetryS
 use thalweg_protocol::records::Compression;
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::dispatch::Context;
+use crate::request::Context;
 use crate::telemetry::About;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };

@@ -8,7 +8,7 @@ use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 
 use super::k71_get_telemetry_subscriptions::about;
-use crate::dispatch::Context;
+use crate::request::Context;
 use crate::telemetry::Push;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };

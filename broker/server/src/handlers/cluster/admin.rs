@@ -5,6 +5,10 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::ready;
+use thalweg_cluster::balance::report::ask_balancer;
+use thalweg_cluster::controller::{ControllerError, propose};
+use thalweg_cluster::leadership::last_resort;
+use thalweg_cluster::membership::lost_majority;
 use thalweg_model::limits::ELECTIONS_TIME_MAX;
 use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command};
 use thalweg_model::security::acl::Operation;
@@ -12,17 +16,16 @@ use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEncryption, NodeState};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_reactor::join_all;
+use thalweg_replica::replication::recovery::{Refusal, recover};
 
-use super::diagnostics;
+use super::{diagnostics, links, store};
 use crate::audit;
-use crate::controller::ControllerError;
 use crate::cores::Shared;
-use crate::dispatch::{Answer, Context};
+use crate::handlers::audited;
 use crate::handlers::changes::await_level;
 use crate::metrics::{Query, scrape};
 use crate::refused::Refused;
-use crate::replication::recovery::{Refusal, recover};
-use crate::services::{links, remote};
+use crate::request::{Answer, Context};
 
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {
@@ -53,7 +56,7 @@ fn encode(correlation_id: i32, reply: &AdminReply) -> Option<Bytes> {
 
 /// Handles a request, and records it if it is a change.
 async fn audited(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
-    let Some(entry) = audit::requests::admin_entry(&request, context.core.shared.config.node_id.0) else {
+    let Some(entry) = audited::admin_entry(&request, context.core.shared.config.node_id.0) else {
         return handle(context, request).await;
     };
     let change = |context| async move {
@@ -83,7 +86,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         | AdminRequest::KeepMetadata { .. } => Operation::Alter,
         AdminRequest::Diagnostics(ref request) => diagnostics::operation(request),
         AdminRequest::Link(ref request) => links::operation(request),
-        AdminRequest::Store(ref request) => remote::operation(request),
+        AdminRequest::Store(ref request) => store::operation(request),
     })?;
     match request {
         AdminRequest::Nodes => {
@@ -110,7 +113,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         }
         AdminRequest::SetNodeState { node, state } => {
             await_level(core, ClusterLevel::SNAPSHOTS).await?;
-            core.change(Command::SetNodeState { node_id: node, state }).await?;
+            propose::change(core, Command::SetNodeState { node_id: node, state }).await?;
             tracing::info!(node, state = state.name(), "node state changed");
             Ok(AdminReply::Done)
         }
@@ -132,9 +135,9 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Audit(query) => audit::read(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Link(request) => links::answer(context, *request).await.map(|it| AdminReply::Link(Box::new(it))),
         AdminRequest::Store(request) => {
-            remote::answer(context, *request).await.map(|it| AdminReply::Store(Box::new(it)))
+            store::answer(context, *request).await.map(|it| AdminReply::Store(Box::new(it)))
         }
-        AdminRequest::Leftovers => Ok(AdminReply::Leftovers(core.leftovers().await)),
+        AdminRequest::Leftovers => Ok(AdminReply::Leftovers(last_resort::leftovers(core).await)),
         AdminRequest::Diagnostics(request) => diagnostics::handle(context, request).await.map(AdminReply::Diagnostics),
         AdminRequest::Keep { topic, partition, node } => {
             await_level(core, ClusterLevel::FULL_NODES).await?;
@@ -152,23 +155,23 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         }
         AdminRequest::Metadata => {
             let stopping = || Refused::new(ErrorCode::BrokerNotAvailable, "this node is shutting down");
-            core.report_metadata().await.map(AdminReply::Metadata).ok_or_else(stopping)
+            lost_majority::report_metadata(core).await.map(AdminReply::Metadata).ok_or_else(stopping)
         }
         AdminRequest::KeepMetadata { node } => {
             let refused = |why: String| Refused::new(ErrorCode::InvalidRequest, why);
-            core.keep_metadata(node).await.map_err(refused)?;
+            lost_majority::keep_metadata(core, node).await.map_err(refused)?;
             Ok(AdminReply::Done)
         }
         AdminRequest::Balance | AdminRequest::Plan { .. } | AdminRequest::Rebalance => {
             if let AdminRequest::Plan { without: Some(node) } = request {
                 // A dry run on a copy of the image shows whether the controller would reject the decommissioning.
                 let command = Command::SetNodeState { node_id: node, state: NodeState::Decommissioning };
-                core.check_current(|image| image.clone().apply(command.clone()))
+                propose::check_current(core, |image| image.clone().apply(command.clone()))
                     .await
                     .map_err(ControllerError::from)?;
             }
             let nobody = || Refused::new(ErrorCode::NotController, "the controller has no leader; try again");
-            core.ask_balancer(request).await.ok_or_else(nobody)
+            ask_balancer(core, request).await.ok_or_else(nobody)
         }
     }
 }
@@ -189,7 +192,7 @@ async fn release(context: &Context, topic: &str, partitions: &[i32]) -> Result<A
     let released = (0..).take(topic.partitions.len()).filter(|index| named.contains(index));
     let commands: Vec<_> = released.map(|partition| Command::ReleasePartition { id: topic.id, partition }).collect();
     if !commands.is_empty() {
-        for outcome in context.core.change_all(commands).await? {
+        for outcome in propose::change_all(&context.core, commands).await? {
             outcome.map_err(ControllerError::from)?;
         }
     }

@@ -1,6 +1,5 @@
 //! The admin API's requests for log levels, connections and debug bundles. See `thalweg_protocol::diagnostics`.
 
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::config::loggers::{LevelChanges, parse_level, parse_logger};
@@ -11,10 +10,10 @@ use thalweg_reactor::join_all;
 
 use crate::cores::Core;
 use crate::debug;
-use crate::dispatch::Context;
 use crate::handlers::configs::change_log_levels;
 use crate::logging::levels;
 use crate::refused::Refused;
+use crate::request::Context;
 
 /// The operation on the cluster that a request needs.
 pub(super) fn operation(request: &DiagnosticsRequest) -> Operation {
@@ -54,7 +53,7 @@ pub(super) async fn handle(context: &Context, request: DiagnosticsRequest) -> Re
 }
 
 async fn connections(context: &Context) -> DiagnosticsReply {
-    let describe = |core: Rc<Core>| async move { core.clients.connections.describe(&core.shared.config) };
+    let describe = |core: Core| async move { core.clients.connections.describe(&core.shared.config) };
     let of_cores = join_all(context.core.cores().map(|owner| context.core.on(owner, describe))).await;
     let (listed, omitted): (Vec<_>, Vec<_>) = of_cores.into_iter().flatten().unzip();
     DiagnosticsReply::Connections { listed: listed.concat(), omitted: omitted.into_iter().sum() }

@@ -19,7 +19,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_bounded;
 
 use super::k35_describe_log_dirs::absolute;
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 

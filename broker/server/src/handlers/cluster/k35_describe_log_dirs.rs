@@ -21,9 +21,9 @@ use thalweg_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::{join_all, unblock};
 
-use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::replicas::{FutureSize, LogSize};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 5 };
 

@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use thalweg_cluster::leadership::elections::{Election, ask_to_elect};
 use thalweg_model::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::Operation;
@@ -22,13 +23,12 @@ use thalweg_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, Topi
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
+use thalweg_replica::replication::recovery::{Refusal, recover};
 
-use crate::cluster::Election;
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::refused::Refused;
-use crate::replication::recovery::{Refusal, recover};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -205,15 +205,12 @@ fn preferred(core: &Core, image: &ClusterImage, topic: &Topic, info: &PartitionI
 }
 
 /// Sends the transfer requests to all current leaders concurrently.
-async fn move_all(
-    core: &std::rc::Rc<Core>,
-    moves: BTreeMap<NodeId, Vec<(usize, Election)>>,
-) -> Vec<(usize, ErrorCode)> {
+async fn move_all(core: &Core, moves: BTreeMap<NodeId, Vec<(usize, Election)>>) -> Vec<(usize, ErrorCode)> {
     let asked = moves.into_iter().map(|(node, moves)| async move {
         let mut codes = Vec::with_capacity(moves.len());
         for part in moves.chunks(ELECTIONS_PER_QUESTION_MAX) {
             let elections = part.iter().map(|(_, election)| *election).collect();
-            let answered = core.ask_to_elect(node, elections).await;
+            let answered = ask_to_elect(core, node, elections).await;
             codes.extend(part.iter().map(|(slot, _)| *slot).zip(answered));
         }
         codes

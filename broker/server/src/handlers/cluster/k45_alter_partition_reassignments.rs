@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -21,9 +22,8 @@ use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartit
 use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
 
 use crate::cluster::creation;
-use crate::controller::ControllerError;
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
@@ -67,7 +67,7 @@ pub(crate) async fn handle(
 /// Submits the valid commands to the controller. The results are in the order of `commands`.
 async fn carry_out(context: &Context, commands: Vec<Result<Command, Refused>>) -> Vec<Result<(), Refused>> {
     let passed: Vec<Command> = commands.iter().filter_map(|command| command.as_ref().ok().cloned()).collect();
-    let outcomes = if passed.is_empty() { Ok(Vec::new()) } else { context.core.change_all(passed).await };
+    let outcomes = if passed.is_empty() { Ok(Vec::new()) } else { propose::change_all(&context.core, passed).await };
     let mut outcomes = outcomes.map(Vec::into_iter);
     let results = commands.into_iter().map(|command| {
         command?;

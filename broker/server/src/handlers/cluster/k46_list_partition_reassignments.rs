@@ -12,8 +12,8 @@ use thalweg_protocol::messages::list_partition_reassignments_response::{
 };
 use thalweg_protocol::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
-use crate::dispatch::Context;
 use crate::handlers::topics;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

@@ -7,6 +7,8 @@
 //! - v1 last fetch and last caught-up times (KIP-836); the last fetch time is when the node was last known to be up
 //! - v2 directory ids, the voters' listeners, error messages (KIP-853)
 
+use thalweg_cluster::controller::{LOG_TOPIC, QuorumMember, QuorumState};
+use thalweg_cluster::membership::voters::ask_quorum;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -14,8 +16,7 @@ use thalweg_protocol::messages::describe_quorum_response::{Listener, Node, Parti
 use thalweg_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::controller::{LOG_TOPIC, QuorumMember, QuorumState};
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -30,7 +31,7 @@ pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> 
     if !is_the_one {
         return unknown(&request);
     }
-    match context.core.ask_quorum().await {
+    match ask_quorum(&context.core).await {
         Some(quorum) => describe(&context, &quorum),
         None => answer(vec![partition_error(0, ErrorCode::NotLeaderOrFollower)]),
     }

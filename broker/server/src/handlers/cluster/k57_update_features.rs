@@ -9,8 +9,9 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_model::metadata::features::{Feature, KRAFT_VERSION, METADATA_VERSION};
-use thalweg_model::metadata::{ClusterImage, Command, features};
+use thalweg_cluster::controller::propose;
+use thalweg_model::metadata::features::{self, Feature, KRAFT_VERSION, METADATA_VERSION};
+use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -18,8 +19,8 @@ use thalweg_protocol::messages::update_features_response::UpdatableFeatureResult
 use thalweg_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -54,7 +55,7 @@ async fn update(context: &Context, request: &UpdateFeaturesRequest) -> Result<()
     let node = context.core.shared.config.node_id.0;
     let levels = check_all(&context.core.image(), node, &request.feature_updates)?;
     if !request.validate_only && !levels.is_empty() {
-        context.core.change(Command::SetFeatures { levels }).await?;
+        propose::change(&context.core, Command::SetFeatures { levels }).await?;
     }
     Ok(())
 }

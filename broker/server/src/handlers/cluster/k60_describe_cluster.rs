@@ -12,9 +12,9 @@ use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker
 use thalweg_protocol::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::handlers::topics::k03_metadata::cluster_operations;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 

@@ -4,15 +4,16 @@
 //! The request is rejected for a running broker, which Kafka would fence permanently. It is also rejected until the
 //! broker's replicas have been reassigned.
 
+use thalweg_cluster::controller::propose;
+use thalweg_cluster::membership::voters::{Placing, Standing, ask_to_place};
 use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use thalweg_protocol::{NodeId, StrBytes, VersionRange};
 
-use crate::cluster::{Placing, Standing};
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
@@ -43,13 +44,13 @@ pub(super) async fn unregister(context: &Context, kind: &str, unknown: ErrorCode
         return invalid(format!("{kind} ID {id} still has {hosted} replicas: move them elsewhere first"));
     }
     let placing = Placing { node: id, directory: None, standing: Standing::Out };
-    match core.ask_to_place(placing).await {
+    match ask_to_place(core, placing).await {
         ErrorCode::None => {}
         code => {
             let message = format!("{kind} ID {id} cannot leave the controller's group ({})", code.name());
             return Err(Refused::new(code, message));
         }
     }
-    core.change(Command::UnregisterBroker { node_id: id }).await?;
+    propose::change(core, Command::UnregisterBroker { node_id: id }).await?;
     Ok(())
 }

@@ -8,13 +8,13 @@
 //! Version notes:
 //! - v1 allows a response before the change is committed (KIP-1186); Thalweg always waits for the commit
 
+use thalweg_cluster::membership::voters::{Placing, Standing, ask_to_place};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{AddRaftVoterRequest, AddRaftVoterResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::cluster::{Placing, Standing};
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
@@ -37,5 +37,5 @@ pub(super) async fn place(context: &Context, cluster: Option<&StrBytes>, placing
     if placing.node < 0 {
         return ErrorCode::InvalidRequest;
     }
-    context.core.ask_to_place(placing).await
+    ask_to_place(&context.core, placing).await
 }

@@ -4,13 +4,13 @@
 //! would leave no majority of voters up, which includes removing the last voter. A leader transfers leadership before
 //! its demotion.
 
+use thalweg_cluster::membership::voters::{Placing, Standing};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k80_add_raft_voter::place;
-use crate::cluster::{Placing, Standing};
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

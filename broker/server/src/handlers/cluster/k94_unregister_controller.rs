@@ -7,7 +7,7 @@ use thalweg_protocol::messages::{UnregisterControllerRequest, UnregisterControll
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k64_unregister_broker::unregister;
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

@@ -15,9 +15,9 @@ use thalweg_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::yield_now;
 
-use crate::dispatch::Context;
 use crate::handlers::configs;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 4 };
 

@@ -6,11 +6,10 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use super::Wish;
-use crate::audit::topic::protect_settings;
-use crate::dispatch::Context;
+use super::{Wish, protect_settings};
 use crate::handlers::configs;
 use crate::handlers::twins::Altered;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 

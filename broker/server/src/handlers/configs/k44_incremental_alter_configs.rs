@@ -11,12 +11,11 @@ use thalweg_protocol::messages::incremental_alter_configs_request::AlterConfigsR
 use thalweg_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use super::Wish;
-use crate::audit::topic::protect_settings;
-use crate::dispatch::Context;
+use super::{Wish, protect_settings};
 use crate::handlers::configs;
 use crate::handlers::twins::Altered;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

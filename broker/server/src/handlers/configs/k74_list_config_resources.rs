@@ -15,7 +15,7 @@ use thalweg_protocol::messages::{ListConfigResourcesRequest, ListConfigResources
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

@@ -10,18 +10,20 @@ pub(crate) mod k74_list_config_resources;
 use std::sync::Arc;
 use std::time::Instant;
 
-use thalweg_model::config::alter::{AlterError, Alteration, BrokerTarget, Change};
-use thalweg_model::config::describe::{Described, Wanted};
+use thalweg_cluster::controller::propose;
+use thalweg_model::config::alter::{self, AlterError, Alteration, BrokerTarget, Change};
+use thalweg_model::config::describe::{self, Described, Wanted};
 use thalweg_model::config::loggers::{LevelChanges, alter_loggers, kafka_name};
-use thalweg_model::config::{BrokerLayers, Overrides, alter, client_metrics, describe, group};
+use thalweg_model::config::{BrokerLayers, Overrides, client_metrics, group};
 use thalweg_model::metadata::{Command, Topic};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
+use crate::audit::topic::protect;
 use crate::cluster::creation;
-use crate::dispatch::Context;
 use crate::logging::levels;
 use crate::refused::Refused;
+use crate::request::Context;
 
 /// Kafka's `ConfigResource.Type`.
 pub const TOPIC: i8 = 2;
@@ -176,7 +178,7 @@ pub async fn change(context: &Context, resource: Resource, wish: Wish, validate_
     if validate_only || (change.set.is_empty() && change.unset.is_empty()) {
         return Ok(());
     }
-    context.core.change(command(&resource, config.node_id.0, change)).await?;
+    propose::change(&context.core, command(&resource, config.node_id.0, change)).await?;
     Ok(())
 }
 
@@ -218,4 +220,12 @@ fn topic_change(current: &Overrides, wish: Wish, layers: &BrokerLayers) -> Resul
         Wish::Alter(alterations) => alter::alter_topic(current, &alterations, layers),
         Wish::Replace(entries) => alter::replace_topic(current, &entries, layers),
     }
+}
+
+/// Like [`protect`], for any resource that has settings.
+fn protect_settings(resource: Resource) -> Result<Resource, Refused> {
+    if let Resource::Topic(topic) = &resource {
+        protect(topic)?;
+    }
+    Ok(resource)
 }

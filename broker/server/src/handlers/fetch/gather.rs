@@ -20,14 +20,14 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 
-use super::closest::Reader;
-use super::memory::Held;
-use super::partition_set::{Key, Outcomes, PartitionSet};
-use super::read::{Item, Look, Order, Outcome, execute};
-use super::room::{Allotment, Room};
-use super::watch::until;
-use crate::dispatch::Context;
 use crate::handlers::topics;
+use crate::reads::closest::Reader;
+use crate::reads::memory::Held;
+use crate::reads::partition_set::{Key, Outcomes, PartitionSet};
+use crate::reads::read::{Item, Look, Order, Outcome, execute};
+use crate::reads::room::{Allotment, Room};
+use crate::reads::watch::until;
+use crate::request::Context;
 use crate::timeline::Spent;
 
 /// The first step reserves the fetch budget divided by this.

@@ -4,7 +4,7 @@
 //! - The owners look only at partitions that have changed. The request waits on its connection's core, and reserves its
 //!   memory there before the owners read ([`super::gather`]).
 //! - Partitions share the client's size limit in turn. The first partition with data returns at least one batch.
-//! - Sessions (KIP-227) are in [`super::session`].
+//! - Sessions (KIP-227) are in [`crate::reads::session`].
 //!
 //! Version notes:
 //! - v7 sessions; v9 leader epochs (KIP-320); v11 rack, and reading from followers (KIP-392); v12 flexible, divergence
@@ -16,23 +16,22 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::LocalBoxFuture;
-use futures::{FutureExt as _, future};
+use futures::FutureExt as _;
+use futures::future::{self, LocalBoxFuture};
 use thalweg_coordinator::own;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::FetchRequest;
 
-use super::closest::Reader;
 use super::gather::{Gathered, Limits, gather, unwatch};
-use super::memory::Held;
-use super::partition_set::{Key, Outcomes, PARTITION_BYTES, PartitionSet, Wanted};
-use super::read::Outcome;
 use super::response;
-use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Update, Viewpoint};
-use crate::dispatch::{Answer, Context, decode};
 use crate::handlers::topics;
-use crate::net::Loan;
+use crate::reads::closest::Reader;
+use crate::reads::memory::Held;
+use crate::reads::partition_set::{Key, Outcomes, PARTITION_BYTES, PartitionSet, Wanted};
+use crate::reads::read::Outcome;
+use crate::reads::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Update, Viewpoint};
+use crate::request::{Answer, Context, Loan, decode};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 4, max: 18 };
 

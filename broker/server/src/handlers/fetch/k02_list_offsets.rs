@@ -19,12 +19,12 @@ use thalweg_protocol::messages::list_offsets_response::{ListOffsetsPartitionResp
 use thalweg_protocol::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs, VersionRange};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::errors;
+use thalweg_replica::partition::EpochCheck;
 
 use crate::cores::Core;
-use crate::dispatch::Context;
-use crate::errors;
 use crate::handlers::split::{Asked, ask_owners};
-use crate::partition::EpochCheck;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 11 };
 
@@ -116,7 +116,7 @@ fn asked_twice(request: &ListOffsetsRequest) -> HashSet<(TopicName, i32)> {
     all.filter(|one| !seen.insert(one.clone())).collect()
 }
 
-async fn find(core: Rc<Core>, group: GroupId, question: Question) -> Result<Found, ErrorCode> {
+async fn find(core: Core, group: GroupId, question: Question) -> Result<Found, ErrorCode> {
     let is_search = question.timestamp >= 0 || question.timestamp == MAX_TIMESTAMP;
     let _memory =
         if is_search { Some(core.budgets.reads.for_search(&core.partition_here(group)?).await) } else { None };

@@ -2,19 +2,17 @@
 //!
 //! Behaviour: returns the largest epoch up to the requested one, and its end offset (KIP-320).
 
-use std::rc::Rc;
-
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 use thalweg_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, VersionRange};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::partition::EpochCheck;
 
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::split::{Asked, ask_owners};
-use crate::partition::EpochCheck;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 4 };
 
@@ -46,7 +44,7 @@ pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochReques
 }
 
 async fn find(
-    core: Rc<Core>,
+    core: Core,
     group: GroupId,
     (believed, epoch): (EpochCheck, LeaderEpoch),
 ) -> Result<(LeaderEpoch, KafkaOffset), ErrorCode> {

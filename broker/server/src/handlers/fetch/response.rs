@@ -7,11 +7,11 @@ use thalweg_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOff
 use thalweg_protocol::messages::{BrokerId, ProducerId, TopicName};
 use uuid::Uuid;
 
-use super::partition_set::{Key, Outcomes, PartitionSet};
-use super::read::{Offsets, Outcome};
-use super::session::Mode;
-use crate::dispatch::{Answer, Context};
 use crate::handlers::topics;
+use crate::reads::partition_set::{Key, Outcomes, PartitionSet};
+use crate::reads::read::{Offsets, Outcome};
+use crate::reads::session::Mode;
+use crate::request::{Answer, Context};
 
 /// A response with only a top-level error.
 pub(super) fn refuse(context: &Context, error: ErrorCode) -> Answer {

@@ -14,8 +14,8 @@ use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
 
 use super::Refusals;
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
-use crate::dispatch::Context;
 use crate::handlers::groups;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 10 };
 

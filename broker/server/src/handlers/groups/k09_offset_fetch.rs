@@ -19,8 +19,8 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
 use super::topic_ids::{self, TOPIC_IDS_VERSION};
-use crate::dispatch::Context;
 use crate::handlers::groups;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 10 };
 

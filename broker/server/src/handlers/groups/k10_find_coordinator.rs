@@ -16,8 +16,8 @@ use thalweg_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinat
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::coordination::locate;
-use crate::dispatch::Context;
 use crate::handlers::{coordinators, topics};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
 

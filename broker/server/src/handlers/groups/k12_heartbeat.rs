@@ -5,8 +5,8 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
 
-use crate::dispatch::Context;
 use crate::handlers::groups;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 4 };
 

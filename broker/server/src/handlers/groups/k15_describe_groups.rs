@@ -3,8 +3,6 @@
 //! Version notes:
 //! - v3 authorized operations; v6 GROUP_ID_NOT_FOUND (KIP-1043)
 
-use std::rc::Rc;
-
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -14,8 +12,8 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::groups;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
 
@@ -44,7 +42,7 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
         }
     };
     let wanted = id.clone();
-    let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {
+    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
         let hosted = core.shard::<GroupShard>(shard).await?;
         let described = hosted.shard.borrow().describe(&wanted, version);
         Ok::<_, ErrorCode>(described)

@@ -3,8 +3,6 @@
 //! Version notes:
 //! - v4 filters by state (KIP-518), v5 by type (KIP-848)
 
-use std::rc::Rc;
-
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::VersionRange;
@@ -16,7 +14,7 @@ use thalweg_reactor::join_all;
 
 use crate::coordination::locate;
 use crate::cores::Core;
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
@@ -40,7 +38,7 @@ pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> List
     ListGroupsResponse::default().with_groups(listed)
 }
 
-async fn list(core: Rc<Core>, shards: Vec<GroupId>, request: ListGroupsRequest) -> Result<Vec<ListedGroup>, ErrorCode> {
+async fn list(core: Core, shards: Vec<GroupId>, request: ListGroupsRequest) -> Result<Vec<ListedGroup>, ErrorCode> {
     let mut listed = Vec::new();
     for shard in shards {
         let hosted = core.shard::<GroupShard>(shard).await?;

@@ -8,8 +8,8 @@ use thalweg_protocol::messages::delete_groups_response::DeletableGroupResult;
 use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
 use thalweg_reactor::join_bounded;
 
-use crate::dispatch::Context;
 use crate::handlers::{groups, share};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
 

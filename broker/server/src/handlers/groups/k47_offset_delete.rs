@@ -7,8 +7,8 @@ use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePar
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use thalweg_protocol::{PartitionIndex, VersionRange};
 
-use crate::dispatch::Context;
 use crate::handlers::groups;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

@@ -5,8 +5,6 @@
 //! Version notes:
 //! - v1 reports whether a member uses the classic or the consumer protocol (KIP-1099)
 
-use std::rc::Rc;
-
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -16,8 +14,8 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::groups;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
@@ -47,7 +45,7 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
-    let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {
+    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
         let hosted = core.shard::<GroupShard>(shard).await?;
         let described = hosted.shard.borrow().describe_consumer(&wanted);
         Ok::<_, ErrorCode>(described)

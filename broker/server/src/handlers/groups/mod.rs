@@ -25,7 +25,6 @@ pub mod topic_ids;
 
 use std::collections::{HashMap, HashSet};
 use std::pin::pin;
-use std::rc::Rc;
 
 use futures::channel::oneshot;
 use futures::future::{self, Either};
@@ -41,8 +40,8 @@ use thalweg_raft_types::GroupId;
 use super::topics;
 use crate::coordination::locate;
 use crate::cores::Core;
-use crate::dispatch::Context;
-use crate::security::acl::OPERATIONS_NOT_ASKED;
+use crate::request::Context;
+use crate::request::acl::OPERATIONS_NOT_ASKED;
 
 /// Memory of a request that waits for other members, on the connection's core and the shard's core together.
 const WAITING_MEMBER_BYTES: usize = 8 * 1024;
@@ -128,7 +127,7 @@ where
     let client_host = StrBytes::from_string(format!("/{}", context.client.address.ip()));
     let rights = context.rights();
     let owner = context.core.owner(shard);
-    let asked = context.core.on(owner, move |core: Rc<Core>| {
+    let asked = context.core.on(owner, move |core: Core| {
         core.ask_shard(shard, move |shard: &mut GroupShard, token, now| {
             handle(shard, &Caller { token, version, client_id, client_host, rights }, now)
         })

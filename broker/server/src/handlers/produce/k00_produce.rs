@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::{FutureExt as _, future};
+use thalweg_cluster::Stopping;
 use thalweg_model::CoreId;
 use thalweg_model::config::SchemaRules;
 use thalweg_model::security::acl::Operation;
@@ -34,15 +35,14 @@ use thalweg_protocol::messages::{BrokerId, ProduceResponse};
 use thalweg_protocol::records::{BatchHeader, ProduceRejection, check_produce_version, stamp};
 use thalweg_protocol::request::ProduceBody;
 use thalweg_protocol::{KafkaOffset, StrBytes, VersionRange};
+use thalweg_replica::partition::{Admitted, Appended};
 
 use super::recompress::{Recompression, rules_of};
 use super::schemas::Validation;
 use super::transactional;
 use crate::append::{Item, Part, Timing, execute};
-use crate::cores::Stopping;
-use crate::dispatch::{Answer, Context, Pending, Starting, encode_small};
 use crate::handlers::topics;
-use crate::partition::{Admitted, Appended};
+use crate::request::{Answer, Context, Pending, Starting, encode_small};
 use crate::traces::find_parents;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };

@@ -2,7 +2,6 @@
 //! gzip takes tens of milliseconds per megabyte. The connection's next request waits, which preserves the order.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 
 use bytes::Bytes;
 use thalweg_model::config::CompressionType;
@@ -11,11 +10,11 @@ use thalweg_model::metadata::Topic;
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchHeader, BatchRules, TopicCompression, validate_produced};
 use thalweg_reactor::{spawn, unblock};
+use thalweg_replica::partition::Checked;
 
 use super::k00_produce::Items;
 use crate::append::Item;
 use crate::cores::Core;
-use crate::partition::Checked;
 
 /// The batches of one request that get another codec.
 #[derive(Default)]
@@ -55,7 +54,7 @@ impl Recompression {
     }
 
     /// Validates and recompresses the batches, and stores the results in `items`.
-    pub(super) async fn run(self, core: &Rc<Core>, items: &mut Items) {
+    pub(super) async fn run(self, core: &Core, items: &mut Items) {
         if self.is_empty() {
             return;
         }

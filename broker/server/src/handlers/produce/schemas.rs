@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use thalweg_model::config::SchemaRules;
 use thalweg_model::metadata::Topic;
-use thalweg_registry::Batch;
+use thalweg_service::hooks::Batch;
 
 use super::k00_produce::Items;
 use crate::cores::Core;
@@ -36,7 +36,7 @@ impl Validation {
     ) {
         self.payload_bytes += if rules.checks_payloads() { records.len() } else { 0 };
         let may_look = self.payload_bytes <= INLINE_PAYLOAD_BYTES_MAX;
-        let registry = core.shared.services.registry.get();
+        let registry = core.shared.services.hooks.registry.get();
         if registry.is_some_and(|registry| !(may_look && registry.accepts(&topic.name, rules, records))) {
             let bytes_max = core.config().topic_config(&topic.configs).batch_rules().decompressed_size_max_bytes();
             let batch = Batch { topic: Arc::clone(&topic.name), rules, records: records.clone() };
@@ -50,7 +50,7 @@ impl Validation {
 
     /// Stores the refusals in `items`.
     pub(super) async fn run(self, core: &Core, items: &mut Items) {
-        let Some(registry) = core.shared.services.registry.get() else { return };
+        let Some(registry) = core.shared.services.hooks.registry.get() else { return };
         let validate =
             |(slot, batch, bytes_max)| async move { Some((slot, registry.validate(batch, bytes_max).await.err()?)) };
         let mut refusals: BTreeMap<_, _> =

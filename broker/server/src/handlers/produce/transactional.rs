@@ -6,8 +6,6 @@
 //! - The partition's owner first issues a guard, which ties the coordinator's response to this verification.
 //! - A transaction that is already open on the partition needs no verification.
 
-use std::rc::Rc;
-
 use bytes::Bytes;
 use futures::future;
 use thalweg_coordinator::Guard;
@@ -19,14 +17,13 @@ use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ProducerId, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
+use thalweg_replica::partition::Beginning;
 
 use super::k00_produce::{Items, items_of};
 use crate::append::Item;
 use crate::cores::Core;
-use crate::dispatch::Context;
-use crate::handlers::transactions::verification;
-use crate::handlers::transactions::verification::{Abilities, Named, Patience};
-use crate::partition::Beginning;
+use crate::handlers::transactions::verification::{self, Abilities, Named, Patience};
+use crate::request::Context;
 
 /// From this version on, partitions are added to the transaction implicitly.
 const ADDS_PARTITIONS_FROM: i16 = 12;
@@ -147,7 +144,7 @@ async fn begin(context: &Context, response: &mut ProduceResponse, items: &mut It
 
 type Begun = ((usize, usize), Result<Option<Guard>, ErrorCode>);
 
-fn begin_here(core: &Rc<Core>, wanted: Vec<((usize, usize), GroupId, Beginning)>) -> Vec<Begun> {
+fn begin_here(core: &Core, wanted: Vec<((usize, usize), GroupId, Beginning)>) -> Vec<Begun> {
     let begin = |(slot, group, beginning)| {
         let begun = core.with_partition(group, |partition| partition.begin_transaction(beginning));
         (slot, begun.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)))

@@ -9,8 +9,8 @@ use thalweg_model::security::{Principal, SecurityProtocol};
 use thalweg_protocol::error::ErrorCode;
 
 use crate::audit::Entry;
-use crate::dispatch::Context;
 use crate::handlers::changes::change_security;
+use crate::request::Context;
 
 /// The wire value for a missing timestamp.
 pub(super) const NO_TIME: i64 = -1;

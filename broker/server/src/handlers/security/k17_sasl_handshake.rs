@@ -16,7 +16,7 @@ use thalweg_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::sasl;
 use crate::audit::Entry;
-use crate::dispatch::{Answer, Context, decode};
+use crate::request::{Answer, Context, decode};
 use crate::security::sasl::HandshakeAnswer;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };

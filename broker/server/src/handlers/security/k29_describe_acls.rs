@@ -12,8 +12,8 @@ use thalweg_protocol::messages::describe_acls_response::{AclDescription, Describ
 use thalweg_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 

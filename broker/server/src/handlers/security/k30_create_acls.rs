@@ -16,10 +16,10 @@ use thalweg_protocol::messages::create_acls_response::AclCreationResult;
 use thalweg_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::dispatch::Context;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 

@@ -17,8 +17,8 @@ use thalweg_protocol::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::k30_create_acls::{carry_out, check_right};
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 

@@ -16,7 +16,7 @@ use thalweg_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateRespon
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::sasl::{self, Accepted};
-use crate::dispatch::{Answer, Context, decode};
+use crate::request::{Answer, Context, decode};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 

@@ -16,7 +16,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::delegation_tokens::{self, Asking, NO_TIME};
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 

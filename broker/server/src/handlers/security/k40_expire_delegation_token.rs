@@ -8,7 +8,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 
 use super::delegation_tokens::{self, Asking, NO_TIME};
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 

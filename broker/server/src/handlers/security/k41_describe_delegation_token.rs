@@ -16,7 +16,7 @@ use thalweg_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegat
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::delegation_tokens::{self, Asking};
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 

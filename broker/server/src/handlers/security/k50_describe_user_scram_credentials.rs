@@ -14,7 +14,7 @@ use thalweg_protocol::messages::describe_user_scram_credentials_response::{
 use thalweg_protocol::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

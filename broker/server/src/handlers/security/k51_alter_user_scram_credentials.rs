@@ -18,10 +18,10 @@ use thalweg_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScra
 use thalweg_protocol::scram::{self, Credential};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::dispatch::Context;
 use crate::handlers::capacity::Room;
 use crate::handlers::changes::change_security;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

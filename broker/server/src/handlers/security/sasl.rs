@@ -15,9 +15,9 @@ use thalweg_reactor::{sleep, unblock};
 use uuid::Uuid;
 
 use crate::audit::{Entry, clip};
+use crate::clients::Client;
 use crate::cores::Core;
-use crate::dispatch::Answer;
-use crate::net::Client;
+use crate::request::Answer;
 use crate::security::sasl::{Checked, Identity, Now, Session, Step};
 
 /// The response to a valid SASL message.
@@ -49,7 +49,7 @@ impl Refused {
 
 /// Processes a client's next SASL message, and records a login that it decides.
 pub(super) async fn take(
-    core: &Rc<Core>,
+    core: &Core,
     client: &Client,
     client_id: Option<&str>,
     message: &[u8],
@@ -86,7 +86,7 @@ fn login_entry(session: &Session, mechanism: Mechanism, message: &[u8], refused:
     Some(Entry::new("login.sasl", "user", user).result(ErrorCode::SaslAuthenticationFailed).with("reason", why))
 }
 
-async fn exchange(core: &Rc<Core>, client: &Client, message: &[u8]) -> Result<Accepted, Refused> {
+async fn exchange(core: &Core, client: &Client, message: &[u8]) -> Result<Accepted, Refused> {
     let config = core.config();
     let listener = client.origin.listener().and_then(|index| config.sasl.of(index));
     let (Some(session), Some(listener)) = (client.sasl(), listener) else {
@@ -139,7 +139,7 @@ async fn check_ticket(core: &Core, listener: &Arc<ListenerSasl>, message: &[u8])
 }
 
 /// Processes a raw SASL message, as sent after SaslHandshake v0. A failure closes the connection without a response.
-pub fn take_bare(core: Rc<Core>, client: Rc<Client>, message: Bytes) -> LocalBoxFuture<'static, Answer> {
+pub fn take_bare(core: Core, client: Rc<Client>, message: Bytes) -> LocalBoxFuture<'static, Answer> {
     let answer = async move {
         let is_kerberos = client.sasl().is_some_and(|it| it.borrow().mechanism() == Some(Mechanism::Gssapi));
         match take(&core, &client, None, &message).await {
@@ -158,7 +158,7 @@ pub fn take_bare(core: Rc<Core>, client: Rc<Client>, message: Bytes) -> LocalBox
 }
 
 /// Sends `answer` and closes the connection after a failed authentication. The delay slows down password guessing.
-pub(super) async fn refuse(core: &Rc<Core>, answer: Answer, why: String) -> Answer {
+pub(super) async fn refuse(core: &Core, answer: Answer, why: String) -> Answer {
     core.shared.metrics.authentications_failed.add(1);
     sleep(core.shared.config.sasl.failure_delay).await;
     match answer {
@@ -168,7 +168,7 @@ pub(super) async fn refuse(core: &Rc<Core>, answer: Answer, why: String) -> Answ
 }
 
 /// The credential and identity of a user or token. An unknown name gets a decoy credential and no identity.
-async fn look_up(core: &Rc<Core>, mechanism: scram::Mechanism, first: &ClientFirst) -> (Credential, Option<Identity>) {
+async fn look_up(core: &Core, mechanism: scram::Mechanism, first: &ClientFirst) -> (Credential, Option<Identity>) {
     if first.is_token
         && let Some(found) = look_up_token(core, mechanism, &first.user).await
     {
@@ -189,7 +189,7 @@ async fn look_up(core: &Rc<Core>, mechanism: scram::Mechanism, first: &ClientFir
 /// The derivation is slow, so it runs on another thread and only for existing tokens. The timing difference is
 /// harmless, because token ids cannot be guessed.
 async fn look_up_token(
-    core: &Rc<Core>,
+    core: &Core,
     mechanism: scram::Mechanism,
     token_id: &str,
 ) -> Option<(Credential, Option<Identity>)> {

@@ -12,13 +12,13 @@ use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
+use thalweg_replica::errors;
+use thalweg_replica::shards::share_partitions::Hosted;
 use thalweg_storage::log::{AbortedTransaction, Extent, LogRef, aborted_transactions, read_within};
 
 use crate::cores::Core;
-use crate::errors;
-use crate::handlers::fetch::read::begin_read_ahead;
-use crate::handlers::fetch::watch::{Registered, Watch};
-use crate::shards::share_partitions::Hosted;
+use crate::reads::read::begin_read_ahead;
+use crate::reads::watch::{Registered, Watch};
 
 /// Maximum reads of a partition when other members acquire the records first.
 const ATTEMPTS_MAX: usize = 3;
@@ -94,7 +94,7 @@ impl Got {
 }
 
 /// Acquires available records up to the limits in `order`. Does not wait for more.
-pub async fn acquire(core: Rc<Core>, order: Order) -> Vec<Got> {
+pub async fn acquire(core: Core, order: Order) -> Vec<Got> {
     let (mut left, mut all) = (order.left, Vec::with_capacity(order.items.len()));
     for item in &order.items {
         if left.is_used_up() {
@@ -108,7 +108,7 @@ pub async fn acquire(core: Rc<Core>, order: Order) -> Vec<Got> {
     all
 }
 
-async fn acquire_one(core: &Rc<Core>, item: &Item, member: &StrBytes, left: Left) -> Result<Got, ErrorCode> {
+async fn acquire_one(core: &Core, item: &Item, member: &StrBytes, left: Left) -> Result<Got, ErrorCode> {
     let hosted = core.share_partition(item.group, &item.key).await?;
     let settings = core.share_settings(&item.key.group);
     hosted.with(|share| share.set_limits(settings.limits))?;
@@ -135,7 +135,7 @@ async fn acquire_one(core: &Rc<Core>, item: &Item, member: &StrBytes, left: Left
 }
 
 /// Moves the start offset over markers and aborted records, when a member leaves and may have been the last to fetch.
-pub(super) async fn skip_gaps(core: &Rc<Core>, hosted: &Rc<Hosted>) -> Result<(), ErrorCode> {
+pub(super) async fn skip_gaps(core: &Core, hosted: &Rc<Hosted>) -> Result<(), ErrorCode> {
     let read_committed = core.share_settings(&hosted.key.group).read_committed;
     let _memory = core.budgets.reads.for_search(&core.partition_here(hosted.group)?).await;
     for _ in 0..ATTEMPTS_MAX {
@@ -153,7 +153,7 @@ pub(super) async fn skip_gaps(core: &Rc<Core>, hosted: &Rc<Hosted>) -> Result<()
 }
 
 /// No request waits for this write. After a failure the offsets are skipped again.
-fn keep_progress(core: &Rc<Core>, hosted: &Rc<Hosted>, start_before: i64) -> Result<(), ErrorCode> {
+fn keep_progress(core: &Core, hosted: &Rc<Hosted>, start_before: i64) -> Result<(), ErrorCode> {
     if let Some(change) = hosted.with(|share| share.progress_since(start_before))? {
         drop(core.keep_share(hosted, change));
     }
@@ -186,14 +186,14 @@ impl Found {
 
 /// Reads from the first available offset.
 async fn read(
-    core: &Rc<Core>,
+    core: &Core,
     hosted: &Rc<Hosted>,
     read_committed: bool,
     size_max_bytes: usize,
     memory_bytes: usize,
 ) -> Result<Reading, ErrorCode> {
     let Some((log, from, end)) = next_read(core, hosted, read_committed)? else { return Ok(Reading::Nothing) };
-    if crate::services::remote::awaits_store(core, &log, from) {
+    if crate::reads::remote::awaits_store(core, &log, from) {
         return Ok(Reading::Nothing);
     }
     let extent = log.borrow().extent(from, end, size_max_bytes).unwrap_or_default();
@@ -229,7 +229,7 @@ async fn read(
 
 /// The range to read, if records may be available.
 fn next_read(
-    core: &Rc<Core>,
+    core: &Core,
     hosted: &Rc<Hosted>,
     read_committed: bool,
 ) -> Result<Option<(LogRef, KafkaOffset, KafkaOffset)>, ErrorCode> {
@@ -301,7 +301,7 @@ fn up_to(chunks: Vec<Bytes>, last: KafkaOffset) -> Vec<Bytes> {
 
 /// Waits until a partition may have available records, or until the deadline. The watch is registered before this
 /// function returns, so a cancellation may follow at once.
-pub fn wait(core: Rc<Core>, items: Vec<Item>, deadline: Instant, name: (CoreId, u64)) -> impl Future<Output = ()> {
+pub fn wait(core: Core, items: Vec<Item>, deadline: Instant, name: (CoreId, u64)) -> impl Future<Output = ()> {
     let registered = Registered::new(&core, name);
     async move {
         let watch = &registered.watch;
@@ -319,7 +319,7 @@ pub fn wait(core: Rc<Core>, items: Vec<Item>, deadline: Instant, name: (CoreId, 
     }
 }
 
-fn may_give(core: &Rc<Core>, item: &Item, watch: &Watch) -> bool {
+fn may_give(core: &Core, item: &Item, watch: &Watch) -> bool {
     let read_committed = core.share_settings(&item.key.group).read_committed;
     let end = core.with_partition(item.group, |partition| {
         partition.watchers.add_signal(&watch.signal);

@@ -12,9 +12,9 @@ use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::session::TopicIndex;
-use crate::dispatch::Context;
+use crate::clients::share_sessions::TopicIndex;
 use crate::handlers::{groups, share};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
 

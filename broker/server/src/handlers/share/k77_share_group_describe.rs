@@ -1,7 +1,5 @@
 //! ShareGroupDescribe (KIP-932)
 
-use std::rc::Rc;
-
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -11,8 +9,8 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::{groups, share};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
 
@@ -42,7 +40,7 @@ async fn describe(context: &Context, id: GroupId) -> DescribedGroup {
     // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
-    let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {
+    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
         let hosted = core.shard::<GroupShard>(shard).await?;
         let described = hosted.shard.borrow().describe_share(&wanted);
         Ok::<_, ErrorCode>(described)

@@ -4,7 +4,7 @@
 //! - The request's acknowledgements are applied first, and are durable before the response is sent.
 //! - Owners are read in turn until there are enough records. If none has records, all wait until one does.
 //! - Memory is reserved before a read. Records that need more stay unread and unacquired until the fetch has it.
-//! - A member needs a session ([`super::session`]). A session can be opened only for an existing group.
+//! - A member needs a session ([`crate::clients::share_sessions`]). A session can be opened only for an existing group.
 //!
 //! Version notes:
 //! - v2 an optional strict record limit (KIP-1206); a request that renews acquisition locks reads nothing (KIP-1222)
@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::LocalBoxFuture;
+use futures::future::{self, LocalBoxFuture};
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt as _, StreamExt as _, future};
+use futures::{FutureExt as _, StreamExt as _};
 use indexmap::IndexMap;
 use thalweg_coordinator::share::StateKey;
 use thalweg_coordinator::share::partition::{Acknowledgement, Wanted};
@@ -29,13 +29,12 @@ use thalweg_reactor::yield_now;
 
 use super::Acknowledged;
 use super::fetch::{Got, Item, Left, Order, acquire, wait};
-use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
-use crate::dispatch::{Answer, Context, decode};
+use crate::clients::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
-use crate::handlers::fetch::memory::Held;
-use crate::handlers::fetch::watch::{Waits, until};
 use crate::handlers::{coordinators, share};
-use crate::net::Loan;
+use crate::reads::memory::Held;
+use crate::reads::watch::{Waits, until};
+use crate::request::{Answer, Context, Loan, decode};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 

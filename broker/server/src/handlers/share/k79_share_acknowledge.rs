@@ -15,9 +15,9 @@ use thalweg_protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeRespon
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::Acknowledged;
-use super::session::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
-use crate::dispatch::Context;
+use crate::clients::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::handlers::share;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 

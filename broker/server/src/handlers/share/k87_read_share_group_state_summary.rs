@@ -14,7 +14,7 @@ use thalweg_protocol::messages::{ReadShareGroupStateSummaryRequest, ReadShareGro
 use thalweg_reactor::{join_at_most, join_bounded};
 
 use super::state;
-use crate::dispatch::Context;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_cluster::question::share::Kept;
 use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -20,11 +21,11 @@ use thalweg_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShare
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_at_most;
 
-use super::session::TopicIndex;
-use crate::cluster::share::Kept;
-use crate::dispatch::Context;
+use crate::clients::share_sessions::TopicIndex;
+use crate::coordination::share_queries;
 use crate::handlers::{share, topics};
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
@@ -68,7 +69,9 @@ async fn read(context: &Context, group: &StrBytes) -> Result<Starts, ErrorCode> 
     share::check_enabled(&context.core)?;
     context.check_group(Operation::Describe, group)?;
     let states = context.core.share_states(group).await?;
-    let ends = share::ends(&context.core, states.iter().map(|(name, ..)| (name.topic, name.partition)).collect()).await;
+    let ends =
+        share_queries::ends(&context.core, states.iter().map(|(name, ..)| (name.topic, name.partition)).collect())
+            .await;
     let start = |(name, kept, leader_epoch): Kept| {
         let of = (name.topic, name.partition);
         let end = ends.get(&of).filter(|_| kept.start_offset >= 0 && kept.delivery_complete_count >= 0);

@@ -15,8 +15,9 @@ use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
 use thalweg_reactor::{join_at_most, join_bounded};
 use uuid::Uuid;
 
-use crate::dispatch::Context;
+use crate::coordination::share_queries;
 use crate::handlers::{coordinators, share, topics};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
@@ -59,7 +60,7 @@ pub(crate) async fn handle(context: Context, request: AlterShareGroupOffsetsRequ
 /// Like [`check`], but accepts a group that does not exist yet.
 async fn check_or_new(context: &Context, group: &StrBytes) -> Result<(), ErrorCode> {
     match check(context, Operation::Read, group).await {
-        Err(ErrorCode::GroupIdNotFound) if share::is_id_free_here(&context.core, group).await? => Ok(()),
+        Err(ErrorCode::GroupIdNotFound) if share_queries::is_id_free_here(&context.core, group).await? => Ok(()),
         checked => checked,
     }
 }

@@ -10,9 +10,9 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
 use super::k91_alter_share_group_offsets::check;
-use crate::dispatch::Context;
 use crate::handlers::share;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

@@ -21,33 +21,29 @@ pub(crate) mod k87_read_share_group_state_summary;
 pub(crate) mod k90_describe_share_group_offsets;
 pub(crate) mod k91_alter_share_group_offsets;
 pub(crate) mod k92_delete_share_group_offsets;
-pub mod session;
 pub mod state;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::rc::Rc;
+use std::collections::HashSet;
 use std::time::Duration;
 
 use thalweg_coordinator::Now;
 use thalweg_coordinator::group::{Caller, Effect, GroupShard, Response as GroupResponse};
 use thalweg_coordinator::share::partition::Acknowledgement;
-use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, ShareStateShard, StateKey};
-use thalweg_model::metadata::{ClusterImage, features};
+use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
+use thalweg_model::metadata::features;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{GroupId as GroupName, TopicName};
-use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
+use thalweg_protocol::{PartitionIndex, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, join_bounded, within};
 
-use self::session::{Member, TopicIndex};
 use super::{coordinators, groups, topics};
-use crate::cluster::share::{Kept, ShareName};
-use crate::coordination::locate;
+use crate::clients::ConnectionName;
+use crate::clients::share_sessions::{Member, TopicIndex};
+use crate::coordination::share_queries::locate;
 use crate::cores::Core;
-use crate::dispatch::Context;
-use crate::net::ConnectionName;
-use crate::partition::Partition;
+use crate::request::Context;
 
 /// Members choose their own ids. The limit is Kafka's: the length of a UUID as text.
 pub const MEMBER_ID_LENGTH_MAX: usize = 36;
@@ -69,12 +65,6 @@ pub fn member(context: &Context, group: Option<GroupName>, member: Option<StrByt
     // Copy the ids, so that stored state does not pin the request's frame.
     let own = |text: &StrBytes| StrBytes::from_string(text.to_string());
     Ok(Member { group: own(&group), id: own(&id) })
-}
-
-/// The Raft group of a partition.
-pub fn locate(image: &ClusterImage, (topic, index): TopicIndex) -> Result<GroupId, ErrorCode> {
-    let topic = image.topic_by_id(topic).ok_or(ErrorCode::UnknownTopicId)?;
-    topic.partition(PartitionIndex(index)).map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 /// Like [`locate`], and checks that the client may read the topic.
@@ -121,7 +111,7 @@ pub async fn acknowledge(
 }
 
 async fn acknowledge_here(
-    core: Rc<Core>,
+    core: Core,
     group: GroupId,
     key: StateKey,
     member: StrBytes,
@@ -152,7 +142,7 @@ async fn acknowledge_here(
 
 /// Ends a share session after the connection that opened it has closed (Kafka's `ConnectionDisconnectListener`). The
 /// member's records are released at once.
-pub fn end_session(core: &Rc<Core>, member: Member, connection: ConnectionName) {
+pub fn end_session(core: &Core, member: Member, connection: ConnectionName) {
     // A shutdown releases all locks anyway.
     if core.shared.is_stopping() {
         return;
@@ -164,7 +154,7 @@ pub fn end_session(core: &Rc<Core>, member: Member, connection: ConnectionName) 
 }
 
 /// Releases a member's acquired records after its session ends.
-pub async fn release(core: &Rc<Core>, member: &Member, partitions: Vec<TopicIndex>) {
+pub async fn release(core: &Core, member: &Member, partitions: Vec<TopicIndex>) {
     let image = core.image();
     let found = partitions.into_iter().filter_map(|partition| Some((partition, locate(&image, partition).ok()?)));
     let released = found.map(|(_, group)| {
@@ -174,7 +164,7 @@ pub async fn release(core: &Rc<Core>, member: &Member, partitions: Vec<TopicInde
     join_all(released).await;
 }
 
-async fn release_here(core: Rc<Core>, group: GroupId, member: Member) {
+async fn release_here(core: Core, group: GroupId, member: Member) {
     let Some(hosted) = core.coordination.shares.get(group, &member.group) else { return };
     let limits = core.share_settings(&member.group).limits;
     let released = hosted.with(|share| {
@@ -189,55 +179,6 @@ async fn release_here(core: Rc<Core>, group: GroupId, member: Member) {
     }
     // After a failure the next fetch skips them.
     let _ = fetch::skip_gaps(&core, &hosted).await;
-}
-
-/// Whether the share group has members, according to this node's coordinator. Fails for an unknown group.
-pub async fn has_members_here(core: &Rc<Core>, group: &StrBytes) -> Result<bool, ErrorCode> {
-    ask_here(core, group, GroupShard::share_group_has_members).await
-}
-
-/// Whether a share group can be created with this id, according to this node's coordinator.
-pub async fn is_id_free_here(core: &Rc<Core>, group: &StrBytes) -> Result<bool, ErrorCode> {
-    ask_here(core, group, GroupShard::is_id_free).await
-}
-
-async fn ask_here(
-    core: &Rc<Core>,
-    group: &StrBytes,
-    ask: fn(&GroupShard, &str) -> Result<bool, ErrorCode>,
-) -> Result<bool, ErrorCode> {
-    let shard = groups::shard_of(core, group).map_err(|_| ErrorCode::GroupIdNotFound)?;
-    let group = group.clone();
-    let asked = core.on(core.owner(shard), move |core: Rc<Core>| async move {
-        let hosted = core.shard::<GroupShard>(shard).await?;
-        ask(&hosted.shard.borrow(), &group)
-    });
-    asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
-}
-
-/// A group's stored state in the partitions of the state topic that this node leads.
-pub async fn states_here(core: &Rc<Core>, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
-    let parts = locate::all_shards(core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
-        let group = group.clone();
-        core.on(owner, move |core| states_of(core, shards, group))
-    });
-    let mut all = Vec::new();
-    for part in join_all(parts).await {
-        all.extend(part.unwrap_or(Err(ErrorCode::NotCoordinator))?);
-    }
-    Ok(all)
-}
-
-async fn states_of(core: Rc<Core>, shards: Vec<GroupId>, group: StrBytes) -> Result<Vec<Kept>, ErrorCode> {
-    let mut found = Vec::new();
-    for shard in shards {
-        let hosted = core.shard::<ShareStateShard>(shard).await?;
-        let shard = hosted.shard.borrow();
-        shard.check_serving()?;
-        let states = shard.of_group(&group);
-        found.extend(states.map(|(key, state)| (ShareName::of(key), state.kept.clone(), state.leader_epoch)));
-    }
-    Ok(found)
 }
 
 /// Initializes share-partitions: `subscribed` without a start offset, and `added` at offset 0. Returns the added ones
@@ -298,81 +239,4 @@ pub async fn forget(context: &Context, group: &StrBytes, topic: Option<uuid::Uui
         note(context, group, move |shard, caller, now| shard.share_forgotten(&id, topic, caller, now)).await;
     }
     Ok(())
-}
-
-/// The part of [`forget`] for the state partitions that this node leads.
-pub async fn forget_here(core: &Rc<Core>, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<(), ErrorCode> {
-    let parts = locate::all_shards(core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
-        let group = group.clone();
-        core.on(owner, move |core| forget_in(core, shards, group, topic))
-    });
-    for part in join_all(parts).await {
-        part.unwrap_or(Err(ErrorCode::NotCoordinator))?;
-    }
-    Ok(())
-}
-
-async fn forget_in(
-    core: Rc<Core>,
-    shards: Vec<GroupId>,
-    group: StrBytes,
-    topic: Option<uuid::Uuid>,
-) -> Result<(), ErrorCode> {
-    for shard in shards {
-        let group = group.clone();
-        let asked = Rc::clone(&core).ask_shard(shard, move |shard: &mut ShareStateShard, token, now| {
-            shard.delete(|key| key.group == group && topic.is_none_or(|id| key.topic == id), Some(token), now.date)
-        });
-        match asked.await? {
-            Response::Written(result) => result?,
-            Response::Read(_) => return Err(ErrorCode::UnknownServerError),
-        }
-    }
-    Ok(())
-}
-
-/// Invalidates a group's in-memory share state on all cores of this node.
-pub fn reload_here(core: &Rc<Core>, group: &StrBytes, topic: Option<uuid::Uuid>) {
-    for owner in core.cores() {
-        let group = group.clone();
-        core.tell(owner, move |core| core.reload_shares(&group, topic));
-    }
-}
-
-/// The high watermarks of partitions. A partition is omitted if its leader does not report one.
-pub async fn ends(core: &Rc<Core>, of: Vec<TopicIndex>) -> HashMap<TopicIndex, i64> {
-    let image = core.image();
-    let mut by_node = BTreeMap::<NodeId, Vec<TopicIndex>>::new();
-    for (topic, index) in of {
-        let found = image.topic_by_id(topic).and_then(|topic| topic.partition(PartitionIndex(index)));
-        if let Some(node) = found.and_then(|info| core.peers.leader_of(info).node) {
-            by_node.entry(node).or_default().push((topic, index));
-        }
-    }
-    let asked = by_node.into_iter().map(|(node, of)| async move {
-        let ends = if node == core.shared.config.node_id {
-            ends_here(core, &of).await
-        } else {
-            core.ask_for_ends(node, of.clone()).await.unwrap_or_default()
-        };
-        of.into_iter().zip(ends).filter(|(_, end)| *end >= 0).collect::<Vec<_>>()
-    });
-    join_all(asked).await.into_iter().flatten().collect()
-}
-
-/// The high watermarks on this node; -1 for a partition that it does not lead.
-pub async fn ends_here(core: &Rc<Core>, of: &[TopicIndex]) -> Vec<i64> {
-    let image = core.image();
-    let ends = of.iter().map(|partition| {
-        let found = locate(&image, *partition);
-        async move {
-            let Ok(group) = found else { return -1 };
-            let end = core.on(core.owner(group), move |core: Rc<Core>| async move {
-                let end = |partition: &mut Partition| partition.serves().then(|| partition.high_watermark().0);
-                core.with_partition(group, end).flatten()
-            });
-            end.await.ok().flatten().unwrap_or(-1)
-        }
-    });
-    join_bounded(ends).await
 }

@@ -7,9 +7,9 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{PartitionIndex, StrBytes};
 
-use super::session::TopicIndex;
-use crate::dispatch::Context;
-use crate::handlers::share;
+use crate::clients::share_sessions::TopicIndex;
+use crate::coordination::share_queries;
+use crate::request::Context;
 
 /// The start offset of an uninitialized share-partition.
 const UNKNOWN: i64 = -1;
@@ -71,7 +71,7 @@ pub async fn summary(
     context.check_cluster(Operation::ClusterAction)?;
     let key = key(group, of)?;
     check(context, of)?;
-    let states = share::states_here(&context.core, &key.group).await?;
+    let states = share_queries::states_here(&context.core, &key.group).await?;
     let found = states.into_iter().find(|(name, ..)| (name.topic, name.partition) == of);
     Ok(found.map(|(_, kept, leader_epoch)| (kept, leader_epoch)))
 }

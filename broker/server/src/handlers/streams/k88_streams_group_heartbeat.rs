@@ -16,9 +16,9 @@ use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeart
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::cluster::creation;
-use crate::dispatch::Context;
 use crate::handlers::{groups, streams};
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 

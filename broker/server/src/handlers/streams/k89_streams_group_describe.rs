@@ -3,8 +3,6 @@
 //! Version notes:
 //! - v1 the assignor (KIP-1357) and the topology description (KIP-1331)
 
-use std::rc::Rc;
-
 use thalweg_coordinator::group::GroupShard;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -14,8 +12,8 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::{groups, streams};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
@@ -50,7 +48,7 @@ async fn describe(context: &Context, id: GroupId, with_description: bool) -> Des
     // No group can exist before `__consumer_offsets` does.
     let Ok(shard) = groups::shard_of(&context.core, &id.0) else { return failed(ErrorCode::GroupIdNotFound) };
     let wanted = id.clone();
-    let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {
+    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
         let hosted = core.shard::<GroupShard>(shard).await?;
         let described = hosted.shard.borrow().describe_streams(&wanted, with_description);
         Ok::<_, ErrorCode>(described)

@@ -8,6 +8,7 @@ pub(crate) mod k93_streams_group_topology_description_update;
 
 use std::collections::BTreeMap;
 
+use thalweg_cluster::balance::Placer;
 use thalweg_coordinator::group::MissingTopic;
 use thalweg_model::config::alter;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
@@ -15,11 +16,10 @@ use thalweg_model::metadata::features;
 use thalweg_protocol::error::ErrorCode;
 
 use super::topics::implicit;
-use crate::cluster::balance::Placer;
 use crate::cluster::creation::{self, NewTopic};
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 /// Whether streams groups are served: `streams.version`.
 pub fn check_enabled(core: &Core) -> Result<(), ErrorCode> {

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_cluster::balance::Placer;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
 use crate::audit::Entry;
-use crate::cluster::balance::Placer;
 use crate::cluster::creation::{NewTopic, audit_entry, by_default, check_free, create};
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 /// Creates the topics, and records them in the audit log.
 pub(crate) async fn create_implicitly(

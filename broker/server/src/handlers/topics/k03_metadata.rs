@@ -20,6 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
+use thalweg_cluster::leadership::seen::Seen;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -32,11 +33,10 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::implicit;
-use crate::cluster::Seen;
 use crate::cluster::creation;
-use crate::dispatch::Context;
 use crate::handlers::topics;
-use crate::security::acl::OPERATIONS_NOT_ASKED;
+use crate::request::Context;
+use crate::request::acl::OPERATIONS_NOT_ASKED;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 13 };
 

@@ -11,8 +11,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use thalweg_model::config::describe::Wanted;
-use thalweg_model::config::{alter, describe};
+use thalweg_cluster::balance::Placer;
+use thalweg_cluster::controller::propose;
+use thalweg_model::config::alter;
+use thalweg_model::config::describe::{self, Wanted};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::security::acl::{Operation, ResourceType};
@@ -23,10 +25,9 @@ use thalweg_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, Topi
 use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
-use crate::cluster::balance::Placer;
 use crate::cluster::creation::{self, NewTopic};
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 7 };
 
@@ -43,7 +44,7 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
     if request.topics.iter().any(wants_strangers) {
         // The image may lack a broker that just joined. An empty command brings it up to date. If the command fails,
         // the validation below reports the missing brokers.
-        let _ = context.core.change(Command::nothing()).await;
+        let _ = propose::change(&context.core, Command::nothing()).await;
     }
     let mut room = PARTITIONS_PER_REQUEST_MAX;
     let mut placer = Placer::new(&context.core, &context.core.image());

@@ -8,6 +8,7 @@
 
 use std::collections::HashMap;
 
+use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -17,10 +18,9 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use crate::audit;
-use crate::controller::ControllerError;
-use crate::dispatch::Context;
 use crate::handlers::topics;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 6 };
 
@@ -98,7 +98,7 @@ async fn delete(context: &Context, doomed: &[(usize, Uuid)], results: &mut [Dele
         return;
     }
     let commands = doomed.iter().map(|(_, id)| Command::DeleteTopic { id: *id }).collect();
-    let outcomes = match context.core.change_all(commands).await {
+    let outcomes = match propose::change_all(&context.core, commands).await {
         Ok(outcomes) => outcomes.into_iter().map(|outcome| outcome.map_err(ControllerError::from)).collect(),
         Err(error) => vec![Err(error); doomed.len()],
     };

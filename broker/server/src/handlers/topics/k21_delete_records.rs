@@ -5,7 +5,6 @@
 //! start offset. Internal topics are rejected,
 //! because their coordinators decide which records are needed.
 
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::security::acl::Operation;
@@ -15,11 +14,11 @@ use thalweg_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use thalweg_protocol::{KafkaOffset, VersionRange};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
+use thalweg_replica::replication::log_start::delete_records;
 
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::split::{Asked, ask_owners};
-use crate::replication::log_start::delete_records;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -62,7 +61,7 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
 }
 
 /// Advances a partition's log start offset. Runs on the owner.
-async fn delete(core: Rc<Core>, group: GroupId, offset: i64, until: Instant) -> Result<KafkaOffset, ErrorCode> {
+async fn delete(core: Core, group: GroupId, offset: i64, until: Instant) -> Result<KafkaOffset, ErrorCode> {
     core.partition_here(group)?;
     let deleted = delete_records(&core, group, (offset != ALL).then_some(KafkaOffset(offset)));
     within(until.saturating_duration_since(Instant::now()), deleted).await.unwrap_or(Err(ErrorCode::RequestTimedOut))

@@ -5,6 +5,8 @@
 
 use std::collections::HashSet;
 
+use thalweg_cluster::balance::Placer;
+use thalweg_cluster::controller::propose;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::Command;
 use thalweg_model::security::acl::Operation;
@@ -14,10 +16,9 @@ use thalweg_protocol::messages::create_partitions_response::CreatePartitionsTopi
 use thalweg_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::cluster::balance::Placer;
 use crate::cluster::creation;
-use crate::dispatch::Context;
 use crate::refused::Refused;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
 
@@ -91,7 +92,7 @@ async fn add(
     creation::check_assignments(&image, &assignments)?;
     context.change_partitions(added, 3)?;
     if !validate_only {
-        context.core.change(Command::AddPartitions { id: topic.id, existing, assignments }).await?;
+        propose::change(&context.core, Command::AddPartitions { id: topic.id, existing, assignments }).await?;
     }
     Ok(())
 }

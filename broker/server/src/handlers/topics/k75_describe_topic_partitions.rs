@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_cluster::leadership::seen::Seen;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::VersionRange;
@@ -16,10 +17,9 @@ use thalweg_protocol::messages::describe_topic_partitions_response::{
 use thalweg_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use uuid::Uuid;
 
-use crate::cluster::Seen;
 use crate::cluster::creation;
-use crate::dispatch::Context;
 use crate::handlers::topics;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 

@@ -10,9 +10,9 @@ pub(crate) mod k21_delete_records;
 pub(crate) mod k37_create_partitions;
 pub(crate) mod k75_describe_topic_partitions;
 
-use std::rc::Rc;
 use std::sync::Arc;
 
+use thalweg_cluster::leadership::seen::Seen;
 use thalweg_model::metadata::{ClusterImage, Leader, Topic};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -20,9 +20,8 @@ use thalweg_protocol::messages::{BrokerId, TopicName};
 use thalweg_protocol::{LeaderEpoch, PartitionIndex, StrBytes};
 use uuid::Uuid;
 
-use crate::cluster::Seen;
-use crate::dispatch::Context;
-use crate::net::endpoint;
+use crate::clients::endpoint;
+use crate::request::Context;
 
 /// Looks up a topic by name or id, and authorizes the operation `needed`. An unauthorized client cannot learn whether a
 /// name exists.
@@ -107,7 +106,7 @@ pub fn endpoints(context: &Context) -> impl Iterator<Item = BrokerAddress> + use
 
 /// Like [`endpoints`], including brokers that are down.
 pub fn all_endpoints(context: &Context) -> impl Iterator<Item = BrokerAddress> + use<> {
-    let core = Rc::clone(&context.core);
+    let core = context.core.clone();
     let listener = context.client.origin.listener();
     let image = core.image();
     let brokers: Vec<_> =

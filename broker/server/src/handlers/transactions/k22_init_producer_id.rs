@@ -18,8 +18,9 @@ use thalweg_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, 
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 
 use crate::audit::Entry;
-use crate::dispatch::Context;
+use crate::coordination::transaction_routes;
 use crate::handlers::transactions;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
@@ -72,7 +73,7 @@ async fn ask_coordinator(
     expected: Option<Producer>,
 ) -> Result<Producer, ErrorCode> {
     let (of, (tell_aborted, mut aborted)) = (id.clone(), oneshot::channel());
-    let asked = transactions::ask_with_ids(&context.core, &id, move |shard, token, now| {
+    let asked = transaction_routes::ask_with_ids(&context.core, &id, move |shard, token, now| {
         let ongoing = shard.describe(&of).ok().filter(|before| before.state == State::Ongoing);
         let effects = shard.init_producer_id(&of, timeout_ms, expected, token, now);
         if let Some(before) = ongoing.filter(|_| effects.iter().any(|effect| matches!(effect, Effect::Append { .. }))) {

@@ -21,8 +21,9 @@ use thalweg_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnRe
 use thalweg_protocol::{PartitionIndex, ProducerEpoch, ProducerId, VersionRange};
 use thalweg_reactor::join_bounded;
 
-use crate::dispatch::Context;
+use crate::coordination::transaction_routes;
 use crate::handlers::{topics, transactions};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
@@ -98,12 +99,12 @@ async fn ask(context: &Context, transaction: &AddPartitionsToTxnTransaction) -> 
         Producer { id: ProducerId(transaction.producer_id.0), epoch: ProducerEpoch(transaction.producer_epoch) };
     let id = transaction.transactional_id.0.as_str();
     let wanted: Vec<TopicPartition> =
-        partitions(&transaction.topics).map(|(topic, index)| transactions::partition(topic, index)).collect();
+        partitions(&transaction.topics).map(|(topic, index)| transaction_routes::partition(topic, index)).collect();
     if transaction.verify_only {
-        return transactions::verify_partitions(&context.core, id, producer, wanted).await;
+        return transaction_routes::verify_partitions(&context.core, id, producer, wanted).await;
     }
     let version = if context.version < 4 { TransactionVersion::V0 } else { TransactionVersion::V2 };
     let count = wanted.len();
-    let code = transactions::add_partitions(&context.core, id, producer, wanted, version).await;
+    let code = transaction_routes::add_partitions(&context.core, id, producer, wanted, version).await;
     vec![transactions::fenced_as_known(code, context.version >= 2); count]
 }

@@ -14,9 +14,9 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, VersionRange};
 
-use crate::coordination::locate;
-use crate::dispatch::Context;
+use crate::coordination::{locate, transaction_routes};
 use crate::handlers::{coordinators, transactions};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 4 };
 
@@ -41,5 +41,5 @@ async fn add(context: &Context, request: &AddOffsetsToTxnRequest) -> ErrorCode {
     let producer = Producer { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
     let partition = TopicPartition { topic: StrBytes::from_static_str(OFFSETS_TOPIC), index };
     let id = request.transactional_id.0.as_str();
-    transactions::add_partitions(&context.core, id, producer, vec![partition], TransactionVersion::V0).await
+    transaction_routes::add_partitions(&context.core, id, producer, vec![partition], TransactionVersion::V0).await
 }

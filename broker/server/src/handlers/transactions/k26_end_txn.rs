@@ -12,8 +12,9 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
 
-use crate::dispatch::Context;
+use crate::coordination::transaction_routes;
 use crate::handlers::transactions;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
@@ -41,7 +42,7 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
     let producer = Producer { id: ProducerId(request.producer_id.0), epoch: ProducerEpoch(request.producer_epoch) };
     let (id, commit) = (request.transactional_id.0.as_str(), request.committed);
     let of = id.to_owned();
-    let asked = transactions::ask(&context.core, id, move |shard, token, now| {
+    let asked = transaction_routes::ask(&context.core, id, move |shard, token, now| {
         shard.end(&of, producer, commit, version, token, now)
     });
     let may_have_moved = !commit && version == TransactionVersion::V2 && context.core.image().has_had_links();
@@ -50,7 +51,7 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
         Response::Ended(Err(ErrorCode::InvalidProducerIdMapping)) if may_have_moved => {
             let (of, timeout_ms) =
                 (id.to_owned(), MOVED_TIMEOUT_MS.min(context.core.shared.config.transactions.timeout_ms_max));
-            let asked = transactions::ask_with_ids(&context.core, id, move |shard, token, now| {
+            let asked = transaction_routes::ask_with_ids(&context.core, id, move |shard, token, now| {
                 shard.init_producer_id(&of, timeout_ms, Some(producer), token, now)
             });
             if let Response::Init(result) = asked.await? { result } else { Err(ErrorCode::UnknownServerError) }

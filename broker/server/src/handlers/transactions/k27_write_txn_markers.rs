@@ -7,9 +7,8 @@
 //! Version notes:
 //! - v2 carries the transaction version; with V2, a marker has a higher epoch than the records (KIP-1228)
 
-use std::rc::Rc;
-
 use indexmap::IndexMap;
+use thalweg_cluster::question::transactions::TxnMarker;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -19,10 +18,9 @@ use thalweg_protocol::messages::write_txn_markers_response::{
 use thalweg_protocol::messages::{ProducerId, TopicName, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use thalweg_raft_types::GroupId;
 
-use crate::coordination::TxnMarker;
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::split::{Asked, ask_owners};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 2 };
 
@@ -74,7 +72,7 @@ fn check(context: &Context) -> Result<(), ErrorCode> {
     context.check_cluster(Operation::ClusterAction)
 }
 
-async fn write(core: Rc<Core>, group: GroupId, asked: Question) -> Result<(), ErrorCode> {
+async fn write(core: Core, group: GroupId, asked: Question) -> Result<(), ErrorCode> {
     core.end_transaction(group, asked.marker, asked.transaction_version).await
 }
 

@@ -8,8 +8,6 @@
 //! - v4 TRANSACTION_ABORTABLE; v5 adds the group to the transaction implicitly (KIP-890)
 //! - v6 topics by id, and the same errors as OffsetCommit (KIP-1319)
 
-use std::rc::Rc;
-
 use thalweg_coordinator::Guard;
 use thalweg_coordinator::group::{Response, wire};
 use thalweg_model::security::acl::Operation;
@@ -19,15 +17,14 @@ use thalweg_protocol::messages::txn_offset_commit_response::{
 };
 use thalweg_protocol::messages::{TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use thalweg_protocol::{ProducerEpoch, ProducerId, VersionRange};
+use thalweg_replica::partition::Beginning;
 
-use super::verification;
-use super::verification::{Abilities, Named, Patience};
+use super::verification::{self, Abilities, Named, Patience};
 use crate::coordination::locate;
 use crate::cores::Core;
-use crate::dispatch::Context;
-use crate::handlers::groups::{Refusals, topic_ids};
-use crate::handlers::{groups, topics};
-use crate::partition::Beginning;
+use crate::handlers::groups::{self, Refusals, topic_ids};
+use crate::handlers::topics;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 6 };
 
@@ -123,7 +120,7 @@ async fn vouch(context: &Context, request: &TxnOffsetCommitRequest) -> Result<Op
     }
     let (producer, epoch) = (ProducerId(request.producer_id.0), ProducerEpoch(request.producer_epoch));
     let beginning = Beginning { producer, epoch, sequence: NO_SEQUENCE, epoch_per_transaction: abilities.adds };
-    let begin = move |core: Rc<Core>| {
+    let begin = move |core: Core| {
         let begun = core.with_partition(shard, |partition| partition.begin_transaction(beginning));
         std::future::ready(begun.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)))
     };

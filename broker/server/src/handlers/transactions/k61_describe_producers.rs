@@ -3,8 +3,6 @@
 //! Behaviour: returns the producer state on a partition's leader, including open transactions. Tools use it to find
 //! hanging transactions.
 
-use std::rc::Rc;
-
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
@@ -14,8 +12,8 @@ use thalweg_raft_types::GroupId;
 
 use crate::cluster::creation;
 use crate::cores::Core;
-use crate::dispatch::Context;
 use crate::handlers::split::{Asked, ask_owners};
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
@@ -49,7 +47,7 @@ pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) 
     DescribeProducersResponse::default().with_topics(topics)
 }
 
-async fn describe(core: Rc<Core>, group: GroupId, (): ()) -> Result<Vec<ProducerState>, ErrorCode> {
+async fn describe(core: Core, group: GroupId, (): ()) -> Result<Vec<ProducerState>, ErrorCode> {
     let partition = core.partition_here(group)?;
     let partition = partition.borrow();
     if !partition.serves() {

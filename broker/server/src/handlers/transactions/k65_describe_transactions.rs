@@ -2,8 +2,6 @@
 //!
 //! Behaviour: a transaction that is completing lists only the partitions that still lack a marker.
 
-use std::rc::Rc;
-
 use thalweg_coordinator::transaction::{Described, TopicPartition, TransactionShard};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -14,9 +12,9 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_bounded;
 
+use crate::coordination::transaction_routes;
 use crate::cores::Core;
-use crate::dispatch::Context;
-use crate::handlers::transactions;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
@@ -48,8 +46,8 @@ async fn describe(context: &Context, id: TransactionalId) -> Result<Described, E
     if id.0.is_empty() {
         return Err(ErrorCode::InvalidRequest);
     }
-    let shard = transactions::shard_of(&context.core, &id.0)?;
-    let asked = context.core.on(context.core.owner(shard), move |core: Rc<Core>| async move {
+    let shard = transaction_routes::shard_of(&context.core, &id.0)?;
+    let asked = context.core.on(context.core.owner(shard), move |core: Core| async move {
         let hosted = core.shard::<TransactionShard>(shard).await?;
         let shard = hosted.shard.borrow();
         shard.describe(&id.0)

@@ -13,8 +13,8 @@ use thalweg_protocol::messages::list_transactions_response::TransactionState;
 use thalweg_protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
 use thalweg_protocol::{ProducerId as Id, StrBytes, VersionRange};
 
-use crate::dispatch::Context;
 use crate::handlers::transactions;
+use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 

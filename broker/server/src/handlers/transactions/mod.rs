@@ -3,7 +3,7 @@
 //! - for producers: InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit, EndTxn
 //! - for brokers and tools: WriteTxnMarkers, DescribeProducers, DescribeTransactions, ListTransactions
 //!
-//! The shared code here routes a request to its transactional id's shard.
+//! The shared code here asks a transaction's coordinator, on any node.
 
 pub(crate) mod k22_init_producer_id;
 pub(crate) mod k24_add_partitions_to_txn;
@@ -16,91 +16,19 @@ pub(crate) mod k65_describe_transactions;
 pub(crate) mod k66_list_transactions;
 pub mod verification;
 
-use std::rc::Rc;
-
-use thalweg_coordinator::transaction::{
-    Effect, Producer, Response, STATE_TOPIC, TopicPartition, TransactionShard, TransactionVersion,
-};
-use thalweg_coordinator::{Now, ReplyToken};
+use thalweg_cluster::question::transactions::Vouching;
+use thalweg_coordinator::Now;
+use thalweg_coordinator::transaction::{Producer, STATE_TOPIC, TransactionShard, TransactionVersion};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 
-use crate::cluster::transactions::Vouching;
 use crate::coordination::locate;
+use crate::coordination::transaction_routes::{add_partitions, partition, verify_partitions};
 use crate::cores::Core;
-use crate::dispatch::Context;
-
-/// The Raft group of a transactional id's partition. If the topic is missing, NOT_COORDINATOR makes the client send
-/// FindCoordinator, which creates it.
-pub fn shard_of(core: &Core, id: &str) -> Result<GroupId, ErrorCode> {
-    locate::partition_of(core, STATE_TOPIC, id).map(|(_, group)| group).ok_or(ErrorCode::NotCoordinator)
-}
-
-/// Runs `handle` on a transactional id's shard.
-pub async fn ask<F>(core: &Rc<Core>, id: &str, handle: F) -> Result<Response, ErrorCode>
-where
-    F: FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + Send + 'static,
-{
-    on_owner(core, id, move |core, shard| core.ask_shard(shard, handle)).await
-}
-
-/// Like [`ask`], for an event that needs a producer id. It may first request ids from the controller.
-pub async fn ask_with_ids<F>(core: &Rc<Core>, id: &str, handle: F) -> Result<Response, ErrorCode>
-where
-    F: FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + Send + 'static,
-{
-    on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
-}
-
-/// Runs `ask` on the core that owns a transactional id's shard.
-async fn on_owner<F, A>(core: &Rc<Core>, id: &str, ask: F) -> Result<Response, ErrorCode>
-where
-    F: FnOnce(Rc<Core>, GroupId) -> A + Send + 'static,
-    A: Future<Output = Result<Response, ErrorCode>> + 'static,
-{
-    if id.is_empty() {
-        return Err(ErrorCode::InvalidRequest);
-    }
-    let shard = shard_of(core, id)?;
-    let asked = core.on(core.owner(shard), move |core: Rc<Core>| ask(core, shard));
-    asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
-}
-
-/// Adds all partitions to the transaction, or none.
-pub async fn add_partitions(
-    core: &Rc<Core>,
-    id: &str,
-    producer: Producer,
-    partitions: Vec<TopicPartition>,
-    version: TransactionVersion,
-) -> ErrorCode {
-    let of = id.to_owned();
-    let asked =
-        ask(core, id, move |shard, token, now| shard.add_partitions(&of, producer, &partitions, version, token, now));
-    match asked.await {
-        Ok(Response::Added(code)) | Err(code) => code,
-        Ok(_) => ErrorCode::UnknownServerError,
-    }
-}
-
-/// Whether each partition is in the transaction, in the order of `partitions`.
-pub async fn verify_partitions(
-    core: &Rc<Core>,
-    id: &str,
-    producer: Producer,
-    partitions: Vec<TopicPartition>,
-) -> Vec<ErrorCode> {
-    let (of, count) = (id.to_owned(), partitions.len());
-    let asked = ask(core, id, move |shard, token, now| shard.verify_partitions(&of, producer, &partitions, token, now));
-    match asked.await {
-        Ok(Response::Verified(codes)) => codes,
-        Ok(_) => vec![ErrorCode::UnknownServerError; count],
-        Err(code) => vec![code; count],
-    }
-}
+use crate::request::Context;
 
 /// Verifies that partitions are in a transaction, or adds them with transactions V2. Runs before the transaction's
 /// first write to a partition. Returns the coordinator's code for each partition.
@@ -154,10 +82,6 @@ async fn ask_coordinator(
     }
 }
 
-pub fn partition(topic: &TopicName, index: i32) -> TopicPartition {
-    TopicPartition { topic: topic.0.clone(), index }
-}
-
 /// Maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for clients that predate KIP-588.
 pub fn fenced_as_known(code: ErrorCode, known: bool) -> ErrorCode {
     if code == ErrorCode::ProducerFenced && !known { ErrorCode::InvalidProducerEpoch } else { code }
@@ -181,7 +105,7 @@ where
 }
 
 async fn read_here<R>(
-    core: Rc<Core>,
+    core: Core,
     shards: Vec<GroupId>,
     read: impl Fn(&TransactionShard, Now) -> Result<R, ErrorCode>,
 ) -> Result<Vec<R>, ErrorCode> {

@@ -7,8 +7,8 @@ use thalweg_protocol::messages::{TopicName, TransactionalId};
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 use thalweg_reactor::sleep;
 
-use crate::dispatch::Context;
 use crate::handlers::transactions;
+use crate::request::Context;
 
 /// The capabilities of the client's API version.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,11 +3,11 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
+use thalweg_cluster::controller::recovery::{Lineage, MetadataHost as _};
+use thalweg_cluster::peer::handshake::{self, Answer, Call, Facts, PREFIX_BYTES};
 use thalweg_model::metadata::Generation;
 
 use super::*;
-use crate::controller::recovery::{Lineage, MetadataHost as _};
-use crate::peer::handshake::{self, Answer, Call, Facts, PREFIX_BYTES};
 
 /// Accepts the next connection, and reads its handshake without answering.
 fn next_call(listener: &TcpListener) -> (TcpStream, Call) {

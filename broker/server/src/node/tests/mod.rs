@@ -2,7 +2,6 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
-mod garbage;
 mod generations;
 mod nodes;
 mod replication;
@@ -10,7 +9,6 @@ mod replication;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::Path;
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -23,13 +21,14 @@ use thalweg_model::config::Config;
 use thalweg_model::metadata::KnownLevels;
 use thalweg_protocol::NodeId;
 
-use crate::cores::{Core, Listeners, Node, Shared, start_with};
+use crate::cores::{Core, Shared};
+use crate::node::{Listeners, Node, start_with};
 use crate::preflight::{self, Identity};
 
 /// How long a test waits for what should come at once.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-type Job = Box<dyn FnOnce(Rc<Core>) -> LocalBoxFuture<'static, ()> + Send>;
+type Job = Box<dyn FnOnce(Core) -> LocalBoxFuture<'static, ()> + Send>;
 
 /// A node that runs, on a directory that outlives it.
 struct TestNode {
@@ -43,7 +42,7 @@ struct TestNode {
 
 /// Directories must be on a real file system: `/tmp` may be one without direct I/O.
 fn directory() -> Arc<tempfile::TempDir> {
-    let parent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/tmp");
+    let parent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/tmp");
     std::fs::create_dir_all(&parent).unwrap();
     Arc::new(tempfile::Builder::new().prefix("peer-").tempdir_in(parent).unwrap())
 }
@@ -78,12 +77,12 @@ impl TestNode {
         let listener = bind(port);
         config.rpc_listener.as_mut().unwrap().port = listener.local_addr().unwrap().port();
         let identity = preflight::claim_directories(&config).unwrap();
-        let shared = Arc::new(Shared::new(config, &identity));
+        let shared = Arc::new(Shared::new(config, &identity, Default::default(), None));
         let (jobs, mut taken) = futures_mpsc::unbounded::<Job>();
-        let guest = move |core: Rc<Core>| -> LocalBoxFuture<'static, ()> {
+        let guest = move |core: Core| -> LocalBoxFuture<'static, ()> {
             Box::pin(async move {
                 while let Some(job) = taken.next().await {
-                    job(Rc::clone(&core)).await;
+                    job(core.clone()).await;
                 }
             })
         };
@@ -108,7 +107,7 @@ impl TestNode {
     fn on<R, F, Fut>(&self, core: usize, act: F) -> R
     where
         R: Send + 'static,
-        F: FnOnce(Rc<Core>) -> Fut + Send + 'static,
+        F: FnOnce(Core) -> Fut + Send + 'static,
         Fut: Future<Output = R> + 'static,
     {
         let (sender, receiver) = mpsc::channel();

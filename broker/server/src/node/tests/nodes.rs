@@ -1,9 +1,10 @@
 //! Liveness, admission of peers, and requests.
 
 use bytes::Bytes;
+use thalweg_cluster::peer::questions::{self, ask_core};
+use thalweg_cluster::peer::{AskError, PeerRequest, PeerResponse};
 
 use super::*;
-use crate::peer::{AskError, PeerRequest, PeerResponse};
 
 const TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -12,11 +13,11 @@ fn hello() -> PeerRequest {
 }
 
 fn ask(from: &TestNode, to: NodeId) -> Result<PeerResponse, AskError> {
-    from.on(0, move |core| async move { core.ask(to, hello(), TIME_MAX).await })
+    from.on(0, move |core| async move { questions::ask(&core, to, hello(), TIME_MAX).await })
 }
 
 fn ask_address(from: &TestNode, address: String) -> Result<PeerResponse, AskError> {
-    from.on(0, move |core| async move { core.ask_address(address, hello(), TIME_MAX).await })
+    from.on(0, move |core| async move { questions::ask_address(&core, address, hello(), TIME_MAX).await })
 }
 
 #[test]
@@ -29,14 +30,14 @@ fn nodes_of_different_sizes_find_each_other_and_answer_on_every_core() {
         for (core, asked) in (0..from.shared.cores).flat_map(|core| (0..4).map(move |asked| (core, asked))) {
             // More cores than it has are taken as those that it has.
             let answer =
-                from.on(core, move |core| async move { core.ask_core(to, CoreId(asked), hello(), TIME_MAX).await });
+                from.on(core, move |core| async move { ask_core(&core, to, CoreId(asked), hello(), TIME_MAX).await });
             assert!(matches!(answer, Ok(PeerResponse::Refused(_))), "{answer:?}");
         }
     }
     let answer = ask_address(&nodes[0], nodes[2].address());
     assert!(matches!(answer, Ok(PeerResponse::Refused(_))), "{answer:?}");
     let mut series = crate::metrics::Series::default();
-    nodes[0].shared.metrics.peers.report(&mut series);
+    crate::metrics::cluster::report(&mut series, &nodes[0].shared.figures);
     let metrics = series.into_text();
     assert!(metrics.contains("thalweg_peer_received_frames_total{node=\"2\"}"), "{metrics}");
 }
@@ -104,7 +105,7 @@ fn a_foreign_cluster_and_a_second_node_of_one_id_are_refused() {
     // What is refused to one who asks is refused to one who takes itself for a member, and changes nothing.
     introduce(std::slice::from_ref(&foreign));
     foreign.shared.directory.set(BTreeMap::from([(NodeId(1), nodes[0].address())]));
-    eventually("the foreign node was refused", || nodes[0].shared.metrics.peer_refused.get() >= 4);
+    eventually("the foreign node was refused", || nodes[0].shared.figures.peer_refused.get() >= 4);
     assert!(!foreign.sees_up(NodeId(1)) && !nodes[0].sees_up(NodeId(3)));
     await_all_up(&nodes);
 }

@@ -5,10 +5,10 @@ use thalweg_protocol::records::{BatchBuilder, stamp};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::lifecycle;
 use thalweg_storage::log::LogDescriptor;
 
 use super::*;
-use crate::replication::lifecycle;
 
 const GROUP: GroupId = GroupId(1001);
 
@@ -35,7 +35,7 @@ fn owner(node: &TestNode) -> usize {
 }
 
 fn leader(nodes: &[TestNode]) -> Option<&TestNode> {
-    let serves = |core: Rc<Core>| async move { core.with_partition(GROUP, |partition| partition.serves()) };
+    let serves = |core: Core| async move { core.with_partition(GROUP, |partition| partition.serves()) };
     nodes.iter().find(|node| node.on(owner(node), serves) == Some(true))
 }
 

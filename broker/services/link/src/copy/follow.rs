@@ -11,13 +11,14 @@ use thalweg_client::{error_name, topic_name};
 use thalweg_protocol::link::Stage;
 use thalweg_protocol::{ErrorCode, KafkaOffset};
 use thalweg_raft_types::Rewind;
+use thalweg_replica::orders::mirror::{Append, Done, Order};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::cursor::Cursor;
 use super::lag::Gain;
 use super::{Copier, Replica};
-use crate::{Append, Done, Error, Fetched, Order, Result, Site, Source as _, Wanted};
+use crate::{Error, Fetched, Result, Site, Source as _, Wanted};
 
 /// Where a partition is fetched. The source refuses a fetch in another epoch, after which the logs are compared again.
 #[derive(Clone, PartialEq, Eq, Debug)]

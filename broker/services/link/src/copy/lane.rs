@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join;
 use thalweg_raft_types::Limit;
+use thalweg_service::tasks::Task;
 use tokio::sync::Notify;
 
 use super::Copier;
@@ -18,7 +19,6 @@ use crate::limits::{
     ECHO_BYTES_MAX, ECHO_ROUND_TRIP_MIN, FETCH_BYTES, FETCH_WAIT, LANES_PER_BROKER, LARGE_FETCH_BYTES,
     LARGE_FETCHES_MAX,
 };
-use crate::site::Task;
 use crate::{Lane, Site, Source as _};
 
 /// By the source's broker, and a number.

@@ -19,6 +19,8 @@ use thalweg_model::metadata::{ClusterImage, Command, LinkChange, Mirror, MirrorP
 use thalweg_protocol::link::{End, PartitionStatus, Stage, Stop};
 use thalweg_protocol::{LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
+use thalweg_replica::orders::mirror::{Done, Order, Position};
+use thalweg_service::tasks::{Task, unless};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
@@ -27,8 +29,7 @@ use self::lane::{Budget, Lanes};
 pub(crate) use self::scan::marker_of;
 use crate::limits::{RETRY_MAX, RETRY_MIN, SOURCE_LEADERS_INTERVAL, SUPERVISION_INTERVAL};
 use crate::node::Running;
-use crate::site::{Task, unless};
-use crate::{Done, Error, Order, Position, Result, Site, Source as _};
+use crate::{Error, Result, Site, Source as _};
 
 pub(crate) struct Copier<S: Site> {
     run: Rc<Running<S>>,

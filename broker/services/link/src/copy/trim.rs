@@ -6,11 +6,13 @@ use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage};
 use thalweg_protocol::records::{BatchBuilder, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
 use thalweg_raft_types::{Limit, Rewind};
+use thalweg_replica::orders::mirror::{Done, Order};
+use thalweg_service::cluster::Placing;
+use thalweg_service::cut::{Terms, survey};
 
 use super::Replica;
 use super::scan::Scan;
-use crate::cut::{Terms, survey};
-use crate::{Done, Error, Order, Placing, Result, Site};
+use crate::{Error, Result, Site};
 
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 const BATCH_BYTES: usize = 512 << 10;

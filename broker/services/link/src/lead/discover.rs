@@ -6,13 +6,15 @@ use thalweg_client::metadata;
 use thalweg_client::offsets::Moment;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{Command, Link, LinkChange, MirrorPartition, NewMirror, Topic};
+use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{LinkState, Plan, PlannedTopic};
+use thalweg_service::cluster::Placing;
 use uuid::Uuid;
 
 use super::plan::{self, Verdict};
 use crate::limits::{DISCOVERY_INTERVAL, SETTINGS_INTERVAL};
 use crate::node::Running;
-use crate::{Error, Placing, Result, Selection, Site, Source};
+use crate::{Error, Result, Site, Source};
 
 pub(crate) const LATEST: Moment = Moment::Latest { read_committed: false };
 

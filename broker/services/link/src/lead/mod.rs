@@ -10,13 +10,13 @@ mod watch;
 use std::rc::Rc;
 
 use futures::future::join3;
+use thalweg_service::tasks::unless;
 
 use self::drain::Drain;
 use self::offsets::Offsets;
 use crate::Site;
 use crate::limits::{OFFSETS_INTERVAL, SWITCH_INTERVAL};
 use crate::node::Running;
-use crate::site::unless;
 
 pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
     join3(discover::run(&run), watch::run(&run), follow_and_switch(&run)).await;

@@ -6,9 +6,10 @@ use thalweg_client::metadata;
 use thalweg_model::config::{Config, alter};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Link, Topic};
+use thalweg_model::selection::Selection;
 use thalweg_protocol::link::SET_ASIDE_SUFFIX;
 
-use crate::{Selection, Settings};
+use crate::Settings;
 
 pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
 const ORIGIN: &str = "thalweg.mirror.origin";

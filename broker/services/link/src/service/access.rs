@@ -9,6 +9,7 @@ use thalweg_client::To;
 use thalweg_client::driver::Client;
 use thalweg_model::metadata::Link;
 use thalweg_protocol::link::LinkState;
+use thalweg_service::cluster::Cluster as _;
 
 use super::kafka::Kafka;
 use super::local::Local;

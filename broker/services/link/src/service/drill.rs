@@ -11,11 +11,12 @@ use thalweg_protocol::link::{Drill, Follows, LinkSpec, LinkState};
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 use thalweg_protocol::records::BatchBuilder;
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::tasks::unless;
 
 use super::kafka::Kafka;
 use super::local::Local;
 use super::requests;
-use crate::site::unless;
 use crate::{Error, Result, Site as _, operate, status};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);

@@ -7,6 +7,7 @@ use thalweg_admin::transactions;
 use thalweg_client::{Brokers as _, To, text};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::messages::ListTransactionsRequest;
+use thalweg_service::cluster::Cluster as _;
 
 use super::local::Local;
 use crate::{Result, Site as _};

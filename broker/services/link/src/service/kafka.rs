@@ -6,22 +6,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_admin::groups;
 use thalweg_client::driver::{Client, Peer, Sockets};
-use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::metadata::{Topic, addresses};
-use thalweg_client::offsets::{self, Moment};
+use thalweg_client::offsets::Moment;
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Brokers as _, Connector, To, check_with_message, error_name, text, topic_name};
 use thalweg_model::metadata::Link;
-use thalweg_protocol::ErrorCode;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Cut, GroupOffset, GroupOffsets, LinkReply, LinkRequest, Login, RemoteRequest};
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::{DescribeConfigsRequest, ProduceRequest};
+use thalweg_service::cluster::{TopicOffsets, kafka};
 use tokio::sync::OnceCell;
 
 use super::dial::CountedSockets;
@@ -29,7 +27,7 @@ use super::keys;
 use super::lane::KafkaLane;
 use super::local::Local;
 use crate::limits::GROUPS_IN_FLIGHT_MAX;
-use crate::{Error, Result, Selection, Setting, Settings, Source, TopicOffsets};
+use crate::{Error, Result, Setting, Settings, Source};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 const TOPICS_PER_REQUEST_MAX: usize = 500;
@@ -40,7 +38,7 @@ const TOPIC_SOURCE: i8 = 1;
 const PRODUCE_VERSIONS: std::ops::RangeInclusive<i16> = 3..=12;
 
 #[derive(Clone)]
-pub struct Kafka(Rc<Inner>);
+pub(crate) struct Kafka(Rc<Inner>);
 
 struct Inner {
     client: OnceCell<Client>,
@@ -95,14 +93,7 @@ impl Kafka {
 
     pub(super) async fn ask(&self, to: To, request: LinkRequest) -> Result<LinkReply> {
         let mut client = if self.0.link.is_some() { self.checked_client().await? } else { self.client().await? };
-        match client.call_admin(to, &AdminRequest::Link(Box::new(request))).await? {
-            Some(AdminReply::Link(reply)) => Ok(*reply),
-            Some(AdminReply::Refused { code, message }) => {
-                let code = ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError);
-                Err(thalweg_admin::Error::Refused { code, message }.into())
-            }
-            _ => Err(Error::Invalid("the other cluster is not Thalweg".to_owned())),
-        }
+        kafka::ask_links(&mut client, to, request).await
     }
 
     pub(super) async fn group_offsets(&self, group: &str) -> Result<TopicOffsets> {
@@ -141,10 +132,7 @@ impl Source for Kafka {
     async fn topics(&self, names: Option<&[&str]>) -> Result<Vec<Topic>> {
         let response = self.client().await?.metadata(names).await?;
         self.check_cluster(response.cluster_id.as_deref())?;
-        let topics = response.topics.iter().map(Topic::from_metadata);
-        // Partitions are found by their position.
-        let is_whole = |topic: &Topic| topic.partitions.iter().zip(0..).all(|(partition, at)| partition.index == at);
-        Ok(topics.filter(|topic| !topic.partitions.is_empty() && is_whole(topic)).collect())
+        Ok(kafka::whole_topics(&response))
     }
 
     async fn settings(&self, names: &[&str]) -> Result<BTreeMap<String, Result<Settings, String>>> {
@@ -168,24 +156,7 @@ impl Source for Kafka {
     }
 
     async fn bounds(&self, topics: &[Topic], moment: Moment) -> Result<Vec<Vec<Option<i64>>>> {
-        let (client, mut by_leader) = (self.client().await?, BTreeMap::<i32, Vec<(usize, i32)>>::new());
-        for (at, topic) in topics.iter().enumerate() {
-            for (leader, partitions) in topic.by_leader() {
-                by_leader.entry(leader).or_default().extend(partitions.into_iter().map(|index| (at, index)));
-            }
-        }
-        let named: Vec<FetchedTopic> = topics.iter().map(Into::into).collect();
-        let ask = async |(leader, partitions): (&i32, &Vec<(usize, i32)>)| {
-            offsets::on_leader(&mut client.clone(), *leader, &named, partitions, moment).await
-        };
-        let mut found = BTreeMap::new();
-        for answer in join_all(by_leader.iter().map(ask)).await {
-            found.extend(answer?);
-        }
-        let of_topic = |(at, topic): (usize, &Topic)| {
-            topic.partitions.iter().map(|it| found.get(&(at, it.index))?.ok().filter(|offset| *offset >= 0)).collect()
-        };
-        Ok(topics.iter().enumerate().map(of_topic).collect())
+        kafka::bounds(&self.client().await?, topics, moment).await
     }
 
     async fn offsets(&self, selection: &Selection) -> Result<GroupOffsets> {

@@ -17,11 +17,12 @@ use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::rand::{SystemRandom, generate};
 use thalweg_model::metadata::{ClusterImage, Link, SealedLogin};
 use thalweg_protocol::link::{Key, LinkReply, Login, NodeRequest};
+use thalweg_service::cluster::Cluster as _;
 use uuid::Uuid;
 
 use super::local::Local;
 use crate::limits::LOGIN_BYTES_MAX;
-use crate::{Error, Result, Site as _};
+use crate::{Error, Result};
 
 /// A key's file is written before its link is in the metadata.
 const UNUSED_TIME_MAX: Duration = Duration::from_secs(600);

@@ -15,7 +15,7 @@ use super::kafka::Kafka;
 use crate::limits::LARGE_FETCH_BYTES;
 use crate::{Error, Fetched, Lane, Result, Wanted};
 
-pub struct KafkaLane {
+pub(crate) struct KafkaLane {
     cluster: Kafka,
     broker: i32,
     open: Option<Open>,

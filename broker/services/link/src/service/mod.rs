@@ -16,38 +16,27 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::join4;
-use thalweg_model::metadata::Command;
-use thalweg_protocol::LeaderEpoch;
-use thalweg_protocol::link::{CutStep, LinkReply, LinkRequest, Progress, Stage, Survey};
-use thalweg_raft_types::GroupId;
-use thalweg_service::Broker;
+use futures::future::{LocalBoxFuture, join4};
+use thalweg_protocol::link::{LinkReply, LinkRequest, Stage};
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::figures::LinkFigures;
+use thalweg_service::hooks::{LinksHook, Refused};
+use thalweg_service::{Broker, Reply};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
 
-pub use self::local::Local;
-use crate::{Done, Error, Members, Node, Order, Placing, Result, Site as _};
+use self::local::Local;
+use crate::{Error, Node, Result, Site as _};
 
 /// The client id, and the name in the audit log.
-pub const NAME: &str = "link";
+pub(crate) const NAME: &str = "link";
 /// Further requests wait on their connections.
 const REQUESTS_QUEUED_MAX: usize = 16;
 const REQUESTS_IN_PROGRESS_MAX: usize = 64;
 const FIGURES_INTERVAL: Duration = Duration::from_secs(1);
 
-type Reply<T> = oneshot::Sender<T>;
-
-/// What links ask of the cores. Each task has one job in flight at most.
-pub enum Job {
-    Order { group: GroupId, epoch: LeaderEpoch, order: Order, reply: Reply<Result<Done>> },
-    Submit { commands: Vec<Command>, reply: Reply<Result<()>> },
-    Place { wanted: Vec<Placing>, reply: Reply<Vec<Result<Vec<Vec<i32>>, String>>> },
-    Members { reply: Reply<Members> },
-    Survey { step: CutStep, reply: Reply<Survey> },
-}
-
 /// The broker's handle to the thread.
-pub struct Links {
+struct Links {
     requests: mpsc::Sender<(LinkRequest, Reply<Result<LinkReply>>)>,
     shared: Arc<Shared>,
 }
@@ -55,55 +44,45 @@ pub struct Links {
 #[derive(Default)]
 struct Shared {
     image_changed: Notify,
-    figures: Mutex<Vec<Figures>>,
+    figures: Mutex<Vec<LinkFigures>>,
 }
 
-/// This node's part of a link, for metrics.
-#[derive(Clone)]
-pub struct Figures {
-    pub link: String,
-    /// The link has mirrors that it copies.
-    pub is_copying: bool,
-    pub is_leading: bool,
-    pub received_bytes: u64,
-    pub progress: Progress,
+/// Starts the thread of links.
+pub fn start(broker: Broker) -> Result<(), String> {
+    let links = Links::start(broker.clone()).map_err(|error| format!("cannot start the thread of links: {error}"))?;
+    broker.host().hooks().links.get_or_init(|| Box::new(links));
+    Ok(())
 }
 
 impl Links {
-    /// # Errors
-    /// When the thread cannot start.
-    pub fn start(broker: Broker, jobs: mpsc::UnboundedSender<Job>) -> io::Result<Self> {
-        let ((requests, queued), shared) = (mpsc::channel(REQUESTS_QUEUED_MAX), Arc::<Shared>::default());
+    fn start(broker: Broker) -> io::Result<Self> {
+        let (requests, queued) = mpsc::channel(REQUESTS_QUEUED_MAX);
+        let shared = Arc::<Shared>::default();
+        let links = Self { requests, shared: Arc::clone(&shared) };
+
         let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
-        let own = Arc::clone(&shared);
-        let run = move || {
-            LocalSet::new().block_on(&runtime, async { run(Local::new(NAME, broker, jobs, own), queued).await })
-        };
+        let run = move || LocalSet::new().block_on(&runtime, async { run(Local::new(broker, shared), queued).await });
         std::thread::Builder::new().name("links".to_owned()).spawn(run)?;
-        Ok(Self { requests, shared })
-    }
-
-    /// The caller has checked the user's rights.
-    ///
-    /// # Errors
-    /// The reason for a refusal.
-    pub async fn ask(&self, request: LinkRequest) -> Result<LinkReply> {
-        let (reply, replied) = oneshot::channel();
-        self.requests.send((request, reply)).await.map_err(|_| stopping())?;
-        replied.await.map_err(|_| stopping())?
-    }
-
-    pub fn note_image(&self) {
-        self.shared.image_changed.notify_waiters();
-    }
-
-    pub fn figures(&self) -> Vec<Figures> {
-        self.shared.figures.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        Ok(links)
     }
 }
 
-fn stopping() -> Error {
-    Error::Unavailable("this node is shutting down".to_owned())
+impl LinksHook for Links {
+    fn ask(&self, request: LinkRequest) -> LocalBoxFuture<'_, Result<LinkReply, Refused>> {
+        Box::pin(async move {
+            let (reply, replied) = oneshot::channel();
+            self.requests.send((request, reply)).await.map_err(|_| Error::stopping())?;
+            Ok(replied.await.map_err(|_| Error::stopping())??)
+        })
+    }
+
+    fn note_image(&self) {
+        self.shared.image_changed.notify_waiters();
+    }
+
+    fn figures(&self) -> Vec<LinkFigures> {
+        self.shared.figures.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
 }
 
 async fn run(site: Local, mut requests: mpsc::Receiver<(LinkRequest, Reply<Result<LinkReply>>)>) {
@@ -135,7 +114,7 @@ async fn upkeep(site: &Local, node: &Node<Local>) {
     loop {
         let image = site.image();
         let is_leading = !image.links.is_empty() && site.is_controller().await;
-        let figures = image.links.keys().map(|name| Figures {
+        let figures = image.links.keys().map(|name| LinkFigures {
             link: name.to_string(),
             is_copying: image.mirrors(name).any(|(_, mirror)| mirror.stage != Stage::Promoted),
             is_leading,

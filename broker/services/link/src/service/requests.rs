@@ -5,16 +5,18 @@ use std::time::Duration;
 use futures::future::join_all;
 use thalweg_client::{Brokers as _, To};
 use thalweg_model::metadata::{Link, LinkChange};
+use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{
     Alteration, LinkReply, LinkRequest, LinkSpec, LinkState, Login, Plan, RemoteRequest, SharedTopic,
 };
 use thalweg_protocol::{ErrorCode, admin};
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::tasks::unless;
 
 use super::kafka::{self, Kafka};
 use super::local::Local;
 use super::{drill, keys, store};
-use crate::site::unless;
-use crate::{Error, Result, Selection, Site as _, Source as _, cut, operate, status};
+use crate::{Error, Result, Site as _, Source as _, cut, operate, status};
 
 /// Less than the time for which the command line waits.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(7);

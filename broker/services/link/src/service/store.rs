@@ -8,15 +8,16 @@ use serde::de::DeserializeOwned;
 use thalweg_client::check;
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::Moment;
-use thalweg_model::metadata::Command;
+use thalweg_model::metadata::{CUTS_TOPIC, Command};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchBuilder, Compression, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
+use thalweg_service::cluster::{Cluster as _, Placing};
 use uuid::Uuid;
 
 use super::local::Local;
 use crate::lead::discover::LATEST;
 use crate::limits::LARGE_FETCH_BYTES;
-use crate::{CUTS_TOPIC, Error, Lane as _, Placing, Result, Site as _, Source as _, Wanted};
+use crate::{Error, Lane as _, Result, Site as _, Source as _, Wanted};
 
 pub(super) const CUT: &str = "cut";
 pub(super) const ACCESS: &str = "access";

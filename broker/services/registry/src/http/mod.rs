@@ -6,16 +6,15 @@ mod login;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use thalweg_service::http::{HttpServer, idleness};
 use thalweg_service::{Accepted, BodyMemory, Connected, Listener};
 use tokio::net::TcpListener;
-use tokio::time::sleep;
 
 use self::login::Logins;
 use crate::limits::{BODIES_BYTES_MAX, CONNECTION_IDLE, HEAD_BYTES_MAX, RESPONSES_BYTES_MAX};
 use crate::service::Service;
+
+const HTTP: HttpServer = HttpServer { head_bytes_max: HEAD_BYTES_MAX, capitalizes_headers: true };
 
 struct Server {
     service: Arc<Service>,
@@ -52,22 +51,12 @@ impl Server {
     async fn converse(self: &Arc<Self>, accepted: Accepted) -> Result<(), String> {
         let Connected { stream, peer, occupant } = accepted.connect(&self.service.broker, self.security).await?;
         let is_active = AtomicBool::new(false);
-        let exchange = service_fn(|request| {
+        let exchange = |request| {
             is_active.store(true, Ordering::Relaxed);
             self.exchange(request, &peer, &occupant)
-        });
-        let idle = async {
-            sleep(CONNECTION_IDLE).await;
-            while is_active.swap(false, Ordering::Relaxed) {
-                sleep(CONNECTION_IDLE).await;
-            }
         };
-        let mut builder = http1::Builder::new();
-        builder.max_buf_size(HEAD_BYTES_MAX).title_case_headers(true);
-        tokio::select! {
-            biased;
-            served = builder.serve_connection(TokioIo::new(stream), exchange) => served.map_err(|error| error.to_string()),
-            () = idle => Ok(()),
-        }
+
+        let idle = idleness(CONNECTION_IDLE, || is_active.swap(false, Ordering::Relaxed));
+        HTTP.serve(stream, exchange, idle).await.map_err(|error| error.to_string())
     }
 }

@@ -1,11 +1,11 @@
 //! Backups. A backup is a copy of a cut's file, which keeps the cut's objects from being collected.
 
 use futures::{StreamExt as _, stream};
-use thalweg_link::Site as _;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::remote::{Report, Source};
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::RemoteSegment;
+use thalweg_service::cluster::Cluster as _;
 
 use super::collect::Collector;
 use super::{Lead, folders};

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use futures::future::join_all;
-use thalweg_link::{Site as _, unless};
 use thalweg_protocol::remote::{NodeRequest, Probe, Report, StoreReply};
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::tasks::unless;
 
 use crate::node::Shared;
 use crate::{Error, Result, Site};

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use thalweg_link::Site as _;
 use thalweg_raft_types::remote::ObjectId;
+use thalweg_service::cluster::Cluster as _;
 
 use super::{Lead, Turn};
 use crate::bucket::{File, Kind, folder_name, forgotten_path};

@@ -1,7 +1,7 @@
 //! The clusters in a store: finding their cuts and backups, and giving them up.
 
-use thalweg_link::Site as _;
 use thalweg_protocol::remote::{Backup, Folder, Report, Source};
+use thalweg_service::cluster::Cluster as _;
 
 use super::Lead;
 use crate::bucket::{File, Kind, folder_name, forgotten_path, mark_path};

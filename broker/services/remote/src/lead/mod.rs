@@ -14,9 +14,10 @@ mod round;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use thalweg_link::{Site as _, Task, unless};
 use thalweg_model::metadata::{Command, RemoteCommand};
 use thalweg_protocol::remote::{Job, Report, StoreReply, StoreRequest};
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::tasks::{Task, unless};
 use tokio::sync::{Mutex, Notify};
 use uuid::Uuid;
 

@@ -4,17 +4,18 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use thalweg_link::{Placing, Site as _};
 use thalweg_model::metadata::{ClusterImage, Command, ImageRecord, OWN_PRODUCER_IDS, Origin, RemoteCommand};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::remote::{Report, Source};
+use thalweg_replica::orders::remote::may_be_uploaded;
+use thalweg_service::cluster::{Cluster as _, Placing};
 use thalweg_storage::object::ObjectWriter;
 
 use super::{Lead, folders, prepare};
 use crate::bucket::{File, Kind};
 use crate::limits::{CONCURRENCY, POLL_INTERVAL};
 use crate::point::{Point, SavedTopic};
-use crate::{Error, Result, Site, may_be_uploaded};
+use crate::{Error, Result, Site};
 
 const SCHEMAS_TOPIC: &str = "_schemas";
 const COMMANDS_PER_SUBMISSION_MAX: usize = 256;

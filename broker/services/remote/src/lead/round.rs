@@ -4,19 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::join_all;
-use thalweg_link::Site as _;
-use thalweg_link::cut::{Terms, take_of};
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange};
 use thalweg_protocol::link::Survey;
 use thalweg_protocol::remote::{NodeRequest, SavedEnd, StoreReply};
 use thalweg_raft_types::remote::ObjectId;
+use thalweg_replica::orders::remote::may_be_uploaded;
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::cut::{Terms, take_of};
 
 use super::Lead;
 use super::collect::Collector;
 use crate::bucket::{File, Kind};
 use crate::limits::{POLL_INTERVAL, SCAN_INTERVAL};
 use crate::point::{Catalog, Point, SavedTopic};
-use crate::{Error, Result, Site, may_be_uploaded};
+use crate::{Error, Result, Site};
 
 impl<S: Site> Lead<S> {
     /// Returns the cut if it `saves`.

@@ -11,18 +11,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, join3};
-use thalweg_link::Site as _;
-use thalweg_protocol::remote::{NodeStatus, StoreReply, StoreRequest};
+use thalweg_protocol::remote::{StoreReply, StoreRequest};
 use thalweg_raft_types::remote::RemoteSegment;
-use thalweg_raft_types::{GroupId, Term};
-use thalweg_service::Broker;
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::figures::StoreFigures;
+use thalweg_service::hooks::{Refused, StoreHook};
+use thalweg_service::{Broker, Reply};
 use thalweg_storage::log::{AbortedTransaction, RemoteError, RemoteReader, WantedBlock};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{LocalSet, spawn_local};
 
 use self::site::{Local, read_keys};
 use self::store::Objects;
-use crate::{Counters, Done, Error, Inventory, Node, Order, Result, Standing};
+use crate::{Error, Node, Result};
 
 /// The client id, and the name in the audit log.
 const NAME: &str = "remote";
@@ -35,15 +36,6 @@ const NICENESS: i32 = 10;
 const REQUESTS_IN_PROGRESS_MAX: usize = 64;
 const FIGURES_INTERVAL: Duration = Duration::from_secs(1);
 
-type Reply<T> = oneshot::Sender<T>;
-
-/// The store's requests of the cores. Each task has one in flight at most.
-pub enum Job {
-    Order { group: GroupId, term: Term, order: Order, reply: Reply<Result<Done>> },
-    Scan { reply: Reply<Result<Vec<Standing>>> },
-    Inventory { reply: Reply<Result<Inventory>> },
-}
-
 /// A log warms up a bounded number of offsets, and every other read has a client waiting for it.
 enum Message {
     Block(Box<WantedBlock>, Reply<Result<Option<Bytes>>>),
@@ -53,21 +45,18 @@ enum Message {
 
 /// The broker's handle to the thread.
 #[derive(Clone)]
-pub struct Remote {
+struct Remote {
     messages: mpsc::UnboundedSender<Message>,
-    figures: Arc<Mutex<Figures>>,
+    figures: Arc<Mutex<StoreFigures>>,
 }
 
-/// This node's part, for metrics.
-#[derive(Clone, Default)]
-pub struct Figures {
-    pub status: NodeStatus,
-    /// Only the controller's leader has it.
-    pub unsaved_for: Option<Duration>,
-    /// By [`crate::Operation`].
-    pub counters: [Counters; 4],
-    pub upload_memory_bytes: usize,
-    pub read_memory_bytes: usize,
+/// Starts the store's threads, if the node has a store.
+pub fn start(broker: Broker) -> Result<(), String> {
+    if broker.host().config().remote.url.is_some() {
+        let remote = Remote::start(broker.clone())?;
+        broker.host().hooks().store.get_or_init(|| Box::new(remote));
+    }
+    Ok(())
 }
 
 fn be_nice() {
@@ -76,15 +65,11 @@ fn be_nice() {
 }
 
 impl Remote {
-    /// Does not contact the store. `links` takes the jobs that the store shares with links.
+    /// Does not contact the store.
     ///
     /// # Errors
     /// When a setting or a file that it names is wrong, or a thread cannot start.
-    pub fn start(
-        broker: Broker,
-        jobs: mpsc::UnboundedSender<Job>,
-        links: mpsc::UnboundedSender<thalweg_link::service::Job>,
-    ) -> Result<Self, String> {
+    fn start(broker: Broker) -> Result<Self, String> {
         let no_thread = |error| format!("cannot start the threads of the remote store: {error}");
         let mut io = tokio::runtime::Builder::new_multi_thread();
         io.worker_threads(IO_THREADS).max_blocking_threads(BLOCKING_THREADS_MAX).thread_name("remote-io");
@@ -99,7 +84,7 @@ impl Remote {
         let published = Arc::clone(&figures);
         let thread = move || {
             be_nice();
-            let start = async { run(Local::new(broker, (jobs, links), store, keys), queued, &published).await };
+            let start = async { run(Local::new(broker, store, keys), queued, &published).await };
             LocalSet::new().block_on(&runtime, start);
             drop(io);
         };
@@ -116,16 +101,18 @@ impl Remote {
         let _ = self.messages.send(message(reply));
         replied.map(|reply| reply.unwrap_or_else(|_| Err(stopping()))).boxed_local()
     }
+}
 
-    /// The caller has checked the user's rights.
-    ///
-    /// # Errors
-    /// The reason for a refusal.
-    pub async fn ask(&self, request: StoreRequest) -> Result<StoreReply> {
-        self.send(|reply| Message::Request(request, reply)).await
+impl StoreHook for Remote {
+    fn ask(&self, request: StoreRequest) -> LocalBoxFuture<'_, Result<StoreReply, Refused>> {
+        self.send(|reply| Message::Request(request, reply)).map(|reply| Ok(reply?)).boxed_local()
     }
 
-    pub fn figures(&self) -> Figures {
+    fn reader(&self) -> Rc<dyn RemoteReader> {
+        Rc::new(self.clone())
+    }
+
+    fn figures(&self) -> StoreFigures {
         self.figures.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -144,7 +131,7 @@ fn stopping() -> Error {
     Error::Unavailable("this node is shutting down".to_owned())
 }
 
-async fn run(site: Local, mut messages: mpsc::UnboundedReceiver<Message>, figures: &Mutex<Figures>) {
+async fn run(site: Local, mut messages: mpsc::UnboundedReceiver<Message>, figures: &Mutex<StoreFigures>) {
     let (node, in_progress) = (Node::new(site.clone()), Rc::new(()));
     let serve = async {
         while let Some(message) = messages.recv().await {
@@ -184,7 +171,7 @@ async fn run(site: Local, mut messages: mpsc::UnboundedReceiver<Message>, figure
             let ((upload_memory_bytes, read_memory_bytes), counters) = (node.used_bytes(), node.counters());
             let (status, unsaved_for) = (node.status(None), node.unsaved_for());
             *figures.lock().unwrap_or_else(PoisonError::into_inner) =
-                Figures { status, unsaved_for, counters, upload_memory_bytes, read_memory_bytes };
+                StoreFigures { status, unsaved_for, counters, upload_memory_bytes, read_memory_bytes };
             site.sleep(FIGURES_INTERVAL).await;
         }
     };

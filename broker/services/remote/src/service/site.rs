@@ -8,19 +8,19 @@ use std::time::Duration;
 
 use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To};
-use thalweg_link::Site as _;
 use thalweg_model::config::RemoteSettings;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::remote::{NodeRequest, StoreReply, StoreRequest};
 use thalweg_raft_types::{GroupId, Term};
-use thalweg_service::Broker;
+use thalweg_replica::orders::remote::{Done, Inventory, Order, Standing};
+use thalweg_service::cluster::{Cluster as _, LocalCluster};
+use thalweg_service::{Broker, Job};
 use thalweg_storage::object::Keys;
-use tokio::sync::{mpsc, oneshot};
 
+use super::NAME;
 use super::store::Objects;
-use super::{Job, NAME, Reply, stopping};
-use crate::{Done, Error, Inventory, Order, Result, Site, Standing};
+use crate::{Error, Result, Site};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -28,10 +28,10 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct Local(Rc<State>);
 
 struct State {
-    cluster: thalweg_link::service::Local,
+    cluster: LocalCluster,
     broker: Broker,
     peers: Client,
-    jobs: mpsc::UnboundedSender<Job>,
+
     store: Objects,
     keys: RefCell<Arc<Keys>>,
 }
@@ -43,7 +43,7 @@ pub(super) fn read_keys(settings: &RemoteSettings) -> Result<Keys, String> {
 }
 
 impl Deref for Local {
-    type Target = thalweg_link::service::Local;
+    type Target = LocalCluster;
 
     fn deref(&self) -> &Self::Target {
         &self.0.cluster
@@ -51,15 +51,10 @@ impl Deref for Local {
 }
 
 impl Local {
-    pub(super) fn new(
-        broker: Broker,
-        (jobs, links): (mpsc::UnboundedSender<Job>, mpsc::UnboundedSender<thalweg_link::service::Job>),
-        store: Objects,
-        keys: Keys,
-    ) -> Self {
-        let cluster = thalweg_link::service::Local::of_service(NAME, broker.clone(), links);
+    pub(super) fn new(broker: Broker, store: Objects, keys: Keys) -> Self {
+        let cluster = LocalCluster::new(NAME, broker.clone());
         let (peers, keys) = (broker.own_client(NAME, PEER_TIMEOUT), RefCell::new(Arc::new(keys)));
-        Self(Rc::new(State { cluster, broker, peers, jobs, store, keys }))
+        Self(Rc::new(State { cluster, broker, peers, store, keys }))
     }
 
     pub(super) fn is_ready(&self) -> bool {
@@ -70,12 +65,6 @@ impl Local {
     pub(super) fn renew(&self) -> Result<(), String> {
         let keys = read_keys(&self.settings().remote).map(|keys| drop(self.0.keys.replace(Arc::new(keys))));
         self.0.store.renew().and(keys)
-    }
-
-    async fn job<T>(&self, job: impl FnOnce(Reply<Result<T>>) -> Job) -> Result<T> {
-        let (reply, replied) = oneshot::channel();
-        self.0.jobs.send(job(reply)).map_err(|_| stopping())?;
-        replied.await.map_err(|_| stopping())?
     }
 }
 
@@ -91,15 +80,15 @@ impl Site for Local {
     }
 
     async fn scan(&self) -> Result<Vec<Standing>> {
-        self.job(|reply| Job::Scan { reply }).await
+        Ok(self.0.broker.ask_cores(|reply| Job::Scan { reply }).await??)
     }
 
     async fn inventory(&self) -> Result<Inventory> {
-        self.job(|reply| Job::Inventory { reply }).await
+        Ok(self.0.broker.ask_cores(|reply| Job::Inventory { reply }).await??)
     }
 
     async fn ask_leader(&self, group: GroupId, term: Term, order: Order) -> Result<Done> {
-        self.job(|reply| Job::Order { group, term, order, reply }).await
+        Ok(self.0.broker.ask_cores(|reply| Job::Upload { group, term, order, reply }).await??)
     }
 
     async fn ask_peer(&self, node: i32, request: NodeRequest) -> Result<StoreReply> {

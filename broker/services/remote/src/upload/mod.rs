@@ -14,10 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use thalweg_link::Site as _;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
 use thalweg_raft_types::remote::{ObjectId, RemoteChange};
 use thalweg_raft_types::{GroupId, Limit};
+use thalweg_replica::orders::remote::{Done, Order, Standing};
+use thalweg_service::cluster::Cluster as _;
 use tokio::sync::{Mutex, Semaphore};
 
 use self::plan::{Step, next_step};
@@ -25,7 +26,7 @@ use crate::bucket::{File, Kind};
 use crate::limits::{RETRY_MAX, RETRY_MIN, SEGMENTS_PER_ENTRY_MAX};
 use crate::node::Shared;
 use crate::point::Point;
-use crate::{Done, Error, Order, Result, Site, Standing};
+use crate::{Error, Result, Site};
 
 pub(crate) struct Uploader<S> {
     shared: Rc<Shared<S>>,

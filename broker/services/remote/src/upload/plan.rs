@@ -2,8 +2,8 @@
 
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::remote::RemoteChange;
+use thalweg_replica::orders::remote::Standing;
 
-use crate::Standing;
 use crate::limits::{PACKED_AGE_MAX_MS, Sizes};
 
 #[derive(PartialEq, Eq, Debug)]
@@ -19,22 +19,6 @@ pub(super) enum Step {
     },
     /// Uploads the whole log again.
     Replace,
-}
-
-impl Standing {
-    /// Whether a cut includes the partition's records.
-    pub(crate) const fn is_saved(&self) -> bool {
-        self.policy.is_backed_up && !self.is_frozen()
-    }
-
-    const fn is_frozen(&self) -> bool {
-        self.policy.is_tiered && self.policy.is_copy_disabled
-    }
-
-    /// Compaction may have purged the tombstone of a record that was uploaded before. The older objects then must go.
-    pub(super) fn must_replace(&self, from: KafkaOffset) -> bool {
-        self.compacted_end > from
-    }
 }
 
 /// `has_cuts` is whether the cluster takes cuts by itself.
@@ -78,7 +62,7 @@ pub(super) fn next_step(it: &Standing, sizes: &Sizes, has_cuts: bool, now: Times
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Policy;
+    use thalweg_replica::orders::remote::Policy;
 
     const SIZES: Sizes = Sizes { object_bytes: 80, packed_bytes: 10, uploads: 1, blocks_bytes: 0, indexes_bytes: 0 };
 

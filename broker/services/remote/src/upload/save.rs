@@ -10,18 +10,20 @@ use std::rc::Rc;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use thalweg_link::{Site as _, Task};
 use thalweg_protocol::records::batches;
 use thalweg_protocol::remote::{SavedEnd, StoreReply};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::remote::RemoteSegment;
 use thalweg_raft_types::{GroupId, Limit, Term};
+use thalweg_replica::orders::remote::{Holding, Order, Standing};
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::tasks::Task;
 use thalweg_storage::object::Part;
 
 use super::Uploader;
 use crate::limits::{CATALOG_PIECE_BYTES, CONCURRENCY, PACKED_AGE_MAX_MS, PIECES_PER_LEVEL, POLL_INTERVAL};
 use crate::point::{Catalog, SavedPartition};
-use crate::{Error, Holding, Order, Result, Site, Standing};
+use crate::{Error, Result, Site};
 
 #[derive(Default)]
 pub(super) struct Saves {

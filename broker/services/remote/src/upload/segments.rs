@@ -4,17 +4,18 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream};
-use thalweg_link::Site as _;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{ObjectId, RemoteChange, RemoteSegment};
+use thalweg_replica::orders::remote::{Done, Order, Standing};
+use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::object::{ObjectWriter, Part};
 use tokio::sync::SemaphorePermit;
 
 use super::{Member, Uploader};
 use crate::limits::UPLOADS_PER_PARTITION_MAX;
-use crate::{Done, Error, Order, Result, Site, Standing};
+use crate::{Error, Result, Site};
 
 /// An object that is being written.
 pub(super) struct Draft<'a> {

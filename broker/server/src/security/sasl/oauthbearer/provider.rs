@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 use thalweg_model::security::sasl::{KeySource, SaslSettings};
 use thalweg_service::http_client;
 use thalweg_service::jwt::{Key, Token, parse_set};
-
-use crate::security::tls::read_file;
+use thalweg_transport::tls::read_file;
 
 const ANSWER_MAX_BYTES: u64 = 1 << 20;
 /// The minimum interval between fetches triggered by unknown key ids.

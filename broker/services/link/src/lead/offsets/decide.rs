@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Link};
 use thalweg_protocol::link::{Bounds, Cut, CutTopic, GroupOffset, LinkStatus, Stage};
+use thalweg_service::cluster::TopicOffsets;
 use uuid::Uuid;
-
-use crate::TopicOffsets;
 
 /// How the source's offset of a group meets one in this cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

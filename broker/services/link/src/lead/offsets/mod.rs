@@ -7,8 +7,10 @@ use std::time::Instant;
 
 use futures::{StreamExt as _, stream};
 use thalweg_model::metadata::LinkChange;
+use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, LinkStatus, Stage};
 use thalweg_raft_types::Limit;
+use thalweg_service::cluster::TopicOffsets;
 
 use self::decide::{Mirrors, Rule};
 use super::plan;
@@ -16,7 +18,7 @@ use crate::limits::{
     CUT_RETRY, GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL, PENDING_CUTS_MAX, SETTLE_INTERVAL, WATCH_INTERVAL,
 };
 use crate::node::Running;
-use crate::{Result, Selection, Site, Source as _, TopicOffsets, status};
+use crate::{Result, Site, Source as _, status};
 
 #[derive(Default)]
 pub(super) struct Offsets {

@@ -1,0 +1,28 @@
+//! A node among its peers.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`balance`] | spreads replicas and leaders over the nodes, and places partitions |
+//! | [`leadership`] | announces and transfers the leadership of partitions |
+//! | [`membership`] | forms and joins a cluster, changes its voters, and raises its level |
+//! | [`controller`] | Raft group 0: commands, images, snapshots, and the recovery of the metadata |
+//! | [`clocks`] | the node's time, and its comparison with the peers' |
+//! | [`question`] | the requests between nodes |
+//! | [`peer`] | lanes to other nodes, and their liveness |
+//!
+//! **Invariant:** the cores are reached only through [`PeerHost`] and [`ClusterHost`], which the server implements.
+
+pub mod balance;
+pub mod clocks;
+mod concerns;
+pub mod controller;
+mod host;
+pub mod leadership;
+pub mod membership;
+mod node;
+pub mod peer;
+pub mod question;
+
+pub use self::concerns::Concerns;
+pub use self::host::{ClusterHost, PeerHost, Stopping};
+pub use self::node::{ClusterFigures, LocalNode};

@@ -1,0 +1,113 @@
+//! This node as a member of its cluster.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use thalweg_model::config::Config;
+use thalweg_model::counters::{Counter, Gauge};
+use thalweg_model::metadata::KnownLevels;
+use thalweg_transport::tls;
+use uuid::Uuid;
+
+use crate::Concerns;
+use crate::balance::Space;
+use crate::clocks::NodeClock;
+use crate::controller::recovery::Generations;
+use crate::membership::identity::ClusterIdentity;
+use crate::peer::{Directory, NodeSecrets, Traffic};
+
+/// Shared by all cores. It is fixed at startup, atomic, or guarded by briefly held locks.
+pub struct LocalNode {
+    pub config: Config,
+    pub cores: usize,
+    /// The node's cluster. Unset while the node is forming or joining one.
+    pub cluster: OnceLock<ClusterIdentity>,
+    /// The id of the node's previous cluster, if it must rejoin.
+    pub was_in: Option<String>,
+    /// The mutable part of the cluster identity; see [`Self::identity`].
+    pub generations: Generations,
+    /// The id of the first data directory, which holds the controller's log.
+    pub directory_id: Uuid,
+    /// A random id, chosen at each start of the process.
+    pub incarnation: u64,
+    /// The cluster levels that this process supports. `cluster_level` is the one in effect.
+    pub known_levels: KnownLevels,
+    pub cluster_level: AtomicU16,
+    /// The peer addresses of the cluster's nodes.
+    pub directory: Directory,
+    /// The disk space of each node, as last seen by the balancer.
+    pub spaces: Mutex<BTreeMap<i32, Space>>,
+    /// Set once the node serves; `GET /ready` reads it.
+    pub ready: AtomicBool,
+    /// Set when a shutdown is requested. The node keeps serving while it transfers its leaderships.
+    pub leaving: AtomicBool,
+    /// Set when the node stops accepting connections and requests.
+    pub stopping: AtomicBool,
+    pub clock: Arc<NodeClock>,
+    pub concerns: Concerns,
+    /// The TLS state of the listeners that use TLS.
+    pub tls: tls::Listeners,
+    /// The secrets with which peers authenticate each other.
+    pub node_secrets: Option<NodeSecrets>,
+    pub figures: ClusterFigures,
+}
+
+/// The figures behind the metrics of peers and of the metadata.
+#[derive(Default)]
+pub struct ClusterFigures {
+    pub peers: Traffic,
+    pub peer_refused: Counter,
+    pub brokers: Gauge,
+    pub metadata_leaderless: Gauge,
+    pub metadata_recoveries: Gauge,
+    pub metadata_lost_votes: Gauge,
+}
+
+impl LocalNode {
+    /// The node's cluster identity, with the current generation.
+    pub fn identity(&self) -> Option<ClusterIdentity> {
+        Some(self.cluster.get()?.clone().with(self.generations.lineage()))
+    }
+
+    /// The id of the cluster; empty while there is none.
+    pub fn cluster_id(&self) -> &str {
+        self.cluster.get().map_or("", |cluster| &cluster.id)
+    }
+
+    pub(crate) fn spaces(&self) -> BTreeMap<i32, Space> {
+        self.spaces.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub fn note_spaces(&self, spaces: &[(i32, Space)]) {
+        *self.spaces.lock().unwrap_or_else(PoisonError::into_inner) = spaces.iter().copied().collect();
+    }
+
+    /// Whether the node serves clients and no shutdown was requested.
+    #[inline]
+    pub fn is_ready(&self) -> bool {
+        self.ready.load(Ordering::Acquire) && !self.is_leaving()
+    }
+
+    /// Requests a shutdown. Returns whether one was already requested.
+    pub fn ask_to_stop(&self) -> bool {
+        let before = self.leaving.swap(true, Ordering::AcqRel);
+        if !self.ready.load(Ordering::Acquire) {
+            // A starting node may be blocked waiting for peers, and has no clients to drain.
+            self.stopping.store(true, Ordering::Release);
+        }
+        before
+    }
+
+    /// Whether a shutdown was requested.
+    #[inline]
+    pub fn is_leaving(&self) -> bool {
+        self.leaving.load(Ordering::Acquire) || self.is_stopping()
+    }
+
+    /// Whether new requests and connections are rejected.
+    #[inline]
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+}

@@ -1,0 +1,96 @@
+//! Answers other nodes' questions.
+
+use thalweg_cluster::balance::measure::measure_load;
+use thalweg_cluster::balance::report::answer_as_balancer;
+use thalweg_cluster::controller::{ControllerError, propose, publish, recovery};
+use thalweg_cluster::leadership::{elections, last_resort, leaders};
+use thalweg_cluster::membership::{join, voters};
+use thalweg_cluster::peer::{PeerRequest, PeerResponse};
+use thalweg_cluster::question::{Question, Reply};
+use thalweg_model::CoreId;
+use thalweg_model::metadata::Generation;
+use thalweg_protocol::NodeId;
+use thalweg_protocol::error::ErrorCode;
+
+use crate::cores::Core;
+
+impl Core {
+    /// Decodes a peer's JSON request, handles it and encodes the response.
+    pub(crate) async fn answer_request(&self, request: &PeerRequest, sender: Generation) -> PeerResponse {
+        let Some(question) = Question::from_request(request) else {
+            return PeerResponse::Refused("unknown or malformed request".to_owned());
+        };
+        // `recovery::hear` must first pardon the kept node.
+        let is_early = matches!(question, Question::Runs { .. }) && sender > self.shared.generations.heard();
+        if is_early || !self.shared.generations.accepts(question.subject(), sender) {
+            return PeerResponse::Busy;
+        }
+        self.clone().answer_question(question).await.into_response()
+    }
+
+    /// Handles a peer's request on the core that received it.
+    pub(crate) async fn answer_question(self, question: Question) -> Reply {
+        match question {
+            Question::Hello => Reply::Hello(self.shared.hello()),
+            Question::Leaders(notices) => Reply::Unknown(leaders::learn_leaders(&self, &notices)),
+            Question::Vouch(vouching) => Reply::Codes(self.vouch(vouching).await),
+            Question::Mark(marking) => Reply::Codes(self.mark(marking).await),
+            Question::Share(question) => Reply::Share(self.answer_of_shares(question).await),
+            Question::Elect(elections) => {
+                Reply::Codes(elections::elect(&self, elections).await.iter().map(|code| code.code()).collect())
+            }
+            Question::Quorum => {
+                let looked = self.on(CoreId::FIRST, |core| std::future::ready(publish::look_at_quorum(&core))).await;
+                looked.ok().flatten().map_or(Reply::NotController, Reply::Quorum)
+            }
+            Question::Date => Reply::Date(thalweg_cluster::clocks::host_date().0),
+            Question::Load(spaces) => {
+                self.shared.note_spaces(&spaces);
+                Reply::Load(measure_load(&self).await)
+            }
+            Question::Admin(request) => {
+                let asked = self.on(CoreId::FIRST, move |core| std::future::ready(answer_as_balancer(&core, &request)));
+                asked.await.ok().flatten().map_or(Reply::NotController, Reply::Admin)
+            }
+            Question::Place(placing) => {
+                let placed =
+                    self.on(CoreId::FIRST, move |core| async move { voters::place(&core, placing).await }).await;
+                Reply::Codes(vec![placed.unwrap_or(ErrorCode::NotController).code()])
+            }
+            Question::Runs { node, runs } => crate::replicas::forgetting::hear_runs(&self.shared, NodeId(node), &runs),
+            Question::Drives { node, report } => Reply::Drives(self.shared.drives.answer(NodeId(node), report)),
+            Question::Ends(groups) => last_resort::log_ends(&self, groups).await,
+            Question::Backlogs(positions) => Reply::Backlogs(crate::metrics::backlogs_here(&self, positions).await),
+            Question::SecretsKey => Reply::SecretsKey(self.shared.config.secret_keys.first().map(|key| key.id.clone())),
+            Question::Metadata => {
+                let asked = self.on(CoreId::FIRST, |core| async move { recovery::describe(&core).await }).await;
+                asked.map_or_else(|stopping| Reply::Refused(stopping.to_string()), Reply::Metadata)
+            }
+            Question::Promise(generation) => done_or_refused(recovery::promise(&self, generation)),
+            Question::KeepMetadata => {
+                let kept = self.on(CoreId::FIRST, |core| async move { recovery::keep_here(&core).await }).await;
+                done_or_refused(kept.unwrap_or_else(|stopping| Err(stopping.to_string())))
+            }
+            Question::Join(joining) => {
+                let joined =
+                    self.on(CoreId::FIRST, move |core| async move { join::take_in(&core, joining).await }).await;
+                joined.unwrap_or_else(|stopping| Reply::Refused(stopping.to_string()))
+            }
+            Question::Propose(commands) => {
+                let proposed = self
+                    .on(CoreId::FIRST, move |core| async move { propose::propose_commands(&core, commands).await })
+                    .await;
+                match proposed.map_err(ControllerError::from).and_then(std::convert::identity) {
+                    Ok((outcomes, version)) => Reply::Proposed(outcomes, version),
+                    Err(ControllerError::NotController) => Reply::NotController,
+                    Err(ControllerError::Unheard | ControllerError::Stopping(_)) => Reply::Undecided,
+                    Err(error) => Reply::Refused(error.to_string()),
+                }
+            }
+        }
+    }
+}
+
+fn done_or_refused(result: Result<(), String>) -> Reply {
+    result.map_or_else(Reply::Refused, |()| Reply::Done)
+}

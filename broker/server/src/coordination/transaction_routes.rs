@@ -1,0 +1,85 @@
+//! Routes a call to its transactional id's shard on this node.
+
+use thalweg_coordinator::transaction::{
+    Effect, Producer, Response, STATE_TOPIC, TopicPartition, TransactionShard, TransactionVersion,
+};
+use thalweg_coordinator::{Now, ReplyToken};
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::TopicName;
+use thalweg_raft_types::GroupId;
+
+use crate::coordination::locate;
+use crate::cores::Core;
+
+/// The Raft group of a transactional id's partition. If the topic is missing, NOT_COORDINATOR makes the client send
+/// FindCoordinator, which creates it.
+pub fn shard_of(core: &Core, id: &str) -> Result<GroupId, ErrorCode> {
+    locate::partition_of(core, STATE_TOPIC, id).map(|(_, group)| group).ok_or(ErrorCode::NotCoordinator)
+}
+
+/// Runs `handle` on a transactional id's shard.
+pub async fn ask<F>(core: &Core, id: &str, handle: F) -> Result<Response, ErrorCode>
+where
+    F: FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + Send + 'static,
+{
+    on_owner(core, id, move |core, shard| core.ask_shard(shard, handle)).await
+}
+
+/// Like [`ask`], for an event that needs a producer id. It may first request ids from the controller.
+pub async fn ask_with_ids<F>(core: &Core, id: &str, handle: F) -> Result<Response, ErrorCode>
+where
+    F: FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + Send + 'static,
+{
+    on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
+}
+
+/// Runs `ask` on the core that owns a transactional id's shard.
+async fn on_owner<F, A>(core: &Core, id: &str, ask: F) -> Result<Response, ErrorCode>
+where
+    F: FnOnce(Core, GroupId) -> A + Send + 'static,
+    A: Future<Output = Result<Response, ErrorCode>> + 'static,
+{
+    if id.is_empty() {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let shard = shard_of(core, id)?;
+    let asked = core.on(core.owner(shard), move |core: Core| ask(core, shard));
+    asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
+}
+
+/// Adds all partitions to the transaction, or none.
+pub async fn add_partitions(
+    core: &Core,
+    id: &str,
+    producer: Producer,
+    partitions: Vec<TopicPartition>,
+    version: TransactionVersion,
+) -> ErrorCode {
+    let of = id.to_owned();
+    let asked =
+        ask(core, id, move |shard, token, now| shard.add_partitions(&of, producer, &partitions, version, token, now));
+    match asked.await {
+        Ok(Response::Added(code)) | Err(code) => code,
+        Ok(_) => ErrorCode::UnknownServerError,
+    }
+}
+
+/// Whether each partition is in the transaction, in the order of `partitions`.
+pub async fn verify_partitions(
+    core: &Core,
+    id: &str,
+    producer: Producer,
+    partitions: Vec<TopicPartition>,
+) -> Vec<ErrorCode> {
+    let (of, count) = (id.to_owned(), partitions.len());
+    let asked = ask(core, id, move |shard, token, now| shard.verify_partitions(&of, producer, &partitions, token, now));
+    match asked.await {
+        Ok(Response::Verified(codes)) => codes,
+        Ok(_) => vec![ErrorCode::UnknownServerError; count],
+        Err(code) => vec![code; count],
+    }
+}
+
+pub fn partition(topic: &TopicName, index: i32) -> TopicPartition {
+    TopicPartition { topic: topic.0.clone(), index }
+}

@@ -1,0 +1,36 @@
+//! The admin API's requests for the link service.
+
+use thalweg_model::metadata::ClusterLevel;
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::link::{LinkReply, LinkRequest, RemoteRequest};
+
+use crate::handlers::changes::await_level;
+use crate::refused::Refused;
+use crate::request::Context;
+
+/// The right on the cluster that a request needs.
+pub(crate) const fn operation(request: &LinkRequest) -> Operation {
+    match request {
+        LinkRequest::Status { .. } => Operation::Describe,
+        LinkRequest::Remote(RemoteRequest::Cut { .. }) | LinkRequest::Node(_) => Operation::ClusterAction,
+        _ => Operation::Alter,
+    }
+}
+
+pub(crate) async fn answer(context: &Context, request: LinkRequest) -> Result<LinkReply, Refused> {
+    let core = &context.core;
+    match request {
+        LinkRequest::Node(_) if !context.client.is_service_itself() => {
+            return Err(Refused::new(
+                ErrorCode::ClusterAuthorizationFailed,
+                "only the cluster's nodes send this request",
+            ));
+        }
+        LinkRequest::Status { .. } => {}
+        _ => await_level(core, ClusterLevel::INCARNATIONS).await?,
+    }
+    let starting = || Refused::new(ErrorCode::BrokerNotAvailable, "this node is starting");
+    let links = core.shared.services.hooks.links.get().ok_or_else(starting)?;
+    links.ask(request).await.map_err(|refused| Refused::new(refused.code, refused.message))
+}

@@ -1,0 +1,53 @@
+//! The cores of a node, and the way of a client's request through them.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`node`] | starts and stops the cores, and takes their input from peers |
+//! | [`net`] | accepts connections, reads frames and sends responses |
+//! | [`dispatch`] | the table of APIs |
+//! | [`handlers`] | one file for each API |
+//! | [`request`] | a request's context: rights, quota, memory and answer |
+//!
+//! **Invariant:** each of these is used only by those before it. The other modules lie below them:
+//!
+//! | module | job |
+//! |---|---|
+//! | [`cores`] | a core's state, and the mesh |
+//! | [`clients`], [`security`], [`quota`] | the state of connections: sessions, logins and pauses |
+//! | [`append`], [`reads`], [`coordination`] | the work on a partition's core |
+//! | [`replicas`], [`cluster`], [`services`] | a core as the host of the lower crates |
+//! | [`metrics`], [`audit`], [`timeline`], `traces`, [`logging`] | receive events |
+//! | [`admin`], [`debug`], [`telemetry`] | the admin listener, debug bundles, and metrics that clients push |
+//! | [`preflight`], [`drives`], [`probe`] | check the host and the data directories |
+
+// The compiler needs this depth to lay out the nested futures of a core's start.
+#![recursion_limit = "256"]
+
+pub mod admin;
+pub mod append;
+pub mod audit;
+pub mod clients;
+pub mod cluster;
+pub mod coordination;
+pub mod cores;
+pub mod debug;
+pub mod dispatch;
+pub mod drives;
+pub mod handlers;
+pub mod logging;
+pub mod metrics;
+pub mod net;
+pub mod node;
+pub mod preflight;
+pub mod probe;
+pub mod quota;
+pub mod reads;
+pub mod refused;
+pub mod replicas;
+pub mod request;
+pub mod security;
+pub mod service_manager;
+pub mod services;
+pub mod telemetry;
+pub mod timeline;
+mod traces;

@@ -1,0 +1,14 @@
+//! The running node: the start of its cores with all their tasks, their input from peers, and their stop.
+
+mod housekeeping;
+mod open_files;
+mod peers;
+mod start;
+mod stop;
+#[cfg(test)]
+mod tests;
+mod waiting;
+
+#[doc(hidden)]
+pub use self::start::start_with;
+pub use self::start::{Listeners, Node, check_cpus, count_on_full_drive, start};

@@ -1,0 +1,64 @@
+//! One request as its handler sees it: its client, rights, quota and memory, and its answer.
+
+pub mod acl;
+mod answer;
+mod audit;
+mod loan;
+mod memory;
+mod meter;
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, StrBytes};
+
+pub use self::answer::{Answer, Pending, Starting, encode, encode_small};
+pub(crate) use self::loan::{Loan, PartitionShare};
+pub use self::memory::RequestMemory;
+pub use self::meter::Meter;
+use crate::clients::Client;
+use crate::cores::Core;
+use crate::timeline::Timeline;
+
+/// The client, header fields and resources of one request.
+#[derive(Clone)]
+pub struct Context {
+    pub core: Core,
+    pub client: Rc<Client>,
+    pub version: i16,
+    pub correlation_id: i32,
+    pub client_id: Option<StrBytes>,
+    /// Present if a quota applies to the client.
+    pub meter: Option<Rc<Meter>>,
+    /// The memory that the request holds until its response.
+    pub memory: Rc<RequestMemory>,
+    pub timeline: Rc<Timeline>,
+}
+
+impl Context {
+    /// Counts a response's error codes, and encodes it.
+    pub fn respond<Response: Encodable + HeaderVersion + ErrorCodes>(&self, response: &Response) -> Answer {
+        self.note_errors(response);
+        encode(self.correlation_id, self.version, response)
+    }
+
+    pub fn note_errors(&self, response: &dyn ErrorCodes) {
+        response.for_each_error(&mut |code| {
+            self.note_error(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError));
+        });
+    }
+
+    /// Counts an error in metrics. Ignores [`ErrorCode::None`].
+    pub fn note_error(&self, error: ErrorCode) {
+        self.timeline.note_error(&self.core.recorder, error);
+    }
+}
+
+/// Decodes a request body. The error is an [`Answer::Close`] with the reason.
+pub fn decode<Request: thalweg_protocol::Request>(context: &Context, body: &mut Bytes) -> Result<Request, Answer> {
+    thalweg_protocol::request::decode_request(body, context.version).map_err(|error| {
+        let name = std::any::type_name::<Request>().rsplit("::").next().unwrap_or_default();
+        context.note_error(ErrorCode::InvalidRequest);
+        Answer::Close(format!("unreadable {name} of version {}: {error}", context.version))
+    })
+}

@@ -1,0 +1,60 @@
+//! A service's own cluster, as one node sees it.
+
+#![expect(async_fn_in_trait, reason = "a service's tasks run on one thread")]
+
+mod error;
+pub mod kafka;
+mod local;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use thalweg_model::config::Config;
+use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_protocol::link::{CutStep, GroupOffset, Survey};
+use uuid::Uuid;
+
+pub use self::error::{Error, Result};
+pub use self::local::LocalCluster;
+
+/// One group's offsets, by topic and partition.
+pub type TopicOffsets = BTreeMap<String, BTreeMap<i32, GroupOffset>>;
+
+/// Implemented over a [`LocalCluster`] in `thalwegd`, and by the simulation.
+pub trait Cluster: Clone + 'static {
+    fn node(&self) -> i32;
+    fn cluster_id(&self) -> String;
+    fn image(&self) -> Arc<ClusterImage>;
+    fn settings(&self) -> Arc<Config>;
+    fn now(&self) -> Instant;
+    fn date_ms(&self) -> i64;
+    fn unique_id(&self) -> Uuid;
+    async fn sleep(&self, time: Duration);
+    fn spawn(&self, task: impl Future<Output = ()> + 'static);
+
+    async fn members(&self) -> Members;
+    /// Returns when [`Self::image`] has the commands' effects.
+    async fn submit(&self, commands: Vec<Command>) -> Result<()>;
+    /// The replicas for each request's partitions, or the reason against them.
+    async fn place(&self, wanted: Vec<Placing>) -> Result<Vec<Result<Vec<Vec<i32>>, String>>>;
+    async fn survey_of(&self, node: i32, step: CutStep) -> Result<Survey>;
+    async fn is_empty(&self, topic: &str) -> Result<bool>;
+    /// Returns false if the group has members, which keep their own offsets.
+    async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool>;
+}
+
+#[derive(Clone, Default, Debug)]
+pub struct Members {
+    pub controller: Option<i32>,
+    pub up: Vec<i32>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Placing {
+    pub topic: String,
+    /// The topic does not exist yet, and its name is checked.
+    pub is_new: bool,
+    pub partitions: usize,
+    pub replication_factor: usize,
+}

@@ -1,0 +1,76 @@
+//! The figures that services give to the metrics of their node.
+
+use std::time::Duration;
+
+use thalweg_protocol::link::Progress;
+use thalweg_protocol::remote::NodeStatus;
+
+/// Counts include soft-deleted versions.
+pub struct RegistryFigures {
+    /// By the class of their status: 2xx, 4xx and 5xx.
+    pub requests: [(&'static str, u64); 3],
+    /// Reads that were answered although the end of the topic was not reached.
+    pub stale_reads: u64,
+    pub subjects: usize,
+    pub versions: usize,
+    pub schemas: usize,
+    pub memory_bytes: usize,
+    pub skipped_records: u64,
+    /// Another registry writes to the topic.
+    pub has_rival: bool,
+    pub refused_batches: u64,
+}
+
+/// This node's part of a link, for metrics.
+#[derive(Clone)]
+pub struct LinkFigures {
+    pub link: String,
+    /// The link has mirrors that it copies.
+    pub is_copying: bool,
+    pub is_leading: bool,
+    pub received_bytes: u64,
+    pub progress: Progress,
+}
+
+/// This node's part of the remote store, for metrics.
+#[derive(Clone, Default)]
+pub struct StoreFigures {
+    pub status: NodeStatus,
+    /// Only the controller's leader has it.
+    pub unsaved_for: Option<Duration>,
+    /// By [`Operation`].
+    pub counters: [Counters; 4],
+    pub upload_memory_bytes: usize,
+    pub read_memory_bytes: usize,
+}
+
+/// A kind of request to the remote store.
+#[derive(Clone, Copy)]
+pub enum Operation {
+    Put,
+    Get,
+    List,
+    Delete,
+}
+
+impl Operation {
+    pub const ALL: [Self; 4] = [Self::Put, Self::Get, Self::List, Self::Delete];
+
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Put => "put",
+            Self::Get => "get",
+            Self::List => "list",
+            Self::Delete => "delete",
+        }
+    }
+}
+
+/// The totals of one operation.
+#[derive(Clone, Copy, Default)]
+pub struct Counters {
+    pub requests: u64,
+    pub failures: u64,
+    pub bytes: u64,
+    pub time: Duration,
+}

@@ -1,0 +1,62 @@
+//! The broker's calls to its services. A service sets its hook when it starts, before the cores do.
+
+use std::rc::Rc;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use thalweg_model::config::SchemaRules;
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::link::{LinkReply, LinkRequest};
+use thalweg_protocol::records::ProduceRejection;
+use thalweg_protocol::remote::{StoreReply, StoreRequest};
+use thalweg_storage::log::RemoteReader;
+
+use crate::figures::{LinkFigures, RegistryFigures, StoreFigures};
+use crate::schemas::Schemas;
+
+#[derive(Default)]
+pub struct Hooks {
+    pub registry: OnceLock<Box<dyn RegistryHook>>,
+    pub links: OnceLock<Box<dyn LinksHook>>,
+    /// Empty if the node has no remote store.
+    pub store: OnceLock<Box<dyn StoreHook>>,
+}
+
+pub trait RegistryHook: Schemas {
+    /// Whether a batch is valid by what the node has in memory. It is fast enough for a core.
+    fn accepts(&self, topic: &str, rules: SchemaRules, records: &[u8]) -> bool;
+    /// Decides on the registry's threads. `bytes_max` limits the decompressed batch.
+    fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), ProduceRejection>>;
+    fn figures(&self) -> RegistryFigures;
+}
+
+pub trait LinksHook: Send + Sync {
+    /// The caller has checked the user's rights.
+    fn ask(&self, request: LinkRequest) -> LocalBoxFuture<'_, Result<LinkReply, Refused>>;
+    /// Tells that the node has another image.
+    fn note_image(&self);
+    fn figures(&self) -> Vec<LinkFigures>;
+}
+
+pub trait StoreHook: Send + Sync {
+    /// The caller has checked the user's rights.
+    fn ask(&self, request: StoreRequest) -> LocalBoxFuture<'_, Result<StoreReply, Refused>>;
+    /// The reader for one core's logs.
+    fn reader(&self) -> Rc<dyn RemoteReader>;
+    fn figures(&self) -> StoreFigures;
+}
+
+/// The refusal of an operator's request.
+pub struct Refused {
+    pub code: ErrorCode,
+    pub message: String,
+}
+
+/// One partition's records in a Produce request.
+#[derive(Clone)]
+pub struct Batch {
+    pub topic: Arc<str>,
+    pub rules: SchemaRules,
+    pub records: Bytes,
+}
