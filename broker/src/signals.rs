@@ -9,16 +9,16 @@ use thalweg_server::cores::Shared;
 use thalweg_server::logging;
 
 /// Holds SIGHUP from its creation on, so that the signal cannot end a process that is still starting.
-pub struct Handler(Signals);
+pub(crate) struct Handler(Signals);
 
 impl Handler {
-    pub fn install() -> io::Result<Self> {
+    pub(crate) fn install() -> io::Result<Self> {
         Signals::new([SIGHUP]).map(Self)
     }
 
     /// Starts the thread that acts on the signals. The first SIGTERM or SIGINT stops the node cleanly. A second ends
     /// the process at once, which loses nothing either.
-    pub fn start(self, shared: Arc<Shared>) -> io::Result<()> {
+    pub(crate) fn start(self, shared: Arc<Shared>) -> io::Result<()> {
         let Self(mut signals) = self;
         signals.add_signal(SIGTERM)?;
         signals.add_signal(SIGINT)?;

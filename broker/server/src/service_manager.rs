@@ -27,7 +27,7 @@ impl Default for StartStatus {
 }
 
 impl StartStatus {
-    pub fn set(&self, step: &str) {
+    pub(crate) fn set(&self, step: &str) {
         // A peer's refusal can be part of it, and a line feed would begin another assignment.
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = step.replace(char::is_control, " ");
     }

@@ -10,13 +10,13 @@ use super::*;
 const LIMITS: MessageLimits =
     MessageLimits { entries_max: 100, entry_size_max_bytes: 10_000, snapshot_size_max_bytes: 1000 };
 
-pub fn batch(value_bytes: usize) -> Bytes {
+pub(crate) fn batch(value_bytes: usize) -> Bytes {
     let mut builder = BatchBuilder::new();
     builder.push(TimestampMs(1), None, Some(&vec![7; value_bytes]), &[]).unwrap();
     builder.build().unwrap().freeze()
 }
 
-pub fn append(first: u64, data: &[Bytes]) -> PeerMessage {
+pub(crate) fn append(first: u64, data: &[Bytes]) -> PeerMessage {
     let entries = data.iter().zip(first..).map(|(data, index)| LogEntry {
         index: RaftIndex(index),
         term: Term(3),

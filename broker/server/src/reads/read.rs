@@ -133,7 +133,7 @@ impl Source {
     }
 }
 
-pub async fn execute(core: Core, order: Order) -> (Vec<Look>, Spent) {
+pub(crate) async fn execute(core: Core, order: Order) -> (Vec<Look>, Spent) {
     let (mut looks, mut sources) = (Vec::with_capacity(order.items.len()), Vec::new());
     for item in &order.items {
         match look_at(&core, item, &order) {

@@ -17,7 +17,6 @@ use thalweg_link::{Site as _, operate};
 use thalweg_model::metadata::{Command, Link, Topic};
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::link::{Follows, LinkSpec, LinkState, SET_ASIDE_SUFFIX, Stage};
-use thalweg_service::cluster::Cluster as _;
 use uuid::Uuid;
 
 pub(super) use self::plot::{Plot, Twist, run};

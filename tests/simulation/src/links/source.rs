@@ -8,7 +8,7 @@ use futures::future::join_all;
 use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
-use thalweg_link::{Fetched, Lane, Result, Setting, Settings, Site as _, Source, Wanted, cut, operate};
+use thalweg_link::{Fetched, Lane, Result, Setting, Settings, Source, Wanted, cut, operate};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Cut, GroupOffsets};

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::channel::oneshot;
 use futures::future::LocalBoxFuture;
-use thalweg_link::Site as _;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::remote::{NodeRequest, StoreReply, StoreRequest};
 use thalweg_raft_types::remote::RemoteSegment;
