@@ -1,4 +1,5 @@
-//! The schema registry of real processes. Its rules have tests in `broker/services/registry/`, and its clients are in `clients`.
+//! The schema registry of real processes. Its rules have tests in `broker/services/registry/`, and its clients are in
+//! `clients`.
 
 mod cluster;
 mod http;

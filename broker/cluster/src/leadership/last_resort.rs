@@ -1,4 +1,5 @@
-//! Reports what is left of the partitions that lost their majority. [`thalweg_replica::replication::recovery`] recovers them.
+//! Reports what is left of the partitions that lost their majority. [`thalweg_replica::replication::recovery`] recovers
+//! them.
 
 use thalweg_protocol::admin::{LeftReplica, LeftState, Leftover};
 use thalweg_raft_types::{GroupId, Incarnation, Term};

@@ -1,4 +1,5 @@
-//! Sends and receives [leader notices](thalweg_replica::replication::notices). A returning node gets one for each partition.
+//! Sends and receives [leader notices](thalweg_replica::replication::notices). A returning node gets one for each
+//! partition.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Client quotas: their kinds, their lookup, and the accounts of usage. `broker/server/src/quota/` applies them to requests.
+//! Client quotas: their kinds, their lookup, and the accounts of usage. The server applies them to requests.
 
 pub mod accounts;
 pub mod connections;

@@ -4,33 +4,24 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use thalweg_model::security::acl::Operation;
-use thalweg_protocol::audit::{Event, Filter, LOST, Page, Position, Query, TOPIC};
+use thalweg_protocol::audit::{Event, Filter, LOST, Page, Position, Query};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_reactor::unblock;
 
 use super::entry::unix_ms;
 use super::files::Files;
 use super::{Audit, Stream};
+use crate::cores::Shared;
 use crate::refused::Refused;
-use crate::request::Context;
 
 /// The bytes of each stream that one request scans. It exceeds the longest line.
 const SCAN_BYTES: usize = 256 * 1024;
 /// The allowance for file systems with coarse modification times.
 const MODIFIED_SLACK_MS: i64 = 2_000;
 
-/// The files hold the same events as the topic, and need the same permission.
-pub(crate) async fn read(context: &Context, query: Query) -> Result<Page, Refused> {
-    let shared = Arc::clone(&context.core.shared);
-    if shared.config.authorizer.is_some() && !shared.ready.load(Ordering::Acquire) {
-        return Err(Refused::new(ErrorCode::BrokerNotAvailable, "this node has not loaded its ACLs yet"));
-    }
-    context
-        .check_topic(Operation::Read, TOPIC)
-        .map_err(|code| Refused::new(code, format!("the audit log needs READ permission on the topic {TOPIC}")))?;
+/// The caller has checked the user's rights.
+pub(crate) async fn read(shared: Arc<Shared>, query: Query) -> Result<Page, Refused> {
     if !shared.audit.to_file.is_enabled {
         return Err(Refused::new(ErrorCode::InvalidConfig, "thalweg.audit.file.enable is false"));
     }

@@ -1,4 +1,5 @@
-//! Drives [migrations](thalweg_replica::replication::migration) over the mesh. The first core decides, one replica at a time.
+//! Drives [migrations](thalweg_replica::replication::migration) over the mesh. The first core decides, one replica at a
+//! time.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! A core of the reactor as the host of its replicas. [`thalweg_replica::replication`] has their logic; this module connects it to
-//! the other cores, the peers, the drives and the coordinators.
+//! A core of the reactor as the host of its replicas. [`thalweg_replica::replication`] has their logic; this module
+//! connects it to the other cores, the peers, the drives and the coordinators.
 
 mod back_pressure;
 mod byte_rate;

@@ -1,5 +1,5 @@
-//! TLS configuration for client listeners and peers: settings, certificates, keys and principal mapping. [`crate::Transport`]
-//! does the I/O.
+//! TLS configuration for client listeners and peers: settings, certificates, keys and principal mapping.
+//! [`crate::Transport`] does the I/O.
 //!
 //! [`Listeners::renew`] reloads the files, so certificates can be replaced without a restart.
 

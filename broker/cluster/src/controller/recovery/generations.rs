@@ -33,7 +33,8 @@ pub enum Subject {
     Cluster,
     /// Passes within the highest known generation.
     Metadata,
-    /// Passes within one generation, between nodes that have [screened](thalweg_replica::replication::screening) their replicas.
+    /// Passes within one generation, between nodes that have [screened](thalweg_replica::replication::screening) their
+    /// replicas.
     Partitions,
 }
 

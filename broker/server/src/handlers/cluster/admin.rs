@@ -18,8 +18,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_reactor::join_all;
 use thalweg_replica::replication::recovery::{Refusal, recover};
 
-use super::{diagnostics, links, store};
-use crate::audit;
+use super::{audit_log, diagnostics, links, store};
 use crate::cores::Shared;
 use crate::handlers::audited;
 use crate::handlers::changes::await_level;
@@ -132,7 +131,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             Ok(AdminReply::Pinned(pinned(&core.image())))
         }
         AdminRequest::Release { topic, partitions } => release(context, &topic, &partitions).await,
-        AdminRequest::Audit(query) => audit::read(context, *query).await.map(AdminReply::Audit),
+        AdminRequest::Audit(query) => audit_log::answer(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Link(request) => links::answer(context, *request).await.map(|it| AdminReply::Link(Box::new(it))),
         AdminRequest::Store(request) => {
             store::answer(context, *request).await.map(|it| AdminReply::Store(Box::new(it)))

@@ -7,6 +7,7 @@
 //! - Thalweg's admin API
 
 pub mod admin;
+mod audit_log;
 mod diagnostics;
 pub(crate) mod k34_alter_replica_log_dirs;
 pub(crate) mod k35_describe_log_dirs;

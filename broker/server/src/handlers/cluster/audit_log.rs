@@ -1,0 +1,25 @@
+//! The admin API's request for a page of this node's audit files.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use thalweg_model::security::acl::Operation;
+use thalweg_protocol::audit::{Page, Query, TOPIC};
+use thalweg_protocol::error::ErrorCode;
+
+use crate::audit;
+use crate::refused::Refused;
+use crate::request::Context;
+
+/// The files hold the same events as the topic, and need the same permission.
+pub(super) async fn answer(context: &Context, query: Query) -> Result<Page, Refused> {
+    let shared = Arc::clone(&context.core.shared);
+    if shared.config.authorizer.is_some() && !shared.ready.load(Ordering::Acquire) {
+        return Err(Refused::new(ErrorCode::BrokerNotAvailable, "this node has not loaded its ACLs yet"));
+    }
+    context
+        .check_topic(Operation::Read, TOPIC)
+        .map_err(|code| Refused::new(code, format!("the audit log needs READ permission on the topic {TOPIC}")))?;
+
+    audit::read(shared, query).await
+}
