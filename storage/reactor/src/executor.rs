@@ -14,8 +14,9 @@ use std::time::{Duration, Instant};
 use async_task::Runnable;
 use slab::Slab;
 
+use crate::backend::choose_backend;
+use crate::driver::{Driver, Wait};
 use crate::load::LoadMeter;
-use crate::ring::{Ring, Wait};
 use crate::timer::Timers;
 use crate::wake::Inbox;
 
@@ -35,7 +36,7 @@ pub(crate) struct Local {
     /// Every unfinished task, so that shutdown can drop them.
     alive: RefCell<Slab<Waker>>,
     pub(crate) timers: Timers,
-    pub(crate) ring: Rc<Ring>,
+    pub(crate) driver: Rc<Driver>,
     inbox: Arc<Inbox>,
     idle_poll_max: Cell<Duration>,
     pub(crate) load: LoadMeter,
@@ -56,22 +57,20 @@ impl Local {
     }
 
     fn new() -> io::Result<Self> {
-        Self::with_ring(Ring::new()?)
+        Driver::new(choose_backend(None)?.backend).map(Self::with_driver)
     }
 
-    fn with_ring(ring: Ring) -> io::Result<Self> {
-        let ring = Rc::new(ring);
-        let inbox = Arc::new(Inbox::new(&ring)?);
-        Ok(Self {
+    fn with_driver(driver: Driver) -> Self {
+        Self {
             ready: RefCell::default(),
             alive: RefCell::default(),
             timers: Timers::default(),
-            ring,
-            inbox,
+            inbox: Arc::clone(&driver.inbox),
+            driver: Rc::new(driver),
             idle_poll_max: Cell::new(Duration::ZERO),
             runs: Cell::new(0),
             load: LoadMeter::new(Instant::now()),
-        })
+        }
     }
 
     /// Runs tasks until `done` is set.
@@ -101,7 +100,7 @@ impl Local {
         self.load.end_turn(now);
         let asleep = self.ready.borrow().is_empty() && !self.poll_idly(&mut now)? && self.inbox.try_mark_asleep();
         let wait = if asleep { Wait::For(self.timers.next_in(now)) } else { Wait::No };
-        let entered = self.ring.enter(wait, self.inbox.eventfd());
+        let entered = self.driver.enter(wait);
         if asleep {
             self.inbox.mark_awake();
             now = Instant::now();
@@ -112,18 +111,13 @@ impl Local {
         entered
     }
 
-    /// Submits the queued operations at once. If the ring has failed, the next turn reports that.
-    pub(crate) fn submit(&self) {
-        let _ = self.ring.enter(Wait::No, self.inbox.eventfd());
-    }
-
     /// Busy-polls for as long as [`poll_before_sleep`] allows, and returns whether it found work. Advances `now`.
     fn poll_idly(&self, now: &mut Instant) -> io::Result<bool> {
         let time_max = self.idle_poll_max.get();
         if time_max.is_zero() {
             return Ok(false);
         }
-        self.ring.enter(Wait::No, self.inbox.eventfd())?;
+        self.driver.enter(Wait::No)?;
         if !self.ready.borrow().is_empty() {
             return Ok(true);
         }
@@ -131,7 +125,7 @@ impl Local {
         let until = began + self.timers.next_in(began).map_or(time_max, |due| due.min(time_max));
         let has_work = loop {
             *now = Instant::now();
-            let has_work = self.ring.has_completions() || !self.inbox.is_empty();
+            let has_work = self.driver.has_completions()? || !self.inbox.is_empty();
             if has_work || *now >= until {
                 break has_work;
             }
@@ -160,8 +154,8 @@ impl Local {
                 self.take_inbox();
             }
         }
-        while self.ring.is_busy() && began.elapsed() < DRAIN_TIME_MAX {
-            if self.ring.enter(Wait::For(Some(Duration::from_millis(10))), self.inbox.eventfd()).is_err() {
+        while self.driver.is_busy() && began.elapsed() < DRAIN_TIME_MAX {
+            if self.driver.enter(Wait::For(Some(Duration::from_millis(10)))).is_err() {
                 break;
             }
         }
@@ -172,7 +166,7 @@ impl Local {
 fn schedule(inbox: &Arc<Inbox>, task: Runnable) {
     match Local::try_current() {
         Some(local) if Arc::ptr_eq(&local.inbox, inbox) => local.ready.borrow_mut().push_back(task),
-        local => inbox.push(task, local.as_ref().map(|local| &*local.ring)),
+        local => inbox.push(task, local.as_ref().and_then(|local| local.driver.ring())),
     }
 }
 
@@ -260,15 +254,21 @@ pub async fn yield_now() {
 /// Runs a reactor on this thread until the future completes, then drops all other tasks.
 ///
 /// # Errors
-/// When the ring cannot be created.
+/// When the back end cannot be created.
 ///
 /// # Panics
-/// When the thread already has a reactor, or the ring fails later: no task can continue without it.
+/// When the thread already has a reactor, or the back end fails later: no task can continue without it.
 pub fn run<F: Future + 'static>(future: F) -> io::Result<F::Output>
 where
     F::Output: 'static,
 {
     Ok(enter(Rc::new(Local::new()?), future))
+}
+
+/// Like [`run`], whichever back end the process has chosen.
+#[cfg(test)]
+pub(crate) fn run_with<F: Future<Output: 'static> + 'static>(driver: Driver, future: F) -> F::Output {
+    enter(Rc::new(Local::with_driver(driver)), future)
 }
 
 fn enter<F: Future + 'static>(local: Rc<Local>, future: F) -> F::Output
@@ -291,14 +291,14 @@ where
     let result = output.borrow_mut().take();
     match (ran, result) {
         (Ok(()), Some(result)) => result,
-        (ran, _) => panic!("the ring failed: {ran:?}"),
+        (ran, _) => panic!("the back end failed: {ran:?}"),
     }
 }
 
 /// Starts a thread that runs a reactor until the future returned by `make` completes.
 ///
 /// # Errors
-/// When the thread cannot be spawned or pinned to `cpu`, or the ring cannot be created.
+/// When the thread cannot be spawned or pinned to `cpu`, or the back end cannot be created.
 pub fn spawn_thread<F, T>(
     name: &str,
     cpu: Option<usize>,
@@ -358,16 +358,17 @@ fn pin_to(cpu: Option<usize>) -> io::Result<()> {
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
-    use rustix::time::{ClockId, clock_gettime};
-
     use super::*;
     use crate::file::File;
-    use crate::ring::CompletionMode;
-    use crate::{sleep, unblock};
+    use crate::ring::{CompletionMode, Ring};
+    use crate::{Backend, sleep, unblock};
 
     /// Newer kernels also support the modes of older ones, so one kernel can test them all.
     #[test]
     fn every_completion_mode_serves_files_timers_and_other_threads() {
+        if choose_backend(None).unwrap().backend == Backend::Epoll {
+            return println!("this host denies io_uring, so it has no mode");
+        }
         for mode in [CompletionMode::OnDemand, CompletionMode::Cooperatively, CompletionMode::Anytime] {
             let Ok(ring) = Ring::with_mode(mode) else {
                 assert_ne!(mode, CompletionMode::Anytime, "every kernel supports this mode");
@@ -376,7 +377,7 @@ mod tests {
             };
             let file = tempfile::tempfile().unwrap();
             file.set_len(8192).unwrap();
-            let read = enter(Rc::new(Local::with_ring(ring).unwrap()), async move {
+            let read = run_with(Driver::with_ring(ring).unwrap(), async move {
                 let file = File::new(file);
                 let mut read = 0;
                 for _ in 0..100 {
@@ -388,29 +389,5 @@ mod tests {
             });
             assert_eq!(read, 100 * 8193, "{mode:?}");
         }
-    }
-
-    #[test]
-    fn a_polling_reactor_misses_no_event_and_eventually_sleeps() {
-        const POLL_TIME: Duration = Duration::from_millis(20);
-        let cpu_time = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
-        let file = tempfile::tempfile().unwrap();
-        file.set_len(8192).unwrap();
-        let (busy, idle) = run(async move {
-            poll_before_sleep(POLL_TIME);
-            let file = File::new(file);
-            let began = cpu_time();
-            for _ in 0..100 {
-                assert_eq!(file.read_at(0, 8192).await.unwrap().len(), 8192);
-                sleep(Duration::from_micros(500)).await;
-                assert_eq!(unblock(|| 1).await, 1);
-            }
-            let busy = cpu_time() - began;
-            sleep(20 * POLL_TIME).await;
-            (busy, cpu_time() - began - busy)
-        })
-        .unwrap();
-        assert!(busy > Duration::from_millis(5), "the reactor did not poll during 50 ms of waiting: {busy:?}");
-        assert!(idle < 5 * POLL_TIME, "{idle:?}");
     }
 }

@@ -1,28 +1,32 @@
-//! File I/O through the ring. With O_DIRECT, memory, positions and lengths must be aligned.
+//! File I/O. With O_DIRECT, memory, positions and lengths must be aligned.
 
 use std::fs;
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
 use crate::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
+use crate::call::DriveId;
 use crate::executor::Local;
-use crate::ops::FileFd;
+use crate::ops::{FileFd, OpenFile};
 use crate::unblock;
 
 /// An open file of this core; clones are the same file.
 #[derive(Clone)]
 pub struct File {
-    fd: FileFd,
+    open: FileFd,
     writes_at_once: bool,
 }
 
 impl File {
+    /// Asks the file system for the file's drive, so it is best called on the thread that opened the file.
     pub fn new(file: fs::File) -> Self {
-        Self { fd: Arc::new(OwnedFd::from(file)), writes_at_once: false }
+        // No drive has the number 0. A file that cannot be inspected reports its trouble with its first operation.
+        let drive = DriveId(file.metadata().map_or(0, |metadata| metadata.dev()));
+        Self { open: Arc::new(OpenFile { fd: file.into(), drive }), writes_at_once: false }
     }
 
-    /// Submits each write immediately, instead of after the ready tasks have run.
+    /// Starts each write immediately: before the ready tasks have run, and without waiting for other files' writes.
     #[must_use]
     pub fn writing_at_once(self) -> Self {
         Self { writes_at_once: true, ..self }
@@ -36,9 +40,9 @@ impl File {
         skip: usize,
     ) -> (io::Result<usize>, AlignedBuffer) {
         let local = Local::current();
-        let op = local.ring.write(&self.fd, position, buffer, skip);
+        let op = local.driver.write(&self.open, position, buffer, skip, self.writes_at_once);
         if self.writes_at_once {
-            local.submit();
+            local.driver.flush();
         }
         drop(local);
         let (written, (_, buffer)) = op.await;
@@ -51,7 +55,7 @@ impl File {
     /// The kernel's.
     pub async fn read_at(&self, position: u64, len: usize) -> io::Result<AlignedBuffer> {
         let len = len.next_multiple_of(ALIGNMENT_BYTES);
-        let op = Local::current().ring.read(&self.fd, position, AlignedBuffer::for_reading(len), len);
+        let op = Local::current().driver.read(&self.open, position, AlignedBuffer::for_reading(len), len);
         let (read, (_, mut buffer)) = op.await;
         let read = read? as usize;
         #[expect(unsafe_code, reason = "the kernel filled the buffer")]
@@ -65,15 +69,15 @@ impl File {
     /// # Errors
     /// The kernel's.
     pub async fn fdatasync(&self) -> io::Result<()> {
-        let op = Local::current().ring.fdatasync(&self.fd);
+        let op = Local::current().driver.fdatasync(&self.open);
         op.await.0.map(|_| ())
     }
 
     /// # Errors
     /// The kernel's.
     pub async fn truncate(&self, len: u64) -> io::Result<()> {
-        let file = Arc::clone(&self.fd);
-        unblock(move || Ok(rustix::fs::ftruncate(&file, len)?)).await
+        let file = Arc::clone(&self.open);
+        unblock(move || Ok(rustix::fs::ftruncate(&file.fd, len)?)).await
     }
 
     /// Grows the file to `len` bytes with allocated space. Does nothing if it is that long already.
@@ -81,18 +85,19 @@ impl File {
     /// # Errors
     /// The kernel's, such as EOPNOTSUPP.
     pub async fn allocate(&self, len: u64) -> io::Result<()> {
-        let file = Arc::clone(&self.fd);
+        let file = Arc::clone(&self.open);
         let from = self.len()?;
         if from >= len {
             return Ok(());
         }
-        unblock(move || Ok(rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), from, len - from)?)).await
+        unblock(move || Ok(rustix::fs::fallocate(&file.fd, rustix::fs::FallocateFlags::empty(), from, len - from)?))
+            .await
     }
 
     /// # Errors
     /// The kernel's.
     pub fn len(&self) -> io::Result<u64> {
-        Ok(u64::try_from(rustix::fs::fstat(&self.fd)?.st_size).unwrap_or_default())
+        Ok(u64::try_from(rustix::fs::fstat(&self.open.fd)?.st_size).unwrap_or_default())
     }
 
     /// # Errors

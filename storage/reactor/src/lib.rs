@@ -1,18 +1,25 @@
-//! A core's event loop: one thread and one io_uring, with tasks, timers, files and sockets.
+//! A core's event loop: one thread with tasks, timers, files and sockets, over io_uring or epoll.
 //!
-//! A *reactor* runs tasks that never leave their thread. Each round it runs the ready tasks, then submits all new
-//! operations and reaps all completions in **one** system call. It sleeps in that call if no task is ready. Other
-//! threads reach it only by waking a task, which signals it only if it sleeps, or through a [`queue`] between two
-//! cores.
+//! A *reactor* runs tasks that never leave their thread. Each round it runs the ready tasks, then enters the kernel,
+//! and sleeps there if no task is ready. Other threads reach it only by waking a task, which signals it only if it
+//! sleeps, or through a [`queue`] between two cores.
+//!
+//! [`ops`] describes each operation as a [`call`], and the [`driver`] passes that to the process's [`Backend`]. A
+//! [`ring`] submits all new operations and reaps all completions in **one** system call. [`epoll`] gives the same
+//! completions where io_uring is denied.
 //!
 //! An operation owns the memory that the kernel reads or writes until it completes. Dropping its future cancels the
-//! operation, and the ring keeps the memory until the completion arrives. Unsafe code serves only this purpose
-//! ([`ops`], [`buffer`]) and the system calls in [`ring`].
+//! operation, and [`slots`] keeps the memory until the completion arrives. Unsafe code serves only this purpose
+//! ([`ops`], [`buffer`]) and the back ends' system calls.
 //!
-//! **Invariant:** a reactor waits only in [`ring::Ring::enter`]. Blocking calls go to [`unblock`]'s threads.
+//! **Invariant:** a reactor waits only in [`driver::Driver::enter`]. Blocking calls go to [`unblock`]'s threads.
 
+mod backend;
 mod budget;
 mod buffer;
+mod call;
+mod driver;
+mod epoll;
 mod executor;
 mod file;
 mod histogram;
@@ -23,10 +30,12 @@ mod outgoing;
 pub mod queue;
 mod ring;
 mod signal;
+mod slots;
 mod socket;
 mod timer;
 mod wake;
 
+pub use self::backend::{Backend, BackendChoice, choose_backend, is_ring_refusal};
 pub use self::budget::{Budget, Permit};
 pub use self::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
 pub use self::executor::{Task, Thread, poll_before_sleep, run, spawn, spawn_thread, yield_now};

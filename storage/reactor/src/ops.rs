@@ -1,4 +1,4 @@
-//! The operations of a ring. Each owns the memory that it points to.
+//! The operations of a reactor. Each owns the memory that it points to.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,33 +7,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use io_uring::{opcode, types};
 
 use crate::buffer::AlignedBuffer;
-use crate::ring::{Op, ResultKind, Ring};
+use crate::call::{Call, DriveId, FileCall, Patience, SocketCall};
+use crate::driver::{Driver, Op};
+use crate::slots::ResultKind;
 
 /// A descriptor that stays open while an operation uses it.
 pub(crate) type SharedFd = Rc<OwnedFd>;
 /// The same for a file. Worker threads share it, because a duplicate could fail for lack of descriptors.
-pub(crate) type FileFd = Arc<OwnedFd>;
+pub(crate) type FileFd = Arc<OpenFile>;
 
-/// The condition that ends a transfer on a socket.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Patience {
-    /// Fails with EAGAIN if no byte can be transferred.
-    None,
-    FirstByte,
-    AllBytes,
-}
-
-impl Patience {
-    const fn flags(self) -> i32 {
-        match self {
-            Self::None => libc::MSG_DONTWAIT,
-            Self::FirstByte => 0,
-            Self::AllBytes => libc::MSG_WAITALL,
-        }
-    }
+pub(crate) struct OpenFile {
+    pub(crate) fd: OwnedFd,
+    pub(crate) drive: DriveId,
 }
 
 /// The largest count of pieces in one message: the kernel's UIO_MAXIOV.
@@ -42,12 +29,16 @@ pub(crate) const PIECES_MAX: usize = 1024;
 /// The limit on one transfer, because the kernel's counts have 32 bits. Longer transfers take several operations.
 const TRANSFER_MAX_BYTES: usize = 1 << 30;
 
-fn fd(descriptor: &OwnedFd) -> types::Fd {
-    types::Fd(descriptor.as_raw_fd())
+fn on_file(file: &OpenFile, call: FileCall) -> Call {
+    Call::File(file.fd.as_raw_fd(), file.drive, call)
+}
+
+fn on_socket(socket: &OwnedFd, call: SocketCall) -> Call {
+    Call::Socket(socket.as_raw_fd(), call)
 }
 
 #[expect(unsafe_code, reason = "the kernel is given pointers into what the operation owns")]
-impl Ring {
+impl Driver {
     /// Writes the buffer from `skip` on to `position + skip`.
     pub(crate) fn write(
         self: &Rc<Self>,
@@ -55,12 +46,14 @@ impl Ring {
         position: u64,
         buffer: AlignedBuffer,
         skip: usize,
+        is_urgent: bool,
     ) -> Op<(FileFd, AlignedBuffer)> {
         let rest = buffer.as_slice().get(skip..).unwrap_or_default();
         let len = rest.len().min(TRANSFER_MAX_BYTES) as u32;
-        let entry = opcode::Write::new(fd(file), rest.as_ptr(), len).offset(position + skip as u64).build();
+        let call =
+            on_file(file, FileCall::Write { from: rest.as_ptr(), len, position: position + skip as u64, is_urgent });
         // SAFETY: the memory is the buffer's own allocation, which does not move with it.
-        unsafe { self.submit(entry, (Arc::clone(file), buffer), ResultKind::Count) }
+        unsafe { self.submit(call, (Arc::clone(file), buffer), ResultKind::Count) }
     }
 
     /// Reads up to `len` bytes at `position`, or as many as the buffer has room for.
@@ -72,15 +65,15 @@ impl Ring {
         len: usize,
     ) -> Op<(FileFd, AlignedBuffer)> {
         let len = buffer.capacity().min(len).min(TRANSFER_MAX_BYTES) as u32;
-        let entry = opcode::Read::new(fd(file), buffer.as_mut_ptr(), len).offset(position).build();
+        let call = on_file(file, FileCall::Read { into: buffer.as_mut_ptr(), len, position });
         // SAFETY: the memory is the buffer's own allocation, which does not move with it.
-        unsafe { self.submit(entry, (Arc::clone(file), buffer), ResultKind::Count) }
+        unsafe { self.submit(call, (Arc::clone(file), buffer), ResultKind::Count) }
     }
 
     pub(crate) fn fdatasync(self: &Rc<Self>, file: &FileFd) -> Op<FileFd> {
-        let entry = opcode::Fsync::new(fd(file)).flags(types::FsyncFlags::DATASYNC).build();
+        let call = on_file(file, FileCall::Fdatasync);
         // SAFETY: it has no pointers.
-        unsafe { self.submit(entry, Arc::clone(file), ResultKind::Count) }
+        unsafe { self.submit(call, Arc::clone(file), ResultKind::Count) }
     }
 
     /// Appends up to `room` received bytes to the buffer, in its spare capacity.
@@ -93,18 +86,16 @@ impl Ring {
     ) -> Op<(SharedFd, BytesMut)> {
         let spare = buffer.spare_capacity_mut();
         let len = spare.len().min(room).min(TRANSFER_MAX_BYTES) as u32;
-        let flags = patience.flags();
-        let entry = opcode::Recv::new(fd(socket), spare.as_mut_ptr().cast(), len).flags(flags).build();
+        let call = on_socket(socket, SocketCall::Receive { into: spare.as_mut_ptr().cast(), len, patience });
         // SAFETY: the spare capacity is on the heap, belongs to this handle alone, and does not move with it.
-        unsafe { self.submit(entry, (Rc::clone(socket), buffer), ResultKind::Count) }
+        unsafe { self.submit(call, (Rc::clone(socket), buffer), ResultKind::Count) }
     }
 
     pub(crate) fn send(self: &Rc<Self>, socket: &SharedFd, bytes: Bytes, patience: Patience) -> Op<(SharedFd, Bytes)> {
         let len = bytes.len().min(TRANSFER_MAX_BYTES) as u32;
-        let flags = patience.flags() | libc::MSG_NOSIGNAL;
-        let entry = opcode::Send::new(fd(socket), bytes.as_ptr(), len).flags(flags).build();
+        let call = on_socket(socket, SocketCall::Send { from: bytes.as_ptr(), len, patience });
         // SAFETY: the bytes are shared, immutable and do not move with their handle.
-        unsafe { self.submit(entry, (Rc::clone(socket), bytes), ResultKind::Count) }
+        unsafe { self.submit(call, (Rc::clone(socket), bytes), ResultKind::Count) }
     }
 
     pub(crate) fn send_message(
@@ -113,32 +104,30 @@ impl Ring {
         message: Box<Message>,
         patience: Patience,
     ) -> Op<(SharedFd, Box<Message>)> {
-        let flags = (patience.flags() | libc::MSG_NOSIGNAL) as u32;
-        let entry = opcode::SendMsg::new(fd(socket), &raw const message.header).flags(flags).build();
+        let call = on_socket(socket, SocketCall::SendMessage { header: &raw const message.header, patience });
         // SAFETY: header and pieces are in the box, the pieces' bytes are shared and immutable: none moves with it.
-        unsafe { self.submit(entry, (Rc::clone(socket), message), ResultKind::Count) }
+        unsafe { self.submit(call, (Rc::clone(socket), message), ResultKind::Count) }
     }
 
     /// Completes when the socket has one of these events, an error, or a hang-up.
     pub(crate) fn poll(self: &Rc<Self>, socket: &SharedFd, events: libc::c_short) -> Op<SharedFd> {
-        let entry = opcode::PollAdd::new(fd(socket), events as u32).build();
+        let call = on_socket(socket, SocketCall::Poll { events: events as u32 });
         // SAFETY: it has no pointers.
-        unsafe { self.submit(entry, Rc::clone(socket), ResultKind::Count) }
+        unsafe { self.submit(call, Rc::clone(socket), ResultKind::Count) }
     }
 
     pub(crate) fn connect(self: &Rc<Self>, socket: &SharedFd, address: Box<Address>) -> Op<(SharedFd, Box<Address>)> {
         let (pointer, len) = address.parts();
-        let entry = opcode::Connect::new(fd(socket), pointer, len).build();
+        let call = on_socket(socket, SocketCall::Connect { address: pointer, len });
         // SAFETY: the address is in the box, and does not move with it.
-        unsafe { self.submit(entry, (Rc::clone(socket), address), ResultKind::Count) }
+        unsafe { self.submit(call, (Rc::clone(socket), address), ResultKind::Count) }
     }
 
-    /// The result is the new socket's descriptor. The listener must not be non-blocking.
+    /// The result is the new socket's descriptor.
     pub(crate) fn accept(self: &Rc<Self>, listener: &SharedFd) -> Op<SharedFd> {
-        let accept = opcode::Accept::new(fd(listener), std::ptr::null_mut(), std::ptr::null_mut());
-        let entry = accept.flags(libc::SOCK_CLOEXEC).build();
+        let call = on_socket(listener, SocketCall::Accept);
         // SAFETY: it has no pointers.
-        unsafe { self.submit(entry, Rc::clone(listener), ResultKind::Descriptor) }
+        unsafe { self.submit(call, Rc::clone(listener), ResultKind::Descriptor) }
     }
 }
 

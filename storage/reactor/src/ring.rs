@@ -1,21 +1,19 @@
 //! A reactor's io_uring: submissions, completions and sleeping.
 
-use std::any::Any;
 use std::cell::{Cell, RefCell};
-use std::future::Future;
 use std::io;
-use std::os::fd::{AsRawFd as _, BorrowedFd, FromRawFd as _, OwnedFd};
-use std::pin::Pin;
+use std::os::fd::{AsRawFd as _, BorrowedFd, OwnedFd};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use io_uring::types::{Fd, SubmitArgs, Timespec};
+use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
 use io_uring::{EnterFlags, IoUring, Probe, opcode, squeue};
-use slab::Slab;
 
+use crate::call::{Call, Completion, FileCall, OpKey, Patience, SocketCall};
+use crate::driver::Wait;
+use crate::slots::Slots;
 use crate::wake::Inbox;
 
 /// The size of the submission queue. More operations take several system calls.
@@ -37,14 +35,6 @@ const USER_DATA_MESSAGE: u64 = u64::MAX - 2;
 /// The target of all eventfd reads. Its value is unused. It is static so that it outlives every ring.
 static EVENTFD_COUNT: AtomicU64 = AtomicU64::new(0);
 
-/// Whether entering the kernel may sleep.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Wait {
-    No,
-    /// Sleep until a completion arrives, for at most this long.
-    For(Option<Duration>),
-}
-
 /// When the kernel may put completions into the queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum CompletionMode {
@@ -58,42 +48,10 @@ pub(crate) enum CompletionMode {
 
 pub(crate) struct Ring {
     uring: RefCell<IoUring>,
-    ops: RefCell<Slab<Slot>>,
-    /// Empty between rounds, and kept to reuse its allocation.
-    woken: RefCell<Vec<Waker>>,
+    /// Shared with the driver. The ring also reaps on its own, when its queues are full.
+    pub(crate) slots: Rc<Slots>,
     eventfd_armed: Cell<bool>,
     no_iowait: bool,
-}
-
-/// The state of a submitted operation.
-enum Slot {
-    Waiting(Option<Waker>),
-    Done(i32),
-    /// The future was dropped. Its resources are kept until the completion, because the kernel may still use them.
-    Abandoned(Resources, ResultKind),
-    /// A MSG_RING operation that wakes another reactor.
-    WakeUp(Arc<Inbox>),
-}
-
-type Resources = Box<dyn Any>;
-
-/// The meaning of an operation's result.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum ResultKind {
-    Count,
-    /// A descriptor, which must be closed.
-    Descriptor,
-}
-
-impl ResultKind {
-    /// Disposes of the result of an abandoned operation.
-    #[expect(unsafe_code, reason = "the kernel gives a descriptor as a number")]
-    fn discard(self, result: i32) {
-        if self == Self::Descriptor && result >= 0 {
-            // SAFETY: the kernel has just opened this descriptor for an abandoned operation, so it has no other owner.
-            drop(unsafe { OwnedFd::from_raw_fd(result) });
-        }
-    }
 }
 
 /// Creates this many rings at once, as reactors would, and enters the kernel with each.
@@ -116,6 +74,11 @@ impl Ring {
                 result => return result,
             }
         }
+
+        // Old kernels allow 64 KiB of locked memory by default. More would not help them, as the smallest ring shows.
+        if let Ok(smallest) = IoUring::new(1) {
+            require_features(&smallest)?;
+        }
         Self::with_best_mode()
     }
 
@@ -135,21 +98,9 @@ impl Ring {
             CompletionMode::Anytime => &mut builder,
         };
         let uring = builder.build(SUBMISSIONS_MAX)?;
-        let params = uring.params();
-        if !(params.is_feature_ext_arg() && params.is_feature_nodrop()) {
-            return Err(io::Error::new(
-                io::ErrorKind::Unsupported,
-                "this kernel's io_uring is too old; 5.11 is needed",
-            ));
-        }
-        let no_iowait = params.is_feature_no_iowait();
-        Ok(Self {
-            uring: RefCell::new(uring),
-            ops: RefCell::default(),
-            woken: RefCell::default(),
-            eventfd_armed: Cell::new(false),
-            no_iowait,
-        })
+        require_features(&uring)?;
+        let no_iowait = uring.params().is_feature_no_iowait();
+        Ok(Self { uring: RefCell::new(uring), slots: Rc::default(), eventfd_armed: Cell::new(false), no_iowait })
     }
 
     /// A descriptor to which other rings can send messages, if the kernel supports MSG_RING (Linux 5.18).
@@ -170,14 +121,9 @@ impl Ring {
     pub(crate) fn send_wake_up(&self, inbox: Arc<Inbox>) {
         let Some(ring) = inbox.ring() else { return inbox.signal_eventfd() };
         let message = opcode::MsgRingData::new(Fd(ring.as_raw_fd()), 0, USER_DATA_MESSAGE, None).build();
-        let key = self.ops.borrow_mut().insert(Slot::WakeUp(Arc::clone(&inbox)));
+        let OpKey(key) = self.slots.insert_wake_up(inbox);
         // SAFETY: it has no pointers.
         unsafe { self.push(message.user_data(key as u64)) };
-    }
-
-    /// Whether any operation is outstanding.
-    pub(crate) fn is_busy(&self) -> bool {
-        !self.ops.borrow().is_empty()
     }
 
     /// Whether a completion is pending, as far as is visible without a system call.
@@ -189,22 +135,20 @@ impl Ring {
     /// Queues an operation; it goes to the kernel with the next [`Ring::enter`].
     ///
     /// # Safety
-    /// Every pointer in `entry` must stay valid for as long as `resources` lives, wherever that is moved to.
+    /// The call's descriptor and pointers must stay valid until its completion.
     #[expect(unsafe_code, reason = "the kernel is given pointers")]
-    pub(crate) unsafe fn submit<T: Unpin + 'static>(
-        self: &Rc<Self>,
-        entry: squeue::Entry,
-        resources: T,
-        result_kind: ResultKind,
-    ) -> Op<T> {
-        let key = self.ops.borrow_mut().insert(Slot::Waiting(None));
-        // SAFETY: the caller guarantees the pointers, and the op keeps `resources` until the completion.
+    #[inline]
+    pub(crate) unsafe fn start(&self, OpKey(key): OpKey, call: Call) {
+        let entry = match call {
+            Call::File(file, _, call) => file_entry(Fd(file), call),
+            Call::Socket(socket, call) => socket_entry(Fd(socket), call),
+        };
+        // SAFETY: the caller guarantees the pointers.
         unsafe { self.push(entry.user_data(key as u64)) };
-        Op { ring: Rc::clone(self), key, resources: Some(resources), result_kind }
     }
 
     /// # Safety
-    /// As for [`Ring::submit`].
+    /// As for [`Ring::start`].
     #[expect(unsafe_code, reason = "the kernel is given pointers")]
     unsafe fn push(&self, entry: squeue::Entry) {
         loop {
@@ -283,61 +227,22 @@ impl Ring {
     }
 
     fn reap(&self) {
-        let (mut woken, mut freed) = (self.woken.take(), Vec::new());
-        {
-            let mut uring = self.uring.borrow_mut();
-            let mut ops = self.ops.borrow_mut();
-            for done in uring.completion() {
+        self.slots.complete_all(|report| {
+            for done in self.uring.borrow_mut().completion() {
                 match done.user_data() {
                     USER_DATA_CANCEL | USER_DATA_MESSAGE => {}
                     USER_DATA_EVENTFD => self.eventfd_armed.set(false),
-                    key => complete(&mut ops, key as usize, done.result(), &mut woken, &mut freed),
+                    key => report(Completion { key: OpKey(key as usize), result: done.result() }),
                 }
             }
-        }
-        // Only after the borrows end, because a waker or a dropped resource may use the ring.
-        drop(freed);
-        woken.drain(..).for_each(Waker::wake);
-        self.woken.replace(woken);
+        });
     }
 
-    /// Cancels an operation whose future was dropped, and keeps its resources until the completion.
+    /// Asks the kernel to end an operation early. Its completion arrives in any case.
     #[expect(unsafe_code, reason = "an operation is pushed")]
-    fn abandon(&self, key: usize, resources: Resources, result_kind: ResultKind) {
-        let mut ops = self.ops.borrow_mut();
-        match ops.get_mut(key) {
-            Some(slot @ Slot::Waiting(_)) => *slot = Slot::Abandoned(resources, result_kind),
-            // The operation has already completed.
-            _ => {
-                if let Some(Slot::Done(result)) = ops.try_remove(key) {
-                    result_kind.discard(result);
-                }
-                return;
-            }
-        }
-        drop(ops);
+    pub(crate) fn cancel(&self, OpKey(key): OpKey) {
         // SAFETY: it has no pointers.
         unsafe { self.push(opcode::AsyncCancel::new(key as u64).build().user_data(USER_DATA_CANCEL)) };
-    }
-}
-
-/// Records an operation's result. Adds its waker to `woken`, or its resources to `freed` if it was abandoned.
-fn complete(ops: &mut Slab<Slot>, key: usize, result: i32, woken: &mut Vec<Waker>, freed: &mut Vec<Resources>) {
-    match ops.get_mut(key) {
-        Some(slot @ Slot::Waiting(_)) => {
-            if let Slot::Waiting(waker) = std::mem::replace(slot, Slot::Done(result)) {
-                woken.extend(waker);
-            }
-        }
-        Some(Slot::Abandoned(..) | Slot::WakeUp(_)) => match ops.remove(key) {
-            Slot::Abandoned(resources, result_kind) => {
-                result_kind.discard(result);
-                freed.push(resources);
-            }
-            Slot::WakeUp(inbox) if result < 0 => inbox.signal_eventfd(), // MSG_RING failed
-            _ => {}
-        },
-        Some(Slot::Done(_)) | None => debug_assert!(false, "operation {key} completed twice"),
     }
 }
 
@@ -346,53 +251,43 @@ fn is_transient(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EINTR | libc::ETIME | libc::EAGAIN | libc::EBUSY))
 }
 
-/// An operation in flight, with the resources that it uses. Resolves to the kernel's result and those resources.
-pub(crate) struct Op<T: 'static> {
-    ring: Rc<Ring>,
-    key: usize,
-    resources: Option<T>,
-    result_kind: ResultKind,
+fn require_features(uring: &IoUring) -> io::Result<()> {
+    if uring.params().is_feature_ext_arg() && uring.params().is_feature_nodrop() {
+        return Ok(());
+    }
+    Err(io::Error::new(io::ErrorKind::Unsupported, "this kernel's io_uring is too old; 5.11 is needed"))
 }
 
-impl<T: Unpin + 'static> Future for Op<T> {
-    type Output = (io::Result<u32>, T);
-
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.get_mut();
-        assert!(this.resources.is_some(), "an operation was polled after completion");
-        let mut ops = this.ring.ops.borrow_mut();
-        let result = match ops.get_mut(this.key) {
-            Some(Slot::Done(result)) => *result,
-            Some(Slot::Waiting(waker)) => {
-                if !waker.as_ref().is_some_and(|waker| waker.will_wake(context.waker())) {
-                    *waker = Some(context.waker().clone());
-                }
-                return Poll::Pending;
-            }
-            Some(Slot::Abandoned(..) | Slot::WakeUp(_)) | None => panic!("an operation was polled after completion"),
-        };
-        ops.remove(this.key);
-        drop(ops);
-        let Some(resources) = this.resources.take() else { panic!("an operation was polled after completion") };
-        let result = u32::try_from(result).map_err(|_| io::Error::from_raw_os_error(-result));
-        Poll::Ready((result, resources))
+#[inline]
+fn file_entry(file: Fd, call: FileCall) -> squeue::Entry {
+    match call {
+        FileCall::Write { from, len, position, .. } => opcode::Write::new(file, from, len).offset(position).build(),
+        FileCall::Read { into, len, position } => opcode::Read::new(file, into, len).offset(position).build(),
+        FileCall::Fdatasync => opcode::Fsync::new(file).flags(FsyncFlags::DATASYNC).build(),
     }
 }
 
-impl<T: 'static> Drop for Op<T> {
-    fn drop(&mut self) {
-        if let Some(resources) = self.resources.take() {
-            self.ring.abandon(self.key, Box::new(resources), self.result_kind);
+#[inline]
+fn socket_entry(socket: Fd, call: SocketCall) -> squeue::Entry {
+    let flags = |patience| match patience {
+        Patience::None => libc::MSG_DONTWAIT,
+        Patience::FirstByte => 0,
+        Patience::AllBytes => libc::MSG_WAITALL,
+    };
+    match call {
+        SocketCall::Receive { into, len, patience } => {
+            opcode::Recv::new(socket, into, len).flags(flags(patience)).build()
         }
-    }
-}
-
-impl Drop for Ring {
-    fn drop(&mut self) {
-        let ops = self.ops.get_mut();
-        if !ops.is_empty() {
-            // These operations did not complete in time. Leak their memory, because the kernel may still use it.
-            std::mem::forget(std::mem::take(ops));
+        SocketCall::Send { from, len, patience } => {
+            opcode::Send::new(socket, from, len).flags(flags(patience) | libc::MSG_NOSIGNAL).build()
+        }
+        SocketCall::SendMessage { header, patience } => {
+            opcode::SendMsg::new(socket, header).flags((flags(patience) | libc::MSG_NOSIGNAL) as u32).build()
+        }
+        SocketCall::Poll { events } => opcode::PollAdd::new(socket, events).build(),
+        SocketCall::Connect { address, len } => opcode::Connect::new(socket, address, len).build(),
+        SocketCall::Accept => {
+            opcode::Accept::new(socket, std::ptr::null_mut(), std::ptr::null_mut()).flags(libc::SOCK_CLOEXEC).build()
         }
     }
 }

@@ -1,4 +1,4 @@
-//! TCP sockets, through the ring.
+//! TCP sockets.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,8 +10,9 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes, BytesMut};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+use crate::call::Patience;
 use crate::executor::Local;
-use crate::ops::{Address, Message, PIECES_MAX, Patience, SharedFd, set_low_watermark};
+use crate::ops::{Address, Message, PIECES_MAX, SharedFd, set_low_watermark};
 use crate::outgoing::Outgoing;
 
 /// The limit on one send operation. The kernel copies the bytes within the reactor's system call, at a few GiB/s, so a
@@ -31,8 +32,8 @@ impl Listener {
     /// # Errors
     /// The kernel's.
     pub fn new(listener: TcpListener) -> io::Result<Self> {
-        // Accept must wait for a connection instead of failing with EAGAIN.
-        listener.set_nonblocking(false)?;
+        // A ring's accept must wait instead of failing with EAGAIN. With epoll the core itself calls accept.
+        listener.set_nonblocking(Local::current().driver.ring().is_none())?;
         Ok(Self { fd: Rc::new(listener.into()) })
     }
 
@@ -41,7 +42,7 @@ impl Listener {
     /// # Errors
     /// The kernel's.
     pub async fn accept(&self) -> io::Result<TcpStream> {
-        let op = Local::current().ring.accept(&self.fd);
+        let op = Local::current().driver.accept(&self.fd);
         let descriptor = op.await.0?;
         #[expect(unsafe_code, reason = "the kernel gives a descriptor as a number")]
         // SAFETY: it is a socket that the kernel has just opened for us.
@@ -68,7 +69,7 @@ impl Stream {
     pub async fn connect(address: SocketAddr) -> io::Result<Self> {
         let address = Address::new(address);
         let fd: SharedFd = Rc::new(address.socket()?);
-        let op = Local::current().ring.connect(&fd, address);
+        let op = Local::current().driver.connect(&fd, address);
         op.await.0?;
         let stream = TcpStream::from(fd.try_clone()?);
         // Without it, a small message waits for the acknowledgement of the one before.
@@ -81,6 +82,7 @@ impl Stream {
     /// # Errors
     /// When operations are still in flight and the descriptor cannot be duplicated.
     pub fn into_inner(self) -> io::Result<TcpStream> {
+        Local::current().driver.release(&self.fd);
         let fd = Rc::try_unwrap(self.fd).or_else(|shared| shared.try_clone())?;
         Ok(TcpStream::from(fd))
     }
@@ -110,7 +112,7 @@ impl Stream {
     /// The kernel's.
     pub async fn readable(&self, bytes: usize) -> io::Result<()> {
         let _watermark = LowWatermark::raise(&self.fd, bytes)?;
-        let op = Local::current().ring.poll(&self.fd, libc::POLLIN);
+        let op = Local::current().driver.poll(&self.fd, libc::POLLIN);
         op.await.0.map(drop)
     }
 
@@ -120,7 +122,7 @@ impl Stream {
     /// When the connection has ended.
     pub async fn writable(&self) -> io::Result<()> {
         loop {
-            let op = Local::current().ring.poll(&self.fd, libc::POLLOUT);
+            let op = Local::current().driver.poll(&self.fd, libc::POLLOUT);
             let events = op.await.0?;
             if events & (libc::POLLERR | libc::POLLHUP) as u32 != 0 {
                 return Err(io::ErrorKind::BrokenPipe.into());
@@ -156,10 +158,10 @@ impl Stream {
 
     async fn offer_portion(&self, mut portion: Vec<Bytes>) -> io::Result<usize> {
         let sent = if portion.len() == 1 {
-            let op = Local::current().ring.send(&self.fd, portion.swap_remove(0), Patience::None);
+            let op = Local::current().driver.send(&self.fd, portion.swap_remove(0), Patience::None);
             op.await.0
         } else {
-            let op = Local::current().ring.send_message(&self.fd, Message::new(portion), Patience::None);
+            let op = Local::current().driver.send_message(&self.fd, Message::new(portion), Patience::None);
             op.await.0
         };
         match sent {
@@ -170,7 +172,7 @@ impl Stream {
 
     async fn receive_with(&self, buffer: BytesMut, room: usize, patience: Patience) -> (io::Result<usize>, BytesMut) {
         let held = buffer.len();
-        let op = Local::current().ring.receive(&self.fd, buffer, room, patience);
+        let op = Local::current().driver.receive(&self.fd, buffer, room, patience);
         let (received, (_, mut buffer)) = op.await;
         if let Ok(received) = received {
             #[expect(unsafe_code, reason = "the kernel filled the buffer")]
@@ -201,7 +203,7 @@ impl Stream {
 
     async fn send_piece(&self, mut piece: Bytes) -> io::Result<()> {
         while !piece.is_empty() {
-            let op = Local::current().ring.send(&self.fd, piece, Patience::AllBytes);
+            let op = Local::current().driver.send(&self.fd, piece, Patience::AllBytes);
             let (sent, (_, bytes)) = op.await;
             piece = bytes;
             piece.advance(progress(sent?)?);
@@ -211,9 +213,9 @@ impl Stream {
 
     async fn send_pieces(&self, mut pieces: Vec<Bytes>) -> io::Result<()> {
         while !pieces.is_empty() {
-            let op = Local::current().ring.send_message(&self.fd, Message::new(pieces.clone()), Patience::AllBytes);
+            let op = Local::current().driver.send_message(&self.fd, Message::new(pieces.clone()), Patience::AllBytes);
             let mut sent = progress(op.await.0?)?;
-            // The kernel rarely sends less than all.
+            // A ring rarely sends less than all, and epoll whenever the socket fills.
             pieces.retain_mut(|piece| {
                 let gone = sent.min(piece.len());
                 piece.advance(gone);

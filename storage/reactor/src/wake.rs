@@ -1,6 +1,6 @@
 //! Waking a task from another thread: the task goes into a queue, and a completion ends the reactor's sleep.
 //!
-//! Another reactor posts that completion with its own next system call (MSG_RING). Any other thread writes to an
+//! A reactor with a ring posts that completion with its own next system call (MSG_RING). Any other thread writes to an
 //! eventfd.
 
 use std::io;
@@ -20,22 +20,26 @@ pub(crate) struct Inbox {
     /// The reactor sleeps or is about to. A thread that adds a task must wake it.
     asleep: AtomicBool,
     eventfd: OwnedFd,
-    /// The reactor's ring, if the kernel supports MSG_RING.
+    /// The reactor's ring, if it has one and the kernel supports MSG_RING.
     ring: Option<OwnedFd>,
 }
 
 impl Inbox {
-    pub(crate) fn new(ring: &Ring) -> io::Result<Self> {
+    pub(crate) fn new(ring: Option<OwnedFd>) -> io::Result<Self> {
         // Blocking, so that the ring's read waits for a signal.
         let eventfd = eventfd(0, EventfdFlags::CLOEXEC)?;
-        let ring = ring.message_fd()?;
         Ok(Self { tasks: SegQueue::new(), asleep: AtomicBool::new(false), eventfd, ring })
     }
 
     /// Queues a task from another thread. `sender` is the calling thread's ring, if it has one.
     pub(crate) fn push(self: &Arc<Self>, task: Runnable, sender: Option<&Ring>) {
         self.tasks.push(task);
-        // Pairs with the fence in `try_mark_asleep`: either this thread sees `asleep`, or the reactor sees the task.
+        self.wake(sender);
+    }
+
+    /// Ends the reactor's sleep, after the caller has queued work that the reactor looks for before it sleeps.
+    pub(crate) fn wake(self: &Arc<Self>, sender: Option<&Ring>) {
+        // Pairs with the fence in `try_mark_asleep`: either this thread sees `asleep`, or the reactor sees the work.
         fence(Ordering::SeqCst);
         if self.asleep.load(Ordering::Relaxed) && self.asleep.swap(false, Ordering::AcqRel) {
             match sender {

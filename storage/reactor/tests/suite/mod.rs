@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
+mod readiness;
+
 use std::cell::{Cell, RefCell};
 use std::fs::OpenOptions;
 use std::io::{Read as _, Write as _};
@@ -12,13 +14,32 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use futures::future::{join_all, select};
+use rustix::time::{ClockId, clock_gettime};
 use thalweg_reactor::queue::bounded;
 use thalweg_reactor::{
-    ALIGNMENT_BYTES, AlignedBuffer, File, Listener, Stream, run, sleep, spawn, spawn_thread, unblock, within, yield_now,
+    ALIGNMENT_BYTES, AlignedBuffer, File, Listener, Stream, Thread, choose_backend, poll_before_sleep, sleep, spawn,
+    unblock, within, yield_now,
 };
 
 /// The limit on waits that should end at once.
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+fn run<T: 'static>(future: impl Future<Output = T> + 'static) -> std::io::Result<T> {
+    choose_backend(crate::DEMAND)?;
+    thalweg_reactor::run(future)
+}
+
+fn spawn_thread<F: Future<Output: Send + 'static> + 'static>(
+    name: &str,
+    make: impl FnOnce() -> F + Send + 'static,
+) -> std::io::Result<Thread<F::Output>> {
+    choose_backend(crate::DEMAND)?;
+    thalweg_reactor::spawn_thread(name, None, make)
+}
+
+fn cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap()
+}
 
 fn connect(address: std::net::SocketAddr) -> TcpStream {
     let client = TcpStream::connect(address).unwrap();
@@ -266,7 +287,7 @@ fn connections_are_accepted_here_and_served_on_another_thread() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let (mut to, mut from) = bounded::<TcpStream>(4);
-    let serving = spawn_thread("serving", None, move || async move {
+    let serving = spawn_thread("serving", move || async move {
         let mut served = 0;
         while let Some(socket) = from.receive().await {
             let stream = Stream::new(socket);
@@ -278,7 +299,7 @@ fn connections_are_accepted_here_and_served_on_another_thread() {
         served
     })
     .unwrap();
-    let accepting = spawn_thread("accepting", None, move || async move {
+    let accepting = spawn_thread("accepting", move || async move {
         let listener = Listener::new(listener).unwrap();
         for _ in 0..20 {
             assert!(to.try_send(listener.accept().await.unwrap()).is_ok());
@@ -302,7 +323,7 @@ fn no_wake_up_between_two_cores_is_lost() {
     const COUNT: u64 = 200_000;
     let (mut request_sender, mut requests) = bounded::<u64>(8);
     let (mut response_sender, mut responses) = bounded::<u64>(8);
-    let echo = spawn_thread("echo", None, move || async move {
+    let echo = spawn_thread("echo", move || async move {
         while let Some(value) = requests.receive().await {
             while response_sender.try_send(value).is_err() {
                 std::future::poll_fn(|context| response_sender.poll_room(context)).await;
@@ -310,7 +331,7 @@ fn no_wake_up_between_two_cores_is_lost() {
         }
     })
     .unwrap();
-    let requester = spawn_thread("asking", None, move || async move {
+    let requester = spawn_thread("asking", move || async move {
         let (mut sent, mut received) = (0, 0);
         while received < COUNT {
             while sent < COUNT && request_sender.try_send(sent).is_ok() {
@@ -425,4 +446,27 @@ fn connect_supports_ipv6_and_can_be_cancelled() {
         false
     });
     assert!(is_cancelled.unwrap());
+}
+
+#[test]
+fn a_polling_reactor_misses_no_event_and_eventually_sleeps() {
+    const POLL_TIME: Duration = Duration::from_millis(20);
+    let file = tempfile::tempfile().unwrap();
+    file.set_len(8192).unwrap();
+    let (busy, idle) = run(async move {
+        poll_before_sleep(POLL_TIME);
+        let file = File::new(file);
+        let began = cpu_time();
+        for _ in 0..100 {
+            assert_eq!(file.read_at(0, 8192).await.unwrap().len(), 8192);
+            sleep(Duration::from_micros(500)).await;
+            assert_eq!(unblock(|| 1).await, 1);
+        }
+        let busy = cpu_time() - began;
+        sleep(20 * POLL_TIME).await;
+        (busy, cpu_time() - began - busy)
+    })
+    .unwrap();
+    assert!(busy > Duration::from_millis(5), "the reactor did not poll during 50 ms of waiting: {busy:?}");
+    assert!(idle < 5 * POLL_TIME, "{idle:?}");
 }
