@@ -30,9 +30,9 @@ const fn tunable(name: &'static str, why: &'static str, run: fn(&Host) -> Vec<Fi
 }
 
 /// All checks, in the order of the report.
-pub static CHECKS: [Check; 15] = [
-    check("kernel", "The broker needs the io_uring of Linux 5.11.", |host| vec![kernel::version(host)]),
-    check("io-uring", "All disk and network I/O goes through io_uring.", |host| vec![rings::io_uring(host)]),
+pub static CHECKS: [Check; 16] = [
+    check("kernel", "The faster back end needs the io_uring of Linux 5.11.", |host| vec![kernel::version(host)]),
+    check("io-uring", "io_uring takes fewer system calls and threads than epoll.", |host| vec![rings::io_uring(host)]),
     check("open-files", "Connections may use half of the limit, and segments a quarter.", |host| {
         vec![limits::open_files(host)]
     }),
@@ -63,6 +63,9 @@ pub static CHECKS: [Check; 15] = [
     },
     check("mount", "Direct I/O needs ext4 or XFS, durability needs barriers, and discard stalls writes.", |host| {
         drives::each(host, drives::mount)
+    }),
+    check("sector-size", "The broker writes blocks of 4 KiB, and no write may touch a neighbouring block.", |host| {
+        drives::each(host, drives::sector_size)
     }),
     tunable("io-scheduler", "A scheduler queues and reorders writes that flash takes at once.", |host| {
         drives::each(host, drives::scheduler)

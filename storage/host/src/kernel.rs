@@ -1,6 +1,6 @@
 //! Checks of the kernel, the clock, the CPUs and memory.
 
-use crate::{Finding, Host, chosen};
+use crate::{Finding, Host, RingObstacle, chosen};
 
 const VERSION_MIN: (u32, u32) = (5, 11);
 /// As `/proc/PID/comm` has them, with at most 15 characters.
@@ -14,10 +14,10 @@ pub(crate) fn version(host: &Host) -> Finding {
     let mut numbers = release.split(['.', '-']).map_while(|part| part.parse().ok());
     match numbers.next().zip(numbers.next()) {
         None => Finding::unknown("the kernel does not tell its version"),
-        Some(version) if version < VERSION_MIN => Finding::failed(
-            format!("this kernel is {release}, but the broker needs 5.11 or newer for io_uring"),
-            "upgrade the kernel",
-        ),
+        Some(version) if version < VERSION_MIN => {
+            let cause = format!("this kernel is {release}, but io_uring needs 5.11 or newer");
+            RingObstacle { cause, remedy: "upgrade the kernel" }.judge(host)
+        }
         Some(_) => Finding::ok(format!("Linux {release}")),
     }
 }

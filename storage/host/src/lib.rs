@@ -23,6 +23,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
+pub use thalweg_reactor::{Backend, is_ring_refusal, try_rings};
 
 pub use self::checks::{CHECKS, Check};
 pub use self::device::{Device, PROBE_FILE_NAME};
@@ -30,7 +31,7 @@ pub use self::encryption::Encryption;
 pub use self::limits::Limits;
 pub use self::mounts::Mount;
 pub use self::resources::{Allowance, Resources};
-pub use self::rings::explain_ring_error;
+pub use self::rings::{RingObstacle, explain_ring_error};
 pub use self::wal_drive::{WalDrive, WalSpace};
 
 /// The host as a broker would see it.
@@ -43,6 +44,8 @@ pub struct Host {
     drives: Vec<Drive>,
     wal_drive: Option<WalDrive>,
     requires_encryption: bool,
+    /// `None` stands for `thalweg.io.backend=auto`.
+    demanded_backend: Option<Backend>,
     /// Creates this many rings at once.
     try_rings: fn(usize) -> io::Result<()>,
 }
@@ -72,7 +75,8 @@ impl Host {
             drives,
             wal_drive: None,
             requires_encryption: false,
-            try_rings: thalweg_reactor::try_rings,
+            demanded_backend: None,
+            try_rings,
         }
     }
 
@@ -80,6 +84,12 @@ impl Host {
     #[must_use]
     pub fn requiring_encryption(self, requires_encryption: bool) -> Self {
         Self { requires_encryption, ..self }
+    }
+
+    /// For a broker with `thalweg.io.backend`.
+    #[must_use]
+    pub fn demanding_backend(self, demanded_backend: Option<Backend>) -> Self {
+        Self { demanded_backend, ..self }
     }
 
     /// For a broker with `thalweg.wal.dir`. Its drive also gets the checks of a data directory.

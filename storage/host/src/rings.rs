@@ -3,34 +3,98 @@
 
 use std::io::{self, ErrorKind};
 
-use thalweg_reactor::RING_LOCKED_BYTES;
+use thalweg_reactor::{Backend, RING_LOCKED_BYTES, is_ring_refusal};
 
 use crate::{Finding, Host, Limits};
 
 const RAISE_LOCKED: &str = "raise it with `ulimit -l` or LimitMEMLOCK=, or lower thalweg.cores";
 const ALLOW_CALLS: &str = "allow io_uring_setup, io_uring_enter and io_uring_register in the seccomp profile or security \
                            module; Docker and Podman deny them unless run with `--security-opt seccomp=unconfined`";
+const CHANGE_KERNEL: &str = "use Linux 5.11 or newer with CONFIG_IO_URING, outside a sandbox such as gVisor";
 const NAME_GROUP: &str = "sysctl kernel.io_uring_group=$(id -g thalweg), and the same in /etc/sysctl.d";
+
+/// The reason why a process gets no io_uring.
+#[derive(Debug)]
+pub struct RingObstacle {
+    pub cause: String,
+    pub remedy: &'static str,
+}
+
+impl RingObstacle {
+    /// Explains the kernel's refusal of a ring.
+    pub fn of(host: &Host, refusal: &io::Error) -> Self {
+        let cannot_use = format!("this process cannot use io_uring: {refusal}");
+        match Policy::of(host) {
+            Policy::Forbidden => Self::forbidden(),
+            _ if has_seccomp_filter(host) => Self {
+                cause: format!("io_uring is denied to this process, which has a seccomp filter: {refusal}"),
+                remedy: ALLOW_CALLS,
+            },
+            _ if refusal.kind() != ErrorKind::PermissionDenied => Self { cause: cannot_use, remedy: CHANGE_KERNEL },
+            Policy::OneGroup => Self { cause: cannot_use, remedy: NAME_GROUP },
+            Policy::Allowed => Self { cause: cannot_use, remedy: ALLOW_CALLS },
+        }
+    }
+
+    fn forbidden() -> Self {
+        Self {
+            cause: "this kernel forbids io_uring".to_owned(),
+            remedy: "allow it with `sysctl kernel.io_uring_disabled=0`",
+        }
+    }
+
+    /// Its consequence under the host's `thalweg.io.backend`.
+    pub(crate) fn judge(self, host: &Host) -> Finding {
+        let Self { cause, remedy } = self;
+        match host.demanded_backend {
+            None => Finding::warning(format!("{cause}; the broker uses epoll"), remedy),
+            Some(Backend::IoUring) => Finding::failed(cause, format!("{remedy}; or set thalweg.io.backend=auto")),
+            Some(Backend::Epoll) => Finding::ok(format!("{cause}; the broker uses epoll")),
+        }
+    }
+}
+
+/// `kernel.io_uring_disabled`
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Policy {
+    Allowed,
+    OneGroup,
+    Forbidden,
+}
+
+impl Policy {
+    fn of(host: &Host) -> Self {
+        match host.read("proc/sys/kernel/io_uring_disabled").as_deref() {
+            Some("1") => Self::OneGroup,
+            Some("2") => Self::Forbidden,
+            _ => Self::Allowed,
+        }
+    }
+}
 
 /// Access to io_uring is a security policy, so it is never tuned.
 pub(crate) fn io_uring(host: &Host) -> Finding {
-    let disabled = host.read("proc/sys/kernel/io_uring_disabled");
-    if disabled.as_deref() == Some("2") {
-        return Finding::failed("this kernel forbids io_uring", "allow it with `sysctl kernel.io_uring_disabled=0`");
+    if host.demanded_backend == Some(Backend::Epoll) {
+        return Finding::ok("not tried; the broker uses epoll, as thalweg.io.backend demands");
     }
-    let is_restricted = disabled.as_deref() == Some("1");
+    let policy = Policy::of(host);
+    if policy == Policy::Forbidden {
+        return RingObstacle::forbidden().judge(host);
+    }
+
     // A lack of memory is the subject of `locked_memory`.
-    let refusal = (host.try_rings)(1).err().filter(|error| error.kind() != ErrorKind::OutOfMemory);
-    match refusal {
-        Some(error) if has_seccomp_filter(host) => Finding::failed(
-            format!("io_uring is denied to this process, which has a seccomp filter: {error}"),
-            ALLOW_CALLS,
+    let failure = (host.try_rings)(1).err().filter(|error| error.kind() != ErrorKind::OutOfMemory);
+    // The operator who runs the check need not be in the broker's group.
+    let may_lack_group = policy == Policy::OneGroup && !has_seccomp_filter(host);
+    match failure {
+        Some(error) if may_lack_group && error.kind() == ErrorKind::PermissionDenied => restricted(host),
+        Some(error) if is_ring_refusal(&error) => RingObstacle::of(host, &error).judge(host),
+        Some(error) => Finding::failed(
+            format!("cannot create an io_uring: {error}"),
+            "remove the cause, or set thalweg.io.backend=epoll",
         ),
-        // The operator who runs the check need not be in the broker's group.
-        Some(error) if is_restricted && error.kind() == ErrorKind::PermissionDenied => restricted(host),
-        Some(error) => Finding::failed(format!("this process cannot use io_uring: {error}"), ALLOW_CALLS),
-        None if is_restricted => restricted(host),
-        None => Finding::ok("allowed"),
+        None if policy == Policy::OneGroup => restricted(host),
+        None => Finding::ok("allowed; the broker uses io_uring"),
     }
 }
 
@@ -52,7 +116,11 @@ pub(crate) fn locked_memory(host: &Host) -> Finding {
         return Finding::ok(format!("unlimited for {owner}"));
     }
     let is_low = locked_bytes < RING_LOCKED_BYTES * host.cores as u64;
-    if is_low && (host.try_rings)(host.cores).is_err_and(|error| error.kind() == ErrorKind::OutOfMemory) {
+    let may_use_rings = host.demanded_backend != Some(Backend::Epoll);
+    if is_low
+        && may_use_rings
+        && (host.try_rings)(host.cores).is_err_and(|error| error.kind() == ErrorKind::OutOfMemory)
+    {
         return Finding::failed(shortage(locked_bytes, host.cores), RAISE_LOCKED);
     }
     Finding::ok(format!("{} KiB for {owner}", locked_bytes / 1024))

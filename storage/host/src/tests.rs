@@ -8,6 +8,7 @@ use super::*;
 
 const GOOD: &[(&str, &str)] = &[
     ("proc/sys/kernel/osrelease", "6.1.0-13-amd64"),
+    ("sys/block/nvme0n1/queue/logical_block_size", "4096"),
     ("proc/1/comm", "chronyd"),
     ("proc/swaps", "Filename Type\n/dev/sda2 partition"),
     ("proc/sys/vm/swappiness", "1"),
@@ -43,6 +44,7 @@ fn host(root: &Path, files: &[(&str, &str)]) -> Host {
         drives,
         wal_drive: None,
         requires_encryption: false,
+        demanded_backend: Some(Backend::IoUring),
         try_rings: |_| Ok(()),
     }
 }
@@ -64,6 +66,8 @@ fn each_bad_setting_is_found_alone() {
         ("proc/sys/kernel/osrelease", "5.4.0-42-generic", "kernel Failed"),
         ("proc/sys/kernel/io_uring_disabled", "2", "io-uring Failed"),
         ("proc/sys/kernel/io_uring_disabled", "1", "io-uring Warning"),
+        ("sys/block/nvme0n1/queue/logical_block_size", "512", ""),
+        ("sys/block/nvme0n1/queue/logical_block_size", "16384", "sector-size Failed"),
         ("proc/1/comm", "systemd", "clock-sync Warning"),
         ("sys/devices/system/clocksource/clocksource0/current_clocksource", "hpet", "clock-source Warning"),
         ("sys/devices/system/cpu/cpufreq/policy1/scaling_governor", "powersave", "cpu-governor Warning performance"),
@@ -119,6 +123,26 @@ fn a_ring_that_the_kernel_refuses_fails_the_check_of_its_cause() {
         host.limits.locked_bytes = 300 << 10;
         assert_eq!(objections(&host), expected);
     }
+}
+
+#[test]
+fn a_host_without_io_uring_fails_only_if_that_is_demanded() {
+    let root = tempfile::tempdir().unwrap();
+    let mut gvisor = host(root.path(), &[("proc/sys/kernel/osrelease", "4.4.0")]);
+    gvisor.try_rings = |_| Err(rustix::io::Errno::INVAL.into());
+    gvisor.limits.locked_bytes = 64 << 10;
+    assert_eq!(objections(&gvisor), "kernel Failed; io-uring Failed");
+
+    gvisor.demanded_backend = None;
+    assert_eq!(objections(&gvisor), "kernel Warning; io-uring Warning");
+    assert!(rings::io_uring(&gvisor).how.unwrap().contains("gVisor"));
+
+    gvisor.try_rings = |_| Err(rustix::io::Errno::MFILE.into());
+    assert_eq!(objections(&gvisor), "kernel Warning; io-uring Failed");
+
+    gvisor.demanded_backend = Some(Backend::Epoll);
+    gvisor.try_rings = |_| panic!("a ring was tried");
+    assert_eq!(objections(&gvisor), "");
 }
 
 #[test]

@@ -106,7 +106,7 @@ impl Stream {
     }
 
     /// Waits until the kernel holds `bytes` for a receive. Returns earlier if the kernel can hold no more, at the end
-    /// of the stream, and at the first byte of a Unix socket.
+    /// of the stream, and at the first byte of a Unix socket or in gVisor.
     ///
     /// # Errors
     /// The kernel's.

@@ -6,7 +6,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use thalweg_client::io_reason;
-use thalweg_host::{CHECKS, Change, Finding, Host, Limits, Resources, Status, WalDrive};
+use thalweg_host::{Backend, CHECKS, Change, Finding, Host, Limits, Resources, Status, WalDrive};
 
 use crate::cli::Global;
 use crate::failure::Failure;
@@ -80,7 +80,16 @@ impl Broker {
             files_max: number("thalweg.wal.files.max").unwrap_or(WalDrive::FILES_MAX),
         });
 
-        let host = Host::new(Limits::of_broker_or_own(), cores, dirs);
+        let backend = match value_of(&settings, "thalweg.io.backend").map(str::trim) {
+            None | Some("auto") => None,
+            Some(name) => {
+                let unknown =
+                    || Failure::new(format!("thalweg.io.backend is `{name}`")).hint("choose auto, io_uring or epoll");
+                Some(Backend::named(name).ok_or_else(unknown)?)
+            }
+        };
+
+        let host = Host::new(Limits::of_broker_or_own(), cores, dirs).demanding_backend(backend);
         Ok(host.requiring_encryption(is_required).with_wal_drive(wal_drive))
     }
 }
