@@ -1,4 +1,4 @@
-//! A block that is written and read only to time its drive.
+//! A block that is written and read only to test and time its drive.
 
 use std::fs::{self, File};
 use std::io;
@@ -32,14 +32,15 @@ impl Canary {
     /// # Errors
     /// When the drive fails or is full.
     pub async fn touch(self: Arc<Self>) -> io::Result<()> {
-        unblock(move || {
-            let file = self.file()?;
-            // Some volumes skip the write of zeros.
-            let mut block = Box::new(Block([0xa5; BLOCK_SIZE_BYTES]));
-            file.write_all_at(&block.0, 0)?;
-            file.read_exact_at(&mut block.0, 0)
-        })
-        .await
+        unblock(move || write_and_read(self.file()?)).await
+    }
+
+    /// Whether the directory takes O_DIRECT, but only in larger units than a block. Blocks.
+    ///
+    /// Any other failure counts as no: full and dead drives have their own handling.
+    pub fn needs_larger_blocks(&self) -> bool {
+        let Ok(file) = self.file() else { return false };
+        write_and_read(file).is_err_and(|error| error.raw_os_error() == Some(libc::EINVAL))
     }
 
     fn file(&self) -> io::Result<&File> {
@@ -65,4 +66,11 @@ impl Canary {
         fs::remove_file(&path)?;
         Ok(file)
     }
+}
+
+fn write_and_read(file: &File) -> io::Result<()> {
+    // Some volumes skip the write of zeros.
+    let mut block = Box::new(Block([0xa5; BLOCK_SIZE_BYTES]));
+    file.write_all_at(&block.0, 0)?;
+    file.read_exact_at(&mut block.0, 0)
 }

@@ -1,4 +1,4 @@
-//! The real disk: files opened with O_DIRECT, through the reactor's io_uring.
+//! The real disk: files opened with O_DIRECT, through the reactor.
 //!
 //! Where the file system has no O_DIRECT, files are opened through the page cache instead, with one warning per
 //! process: slower, equally durable (O_DSYNC and fdatasync do the same work there).
@@ -54,7 +54,7 @@ impl Disk for DirectDisk {
         async move {
             let backlog = Backlog::of(&self.backlogs, path).cloned();
             let (meter, path) = (Rc::clone(self.meter(path)), path.to_path_buf());
-            let file = File::new(on_worker(move || open(&path, mode)).await?);
+            let file = on_worker(move || open(&path, mode).map(File::new)).await?;
             // Durable writes delay acknowledgements, so they are submitted at once.
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
             let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
@@ -139,14 +139,14 @@ fn on_path<T: Send + 'static>(
 
 /// May block.
 fn open(path: &Path, mode: OpenMode) -> io::Result<fs::File> {
-    let refused = match options(mode, libc::O_DIRECT).open(path) {
-        Err(error) if error.raw_os_error() == Some(libc::EINVAL) => error,
+    match options(mode, libc::O_DIRECT).open(path) {
+        Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {}
         opened => return opened,
-    };
+    }
     // The failed attempt may have created the file already.
     let created = mode.create_new && path.exists();
     let mode = OpenMode { create_new: mode.create_new && !created, ..mode };
-    let file = with_retries(|| options(mode, 0).open(path)).map_err(|_| refused)?;
+    let file = with_retries(|| options(mode, 0).open(path))?;
     static WARNED: Once = Once::new();
     WARNED.call_once(|| {
         tracing::warn!(path = %path.display(), "this file system has no O_DIRECT; files there go through the page cache");
