@@ -76,7 +76,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     let secret_keys = thalweg_cluster::controller::secrets::load_keys(&config)?;
     node::check_cpus(&config)?;
     if arguments.check {
-        preflight::check_kernel()?;
+        preflight::check_kernel(&config)?;
         logging::flush();
         if ignored.is_empty() {
             println!("These settings are good.");

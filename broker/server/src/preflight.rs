@@ -13,9 +13,10 @@ use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use thalweg_cluster::membership::identity::{ClusterIdentity, Founder};
-use thalweg_host::{CHECKS, Finding, Host, Limits, Status};
+use thalweg_host::{CHECKS, Finding, Host, Limits, RingObstacle, Status};
 use thalweg_model::config::Config;
 use thalweg_storage::dirs::{LOCK_FILE, WalDirs};
+use thalweg_storage::io::{BLOCK_SIZE_BYTES, Canary};
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
@@ -42,10 +43,10 @@ pub struct Identity {
     _locks: Vec<File>,
 }
 
-/// Checks that the kernel supports and allows io_uring. It ignores the limits, which differ between a shell and a service.
-pub fn check_kernel() -> Result<(), String> {
+/// Checks that the kernel allows `thalweg.io.backend`. It ignores the limits, which differ between a shell and a service.
+pub fn check_kernel(config: &Config) -> Result<(), String> {
     let unlimited = Limits { open_files: u64::MAX, locked_bytes: u64::MAX, owner: "the broker" };
-    check_host(&Host::new(unlimited, 1, &[])).map(drop)
+    check_host(&Host::new(unlimited, 1, &[]).demanding_backend(config.io_backend)).map(drop)
 }
 
 /// Raises the soft limits to the hard ones, and fails if the host cannot run the broker. Returns the limit on open files.
@@ -53,11 +54,39 @@ pub fn prepare_host(config: &Config) -> Result<usize, String> {
     let (open_files, locked_bytes) = (raise(Resource::Nofile), raise(Resource::Memlock));
     let limits = Limits { open_files, locked_bytes, owner: "the broker" };
     let host = Host::new(limits, config.cores, &config.log_dirs).with_wal_drive(drives::wal_space::drive(config));
+    let host = host.demanding_backend(config.io_backend);
     let warnings = check_host(&host)?;
+    choose_backend(&host, config)?;
     if !warnings.is_empty() {
         tracing::info!(checks = warnings.join(","), "this host could suit a broker better: see `thalweg host check`");
     }
     Ok(usize::try_from(open_files).unwrap_or(usize::MAX))
+}
+
+/// Chooses between io_uring and epoll, and logs the choice. It must precede the first reactor.
+fn choose_backend(host: &Host, config: &Config) -> Result<(), String> {
+    let choice = thalweg_reactor::choose_backend(config.io_backend)
+        .map_err(|error| format!("cannot start a reactor: {}", explain_ring_error(&error, config.cores)))?;
+
+    let backend = choice.backend.name();
+    match choice.refusal.as_ref().map(|refusal| RingObstacle::of(host, refusal)) {
+        None => tracing::info!("the I/O back end is {backend}"),
+        Some(RingObstacle { cause, remedy }) => {
+            tracing::info!("the I/O back end is {backend}, because {cause}. To get the faster io_uring: {remedy}");
+        }
+    }
+    Ok(())
+}
+
+/// Tries a block, because a container or a stacked file system can hide the drive from the check `sector-size`.
+fn refuse_large_sectors(dir: &Path) -> Result<(), String> {
+    if Canary::new(dir.to_path_buf()).needs_larger_blocks() {
+        return Err(format!(
+            "{} takes no direct writes of {BLOCK_SIZE_BYTES} bytes; use a drive with sectors of 512 or 4096 bytes",
+            dir.display()
+        ));
+    }
+    Ok(())
 }
 
 /// The cause of a reactor's failure to start, and its remedy. The process needs `cores` rings.
@@ -99,6 +128,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
         fs::create_dir_all(dir)
             .map_err(|error| format!("cannot create the data directory {}: {error}; check log.dirs", dir.display()))?;
         locks.push(lock(dir)?);
+        refuse_large_sectors(dir)?;
         let meta = Meta::read(dir)?;
         meta.iter().try_for_each(|meta| meta.check(dir, config))?;
         metas.push((dir.as_path(), meta));
@@ -108,6 +138,12 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     let first = metas.iter().find_map(|(_, meta)| Some(meta.as_ref()?.directory_id()));
     let mut metas = bring_back(config, metas, newest.unwrap_or_default())?;
     let wal_dirs = drives::wal_dir::claim(config)?;
+    // `wal_dir::prepare` reports a directory that cannot be created.
+    if let Some(dir) = &config.wal_dir
+        && fs::create_dir_all(dir).is_ok()
+    {
+        refuse_large_sectors(dir)?;
+    }
     let first = first.or_else(|| Some(metas.first()?.1.directory_id()));
     let mut life = newest.unwrap_or(Life { number: 0, id: first.unwrap_or_default() });
     let lost_cores = drives::lost_cores(config)?;

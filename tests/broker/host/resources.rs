@@ -1,10 +1,10 @@
-//! Starts under resource limits, control groups and a seccomp filter.
+//! Starts under resource limits and control groups.
 
-use std::io;
-use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use thalweg_testkit::{Broker, ControlGroup, Need, Options, Program, have, skip};
+
+use super::seccomp::with_failing_call;
 
 fn with_small_logs() -> Options {
     Options::default().property("thalweg.wal.file.bytes", 4 << 20).property("thalweg.wal.files.max", 3)
@@ -30,7 +30,8 @@ fn many_cores_start_with_the_usual_locked_memory() {
 #[test]
 fn a_lack_of_locked_memory_is_explained() {
     let broker = Broker::prepare(with_locked_kib(64, Options::default()));
-    let output = fail_call(&mut broker.command(), libc::SYS_io_uring_setup, libc::ENOMEM).output().unwrap();
+    let mut command = broker.command();
+    let output = with_failing_call(libc::SYS_io_uring_setup, libc::ENOMEM, || command.output().unwrap());
     let log = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{log}");
     assert!(log.contains("locked memory is 64 KiB, and 2 core(s) need 192; raise it with `ulimit -l`"), "{log}");
@@ -102,42 +103,4 @@ fn a_quota_of_cpu_time_sets_the_number_of_cores() {
     let broker = Broker::start(Options { cores: None, ..Options::default().after_shell(&join) });
     broker.await_log("cpus=1 ");
     broker.await_log("cores=1 memory_mib=256 ");
-}
-
-/// Makes a system call of the command fail, as the default profiles of Docker and Podman do.
-#[expect(unsafe_code, reason = "seccomp has no safe interface")]
-fn fail_call(command: &mut Command, call: libc::c_long, error: libc::c_int) -> &mut Command {
-    let step = |code: u32, jf, k| libc::sock_filter { code: code as u16, jt: 0, jf, k };
-    let mut steps = [
-        step(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
-        step(libc::BPF_JMP | libc::BPF_JEQ, 1, call as u32),
-        step(libc::BPF_RET, 0, libc::SECCOMP_RET_ERRNO | error as u32),
-        step(libc::BPF_RET, 0, libc::SECCOMP_RET_ALLOW),
-    ];
-    let install = move || {
-        rustix::thread::set_no_new_privs(true)?;
-        let filter = libc::sock_fprog { len: steps.len() as u16, filter: steps.as_mut_ptr() };
-        // SAFETY: the filter and its steps outlive the call.
-        let result = unsafe { libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER, &raw const filter) };
-        if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
-    };
-    // SAFETY: the closure makes two system calls, and allocates nothing.
-    unsafe { command.pre_exec(install) }
-}
-
-#[test]
-fn the_start_and_both_checks_fail_under_a_seccomp_filter() {
-    let broker = Broker::prepare(Options::default());
-    for call in [libc::SYS_io_uring_setup, libc::SYS_io_uring_enter] {
-        let (start, mut check, mut host) =
-            (broker.command(), broker.command(), Command::new(Program::CommandLine.path()));
-        check.arg("--check");
-        host.args(["host", "check"]).arg(broker.dir());
-        for mut command in [start, check, host] {
-            let output = fail_call(&mut command, call, libc::EPERM).output().unwrap();
-            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-            assert_eq!(output.status.code(), Some(1), "{command:?}: {text}");
-            assert!(text.contains("has a seccomp filter") && text.contains("allow io_uring_setup"), "{text}");
-        }
-    }
 }

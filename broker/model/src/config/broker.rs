@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use thalweg_host::Backend;
 use thalweg_protocol::NodeId;
 
 use super::TopicConfig;
@@ -83,6 +84,8 @@ pub struct Config {
     pub cores: usize,
     pub cpu_pin: bool,
     pub cpu_poll: Duration,
+    /// `None` stands for `auto`.
+    pub io_backend: Option<Backend>,
     pub migration_interval: Option<Duration>,
     pub migration_busy_percent: u64,
     pub memory_bytes: usize,

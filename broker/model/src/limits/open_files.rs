@@ -4,7 +4,7 @@ use super::{PEER_HANDSHAKES_MAX, PEER_STRANGERS_MAX, QUOTA_CONNECTIONS_HELD_MAX,
 
 /// Standard streams, the services' runtimes and listeners, the audit log, and short reads such as of certificates.
 const PROCESS_FILES: usize = 48;
-/// A core's ring, its duplicate for messages, and its eventfd.
+/// A core's eventfd, and either its ring with a duplicate for messages, or its epoll instance and timerfd.
 const REACTOR_FILES: usize = 3;
 /// A core's records of its reach, on up to two drives.
 const REACH_FILES: usize = 2;

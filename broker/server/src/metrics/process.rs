@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
-use thalweg_host::Encryption;
+use thalweg_host::{Backend, Encryption};
 use thalweg_model::config::{Config, Source, describe};
 use thalweg_model::state_memory::{Kind, StateMemory};
 
@@ -27,6 +27,9 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     let rack = config.broker_rack.as_deref().unwrap_or_default();
     series.add(Metric::build_info, &[thalweg_version::VERSION.into(), thalweg_version::COMMIT.into()], 1);
     series.add(Metric::node_info, &[config.node_id.0.into(), shared.cluster_id().into(), rack.into()], 1);
+    if let Some(backend) = Backend::chosen() {
+        series.add(Metric::io_backend_info, &[backend.name().into()], 1);
+    }
     series.add(Metric::ready, &[], shared.is_ready());
     series.add(Metric::connections_limit, &[], config.connections_max());
     series.add(Metric::process_start_time_seconds, &[], shared.metrics.started.0);

@@ -237,6 +237,7 @@ metrics! {
     "The process" {
         build_info: Gauge[version, commit], "Always 1";
         node_info: Gauge[node_id, cluster_id, rack], "Always 1";
+        io_backend_info: Gauge[backend], "1 for the kernel interface in use: io_uring or epoll";
         ready: Gauge[], "1 while the node serves clients";
         setting_info: Gauge[name, value, source], "1 for each broker setting that was set. Secrets are hidden";
         process_start_time_seconds: Gauge[], "Start of the process, in Unix time";

@@ -15,6 +15,9 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.cpu.poll.us": Int = Is("0"), Between(0, 1_000_000), High, ReadOnly, Used;
         "How long an idle core busy-polls before it sleeps. Use it only on dedicated CPUs: 200 lowers the \
          latency of isolated requests, but uses a whole CPU even under light load."
+    "thalweg.io.backend": String = Is("auto"), OneOf(&["auto", "io_uring", "epoll"]), Medium, ReadOnly, Used;
+        "Kernel interface for sockets and files. `auto` takes `io_uring`, or `epoll` where the host denies it. With \
+         `io_uring`, the broker refuses to start on such a host."
     "thalweg.rpc.listener": String = Unset, Any, High, ReadOnly, Used;
         "Listener for traffic between nodes, as host:port. If unset, the node runs alone."
     "thalweg.rpc.secret.file": String = Unset, Any, High, ReadOnly, Used;
