@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 
 use super::buffer::Random;
 use super::file::{Cell, Durable, Extent, Measure};
-use super::ring::{Operation, Ring};
+use super::queue::{self, Operation, Queue};
 use super::scratch::Scratch;
 use super::stop::Stop;
 use crate::summary::Timings;
@@ -43,7 +43,7 @@ impl Bench<'_> {
         let scratch = fresh.as_ref().unwrap_or(self.filled);
         let mut run = Run {
             spec,
-            ring: Ring::new(scratch.opened_for(spec.durable), spec.depth, spec.size)?,
+            queue: queue::open(scratch.opened_for(spec.durable), spec.depth, spec.size)?,
             positions: Positions::new(spec, scratch.len, fresh.is_none()),
             in_flight: vec![InFlight::default(); spec.depth as usize],
             timings: Timings::new()?,
@@ -99,7 +99,7 @@ struct InFlight {
 
 struct Run {
     spec: Spec,
-    ring: Ring,
+    queue: Box<dyn Queue>,
     positions: Positions,
     in_flight: Vec<InFlight>,
     timings: Timings,
@@ -116,9 +116,9 @@ impl Run {
             self.begin(slot, false)?;
         }
         let mut done = Vec::new();
-        while self.ring.is_busy() {
+        while self.queue.is_busy() {
             stop.check()?;
-            self.ring.wait(&mut done)?;
+            self.queue.wait(&mut done)?;
             let now = Instant::now();
             for slot in done.drain(..) {
                 self.step(slot, now, deadline)?;
@@ -136,7 +136,7 @@ impl Run {
         if counts {
             self.first.get_or_insert(now);
         }
-        self.ring.start(slot, self.operation(), position)
+        self.queue.start(slot, self.operation(), position)
     }
 
     fn operation(&self) -> Operation {
@@ -153,7 +153,7 @@ impl Run {
         let in_flight = self.in_flight.get_mut(slot).context("received a completion for an unknown slot")?;
         if self.spec.durable == Durable::Fdatasync && !in_flight.syncing {
             in_flight.syncing = true;
-            return self.ring.start(slot, Operation::Fdatasync, 0);
+            return self.queue.start(slot, Operation::Fdatasync, 0);
         }
         if let (true, Some(at)) = (in_flight.counts, in_flight.at) {
             self.timings.record(now - at);

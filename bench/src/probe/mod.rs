@@ -11,10 +11,12 @@ mod limits;
 mod loopback;
 mod measure;
 mod plan;
+mod queue;
 mod ring;
 mod scratch;
 mod stop;
 mod text;
+mod threads;
 mod verdict;
 
 use std::path::{Path, PathBuf};

@@ -7,29 +7,14 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd as _;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, anyhow, bail};
 use io_uring::types::{Fd, FsyncFlags, SubmitArgs, Timespec};
 use io_uring::{IoUring, opcode, squeue};
 
 use super::buffer::AlignedBuffer;
-
-/// A device that takes longer counts as dead.
-const COMPLETION_TIMEOUT: Duration = Duration::from_secs(60);
-/// The timeout of each wait for the device, so that ^C is noticed.
-const WAIT_TIMEOUT: Duration = Duration::from_millis(200);
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Operation {
-    Read,
-    Write,
-    /// With RWF_DSYNC.
-    WriteDsync,
-    /// With a linked fdatasync.
-    WriteLinked,
-    Fdatasync,
-}
+use super::queue::{COMPLETION_TIMEOUT, Operation, Queue, WAIT_TIMEOUT, check};
 
 pub(super) struct Ring {
     uring: IoUring,
@@ -60,9 +45,10 @@ impl Ring {
         let slots = (0..depth).map(|slot| Slot { buffer: buffer(slot), outstanding: 0 }).collect();
         Ok(Self { uring, file: file.try_clone()?, slots, size, answered: Instant::now() })
     }
+}
 
-    /// Submits an operation, whose completion `wait` reports. The slot must be free.
-    pub(super) fn start(&mut self, slot: usize, operation: Operation, position: u64) -> Result<()> {
+impl Queue for Ring {
+    fn start(&mut self, slot: usize, operation: Operation, position: u64) -> Result<()> {
         let Some(Slot { buffer, outstanding }) = self.slots.get_mut(slot) else { bail!("there is no slot {slot}") };
         assert_eq!(*outstanding, 0, "slot {slot} has an operation in flight");
         let (file, key) = (Fd(self.file.as_raw_fd()), slot as u64);
@@ -86,8 +72,7 @@ impl Ring {
         Ok(())
     }
 
-    /// Waits for at least one slot, and appends the completed ones to `done`. Appends none after a timeout.
-    pub(super) fn wait(&mut self, done: &mut Vec<usize>) -> Result<()> {
+    fn wait(&mut self, done: &mut Vec<usize>) -> Result<()> {
         let limit = Timespec::from(WAIT_TIMEOUT);
         match self.uring.submitter().submit_with_args(1, &SubmitArgs::new().timespec(&limit)) {
             Ok(_) => {}
@@ -102,7 +87,8 @@ impl Ring {
             let (key, is_sync) = (answer.user_data() & !SYNC_FLAG, answer.user_data() & SYNC_FLAG != 0);
             let Some(slot) = self.slots.get_mut(key as usize) else { continue };
             slot.outstanding -= 1;
-            failure = failure.or(check(answer.result(), is_sync, size).err());
+            let result = usize::try_from(answer.result()).map_err(|_| io::Error::from_raw_os_error(-answer.result()));
+            failure = failure.or(check(result, is_sync, size as usize).err());
             if slot.outstanding == 0 {
                 done.push(key as usize);
             }
@@ -116,16 +102,8 @@ impl Ring {
         Ok(())
     }
 
-    pub(super) fn is_busy(&self) -> bool {
+    fn is_busy(&self) -> bool {
         self.slots.iter().any(|slot| slot.outstanding > 0)
-    }
-}
-
-fn check(result: i32, is_sync: bool, size: u32) -> Result<()> {
-    match u32::try_from(result) {
-        Err(_) => Err(io::Error::from_raw_os_error(-result)).context("the device failed"),
-        Ok(len) if !is_sync && len != size => bail!("the device transferred {len} bytes of {size}; is the disk full?"),
-        Ok(_) => Ok(()),
     }
 }
 
@@ -140,57 +118,5 @@ impl Drop for Ring {
             // The kernel may still use the buffers, so they are leaked.
             std::mem::forget(std::mem::take(&mut self.slots));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![expect(clippy::unwrap_used, reason = "tests")]
-
-    use std::fs::OpenOptions;
-
-    use super::*;
-
-    fn until_idle(ring: &mut Ring) -> Result<Vec<usize>> {
-        let mut done = Vec::new();
-        while ring.is_busy() {
-            ring.wait(&mut done)?;
-        }
-        Ok(done)
-    }
-
-    #[test]
-    fn every_operation_completes_once_and_reads_return_the_written_bytes() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("f");
-        let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path).unwrap();
-        let mut ring = Ring::new(&file, 3, 4096).unwrap();
-        ring.start(0, Operation::Write, 0).unwrap();
-        ring.start(1, Operation::WriteDsync, 4096).unwrap();
-        ring.start(2, Operation::WriteLinked, 8192).unwrap();
-        let mut done = until_idle(&mut ring).unwrap();
-        done.sort_unstable();
-        assert_eq!(done, [0, 1, 2]);
-        let written: Vec<u8> = ring.slots.iter().flat_map(|slot| slot.buffer.bytes().to_vec()).collect();
-        assert_eq!(std::fs::read(&path).unwrap(), written);
-
-        ring.start(2, Operation::Fdatasync, 0).unwrap();
-        ring.start(0, Operation::Read, 4096).unwrap();
-        until_idle(&mut ring).unwrap();
-        assert_eq!(ring.slots.first().unwrap().buffer.bytes(), written.get(4096..8192).unwrap());
-    }
-
-    #[test]
-    fn a_failed_or_short_operation_is_an_error() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("f");
-        std::fs::write(&path, [7; 100]).unwrap();
-        let mut ring = Ring::new(&File::open(&path).unwrap(), 1, 4096).unwrap();
-        ring.start(0, Operation::Read, 0).unwrap();
-        assert!(format!("{:#}", until_idle(&mut ring).unwrap_err()).contains("100 bytes of 4096"));
-        // A failed write cancels its linked fdatasync, which still has a completion.
-        ring.start(0, Operation::WriteLinked, 0).unwrap();
-        assert!(format!("{:#}", until_idle(&mut ring).unwrap_err()).contains("the device failed"));
-        drop(ring);
     }
 }
