@@ -141,6 +141,7 @@ on 2 thalweg topic create orders --partitions 6 --replication-factor 3
 on 3 thalweg produce orders one two three
 [ "$(on 1 thalweg consume orders --until-end | sort | xargs)" = 'one three two' ] || fail 'the records are not there'
 [ "$(on 1 cat /proc/sys/kernel/io_uring_disabled)" = 1 ] || fail 'io_uring is not allowed on host 1'
+on 1 grep --quiet '^thalweg.io.backend=io_uring$' /etc/thalweg/server.properties || fail 'host 1 does not demand io_uring'
 [ "$(on 1 cat $defrag)" = defer ] || fail 'host 1 was not tuned'
 grep --quiet 'why: Timestamps' "$work/first.log" || fail 'the run did not report that the hosts have no time daemon'
 on 2 dpkg --verify thalweg > /dev/null || fail 'host 2 has no package'

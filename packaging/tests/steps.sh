@@ -140,7 +140,7 @@ export BUILDAH_ISOLATION=chroot
 buildah() { command buildah --root "$work/images" --runroot /run/images --storage-driver vfs "$@"; }
 install -D --target-directory "$work/context" "$ARCHIVE"
 buildah build --quiet --pull-never --file "$packaging/Containerfile" --tag thalweg "$work/context"
-container=$(buildah from --pull-never --security-opt seccomp=unconfined thalweg)
+container=$(buildah from --pull-never thalweg)
 read -r -a entrypoint <<< "$(buildah inspect --format '{{range .OCIv1.Config.Entrypoint}}{{.}} {{end}}' "$container")"
 buildah run "$container" -- "${entrypoint[@]}" > "$work/container.log" 2>&1 &
 in_image() { buildah run "$container" -- thalweg "$@"; }

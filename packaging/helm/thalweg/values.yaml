@@ -35,7 +35,7 @@ podLabels: {}
 podAnnotations: {}
 
 seccomp:
-  # A path below the kubelet's directory `seccomp`.
+  # A path below the kubelet's directory `seccomp`. Empty: the runtime's default profile, where the broker falls back to epoll.
   profile: thalweg/io-uring.json
   # A DaemonSet that writes files/seccomp.json there, as root. Its namespace must allow hostPath volumes.
   installer:

@@ -28,6 +28,8 @@ says 'replacement: thalweg.default' full
 equal 'objects of a bare release' 'ConfigMap Job Pod PodDisruptionBudget Role RoleBinding Service ServiceAccount StatefulSet' \
   "$(render --set tls.existingSecret=a,auth.existingSecret=b,nodeSecret.existingSecret=c,rackLabel=,seccomp.installer.enabled=false \
     | sed -n 's/^kind: //p' | LC_ALL=C sort --unique | xargs)"
+equal 'the profiles without one of the chart' RuntimeDefault \
+  "$(render --set seccomp.profile= | grep --only-matching --extended-regexp 'RuntimeDefault|Localhost|DaemonSet' | sort --unique)"
 
 # A changed pod template would restart all nodes.
 template() { full --show-only templates/statefulset.yaml "$@" | grep --invert-match '^  replicas:'; }

@@ -27,7 +27,7 @@ await default kubectl get serviceaccount default
 bare_pod() {
   kubectl run bare --image localhost/thalweg:test --restart Never --override-type strategic --overrides '{"spec": {"containers": [{"name": "bare",
     "securityContext": {"runAsNonRoot": true, "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
-    "seccompProfile": {"type": "'"$1"'"}}}]}}' -- --check
+    "seccompProfile": {"type": "'"$1"'"}}}]}}' -- --check --override thalweg.io.backend=io_uring
 }
 refuses 'violates PodSecurity' bare_pod Unconfined
 bare_pod RuntimeDefault

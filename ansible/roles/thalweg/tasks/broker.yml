@@ -24,6 +24,16 @@
 - name: Bring the release to the host
   ansible.builtin.import_tasks: release.yml
 
+# Releases before 0.4.0 refuse this setting, and always demand io_uring.
+- name: Ask the release whether it has several I/O back ends
+  ansible.builtin.command:
+    cmd: "{{ __thalweg_release_dir }}/thalwegd --check /dev/stdin"
+    stdin: thalweg.io.backend=epoll
+  register: __thalweg_backend_known
+  changed_when: false
+  check_mode: false
+  failed_when: false
+
 - name: See to the secret that brokers share
   ansible.builtin.include_tasks: secret.yml
   when:

@@ -49,7 +49,7 @@
 - name: Check the kernel
   ansible.builtin.assert:
     that: ansible_facts['kernel'] is version('5.11', '>=')
-    fail_msg: "This host has Linux {{ ansible_facts['kernel'] }}. The broker needs 5.11 or newer, for io_uring."
+    fail_msg: "This host has Linux {{ ansible_facts['kernel'] }}. The role needs 5.11 or newer, for io_uring."
     quiet: true
 
 - name: Look at the release

@@ -57,6 +57,8 @@ __thalweg_remote_properties: >-
 __thalweg_remote_dirs: "{{ [__thalweg_remote_url] | select('match', 'file://') | map('regex_replace', '^file://', '-') | list }}"
 __thalweg_written_dirs: "{{ thalweg_data_dirs + [thalweg_properties['thalweg.wal.dir'] | default('')] | select | list }}"
 __thalweg_encryption_property: "{{ {} if thalweg_encryption == 'none' else {'thalweg.encryption.required': true} }}"
+# A host that loses io_uring must not become slower unnoticed.
+__thalweg_backend_property: "{{ {'thalweg.io.backend': 'io_uring'} if __thalweg_backend_known.rc | default(1) == 0 else {} }}"
 # Where the inventory says nothing of how brokers know each other, they do so by a secret that the role makes (tasks/secret.yml).
 __thalweg_makes_secret: >-
   {{ 'thalweg.rpc.secret.file' not in thalweg_properties
@@ -69,7 +71,7 @@ __thalweg_open_property: >-
 __thalweg_all_properties: >-
   {{ __thalweg_own_properties
      | combine(__thalweg_rack_property, __thalweg_admin_property, __thalweg_registry_properties, __thalweg_console_properties)
-     | combine(__thalweg_remote_properties, __thalweg_encryption_property)
+     | combine(__thalweg_remote_properties, __thalweg_encryption_property, __thalweg_backend_property)
      | combine(__thalweg_secret_property, __thalweg_open_property, thalweg_properties) }}
 
 # Where the command line on this host reaches its broker, and where the broker says that it is ready.

@@ -1,4 +1,4 @@
-{{- if .Values.seccomp.installer.enabled }}
+{{- if and .Values.seccomp.profile .Values.seccomp.installer.enabled }}
 {{- $installer := .Values.seccomp.installer }}
 {{- $name := printf "%s.seccomp" (include "thalweg.globalName" .) }}
 {{- $profile := .Files.Get "files/seccomp.json" }}

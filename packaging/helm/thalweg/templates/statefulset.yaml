@@ -83,7 +83,9 @@ spec:
       containers:
         - name: thalweg
           {{- include "thalweg.container" . | nindent 10 }}
+            {{- if .Values.seccomp.profile }}
             seccompProfile: {type: Localhost, localhostProfile: {{ .Values.seccomp.profile | quote }}}
+            {{- end }}
           command: [thalwegd, /etc/thalweg/settings/server.properties]
           env:
             # For `kubectl exec POD -- thalweg`.
