@@ -12,9 +12,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use thalweg_testkit::{
-    Broker, Cluster, Need, Options, Program, Running, have, note_no_input, operate, repository, soon,
-};
+use thalweg_testkit::{Broker, Cluster, Need, Options, Program, Running, have, operate, repository, soon};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -62,10 +60,7 @@ fn record(name: &str, doc: &str) -> Value {
 /// The script's answers come from Confluent's registry.
 #[test]
 fn every_node_answers_as_confluents_registry() {
-    let script = repository().join("../shared/registry/registry_accept.py");
-    if !script.exists() {
-        return note_no_input("registry", "without ../shared/registry/registry_accept.py");
-    }
+    let script = repository().join(file!()).with_file_name("registry/registry_accept.py");
     if !have("registry", &[Need::tool(&["python3", "--version"], "python3")]) {
         return;
     }
