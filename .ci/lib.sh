@@ -99,3 +99,9 @@ install_tools() {
 
 # Benchmarks are built for their lints.
 build() { cargo test --profile ci --workspace --all-targets --no-run; }
+
+# some_tests ARGUMENT…: fails if libtest's arguments select no test, as they would after a rename.
+some_tests() {
+  cargo test --profile ci --workspace --no-fail-fast -- "$@" | tee "$logs/tests" | grep --invert-match --extended-regexp '^$|^running 0|^test result: ok. 0 passed'
+  grep --quiet '^test result: ok. [1-9]' "$logs/tests" || die "no test matches $*"
+}

@@ -1,8 +1,9 @@
 //! The released programs beside this checkout's: their data, a rolling upgrade, and scripts written for them.
 //!
-//! The releases are in `../shared/releases`, or in the folder that `THALWEG_RELEASES` names. Each is a folder with
-//! `thalwegd` and `thalweg`, plain or as `.xz`.
+//! All but `archived` need the programs, in the folder that `THALWEG_RELEASES` names. Each release is a folder with
+//! `thalwegd` and `thalweg`, plain or as `.xz`. `.ci/full upgrades` builds them.
 
+mod archived;
 mod data;
 mod rolling;
 mod scripts;
@@ -15,7 +16,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use thalweg_testkit::{Broker, Options, Program, Running, note_no_input, repository, target_dir};
+use thalweg_testkit::{Broker, Options, Program, Running, repository, target_dir};
 
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(120);
 
@@ -34,14 +35,13 @@ struct Ran {
     stderr: String,
 }
 
-/// Without the default folder there are none, which the run's closing lines say.
 fn releases() -> &'static [Release] {
     static RELEASES: OnceLock<Vec<Release>> = OnceLock::new();
-    let named = std::env::var_os("THALWEG_RELEASES").map(|folder| repository().join(folder));
-    let Some(folder) = named.or_else(|| Some(repository().join("../shared/releases")).filter(|it| it.exists())) else {
-        note_no_input("upgrades", "without released programs, whose folder THALWEG_RELEASES names");
-        return &[];
+    let Some(named) = std::env::var_os("THALWEG_RELEASES") else {
+        panic!("name the released programs' folder in THALWEG_RELEASES, or run `bash .ci/full upgrades`");
     };
+    let folder = repository().join(named);
+
     let releases = RELEASES.get_or_init(|| {
         let entries = fs::read_dir(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
         entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).map(|it| Release::unpack(&it)).collect()

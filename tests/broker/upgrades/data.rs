@@ -34,7 +34,7 @@ const READS: [&str; 7] = [
 ];
 
 /// Commits one transaction and aborts another.
-fn transact(broker: &Broker) {
+pub(super) fn transact(broker: &Broker) {
     let producer: BaseProducer = config(broker.bootstrap()).set("transactional.id", "shop").create().unwrap();
     producer.init_transactions(PATIENCE).unwrap();
     for value in ["aborted", "committed"] {
@@ -83,11 +83,13 @@ fn opens_after(end: fn(&mut Broker)) {
 }
 
 #[test]
+#[ignore = "long form: .ci/full upgrades"]
 fn data_opens_after_sigterm() {
     opens_after(Broker::stop);
 }
 
 #[test]
+#[ignore = "long form: .ci/full upgrades"]
 fn data_opens_after_kill_9() {
     opens_after(Broker::kill9);
 }

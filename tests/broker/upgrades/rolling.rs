@@ -26,6 +26,7 @@ fn versions(cluster: &Cluster, asked: usize) -> Value {
 }
 
 #[test]
+#[ignore = "long form: .ci/full upgrades"]
 fn a_rolling_upgrade_loses_no_record_and_shows_its_progress() {
     for_each_release(|release| {
         let (old, new) = (&release.version, thalweg_version::VERSION);

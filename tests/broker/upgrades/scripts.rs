@@ -105,6 +105,7 @@ fn setting_names(broker: &Broker) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "long form: .ci/full upgrades"]
 fn an_old_script_gets_the_same_results() {
     // A script mostly waits.
     std::thread::scope(|scope| {
@@ -147,6 +148,7 @@ fn usage(release: &Release, command: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "long form: .ci/full upgrades"]
 fn every_released_command_and_option_exists() {
     for_each_release(|release| {
         assert_kept("options", &usage(release, "thalweg"), &usage(&Release::current(), "thalweg"))

@@ -43,6 +43,7 @@ fn await_tiering(broker: &Broker) {
 }
 
 #[test]
+#[ignore = "long form: .ci/full upgrades"]
 fn schemas_tiered_records_and_backups_open_whole() {
     for_each_release_with_services(|release| {
         let store = scratch_dir();
@@ -85,6 +86,7 @@ fn assert_mirrors(source: &Broker, standby: &Broker, last: usize) {
 }
 
 #[test]
+#[ignore = "long form: .ci/full upgrades"]
 fn a_link_goes_on_whichever_site_is_upgraded_first() {
     for_each_release_with_services(|release| {
         for order in [[0, 1], [1, 0]] {

@@ -56,7 +56,7 @@ pub use random::Random;
 pub use running::{Ended, Running};
 pub use secured::Secured;
 pub use signal::{Signal, Target, send};
-pub use skips::{in_ci, note_no_input, say, skip, take_skip_report};
+pub use skips::{in_ci, say, skip, take_skip_report};
 pub use small_disk::SmallDisk;
 pub use stores::{ObjectStore, Server, StoreFault};
 pub use verifier::Verifier;

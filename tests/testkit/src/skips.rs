@@ -26,11 +26,6 @@ pub fn skip(suite: &str, why: &str) {
     record(suite, &format!("SKIPPED: {why}"));
 }
 
-/// Like [`skip`], for optional input from outside the repository, which CI cannot install.
-pub fn note_no_input(suite: &str, why: &str) {
-    record(suite, &format!("NOT RUN: {why}"));
-}
-
 fn record(suite: &str, reason: &str) {
     say(&format!("{suite} {reason}"));
     let mut file = File::options().create(true).append(true).open(record_path()).unwrap();

@@ -1,0 +1,114 @@
+//! The archived directories of each release open whole. These tests need none of the released programs.
+//!
+//! `archives/make.sh` made each archive, and recorded what the release itself read from it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use thalweg_testkit::{Broker, repository};
+
+use super::Release;
+use super::data::transact;
+
+fn archives() -> PathBuf {
+    repository().join(file!()).with_file_name("archives")
+}
+
+/// The changelog's versions, so a release without archives fails the tests.
+fn released_versions() -> Vec<String> {
+    let changelog = fs::read_to_string(repository().join("CHANGELOG.md")).unwrap();
+    let headings = changelog.lines().filter_map(|line| line.strip_prefix("## "));
+    let versions = headings.filter_map(|heading| heading.split(' ').next());
+
+    let released: Vec<_> = versions.filter(|version| *version != thalweg_version::VERSION).map(str::to_owned).collect();
+    assert!(!released.is_empty(), "CHANGELOG.md names no release");
+    released
+}
+
+/// The archive's remote store, if its release had one.
+fn store(broker: &Broker) -> Option<PathBuf> {
+    let store = broker.dir().join("store");
+    store.exists().then_some(store)
+}
+
+/// Starts this checkout's broker on the archive's files.
+fn start_from(archive: &Path) -> Broker {
+    assert!(archive.exists(), "{} is missing; make it with make.sh", archive.display());
+    let current = Release::current();
+    let mut broker = Broker::prepare(current.options());
+
+    let mut tar = Command::new("tar");
+    tar.arg("-xzf").arg(archive).current_dir(broker.dir());
+    assert!(tar.status().is_ok_and(|status| status.success()), "{tar:?} failed");
+
+    let options = match store(&broker) {
+        Some(store) => current.options_with_services(&store),
+        None => current.options(),
+    };
+    let properties = fs::read_to_string(archives().join("node.properties")).unwrap();
+    let settings: Vec<_> = properties.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    *broker.options_mut() = options.settings(&settings);
+
+    broker.restart();
+    broker
+}
+
+/// Runs each `$ ` line of a transcript, and expects the output below it.
+fn assert_replays(broker: &Broker, transcript: &str) {
+    let mut replayed = String::new();
+    for line in transcript.lines().filter_map(|line| line.strip_prefix("$ ")) {
+        let output = Release::current().ok(broker, line);
+        replayed += &format!("$ {line}\n{output}");
+    }
+
+    assert!(!replayed.is_empty(), "the transcript has no command");
+    assert_eq!(replayed, transcript);
+}
+
+fn assert_backup_restores(broker: &Broker) {
+    let current = Release::current();
+    current.ok(broker, "thalweg backup verify archived");
+    current.ok(broker, "thalweg topic restore tiered --backup archived --as restored");
+
+    let original = current.ok(broker, "thalweg consume tiered -e | cksum");
+    let restored = current.ok(broker, "thalweg consume restored -e | cksum");
+    assert_eq!(restored, original);
+}
+
+fn opens_whole(archive: &str) {
+    let current = Release::current();
+    for version in released_versions() {
+        eprintln!("release {version}");
+        let folder = archives().join(version);
+        let mut broker = start_from(&folder.join(archive));
+        let transcript = fs::read_to_string(folder.join("reads.txt")).unwrap();
+        assert_replays(&broker, &transcript);
+
+        // The second start reads the checkpoint that this checkout has made from the release's.
+        broker.stop();
+        broker.restart();
+        assert_replays(&broker, &transcript);
+
+        if store(&broker).is_some() {
+            assert_backup_restores(&broker);
+        }
+
+        transact(&broker);
+        let committed = current.ok(&broker, "thalweg consume transactional -n 3");
+        assert_eq!(committed, "committed 1\ncommitted 2\ncommitted\n");
+
+        broker.stop();
+        current.ok(&broker, "thalweg log verify data-0");
+    }
+}
+
+#[test]
+fn the_archive_of_a_stopped_node_opens_whole() {
+    opens_whole("stopped.tar.gz");
+}
+
+#[test]
+fn the_archive_of_a_killed_node_opens_whole() {
+    opens_whole("killed.tar.gz");
+}
