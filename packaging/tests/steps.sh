@@ -51,7 +51,7 @@ says "thalwegd $(on 1 dpkg-query --show --showformat="\${Version}" thalweg | cut
 # Every page that a program or an alert names.
 pages=$(cat "$binaries"/thalweg{,d,-bench} "$packaging"/../monitoring/prometheus/*.yml | grep --text --only-matching --extended-regexp \
   '(docs|monitoring|packaging|ansible|bench)/[A-Za-z0-9/-]+[.]md' | sort --unique)
-for file in $pages monitoring/grafana/cluster.json monitoring/prometheus/alerts.yml; do
+for file in $pages NOTICE monitoring/grafana/cluster.json monitoring/prometheus/alerts.yml; do
   on 1 test -s "/usr/share/doc/thalweg/$file" || fail "the package lacks $file"
 done
 says 'Microsoft Corporation' on 1 grep --after-context=60 '^libmimalloc-sys ' /usr/share/doc/thalweg/THIRD-PARTY-LICENSES.txt

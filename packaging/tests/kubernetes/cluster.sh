@@ -57,7 +57,7 @@ make_images() {
   local buildah=(buildah --root "$work/images" --runroot /run/buildah --storage-driver vfs) name container library
   mkdir -p archive/share/doc/thalweg archive/etc/thalweg context
   for name in thalwegd thalweg thalweg-bench; do strip -o "archive/$name" "${programs:?}/$name"; done
-  touch archive/share/doc/thalweg/{LICENSE,THIRD-PARTY-LICENSES.txt}
+  touch archive/share/doc/thalweg/{LICENSE,NOTICE,THIRD-PARTY-LICENSES.txt}
   cp /etc/ssl/certs/ca-certificates.crt archive/share/
   cp "$here/../../container.properties" archive/etc/thalweg/
   tar --directory archive --create . | gzip -1 > context/thalweg-test-linux.tar.gz
