@@ -228,6 +228,8 @@ fn the_links_and_source_paths_of_the_docs_exist() {
         "README.md",
         "ARCHITECTURE.md",
         "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "SECURITY.md",
         "bench/README.md",
         "bench/RESULTS.md",
         "ansible/README.md",
@@ -318,6 +320,34 @@ fn only_the_testkit_decides_that_a_test_is_skipped() {
         let is_exempt = name.starts_with("tests/testkit/") || name == "broker/tests/tidy.rs";
         assert!(is_exempt || !text.contains("var(\"CI\")") && !text.contains("\"SKIPPED"), "{name}");
     }
+}
+
+/// A clone has nothing beside it. The search needs no Git, because an archive of the sources has none.
+#[test]
+fn only_the_checks_name_the_shared_folder() {
+    // In two parts, so that this file passes.
+    let outside = concat!("..", "/shared");
+    let exempt = [".ci", ".git", "target", "thalweg-data", "node_modules"];
+
+    let mut found = Vec::new();
+    let mut folders = vec![root()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).unwrap() {
+            let entry = entry.unwrap();
+            let path = entry.path();
+            if exempt.iter().any(|name| path.ends_with(name)) {
+                continue;
+            }
+
+            let kind = entry.file_type().unwrap();
+            if kind.is_dir() {
+                folders.push(path);
+            } else if kind.is_file() && fs::read_to_string(&path).is_ok_and(|text| text.contains(outside)) {
+                found.push(path);
+            }
+        }
+    }
+    assert!(found.is_empty(), "only .ci/ may name {outside}: {found:#?}");
 }
 
 #[test]
