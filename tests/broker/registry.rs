@@ -60,7 +60,7 @@ fn record(name: &str, doc: &str) -> Value {
 /// The script's answers come from Confluent's registry.
 #[test]
 fn every_node_answers_as_confluents_registry() {
-    let script = repository().join(file!()).with_file_name("registry/registry_accept.py");
+    let script = repository().join("tests/broker/registry/registry_accept.py");
     if !have("registry", &[Need::tool(&["python3", "--version"], "python3")]) {
         return;
     }

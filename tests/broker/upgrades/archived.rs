@@ -12,7 +12,7 @@ use super::Release;
 use super::data::transact;
 
 fn archives() -> PathBuf {
-    repository().join(file!()).with_file_name("archives")
+    repository().join("tests/broker/upgrades/archives")
 }
 
 /// The changelog's versions, so a release without archives fails the tests.
