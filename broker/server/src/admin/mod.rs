@@ -18,6 +18,7 @@ use self::listener::Limited;
 use crate::cores::Shared;
 use crate::metrics::{Query, scrape};
 
+/// The limit is hyper's default.
 const HTTP: HttpServer = HttpServer { head_bytes_max: 408 << 10, capitalizes_headers: false };
 
 /// Serves until the process ends. The listener is bound already.
@@ -49,12 +50,18 @@ async fn answer(shared: Arc<Shared>, request: Request<Incoming>) -> Response<Str
         "/in-sync" if is_read => in_sync(&shared),
         "/metrics" if is_read => metrics(shared, request.uri().query().unwrap_or_default()).await,
         "/ready" | "/in-sync" | "/metrics" => {
-            let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "");
+            let mut response = empty(StatusCode::METHOD_NOT_ALLOWED);
             response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET,HEAD"));
             response
         }
-        _ => text(StatusCode::NOT_FOUND, ""),
+        _ => empty(StatusCode::NOT_FOUND),
     }
+}
+
+fn empty(status: StatusCode) -> Response<String> {
+    let mut response = Response::new(String::new());
+    *response.status_mut() = status;
+    response
 }
 
 fn text(status: StatusCode, body: impl Into<String>) -> Response<String> {
