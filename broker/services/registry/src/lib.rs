@@ -34,6 +34,8 @@ use self::service::Service;
 
 /// The name of the service, in client ids and the audit log.
 const NAME: &str = "registry";
+/// The released logger of the lines about the listener.
+const START_LOGGER: &str = "thalweg_broker::process";
 
 /// A node's registry. Without a listener it is idle until a record is validated.
 struct Registry {
@@ -72,13 +74,14 @@ fn listen(config: &Config) -> Result<Option<TcpListener>, String> {
     let Some(mut address) = settings.listener.clone() else { return Ok(None) };
     let listener = match bind(&address.to_string(), "thalweg.registry.listener") {
         Err(why) if settings.is_optional => {
-            tracing::warn!("this node serves no schema registry: {why}");
+            tracing::warn!(target: START_LOGGER, "this node serves no schema registry: {why}");
             return Ok(None);
         }
         bound => bound?,
     };
     address.port = listener.local_addr().map_or(address.port, |bound| bound.port());
     let has_tls = config.listeners.get(settings.security_listener).is_some_and(|listener| listener.protocol.has_tls());
-    tracing::info!("the schema registry is at {}://{address}", if has_tls { "https" } else { "http" });
+    let scheme = if has_tls { "https" } else { "http" };
+    tracing::info!(target: START_LOGGER, "the schema registry is at {scheme}://{address}");
     Ok(Some(listener))
 }
