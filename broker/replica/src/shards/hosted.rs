@@ -1,4 +1,4 @@
-//! A core's shards of one kind, and their pending requests. `coordination/shards.rs` drives them.
+//! A core's shards of one kind, and their pending requests. The server's `coordination/shards.rs` drives them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;

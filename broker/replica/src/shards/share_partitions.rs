@@ -1,4 +1,4 @@
-//! A core's share-partitions, and their pending requests. `coordination/share.rs` drives them.
+//! A core's share-partitions, and their pending requests. The server's `coordination/share.rs` drives them.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;

@@ -5,7 +5,7 @@
 //! Kafka's controller does.
 //!
 //! An unclean election applies to a leaderless partition that has lost a majority of its replicas. The live replica
-//! with the most advanced log then leads alone (`cluster/last_resort.rs`).
+//! with the most advanced log then leads alone (`leadership/last_resort.rs`).
 //!
 //! Version notes:
 //! - v1 the election type (KIP-460) and a top-level error
