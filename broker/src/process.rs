@@ -13,7 +13,6 @@ use thalweg_model::config::{Config, HostPort, Loaded, manual};
 use thalweg_server::cores::Shared;
 use thalweg_server::node::{self, Listeners};
 use thalweg_server::security::sasl;
-use thalweg_server::services::Services;
 use thalweg_server::{admin, drives, logging, preflight, probe, service_manager};
 use thalweg_service::{Start, bind};
 use thalweg_transport::tls;
@@ -139,7 +138,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
         admin::start(Arc::clone(&shared), listener?)
             .map_err(|error| format!("cannot start the admin listener: {error}"))?;
     }
-    services.iter().try_for_each(|start| start(Services::broker(&shared)))?;
+    services.iter().try_for_each(|start| start(thalweg_server::services::broker(&shared)))?;
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared)).map_err(|error| format!("cannot start a thread: {error}"))?;
     allocator::keep_within(&shared.config, shared.cache_share.clone())

@@ -25,7 +25,7 @@ use thalweg_storage::store::{LostCores, REBUILD_ADVICE, missing_cores};
 use thalweg_storage::{StorageError, is_drive_error};
 
 use self::mounts::Mounts;
-use crate::preflight::run_alone;
+use crate::startup_io::run_alone;
 
 /// The environment variable that counts restarts in quick succession.
 const RESTARTS: &str = "THALWEG_RESTARTS";

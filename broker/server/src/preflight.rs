@@ -26,6 +26,7 @@ pub use self::losses::{accept_loss, begin_run};
 use self::meta::{Life, Meta};
 pub use self::resources::report_resources;
 use crate::drives;
+use crate::startup_io::explain_ring_error;
 
 /// The identity stored in the data directories. Holds their locks until it is dropped.
 pub struct Identity {
@@ -87,11 +88,6 @@ fn refuse_large_sectors(dir: &Path) -> Result<(), String> {
         ));
     }
     Ok(())
-}
-
-/// The cause of a reactor's failure to start, and its remedy. The process needs `cores` rings.
-pub(crate) fn explain_ring_error(error: &std::io::Error, cores: usize) -> String {
-    thalweg_host::explain_ring_error(error, getrlimit(Resource::Memlock).current.unwrap_or(u64::MAX), cores)
 }
 
 /// Returns the names of the checks that warn.
@@ -251,17 +247,6 @@ fn lock(dir: &Path) -> Result<File, String> {
 /// A random id in Kafka's form.
 pub(crate) fn new_id() -> String {
     thalweg_protocol::uuid_text(Uuid::new_v4().as_bytes())
-}
-
-/// Runs a future to completion on this thread, before the cores exist.
-///
-/// # Errors
-/// If the kernel cannot create an `io_uring`.
-pub fn run_alone<F>(future: F) -> Result<F::Output, String>
-where
-    F: Future<Output: 'static> + 'static,
-{
-    thalweg_reactor::run(future).map_err(|error| format!("cannot start a reactor: {}", explain_ring_error(&error, 1)))
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use thalweg_service::http::HttpServer;
 
 use self::listener::Limited;
 use crate::cores::Shared;
-use crate::metrics::{Query, scrape};
+use crate::scrape::{Query, scrape};
 
 /// The limit is hyper's default.
 const HTTP: HttpServer = HttpServer { head_bytes_max: 408 << 10, capitalizes_headers: false };

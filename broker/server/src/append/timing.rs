@@ -5,7 +5,7 @@ use std::time::Instant;
 use thalweg_replica::partition::Completion;
 
 use crate::cores::Core;
-use crate::timeline::Spent;
+use crate::metrics::Spent;
 
 /// Appends in flight on their owner.
 pub(super) struct Stopwatch {

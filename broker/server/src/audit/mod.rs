@@ -13,9 +13,7 @@ mod files;
 pub(crate) mod names;
 mod queue;
 mod reader;
-mod record;
 mod repeats;
-pub(crate) mod topic;
 mod writer;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,7 +35,7 @@ pub(crate) use self::writer::Writer;
 
 /// A class of events. Its number is its partition of the audit topic.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Stream {
+pub(crate) enum Stream {
     /// Changes that took effect, or may have.
     Changes = 0,
     /// Logins, denials and refused changes.
@@ -45,7 +43,7 @@ enum Stream {
 }
 
 impl Stream {
-    const ALL: [Self; 2] = [Self::Changes, Self::Access];
+    pub(crate) const ALL: [Self; 2] = [Self::Changes, Self::Access];
 
     const fn name(self) -> &'static str {
         match self {
@@ -57,9 +55,9 @@ impl Stream {
 
 /// A node's audit log, shared by all cores and the writer thread.
 pub struct Audit {
-    node: i32,
+    pub(crate) node: i32,
     to_file: Sink,
-    to_topic: Sink,
+    pub(crate) to_topic: Sink,
     repeats: Mutex<Repeats>,
     files: Files,
     /// Held during a write to the files, and never by a core.
@@ -94,7 +92,7 @@ impl Audit {
         [self.to_file.stats(), self.to_topic.stats()]
     }
 
-    fn requests_in_flight(&self) -> u64 {
+    pub(crate) fn requests_in_flight(&self) -> u64 {
         self.in_flight.load(Ordering::Acquire)
     }
 
@@ -139,7 +137,7 @@ impl Audit {
     }
 
     /// Queues one line for each event that was repeated since the last call.
-    fn summarize_repeats(&self) {
+    pub(crate) fn summarize_repeats(&self) {
         let repeats = std::mem::take(&mut *lock(&self.repeats));
         for event in repeats.into_summaries() {
             self.enqueue(Stream::Access, event);
@@ -147,7 +145,7 @@ impl Audit {
     }
 
     /// Queues a line with the number of events that a queue dropped since its last report.
-    fn report_losses(&self, sink: &Sink, stream: Stream) {
+    pub(crate) fn report_losses(&self, sink: &Sink, stream: Stream) {
         sink.queue(stream).report_losses(|count| {
             encode(Event { count, ..Entry::new(LOST, "stream", stream.name()).into_event(self.node, None) })
         });

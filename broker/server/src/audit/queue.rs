@@ -21,9 +21,9 @@ pub struct SinkStats {
     pub queued_bytes: u64,
 }
 
-pub(super) struct Sink {
+pub(crate) struct Sink {
     name: &'static str,
-    pub(super) is_enabled: bool,
+    pub(crate) is_enabled: bool,
     changes: Mutex<Queue>,
     access: Mutex<Queue>,
 }
@@ -34,14 +34,14 @@ impl Sink {
         Self { name, is_enabled, changes: queue(CHANGES_MAX_BYTES), access: queue(ACCESS_MAX_BYTES) }
     }
 
-    pub(super) fn queue(&self, stream: Stream) -> MutexGuard<'_, Queue> {
+    pub(crate) fn queue(&self, stream: Stream) -> MutexGuard<'_, Queue> {
         lock(match stream {
             Stream::Changes => &self.changes,
             Stream::Access => &self.access,
         })
     }
 
-    pub(super) fn stats(&self) -> SinkStats {
+    pub(crate) fn stats(&self) -> SinkStats {
         let mut stats = SinkStats { sink: self.name, events: 0, lost: 0, queued_bytes: 0 };
         for stream in Stream::ALL {
             let queue = self.queue(stream);
@@ -55,7 +55,7 @@ impl Sink {
 
 /// Has many producers and one consumer at a time.
 #[derive(Default)]
-pub(super) struct Queue {
+pub(crate) struct Queue {
     /// Each line with the number of events that it stands for.
     lines: VecDeque<(Bytes, u64)>,
     size_bytes: usize,
@@ -94,12 +94,12 @@ impl Queue {
         self.is_full
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.lines.len()
     }
 
     /// The oldest lines, up to and including the one that reaches `size_bytes`.
-    pub(super) fn peek(&self, size_bytes: usize) -> Vec<Bytes> {
+    pub(crate) fn peek(&self, size_bytes: usize) -> Vec<Bytes> {
         let mut taken_bytes = 0;
         let has_room = |line: &&Bytes| {
             let had_room = taken_bytes < size_bytes;
@@ -110,7 +110,7 @@ impl Queue {
     }
 
     /// Removes the oldest lines after they are written.
-    pub(super) fn confirm(&mut self, lines: usize) {
+    pub(crate) fn confirm(&mut self, lines: usize) {
         self.is_full = false;
         for (line, events) in self.lines.drain(..lines) {
             self.size_bytes -= line.len();

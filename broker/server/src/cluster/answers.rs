@@ -60,7 +60,7 @@ impl Core {
             Question::Runs { node, runs } => crate::replicas::forgetting::hear_runs(&self.shared, NodeId(node), &runs),
             Question::Drives { node, report } => Reply::Drives(self.shared.drives.answer(NodeId(node), report)),
             Question::Ends(groups) => last_resort::log_ends(&self, groups).await,
-            Question::Backlogs(positions) => Reply::Backlogs(crate::metrics::backlogs_here(&self, positions).await),
+            Question::Backlogs(positions) => Reply::Backlogs(crate::scrape::backlogs_here(&self, positions).await),
             Question::SecretsKey => Reply::SecretsKey(self.shared.config.secret_keys.first().map(|key| key.id.clone())),
             Question::Metadata => {
                 let asked = self.on(CoreId::FIRST, |core| async move { recovery::describe(&core).await }).await;

@@ -24,14 +24,15 @@ use thalweg_storage::store::LostCores;
 use thalweg_transport::tls;
 use uuid::Uuid;
 
+use super::Services;
 use crate::audit::Audit;
 use crate::metrics::Metrics;
 use crate::preflight::Identity;
 use crate::replicas::{Recovery, WatchedDrives};
+use crate::scrape::Samples;
 use crate::security::sasl::{Kerberos, ProviderKeys};
 use crate::security::token_index::TokenIndex;
 use crate::service_manager::StartStatus;
-use crate::services::Services;
 use crate::telemetry::Telemetry;
 
 /// Shared by all cores and the admin thread.
@@ -44,6 +45,7 @@ pub struct Shared {
     /// `None` only in tests that start cores without a process.
     pub witness: Option<Arc<Witness>>,
     pub metrics: Metrics,
+    pub(crate) samples: Samples,
     /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
     /// By core.
@@ -194,7 +196,8 @@ impl Shared {
             lost_cores: identity.lost_cores.clone(),
             directory_before_lost_cores: identity.directory_before_lost_cores,
             witness: None,
-            metrics: Metrics::new(config.cores),
+            metrics: Metrics::default(),
+            samples: Samples::new(config.cores),
             telemetry: Telemetry::default(),
             storage_health: (0..config.cores).map(|_| StorageHealth::default()).collect(),
             status: StartStatus::default(),

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::mounts::Mounts;
 use crate::cores::Shared;
-use crate::preflight::run_alone;
+use crate::startup_io::run_alone;
 
 /// Finds and locks the write-ahead logs, before any is read. The data directories must be locked.
 ///

@@ -45,10 +45,14 @@ pub(super) const BROKER_LOGGERS: &[&str] = &[
 const LOGGERS_BY_MODULE: &[(&str, &str)] = &[
     ("thalweg_server::clients", "thalweg_broker::net"),
     ("thalweg_server::cluster::clocks", "thalweg_broker::clocks::report"),
+    ("thalweg_server::node::tokens", "thalweg_broker::security::tokens"),
     ("thalweg_server::node", "thalweg_broker::cores"),
     ("thalweg_server::reads", "thalweg_broker::handlers::fetch"),
     ("thalweg_server::request::acl", "thalweg_broker::security::acl"),
     ("thalweg_server::request", "thalweg_broker::dispatch"),
+    ("thalweg_server::scrape", "thalweg_broker::metrics"),
+    ("thalweg_server::startup_io", "thalweg_broker::preflight"),
+    ("thalweg_server::audit_topic", "thalweg_broker::audit::topic"),
     ("thalweg_server", "thalweg_broker"),
     ("thalweg_cluster::clocks", "thalweg_broker::clocks"),
     ("thalweg_cluster::controller", "thalweg_broker::controller"),
@@ -86,6 +90,8 @@ mod tests {
             ("thalweg_cluster::peer::lane", "thalweg_broker::peer::lane"),
             ("thalweg_server::request::acl", "thalweg_broker::security::acl"),
             ("thalweg_server::net::listener", "thalweg_broker::net::listener"),
+            ("thalweg_server::node::tokens", "thalweg_broker::security::tokens"),
+            ("thalweg_server::audit_topic", "thalweg_broker::audit::topic"),
             ("thalweg_storage::wal", "thalweg_storage::wal"),
         ] {
             assert_eq!(logger_of(target), logger);

@@ -1,12 +1,10 @@
 //! The counters and gauges that any thread of the node may update.
 
-use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
 use thalweg_model::counters::{Counter, Gauge};
 
 use super::clients::ClientTable;
-use super::process::StartTime;
-use super::scrape::Sources;
 use super::throttled::Throttled;
 use super::{Metric, Series};
 
@@ -18,10 +16,7 @@ macro_rules! node_metrics {
             $(pub $field: $kind,)*
             pub throttled: Throttled,
             pub(crate) clients: ClientTable,
-            pub(super) started: StartTime,
-            /// By core.
-            pub(super) sources: Vec<Sources>,
-            pub(super) scraping: Arc<futures::lock::Mutex<()>>,
+            pub(crate) started: StartTime,
         }
 
         fn report_fields(metrics: &Metrics, series: &mut Series) {
@@ -56,13 +51,18 @@ node_metrics! {
 }
 
 impl Metrics {
-    pub fn new(cores: usize) -> Self {
-        Self { sources: (0..cores).map(|_| Sources::default()).collect(), ..Self::default() }
-    }
-
-    pub(super) fn report(&self, series: &mut Series) {
+    pub(crate) fn report(&self, series: &mut Series) {
         report_fields(self, series);
         self.throttled.report(series);
         self.clients.report(series);
+    }
+}
+
+/// The time of its creation, after the Unix epoch.
+pub(crate) struct StartTime(pub(crate) Duration);
+
+impl Default for StartTime {
+    fn default() -> Self {
+        Self(UNIX_EPOCH.elapsed().unwrap_or_default())
     }
 }

@@ -1,25 +1,28 @@
 //! The events that one core has counted. Only that core touches them.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use thalweg_model::metadata::ClusterImage;
+use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft::{Role, RoleChange};
 use thalweg_raft_types::{GroupId, GroupMap};
 use thalweg_reactor::Histogram;
 use thalweg_storage::io::DriveMeter;
 
-use super::lag::Timestamps;
 use super::requests::Requests;
 use super::series::Label;
 use super::{Metric, Series};
 
+/// Timestamps that were read before, so that the lag of an idle group costs no reads.
+pub(crate) type Timestamps = RefCell<HashMap<(GroupId, KafkaOffset), TimestampMs>>;
+
 /// An amount of data.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Volume {
-    pub(super) bytes: u64,
-    pub(super) records: u64,
+pub(crate) struct Volume {
+    pub(crate) bytes: u64,
+    pub(crate) records: u64,
 }
 
 impl Volume {
@@ -31,9 +34,9 @@ impl Volume {
 
 /// The data that clients wrote and read.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Flow {
-    pub(super) produced: Volume,
-    pub(super) fetched: Volume,
+pub(crate) struct Flow {
+    pub(crate) produced: Volume,
+    pub(crate) fetched: Volume,
 }
 
 /// Owned by one core.
@@ -41,7 +44,7 @@ pub(crate) struct Recorder {
     pub(crate) requests: RefCell<Requests>,
     pub(crate) commit_latency: RefCell<Histogram>,
     /// An entry stays after its replica has left this core, so that the sums by topic never fall.
-    pub(super) flows: RefCell<GroupMap<Flow>>,
+    pub(crate) flows: RefCell<GroupMap<Flow>>,
     total: RefCell<Flow>,
     produced_batches: Cell<u64>,
     elections: Cell<u64>,
@@ -49,7 +52,7 @@ pub(crate) struct Recorder {
     /// Successes and failures, by mechanism.
     logins: RefCell<BTreeMap<&'static str, (u64, u64)>>,
     drives: Vec<Rc<DriveMeter>>,
-    pub(super) timestamps: Timestamps,
+    pub(crate) timestamps: Timestamps,
 }
 
 impl Recorder {
@@ -105,7 +108,7 @@ impl Recorder {
         }
     }
 
-    pub(super) fn report(&self, series: &mut Series) {
+    pub(crate) fn report(&self, series: &mut Series) {
         let Flow { produced, fetched } = *self.total.borrow();
         series.add(Metric::produced_batches_total, &[], self.produced_batches.get());
         series.add(Metric::produced_bytes_total, &[], produced.bytes);
@@ -123,7 +126,7 @@ impl Recorder {
     }
 }
 
-pub(super) fn report_logins(series: &mut Series, mechanism: &str, successes: u64, failures: u64) {
+pub(crate) fn report_logins(series: &mut Series, mechanism: &str, successes: u64, failures: u64) {
     series.add(Metric::logins_total, &[mechanism.into(), "success".into()], successes);
     series.add(Metric::logins_total, &[mechanism.into(), "failure".into()], failures);
 }

@@ -7,8 +7,7 @@ use thalweg_protocol::messages::ApiKey;
 use thalweg_reactor::Histogram;
 
 use super::series::Label;
-use super::{Metric, Series};
-use crate::timeline::{Stage, Stages};
+use super::{Metric, Series, Stage, Stages};
 
 /// Indexed by API key. An API gets its series with its first request.
 pub(crate) struct Requests(Vec<Option<Box<ApiStats>>>);

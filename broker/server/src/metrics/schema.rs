@@ -5,11 +5,11 @@ use thalweg_model::config::monitoring::Detail;
 use super::Metric;
 
 /// The prefix of all names.
-pub(super) const PREFIX: &str = "thalweg_";
+pub(crate) const PREFIX: &str = "thalweg_";
 
 /// A metric's type, which also decides how the values of several cores are merged.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Counter,
     /// A gauge whose parts are summed.
     Gauge,
@@ -20,23 +20,23 @@ pub(super) enum Kind {
 
 /// One row of the table.
 #[derive(Debug)]
-pub(super) struct Row {
+pub(crate) struct Row {
     #[cfg_attr(not(test), expect(dead_code, reason = "a heading of the reference page"))]
-    pub(super) area: &'static str,
+    pub(crate) area: &'static str,
     /// Without [`PREFIX`].
-    pub(super) name: &'static str,
-    pub(super) kind: Kind,
-    pub(super) labels: &'static [&'static str],
+    pub(crate) name: &'static str,
+    pub(crate) kind: Kind,
+    pub(crate) labels: &'static [&'static str],
     /// The lowest detail that includes the metric, or `None` if all do.
-    pub(super) detail: Option<Detail>,
+    pub(crate) detail: Option<Detail>,
     /// The replacement, if the metric is deprecated.
-    pub(super) successor: Option<Metric>,
-    pub(super) help: &'static str,
+    pub(crate) successor: Option<Metric>,
+    pub(crate) help: &'static str,
 }
 
 impl Row {
     /// The help text as whole sentences, with the deprecation.
-    pub(super) fn description(&self) -> String {
+    pub(crate) fn description(&self) -> String {
         match self.successor {
             Some(successor) => format!("{}. Deprecated: use {PREFIX}{}.", self.help, successor.row().name),
             None => format!("{}.", self.help),
@@ -44,7 +44,7 @@ impl Row {
     }
 
     /// Whether clients decide the number of series, so that `thalweg.metrics.series.max` applies.
-    pub(super) fn is_unbounded(&self) -> bool {
+    pub(crate) fn is_unbounded(&self) -> bool {
         self.labels.iter().any(|label| ["topic", "group", "software"].contains(label))
     }
 }
@@ -62,9 +62,9 @@ macro_rules! metrics {
         }
 
         impl Metric {
-            pub(super) const ALL: &[Self] = &[$($(Self::$name,)*)*];
+            pub(crate) const ALL: &[Self] = &[$($(Self::$name,)*)*];
 
-            pub(super) fn row(self) -> &'static super::schema::Row {
+            pub(crate) fn row(self) -> &'static super::schema::Row {
                 match self {
                     $($(Self::$name => &super::schema::Row {
                         area: $area,

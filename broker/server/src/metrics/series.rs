@@ -45,7 +45,7 @@ impl From<i32> for Label {
 }
 
 /// In the order of the row's label names.
-pub(super) type Labels = [Label; LABELS_MAX];
+pub(crate) type Labels = [Label; LABELS_MAX];
 
 /// The value of a series.
 #[derive(Clone, Debug)]
@@ -72,7 +72,7 @@ value_from!(&Histogram => |histogram| Self::Histogram(Box::new(histogram.clone()
 
 /// Values for the same series are merged as the metric's [`Kind`] says.
 #[derive(Debug, Default)]
-pub(crate) struct Series(pub(super) BTreeMap<Metric, BTreeMap<Labels, Value>>);
+pub(crate) struct Series(pub(crate) BTreeMap<Metric, BTreeMap<Labels, Value>>);
 
 impl Series {
     pub(crate) fn add(&mut self, metric: Metric, labels: &[Label], value: impl Into<Value>) {
@@ -94,7 +94,7 @@ impl Series {
         }
     }
 
-    pub(super) fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         for (metric, family) in &other.0 {
             for (labels, value) in family {
                 self.add_value(*metric, labels.split_at(metric.row().labels.len()).0, value.clone());
@@ -103,7 +103,7 @@ impl Series {
     }
 
     /// Keeps the first `series_max` series of each unbounded metric. Returns the number of the others.
-    pub(super) fn truncate(&mut self, series_max: usize) -> usize {
+    pub(crate) fn truncate(&mut self, series_max: usize) -> usize {
         let unbounded = self.0.iter_mut().filter(|(metric, _)| metric.row().is_unbounded());
         let dropped = unbounded.filter_map(|(_, family)| {
             let first_dropped = family.keys().nth(series_max)?.clone();

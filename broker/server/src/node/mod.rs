@@ -3,10 +3,12 @@
 mod housekeeping;
 mod open_files;
 mod peers;
+mod renewal;
 mod start;
 mod stop;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod waiting;
 
 #[doc(hidden)]

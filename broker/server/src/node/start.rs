@@ -26,15 +26,14 @@ use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::{LostCores, RecoveredGroup, Store, cores_on_full_drive};
 
-use super::{housekeeping, stop};
+use super::{housekeeping, renewal, stop, tokens};
 use crate::cores::mesh::{Ends, Mesh, connect};
 use crate::cores::{Core, Shared};
-use crate::drives;
-use crate::metrics::{self, Recorder};
-use crate::preflight::{explain_ring_error, run_alone};
+use crate::metrics::Recorder;
 use crate::replicas::{WatchedDrives, forgetting};
-use crate::security::{renewal, tokens};
+use crate::startup_io::{explain_ring_error, run_alone};
 use crate::traces::{Tracer, start_exporter};
+use crate::{drives, scrape};
 
 /// The running reactors.
 pub struct Node {
@@ -201,7 +200,7 @@ impl Core {
         self.in_background(replication::recovery::run(self.clone()));
         self.in_background(pulse::run_peer_events(self.clone()));
         self.in_background(crate::reads::watch::run_log_starts(self.clone()));
-        self.in_background(metrics::run_samples(self.clone()));
+        self.in_background(scrape::run_samples(self.clone()));
         self.in_background(housekeeping::run_housekeeping(self.clone()));
     }
 

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::meta::{Life, Meta};
 use super::{Identity, place};
 use crate::drives::{emptied_dir, wal_dir};
-use crate::preflight::run_alone;
+use crate::startup_io::run_alone;
 
 /// Begins the node's run. A node that has forgotten takes another directory id, and keeps what is left.
 ///

@@ -26,7 +26,7 @@ use super::partition_set::Wanted;
 use super::remote::awaits_store;
 use super::room::{Allotment, Room};
 use crate::cores::Core;
-use crate::timeline::Spent;
+use crate::metrics::Spent;
 
 /// The limit on one order's reads in flight. Each may also load a segment's index.
 const READS_AT_ONCE_MAX: usize = 16;

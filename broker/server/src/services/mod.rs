@@ -4,96 +4,13 @@ mod host;
 pub(crate) mod jobs;
 mod login;
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use arc_swap::ArcSwap;
-use thalweg_model::CoreId;
-use thalweg_model::config::Config;
-use thalweg_model::metadata::ClusterImage;
-use thalweg_model::security::Principal;
-use thalweg_service::hooks::Hooks;
-use thalweg_service::{Broker, Job, Opening, Sockets};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use thalweg_service::Broker;
 
 use crate::cores::Shared;
 
-/// Further attempts to connect wait in their service.
-const OPENINGS_QUEUED_MAX: usize = 64;
-
-/// Shared by all cores.
-pub struct Services {
-    /// The first core's metadata and settings.
-    pub(crate) image: ArcSwap<ClusterImage>,
-    pub config: ArcSwap<Config>,
-    pub(crate) hooks: Hooks,
-    jobs: mpsc::UnboundedSender<Job>,
-    /// The first core takes it.
-    queued_jobs: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
-    requests: mpsc::Sender<Opening>,
-    /// The first core takes it when the node is ready.
-    openings: Mutex<Option<mpsc::Receiver<Opening>>>,
-    pub(crate) sockets: Sockets,
-    places: Arc<Semaphore>,
-    places_total: usize,
-    opened: AtomicUsize,
-}
-
-impl Services {
-    pub fn new(config: &Config) -> Self {
-        let (requests, openings) = mpsc::channel(OPENINGS_QUEUED_MAX);
-        let (jobs, queued_jobs) = mpsc::unbounded_channel();
-        let shares = config.file_shares();
-        Self {
-            image: ArcSwap::default(),
-            config: ArcSwap::from_pointee(config.clone()),
-            hooks: Hooks::default(),
-            jobs,
-            queued_jobs: Mutex::new(Some(queued_jobs)),
-            requests,
-            openings: Mutex::new(Some(openings)),
-            sockets: Sockets::new(&shares),
-            places: Arc::new(Semaphore::new(shares.service_connections())),
-            places_total: shares.service_connections(),
-            opened: AtomicUsize::new(0),
-        }
-    }
-
-    pub fn broker(shared: &Arc<Shared>) -> Broker {
-        Broker::new(Arc::clone(shared) as _, shared.services.requests.clone(), shared.services.jobs.clone())
-    }
-
-    pub(crate) fn take_openings(&self) -> Option<mpsc::Receiver<Opening>> {
-        self.openings.lock().unwrap_or_else(PoisonError::into_inner).take()
-    }
-
-    fn take_jobs(&self) -> Option<mpsc::UnboundedReceiver<Job>> {
-        self.queued_jobs.lock().unwrap_or_else(PoisonError::into_inner).take()
-    }
-
-    pub(crate) fn adopt(&self, image: Arc<ClusterImage>) {
-        self.image.store(image);
-        if let Some(links) = self.hooks.links.get() {
-            links.note_image();
-        }
-    }
-
-    /// Counts a connection until the permit is dropped. The last quarter is for services that act for themselves, so
-    /// the console's visitors cannot stop the registry or a link.
-    pub(crate) fn admit(&self, principal: &Principal) -> Result<OwnedSemaphorePermit, String> {
-        let refusal = || format!("the node has {} connections of services, which is the limit", self.connections());
-        if !principal.is_service() && self.places.available_permits() <= self.places_total / 4 {
-            return Err(refusal());
-        }
-        Arc::clone(&self.places).try_acquire_owned().map_err(|_| refusal())
-    }
-
-    pub(crate) fn connections(&self) -> usize {
-        self.places_total - self.places.available_permits()
-    }
-
-    /// The cores take turns.
-    pub(crate) fn next_core(&self, cores: usize) -> CoreId {
-        CoreId(self.opened.fetch_add(1, Ordering::Relaxed) % cores)
-    }
+/// The handle through which a service reaches this node.
+pub fn broker(shared: &Arc<Shared>) -> Broker {
+    Broker::new(Arc::clone(shared) as _, shared.services.requests.clone(), shared.services.jobs.clone())
 }

@@ -1,8 +1,8 @@
 //! The timeline of one request, from its first byte until its response is sent. It feeds the histograms, the
 //! slow-request log and traces.
 
+mod parent;
 mod slow_log;
-mod stages;
 
 use std::cell::{Cell, OnceCell};
 use std::time::Instant;
@@ -11,11 +11,10 @@ use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::{ErrorCode, StrBytes};
 use thalweg_raft_types::GroupId;
 
-pub(crate) use self::stages::{Spent, Stage, Stages};
+pub(crate) use self::parent::{Parent, find_parents};
 use crate::clients::Client;
 use crate::cores::Core;
-use crate::metrics::Recorder;
-use crate::traces::Parent;
+use crate::metrics::{Recorder, Spent, Stages};
 
 /// Shared by the connection and the handler, on the connection's core.
 pub struct Timeline {
@@ -87,7 +86,7 @@ impl Timeline {
         self.spent.update(|before| before + spent);
     }
 
-    /// Counts the time of `future` as [`Stage::Waited`].
+    /// Counts the time of `future` as `Stage::Waited`.
     pub(crate) async fn waiting<T>(&self, future: impl Future<Output = T>) -> T {
         let began = Instant::now();
         let output = future.await;
@@ -95,7 +94,7 @@ impl Timeline {
         output
     }
 
-    /// Starts [`Stage::Answered`], unless it has started.
+    /// Starts `Stage::Answered`, unless it has started.
     pub(crate) fn set_ready(&self, at: impl FnOnce() -> Instant) {
         self.ready.update(|ready| ready.or_else(|| Some(at())));
     }

@@ -5,7 +5,6 @@
 mod collector;
 mod exporter;
 mod otlp;
-mod parent;
 
 use std::cell::Cell;
 use std::net::SocketAddr;
@@ -18,9 +17,9 @@ use thalweg_protocol::{ErrorCode, PartitionIndex};
 use uuid::Uuid;
 
 pub(crate) use self::exporter::start_exporter;
-pub(crate) use self::parent::{Parent, find_parents};
 use crate::cores::Core;
-use crate::timeline::{Finished, Stages};
+use crate::metrics::Stages;
+use crate::timeline::{Finished, Parent};
 
 /// Longer client ids are cut, which bounds the queue's memory.
 const CLIENT_ID_LENGTH_MAX: usize = 255;

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::Traced;
 use crate::cores::Shared;
-use crate::timeline::Stage;
+use crate::metrics::Stage;
 
 const SPAN_KIND_INTERNAL: u8 = 1;
 const SPAN_KIND_SERVER: u8 = 2;

@@ -22,9 +22,9 @@ use super::{audit_log, diagnostics, links, store};
 use crate::cores::Shared;
 use crate::handlers::audited;
 use crate::handlers::changes::await_level;
-use crate::metrics::{Query, scrape};
 use crate::refused::Refused;
 use crate::request::{Answer, Context};
+use crate::scrape::{Query, scrape};
 
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {

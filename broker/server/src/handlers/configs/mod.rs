@@ -19,7 +19,7 @@ use thalweg_model::metadata::{Command, Topic};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
-use crate::audit::topic::protect;
+use crate::audit_topic::protect;
 use crate::cluster::creation;
 use crate::logging::levels;
 use crate::refused::Refused;

@@ -21,6 +21,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 
 use crate::handlers::topics;
+use crate::metrics::Spent;
 use crate::reads::closest::Reader;
 use crate::reads::memory::Held;
 use crate::reads::partition_set::{Key, Outcomes, PartitionSet};
@@ -28,7 +29,6 @@ use crate::reads::read::{Item, Look, Order, Outcome, execute};
 use crate::reads::room::{Allotment, Room};
 use crate::reads::watch::until;
 use crate::request::Context;
-use crate::timeline::Spent;
 
 /// The first step reserves the fetch budget divided by this.
 const SPARE_SHARE: usize = 256;

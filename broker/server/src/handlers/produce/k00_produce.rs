@@ -43,7 +43,7 @@ use super::transactional;
 use crate::append::{Item, Part, Timing, execute};
 use crate::handlers::topics;
 use crate::request::{Answer, Context, Pending, Starting, encode_small};
-use crate::traces::find_parents;
+use crate::timeline::find_parents;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };
 

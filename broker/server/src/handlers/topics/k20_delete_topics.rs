@@ -17,7 +17,7 @@ use thalweg_protocol::messages::{DeleteTopicsRequest, DeleteTopicsResponse, Topi
 use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
-use crate::audit;
+use crate::audit_topic;
 use crate::handlers::topics;
 use crate::refused::Refused;
 use crate::request::Context;
@@ -134,7 +134,7 @@ fn find(context: &Context, name: Option<&TopicName>, id: Uuid) -> Result<(TopicN
         context.check_topic(Operation::Delete, &topic.name)?;
     }
     if context.core.shared.config.audit.topic_enable {
-        audit::topic::protect(topic)?;
+        audit_topic::protect(topic)?;
     }
     Ok((topics::wire(&topic.name), topic.id))
 }

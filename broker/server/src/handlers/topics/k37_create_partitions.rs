@@ -57,7 +57,7 @@ async fn add(
     let topic = image.topic(wanted.name.0.as_str()).ok_or_else(|| {
         Refused::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
     })?;
-    crate::audit::topic::protect(topic)?;
+    crate::audit_topic::protect(topic)?;
     if let Some(mirror) = topic.active_mirror() {
         let message = format!("The topic is a mirror of link `{}`; add partitions at its source.", mirror.link);
         return Err(Refused::new(ErrorCode::PolicyViolation, message));

@@ -37,7 +37,7 @@ fn nodes_of_different_sizes_find_each_other_and_answer_on_every_core() {
     let answer = ask_address(&nodes[0], nodes[2].address());
     assert!(matches!(answer, Ok(PeerResponse::Refused(_))), "{answer:?}");
     let mut series = crate::metrics::Series::default();
-    crate::metrics::cluster::report(&mut series, &nodes[0].shared.figures);
+    crate::scrape::cluster::report(&mut series, &nodes[0].shared.figures);
     let metrics = series.into_text();
     assert!(metrics.contains("thalweg_peer_received_frames_total{node=\"2\"}"), "{metrics}");
 }

@@ -7,7 +7,7 @@ use thalweg_reactor::sleep;
 use crate::cores::Core;
 
 /// Periodically removes expired tokens while this node leads the controller.
-pub async fn run_token_expiry(core: Core) {
+pub(super) async fn run_token_expiry(core: Core) {
     let Some(interval) = core.shared.config.sasl.tokens.as_ref().map(|tokens| tokens.expiry_check_interval) else {
         return;
     };

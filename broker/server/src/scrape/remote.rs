@@ -2,9 +2,9 @@
 
 use thalweg_service::figures::Operation;
 
-use super::Metric;
-use super::series::Series;
 use crate::cores::Shared;
+use crate::metrics::Metric;
+use crate::metrics::series::Series;
 
 pub(super) fn report(series: &mut Series, shared: &Shared) {
     let Some(figures) = shared.services.hooks.store.get().map(|remote| remote.figures()) else { return };

@@ -11,10 +11,10 @@ use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_reactor::{join_all, yield_now};
 
-use super::series::Label;
-use super::{Metric, Series};
 use crate::coordination::locate::all_shards;
 use crate::cores::Core;
+use crate::metrics::series::Label;
+use crate::metrics::{Metric, Series};
 
 /// The offsets that a node measures. Further ones count as unmeasured.
 const OFFSETS_MAX: usize = 1 << 20;

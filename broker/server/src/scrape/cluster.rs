@@ -2,7 +2,7 @@
 
 use thalweg_cluster::ClusterFigures;
 
-use super::{Metric, Series};
+use crate::metrics::{Metric, Series};
 
 pub(crate) fn report(series: &mut Series, figures: &ClusterFigures) {
     series.add(Metric::peer_refused_total, &[], figures.peer_refused.get());

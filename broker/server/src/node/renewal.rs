@@ -9,14 +9,14 @@ use thalweg_reactor::{sleep, unblock};
 use crate::cores::Core;
 
 /// Certificates are replaced while the broker runs.
-pub(crate) async fn run_tls_renewal(core: Core) {
+pub(super) async fn run_tls_renewal(core: Core) {
     while !core.shared.tls.is_empty() {
         sleep(TLS_LOOK_INTERVAL).await;
         renew_tls(&core).await;
     }
 }
 
-pub(crate) async fn renew_tls(core: &Core) {
+pub(super) async fn renew_tls(core: &Core) {
     if !core.shared.tls.is_empty() {
         let (shared, config) = (Arc::clone(&core.shared), core.config());
         unblock(move || shared.tls.renew(&config.layers)).await;
@@ -24,14 +24,14 @@ pub(crate) async fn renew_tls(core: &Core) {
 }
 
 /// Token providers rotate their keys.
-pub(crate) async fn run_provider_key_renewal(core: Core) {
+pub(super) async fn run_provider_key_renewal(core: Core) {
     loop {
         sleep(PROVIDER_KEYS_LOOK_INTERVAL).await;
         renew_provider_keys(&core).await;
     }
 }
 
-pub(crate) async fn renew_provider_keys(core: &Core) {
+pub(super) async fn renew_provider_keys(core: &Core) {
     let (shared, config, now) = (Arc::clone(&core.shared), core.config(), Instant::now());
     if shared.provider_keys.is_due(&config.sasl, now) {
         unblock(move || shared.provider_keys.renew(&config.sasl, now)).await;

@@ -11,9 +11,9 @@ use thalweg_reactor::yield_now;
 use thalweg_storage::store::Store;
 
 use super::replicas::ReplicasSample;
-use super::series::Label;
-use super::{Metric, Series};
 use crate::cores::Core;
+use crate::metrics::series::Label;
+use crate::metrics::{Metric, Series};
 
 /// The number of replicas or connections that a core samples before it yields to other tasks.
 pub(super) const ITEMS_PER_STEP: usize = 128;

@@ -1,4 +1,16 @@
 //! One scrape: gathers the cores' samples and the node's counters.
+//!
+//! Each core takes its own sample. A worker thread merges and encodes them.
+
+pub(crate) mod cluster;
+mod groups;
+mod lag;
+mod links;
+mod per_core;
+mod process;
+mod remote;
+mod replicas;
+mod source;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,13 +18,14 @@ use std::time::{Duration, Instant};
 use thalweg_model::config::monitoring::Detail;
 use thalweg_reactor::unblock;
 
-use super::groups::GroupsSample;
-use super::per_core::CoreSample;
-use super::schema::PREFIX;
-use super::series::Label;
-use super::source::{Source, Taken};
-use super::{Metric, Series, cluster, process};
+use self::groups::GroupsSample;
+pub(crate) use self::lag::backlogs_here;
+use self::per_core::CoreSample;
+use self::source::{Source, Taken};
 use crate::cores::{Core, Shared};
+use crate::metrics::schema::PREFIX;
+use crate::metrics::series::Label;
+use crate::metrics::{Metric, Series};
 
 /// After this time a core counts as unresponsive.
 const CORE_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -43,16 +56,28 @@ impl Query {
     }
 }
 
+/// The cores' latest samples.
+pub(crate) struct Samples {
+    by_core: Vec<Sources>,
+    scraping: Arc<futures::lock::Mutex<()>>,
+}
+
+impl Samples {
+    pub(crate) fn new(cores: usize) -> Self {
+        Self { by_core: (0..cores).map(|_| Sources::default()).collect(), scraping: Arc::default() }
+    }
+}
+
 /// The samples of one core.
 #[derive(Default)]
-pub(super) struct Sources {
+struct Sources {
     core: Source<CoreSample>,
     groups: Source<GroupsSample>,
 }
 
 /// Takes samples when a scrape requests them.
 pub(crate) async fn run_samples(core: Core) {
-    let Some(sources) = core.shared.metrics.sources.get(core.id.0) else { return };
+    let Some(sources) = core.shared.samples.by_core.get(core.id.0) else { return };
     futures::join!(
         sources.core.serve(async || CoreSample::take(&core).await),
         sources.groups.serve(async || GroupsSample::take(&core).await),
@@ -62,7 +87,7 @@ pub(crate) async fn run_samples(core: Core) {
 /// The node's metrics as Prometheus text. Scrapes run one at a time, so they occupy one worker thread at most.
 pub(crate) async fn scrape(shared: Arc<Shared>, query: Query) -> String {
     let asked = Instant::now();
-    let turn = Arc::clone(&shared.metrics.scraping).lock_owned().await;
+    let turn = Arc::clone(&shared.samples.scraping).lock_owned().await;
     unblock(move || {
         let mut text = gather(&shared, &query, asked).into_text();
         if query.prefixes.is_empty() {
@@ -75,7 +100,7 @@ pub(crate) async fn scrape(shared: Arc<Shared>, query: Query) -> String {
 }
 
 fn gather(shared: &Shared, query: &Query, asked: Instant) -> Series {
-    let sources = &shared.metrics.sources;
+    let sources = &shared.samples.by_core;
     sources.iter().for_each(|of| of.core.request(asked));
     let cores: Vec<_> = sources.iter().map(|of| of.core.wait(asked, asked + CORE_WAIT_MAX)).collect();
     let newest = cores.iter().flatten().max_by_key(|taken| taken.at);

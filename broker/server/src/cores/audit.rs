@@ -4,10 +4,9 @@ use thalweg_model::security::Principal;
 use thalweg_protocol::audit::Actor;
 use thalweg_protocol::error::ErrorCode;
 
-use super::Entry;
-use super::entry::clip;
+use super::Core;
+use crate::audit::{Entry, clip};
 use crate::clients::Client;
-use crate::cores::Core;
 
 impl Core {
     /// Records an action of the node itself.

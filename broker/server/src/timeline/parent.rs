@@ -12,8 +12,8 @@ const SEARCHED_MAX_BYTES: usize = 1 << 20;
 /// A producer's span.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Parent {
-    pub(super) trace_id: u128,
-    pub(super) span_id: u64,
+    pub(crate) trace_id: u128,
+    pub(crate) span_id: u64,
 }
 
 impl Parent {

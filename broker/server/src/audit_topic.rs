@@ -18,8 +18,8 @@ use thalweg_protocol::{PartitionIndex, TimestampMs};
 use thalweg_reactor::sleep;
 use thalweg_replica::errors;
 
-use super::{Entry, Stream};
 use crate::append::own;
+use crate::audit::{Entry, Stream};
 use crate::cluster::creation::{self, NewTopic};
 use crate::cores::Core;
 use crate::refused::Refused;

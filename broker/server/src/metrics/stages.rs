@@ -82,7 +82,7 @@ pub(crate) struct Stages {
 }
 
 impl Stages {
-    pub(super) fn between([began, started, ready, sent]: [Instant; 4], spent: Spent) -> Self {
+    pub(crate) fn between([began, started, ready, sent]: [Instant; 4], spent: Spent) -> Self {
         let (queued, executed, answered) =
             (started - began, (ready - started).saturating_sub(spent.total()), sent - ready);
         let Spent { device, replicated, waited } = spent;

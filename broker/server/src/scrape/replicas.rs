@@ -17,10 +17,10 @@ use thalweg_reactor::yield_now;
 use thalweg_replica::partition::Partition;
 
 use super::per_core::ITEMS_PER_STEP;
-use super::recorder::Flow;
-use super::series::Label;
-use super::{Metric, Series};
 use crate::cores::Core;
+use crate::metrics::recorder::Flow;
+use crate::metrics::series::Label;
+use crate::metrics::{Metric, Series};
 
 #[derive(Default)]
 pub(super) struct ReplicasSample {

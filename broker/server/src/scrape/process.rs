@@ -1,7 +1,7 @@
 //! The metrics that need no core: the process, its settings, certificates and file systems.
 
 use std::fs;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -9,18 +9,9 @@ use thalweg_host::{Backend, Encryption};
 use thalweg_model::config::{Config, Source, describe};
 use thalweg_model::state_memory::{Kind, StateMemory};
 
-use super::recorder::report_logins;
-use super::{Metric, Recorder, Series};
 use crate::cores::Shared;
-
-/// The time of its creation, after the Unix epoch.
-pub(super) struct StartTime(Duration);
-
-impl Default for StartTime {
-    fn default() -> Self {
-        Self(UNIX_EPOCH.elapsed().unwrap_or_default())
-    }
-}
+use crate::metrics::recorder::report_logins;
+use crate::metrics::{Metric, Recorder, Series};
 
 /// `config` includes the dynamic settings. Blocks.
 pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {

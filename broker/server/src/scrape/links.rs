@@ -3,9 +3,9 @@
 use thalweg_protocol::link::{PartitionStatus, Stage};
 use thalweg_service::figures::LinkFigures;
 
-use super::Metric;
-use super::series::Series;
 use crate::cores::Shared;
+use crate::metrics::Metric;
+use crate::metrics::series::Series;
 
 pub(super) fn report(series: &mut Series, shared: &Shared) {
     let image = shared.services.image.load();

@@ -1,7 +1,6 @@
 //! Measures the records after committed offsets. The coordinator asks each partition's leader.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +17,7 @@ use thalweg_storage::log::{LogRef, read};
 
 use super::per_core::ITEMS_PER_STEP;
 use crate::cores::Core;
+use crate::metrics::recorder::Timestamps;
 
 const POSITIONS_PER_QUESTION: usize = 1024;
 
@@ -28,10 +28,6 @@ const READ_TIME_MAX: Duration = Duration::from_secs(1);
 const SKIPPED_BATCHES_MAX: usize = 16;
 
 const TIMESTAMPS_KEPT_MAX: usize = 1 << 15;
-
-/// Timestamps that were read before, so that an idle group costs no reads.
-#[derive(Default)]
-pub(super) struct Timestamps(RefCell<HashMap<(GroupId, KafkaOffset), TimestampMs>>);
 
 /// Asks a leader. Omits the positions that it does not serve, and all that remain after a failure.
 pub(super) async fn backlogs_on(core: &Core, node: NodeId, positions: &[Position]) -> Vec<(Position, Backlog)> {
@@ -76,28 +72,33 @@ async fn measure(core: &Core, position: Position, deadline: Instant) -> Option<B
     let log = core.with_partition(group, |partition| partition.serves().then(|| Rc::clone(&partition.log)))??;
     let unread = unread(position.offset, log.borrow().log_start_offset().0..log.borrow().high_watermark().0);
     let (from, end) = (KafkaOffset(unread.start), KafkaOffset(unread.end));
-    let timestamp = if from < end { core.recorder.timestamps.at(&log, from, end, deadline).await } else { None };
+    let timestamp =
+        if from < end { timestamp_at(&core.recorder.timestamps, &log, from, end, deadline).await } else { None };
     let age_ms = timestamp.filter(|at| at.0 >= 0).map_or(0, |at| core.wall_clock().0 - at.0);
     Some(Backlog { records: end.since(from).unsigned_abs(), age_ms: u64::try_from(age_ms).unwrap_or(0) })
 }
 
-impl Timestamps {
-    async fn at(&self, log: &LogRef, from: KafkaOffset, end: KafkaOffset, deadline: Instant) -> Option<TimestampMs> {
-        let key = (log.borrow().group(), from);
-        if let Some(known) = self.0.borrow().get(&key) {
-            return Some(*known);
-        }
-        if Instant::now() >= deadline {
-            return None;
-        }
-        let timestamp = read_timestamp(log, from, end).await?;
-        let mut known = self.0.borrow_mut();
-        if known.len() >= TIMESTAMPS_KEPT_MAX {
-            known.clear();
-        }
-        known.insert(key, timestamp);
-        Some(timestamp)
+async fn timestamp_at(
+    timestamps: &Timestamps,
+    log: &LogRef,
+    from: KafkaOffset,
+    end: KafkaOffset,
+    deadline: Instant,
+) -> Option<TimestampMs> {
+    let key = (log.borrow().group(), from);
+    if let Some(known) = timestamps.borrow().get(&key) {
+        return Some(*known);
     }
+    if Instant::now() >= deadline {
+        return None;
+    }
+    let timestamp = read_timestamp(log, from, end).await?;
+    let mut known = timestamps.borrow_mut();
+    if known.len() >= TIMESTAMPS_KEPT_MAX {
+        known.clear();
+    }
+    known.insert(key, timestamp);
+    Some(timestamp)
 }
 
 /// The timestamp of the first batch with records. A consumer that stands before a final marker has read everything.
