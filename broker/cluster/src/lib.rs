@@ -14,8 +14,10 @@
 
 pub mod balance;
 pub mod clocks;
+mod compatibility;
 mod concerns;
 pub mod controller;
+mod generations;
 mod host;
 pub mod leadership;
 pub mod membership;

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::Concerns;
 use crate::balance::Space;
 use crate::clocks::NodeClock;
-use crate::controller::recovery::Generations;
+use crate::generations::Generations;
 use crate::membership::identity::ClusterIdentity;
 use crate::peer::{Directory, NodeSecrets, Traffic};
 

@@ -21,7 +21,7 @@ use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 use thalweg_reactor::Signal;
 
-use crate::membership::levels;
+use crate::compatibility;
 pub use propose::ControllerError;
 pub use quorum::{QuorumMember, QuorumState};
 
@@ -115,7 +115,7 @@ impl Controller {
         }
         for command in commands {
             if let Command::RaiseLevel { level } = &command
-                && let Some(why) = levels::misfit(self.me.0.0, self.me.1, *level)
+                && let Some(why) = compatibility::misfit(self.me.0.0, self.me.1, *level)
             {
                 // Stop before reaching commands that this release does not know.
                 return Err(log::LogError::Level(why));

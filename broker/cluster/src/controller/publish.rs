@@ -1,9 +1,10 @@
 //! Loads the controller's log at startup and publishes each new image to every core.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 
-use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchView;
+use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::{node_id, raft_id};
 use thalweg_reactor::join_all;
 use thalweg_replica::errors::fatal;
@@ -13,7 +14,6 @@ use thalweg_storage::log::LogRef;
 use super::quorum::{Look, QuorumState};
 use super::{Controller, GROUP, snapshot};
 use crate::ClusterHost;
-use crate::membership::begin;
 
 impl Controller {
     /// Applies the committed log from offset `from`. Later commits arrive through [`Self::apply`].
@@ -74,7 +74,7 @@ pub async fn run_publisher(host: impl ClusterHost) {
         seen = controller.changed.wait(seen).await;
         let Some(image) = controller.image_for_cores() else { continue };
         host.note_published(&image);
-        begin::refresh_directory(&host);
+        refresh_directory(&host);
         host.node().note_level(image.level);
         let handed = host.cores().map(|target| {
             let image = std::sync::Arc::clone(&image);
@@ -88,4 +88,19 @@ pub async fn run_publisher(host: impl ClusterHost) {
         let lost_votes = image.brokers.values().filter(|broker| broker.is_owed_vote).count();
         host.node().figures.metadata_lost_votes.set(lost_votes as u64);
     }
+}
+
+/// Updates the peer addresses. A registered address overrides a founder's original one.
+pub fn refresh_directory(host: &impl ClusterHost) {
+    let mut addresses = BTreeMap::new();
+    if let Some(cluster) = host.node().cluster.get() {
+        addresses.extend(cluster.founders.iter().map(|one| (NodeId(one.node_id), one.address.clone())));
+    }
+    if let Some(controller) = host.metadata_controller() {
+        let image = controller.image();
+        let registered = image.brokers.values().filter_map(|one| Some((NodeId(one.node_id), one.rpc.clone()?)));
+        addresses.extend(registered);
+    }
+    addresses.retain(|_, address| !address.is_empty());
+    host.node().directory.set(addresses);
 }

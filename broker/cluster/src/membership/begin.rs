@@ -6,7 +6,6 @@ use std::time::Duration;
 use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::Generation;
-use thalweg_protocol::NodeId;
 use thalweg_reactor::join_all;
 use thalweg_replica::errors::fatal;
 use uuid::Uuid;
@@ -56,21 +55,6 @@ pub async fn begin_cluster(host: &impl ClusterHost) {
         round += 1;
         thalweg_reactor::sleep(ASK_INTERVAL).await;
     }
-}
-
-/// Updates the peer addresses. A registered address overrides a founder's original one.
-pub fn refresh_directory(host: &impl ClusterHost) {
-    let mut addresses = BTreeMap::new();
-    if let Some(cluster) = host.node().cluster.get() {
-        addresses.extend(cluster.founders.iter().map(|one| (NodeId(one.node_id), one.address.clone())));
-    }
-    if let Some(controller) = host.metadata_controller() {
-        let image = controller.image();
-        let registered = image.brokers.values().filter_map(|one| Some((NodeId(one.node_id), one.rpc.clone()?)));
-        addresses.extend(registered);
-    }
-    addresses.retain(|_, address| !address.is_empty());
-    host.node().directory.set(addresses);
 }
 
 /// Polls once. The error is the reason to keep waiting.

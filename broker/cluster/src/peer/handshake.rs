@@ -12,7 +12,7 @@ use thalweg_protocol::NodeId;
 use uuid::Uuid;
 
 use super::Life;
-use crate::membership::levels;
+use crate::compatibility;
 
 /// The first bytes of every handshake message.
 const MAGIC: [u8; 4] = *b"THWG";
@@ -164,7 +164,7 @@ impl Facts {
     pub(super) fn check_levels(&self, other: &Self) -> Result<(), String> {
         let of_cluster = |facts: &Self, node: &Self| {
             let level = Some(facts.level).filter(|_| !facts.cluster.is_empty())?;
-            levels::misfit(node.node, node.levels, level)
+            compatibility::misfit(node.node, node.levels, level)
         };
         of_cluster(self, other).or_else(|| of_cluster(other, self)).map_or(Ok(()), Err)
     }

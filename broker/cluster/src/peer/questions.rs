@@ -19,7 +19,7 @@ use super::handshake::Purpose;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Progress, Wire};
 use crate::PeerHost;
-use crate::controller::recovery::Subject;
+use crate::generations::Subject;
 
 /// Why a request got no response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

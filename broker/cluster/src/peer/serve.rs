@@ -23,7 +23,7 @@ use super::handshake::Facts;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Wire};
 use crate::PeerHost;
-use crate::controller::recovery::Subject;
+use crate::generations::Subject;
 use crate::peer::pulse;
 
 /// How many messages of one frame are handled before yielding.

@@ -235,7 +235,7 @@ impl Core {
         // Start renewal early, so that a node whose certificate its peers reject can join with a replacement.
         self.in_background(renewal::run_tls_renewal(self.clone()));
         begin::begin_cluster(self).await;
-        begin::refresh_directory(self);
+        publish::refresh_directory(self);
         self.in_background(pulse::run_pulses(self.clone()));
         self.open_controller().await;
         if self.shared.is_stopping() {

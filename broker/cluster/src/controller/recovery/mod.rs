@@ -4,11 +4,10 @@
 //! A recovery starts a generation. The kept node stores the generation first, so the recovery resumes after a crash. It
 //! then removes all other members from the group. They discard their metadata and rejoin.
 //!
-//! `survey` and `generations` decide, and are sans-IO. `keep` and `rejoin` carry the decisions out on the first core,
+//! `survey` and [`Generations`] decide, and are sans-IO. `keep` and `rejoin` carry the decisions out on the first core,
 //! through a [`MetadataHost`]. The broker and the simulation implement that trait.
 
 mod forgotten;
-mod generations;
 mod keep;
 mod readmit;
 mod rejoin;
@@ -19,10 +18,10 @@ use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_replica::replication::ReplicaHost;
 
-pub use self::generations::{Generations, Lineage, Subject};
 pub use self::keep::{describe, is_recovering, keep_here, may_propose, promise, report};
 pub use self::survey::MetadataHere;
 use super::Controller;
+pub use crate::generations::{Generations, Lineage, Subject};
 
 /// A handle to the core with the controller.
 pub trait MetadataHost: ReplicaHost {

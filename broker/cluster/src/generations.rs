@@ -13,7 +13,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, RaftIndex};
 
 /// After agreeing to one recovery, a node refuses others for this long.
-pub(super) const PROMISE_TIME: Duration = Duration::from_secs(30);
+pub(crate) const PROMISE_TIME: Duration = Duration::from_secs(30);
 
 /// The part of a node's cluster identity that a recovery changes.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -148,7 +148,7 @@ impl Generations {
     }
 
     /// Agrees to a recovery. The error is the generation of a competing one.
-    pub(super) fn promise(&self, generation: Generation, now: Instant) -> Result<(), Generation> {
+    pub(crate) fn promise(&self, generation: Generation, now: Instant) -> Result<(), Generation> {
         let mut promised = self.promised.lock().unwrap_or_else(PoisonError::into_inner);
         let other = promised
             .filter(|(other, at)| other.node != generation.node && now.saturating_duration_since(*at) < PROMISE_TIME);
