@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use thalweg_model::CoreId;
-use thalweg_model::metadata::ClusterImage;
+use thalweg_model::metadata::{ClusterImage, Generation};
 use thalweg_model::security::Principal;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, RaftError};
@@ -12,6 +12,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::Signal;
 
 use crate::LocalNode;
+use crate::balance::Balancer;
 use crate::controller::recovery::MetadataHost;
 use crate::controller::snapshot::SnapshotHost;
 use crate::leadership::LeadershipWork;
@@ -42,6 +43,9 @@ pub trait PeerHost: MetadataHost {
     /// Called on every core when a peer comes up, restarts or goes down.
     fn peer_state(&self, node: NodeId, state: PeerState);
 
+    /// Called on the first core with the generation of a peer's metadata.
+    fn peer_generation(&self, generation: Generation);
+
     /// Messages from this peer may have been lost.
     fn peer_missed(&self, node: NodeId);
 
@@ -61,6 +65,8 @@ pub trait PeerHost: MetadataHost {
 /// A core as the host of the controller, of membership and of the balancer.
 pub trait ClusterHost: PeerHost + SnapshotHost {
     fn leadership(&self) -> &LeadershipWork;
+
+    fn balancer(&self) -> &Balancer;
 
     /// Like [`PeerHost::tell`], and gives the result of the future that the closure returns.
     fn on<R, F>(

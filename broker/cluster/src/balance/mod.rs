@@ -106,15 +106,13 @@ pub async fn run_balancer(host: impl ClusterHost) {
         if is_busy {
             thalweg_reactor::sleep(BALANCE_STEP_INTERVAL).await;
         } else {
-            seen = within(host.settings().balance.interval, host.leadership().balancer.wake.wait(seen))
-                .await
-                .unwrap_or(seen);
+            seen = within(host.settings().balance.interval, host.balancer().wake.wait(seen)).await.unwrap_or(seen);
         }
         is_busy = match host.replicas().with(GROUP, |partition| (partition.leads(), partition.serves())) {
             Some((true, true)) => balance(&host).await,
             Some((true, false)) => true,
             _ => {
-                host.leadership().balancer.forget();
+                host.balancer().forget();
                 false
             }
         };
@@ -124,22 +122,22 @@ pub async fn run_balancer(host: impl ClusterHost) {
 /// Runs one step. Returns whether work remains.
 async fn balance(host: &impl ClusterHost) -> bool {
     let settings = host.settings().balance;
-    if host.leadership().balancer.is_due(settings.interval, are_loads_known(host, &host.metadata())) {
+    if host.balancer().is_due(settings.interval, are_loads_known(host, &host.metadata())) {
         look_at_loads(host).await;
     }
     let image = host.metadata();
-    host.leadership().balancer.note_down(image.brokers.keys().copied().filter(|node| !host.is_node_up(NodeId(*node))));
+    host.balancer().note_down(image.brokers.keys().copied().filter(|node| !host.is_node_up(NodeId(*node))));
     let situation = situation(host, &image);
     let under_way = situation.partitions.iter().filter(|placed| placed.is_moving && !placed.is_stuck).count();
     let leaves = |node: &i32| image.brokers.get(node).is_some_and(|broker| broker.state == NodeState::Decommissioning);
     let is_leaving = situation.partitions.iter().any(|placed| placed.replicas.iter().any(leaves));
     let are_known = are_loads_known(host, &image);
-    let spreads = are_known && (settings.enable || host.leadership().balancer.asked.get());
+    let spreads = are_known && (settings.enable || host.balancer().asked.get());
     let moves = plan(situation, aims(host, spreads, settings.moves_max.saturating_sub(under_way)));
     if moves.is_empty() && under_way == 0 && are_known {
-        host.leadership().balancer.asked.set(false);
+        host.balancer().asked.set(false);
     }
-    let is_busy = under_way > 0 || is_leaving || !moves.is_empty() || host.leadership().balancer.asked.get();
+    let is_busy = under_way > 0 || is_leaving || !moves.is_empty() || host.balancer().asked.get();
     if !moves.is_empty() {
         carry_out_moves(host, &image, moves).await;
     }
@@ -148,7 +146,7 @@ async fn balance(host: &impl ClusterHost) -> bool {
 
 /// Whether every live node has reported. A node without a report would look empty and attract replicas.
 fn are_loads_known(host: &impl ClusterHost, image: &ClusterImage) -> bool {
-    let loads = host.leadership().balancer.loads.borrow();
+    let loads = host.balancer().loads.borrow();
     loads.are_known() && image.brokers.keys().all(|node| loads.has(*node) || !host.is_node_up(NodeId(*node)))
 }
 
@@ -179,7 +177,7 @@ async fn carry_out_moves(host: &impl ClusterHost, image: &ClusterImage, moves: V
     });
     match propose::change_all(host, commands.collect()).await {
         Ok(_) => {
-            host.leadership().balancer.note_moved(&moves);
+            host.balancer().note_moved(&moves);
             elect_preferred(host, &moves).await;
         }
         Err(error) => tracing::info!(%error, "cannot start the planned reassignments"),
@@ -201,8 +199,8 @@ async fn elect_preferred(host: &impl ClusterHost, moves: &[Move]) {
 
 /// Collects every node's load, and sends each node the disk space of the others.
 async fn look_at_loads(host: &impl ClusterHost) {
-    host.leadership().balancer.looked.set(Some(Instant::now()));
-    let spaces = host.leadership().balancer.loads.borrow().spaces();
+    host.balancer().looked.set(Some(Instant::now()));
+    let spaces = host.balancer().loads.borrow().spaces();
     host.node().note_spaces(&spaces);
     let me = host.node().config.node_id;
     let others = leaders::other_nodes(host).into_iter().filter(|node| host.is_node_up(*node));
@@ -216,7 +214,7 @@ async fn look_at_loads(host: &impl ClusterHost) {
         Ok(Reply::Load(load)) => Some((node.0, load)),
         _ => None,
     }));
-    host.leadership().balancer.loads.borrow_mut().note(reports, Instant::now());
+    host.balancer().loads.borrow_mut().note(reports, Instant::now());
 }
 
 fn cores_of(host: &impl ClusterHost, node: NodeId) -> usize {
@@ -227,14 +225,12 @@ fn cores_of(host: &impl ClusterHost, node: NodeId) -> usize {
 /// Whether to rebuild a node's replicas elsewhere. A node in maintenance is expected to return.
 fn is_gone(host: &impl ClusterHost, broker: &Broker) -> bool {
     let settings = host.settings().balance;
-    let is_wanted = settings.enable || host.leadership().balancer.asked.get();
-    is_wanted
-        && broker.state == NodeState::Active
-        && host.leadership().balancer.is_down_for(broker.node_id, settings.down_max)
+    let is_wanted = settings.enable || host.balancer().asked.get();
+    is_wanted && broker.state == NodeState::Active && host.balancer().is_down_for(broker.node_id, settings.down_max)
 }
 
 fn situation(host: &impl ClusterHost, image: &ClusterImage) -> Situation {
-    let loads = host.leadership().balancer.loads.borrow();
+    let loads = host.balancer().loads.borrow();
     let nodes = image.brokers.values().map(|broker| {
         let Space { capacity_bytes, free_bytes } = loads.space(broker.node_id);
         let is_up = host.is_node_up(NodeId(broker.node_id));
@@ -279,8 +275,8 @@ fn describe_placed(host: &impl ClusterHost, loads: &Loads, topic: usize, info: &
         // A recovered partition returns to its former nodes first.
         replicas_rest: info.is_pinned
             || !info.kept_of.is_empty()
-            || host.leadership().balancer.is_pausing(info.group, Kind::Replicas),
-        leader_rests: info.is_pinned || host.leadership().balancer.is_pausing(info.group, Kind::Leader),
+            || host.balancer().is_pausing(info.group, Kind::Replicas),
+        leader_rests: info.is_pinned || host.balancer().is_pausing(info.group, Kind::Leader),
         size_bytes,
         work,
     }

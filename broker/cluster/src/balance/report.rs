@@ -50,8 +50,8 @@ pub fn answer_as_balancer(host: &impl ClusterHost, request: &AdminRequest) -> Op
         AdminRequest::Balance => Some(AdminReply::Balance(balance_report(host, &image))),
         AdminRequest::Plan { without } => Some(AdminReply::Plan(planned(host, &image, *without))),
         AdminRequest::Rebalance => {
-            host.leadership().balancer.asked.set(true);
-            host.leadership().balancer.wake.raise();
+            host.balancer().asked.set(true);
+            host.balancer().wake.raise();
             Some(AdminReply::Done)
         }
         AdminRequest::Nodes
@@ -97,7 +97,7 @@ fn balance_report(host: &impl ClusterHost, image: &ClusterImage) -> BalanceRepor
     let situation = super::situation(host, image);
     BalanceReport {
         enabled: settings.enable,
-        asked: host.leadership().balancer.asked.get(),
+        asked: host.balancer().asked.get(),
         moving: situation.partitions.iter().filter(|placed| placed.is_moving).count(),
         moving_max: settings.moves_max,
         nodes: image.brokers.keys().filter_map(|node| share(host, &situation, *node)).collect(),
@@ -106,7 +106,7 @@ fn balance_report(host: &impl ClusterHost, image: &ClusterImage) -> BalanceRepor
 
 fn share(host: &impl ClusterHost, situation: &Situation, node: i32) -> Option<NodeShare> {
     let member = situation.nodes.get(&node)?;
-    let loads = host.leadership().balancer.loads.borrow();
+    let loads = host.balancer().loads.borrow();
     let hosted = situation.partitions.iter().filter(|placed| placed.replicas.contains(&node));
     let preferred = hosted.clone().filter(|placed| placed.replicas.first() == Some(&node));
     let rates = preferred.clone().map(|placed| loads.of(placed.group).1);

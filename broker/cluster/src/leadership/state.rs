@@ -1,16 +1,14 @@
-//! A core's state for spreading leaders and replicas.
+//! A core's state for spreading leaders.
 
 use thalweg_reactor::Signal;
 
-use crate::balance::Balancer;
 use crate::leadership::leaders::LeaderNews;
 
-/// The inputs of the background tasks in `leaders`, `balance`, `maintenance` and `elections`.
+/// The inputs of the background tasks in `leaders`, `maintenance` and `elections`.
 #[derive(Default)]
 pub struct LeadershipWork {
     /// Changes of this core's leaders that other nodes have not received yet.
     pub(crate) news: LeaderNews,
-    pub balancer: Balancer,
     /// Raised when this core gains a leader, or a node's state changes.
     pub relief: Signal,
     /// Raised when a preferred replica may be able to lead again.

@@ -111,9 +111,7 @@ pub async fn run_peer_events(host: impl PeerHost) {
         for event in events {
             match event {
                 Event::Gone(node) => host.tell(CoreId::FIRST, move |host| gone(&host, node)),
-                Event::Met(generation) => {
-                    host.tell(CoreId::FIRST, move |host| crate::controller::recovery::hear(&host, generation))
-                }
+                Event::Met(generation) => host.tell(CoreId::FIRST, move |host| host.peer_generation(generation)),
             }
         }
         // The next turn reports dropped messages to their groups.

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use thalweg_cluster::balance::Balancer;
 use thalweg_cluster::controller::recovery::{Generations, Lineage, MetadataHere, MetadataHost};
 use thalweg_cluster::controller::snapshot::SnapshotHost;
 use thalweg_cluster::controller::{Controller, propose, publish};
@@ -28,6 +29,10 @@ use crate::{logging, preflight};
 impl ClusterHost for Core {
     fn leadership(&self) -> &LeadershipWork {
         &self.leadership
+    }
+
+    fn balancer(&self) -> &Balancer {
+        &self.balancer
     }
 
     fn on<R, F>(

@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use thalweg_cluster::balance::Balancer;
 use thalweg_cluster::controller::Controller;
 use thalweg_cluster::leadership::LeadershipWork;
 use thalweg_cluster::peer::Peers;
@@ -57,6 +58,7 @@ pub struct CoreState {
     pub(crate) replicas: Replicas,
     pub(crate) coordination: Coordination,
     pub(crate) leadership: LeadershipWork,
+    pub(crate) balancer: Balancer,
     pub(crate) peers: Peers,
     pub(crate) recorder: Recorder,
     /// Present if traces are on.
@@ -88,6 +90,7 @@ impl Core {
             replicas: Replicas::new(config.node_id, MultiRaft::new(settings::raft_config(config, id.0)), &store),
             coordination: Coordination::default(),
             leadership: LeadershipWork::default(),
+            balancer: Balancer::default(),
             peers: Peers::new(id, Arc::clone(&shared.node)),
             controller: (id == CoreId::FIRST).then(|| Controller::new(config.node_id, shared.known_levels)),
             recorder,

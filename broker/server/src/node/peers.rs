@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 
-use thalweg_cluster::controller::recovery::Subject;
+use thalweg_cluster::controller::recovery::{self, Subject};
 use thalweg_cluster::controller::{GROUP, snapshot};
 use thalweg_cluster::peer::{Asker, PeerRequest, PeerResponse, PeerState, Peers, ServiceConnection};
 use thalweg_cluster::{LocalNode, PeerHost};
 use thalweg_model::CoreId;
+use thalweg_model::metadata::Generation;
 use thalweg_model::security::Principal;
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, RaftError};
@@ -50,6 +51,10 @@ impl PeerHost for Core {
 
     fn peer_state(&self, node: NodeId, state: PeerState) {
         self.peer_changed(node, state);
+    }
+
+    fn peer_generation(&self, generation: Generation) {
+        recovery::hear(self, generation);
     }
 
     fn peer_missed(&self, node: NodeId) {

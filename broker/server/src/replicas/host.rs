@@ -241,7 +241,7 @@ fn follow_role(core: &Core, group: GroupId, role: &RoleChange) {
         core.leadership.relief.raise();
     }
     if group == GROUP {
-        core.leadership.balancer.wake.raise();
+        core.balancer.wake.raise();
     }
     match core.controller.as_ref().filter(|_| group == GROUP) {
         _ if role.is_leader() => {}

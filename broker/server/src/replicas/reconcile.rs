@@ -94,7 +94,7 @@ impl Core {
         let strangers = leaders::other_nodes(self).into_iter().filter(|node| !before.brokers.contains_key(&node.0));
         strangers.for_each(|node| leaders::tell_all_leaders(self, node));
         self.leadership.relief.raise();
-        self.leadership.balancer.wake.raise();
+        self.balancer.wake.raise();
         if before.brokers.keys().any(|node| !before.may_lead(NodeId(*node)) && image.may_lead(NodeId(*node))) {
             self.leadership.preferred.raise();
         }
