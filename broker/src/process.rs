@@ -132,7 +132,7 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     shared.kerberos = kerberos;
     shared.encryption = encryption;
     shared.ignored_settings = ignored;
-    preflight::report_ignored_settings(&shared, &shared.config);
+    shared.report_ignored_settings(&shared.config);
     let shared = Arc::new(shared);
     if let Some(listener) = admin_listener {
         admin::start(Arc::clone(&shared), listener?)
@@ -140,11 +140,12 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     }
     services.iter().try_for_each(|start| start(thalweg_server::services::broker(&shared)))?;
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
-    service_manager::report_start(Arc::clone(&shared)).map_err(|error| format!("cannot start a thread: {error}"))?;
+    service_manager::report_start(Arc::clone(&shared.node), Arc::clone(&shared.status))
+        .map_err(|error| format!("cannot start a thread: {error}"))?;
     allocator::keep_within(&shared.config, shared.cache_share.clone())
         .map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
-    identity.wal_dirs = drives::wal_dir::prepare(&shared, identity.wal_dirs)?;
+    identity.wal_dirs = drives::wal_dir::prepare(&shared.config, shared.lost_cores.clone(), identity.wal_dirs)?;
     drives::note_mounts(&shared.config);
     let node = node::start(&shared, Listeners { clients: listeners, nodes: rpc_listener })?;
     let ended = node.join();

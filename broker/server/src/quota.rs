@@ -15,8 +15,6 @@ use thalweg_model::quota::find::{self, QuotaTable};
 use thalweg_model::quota::rate::Windows;
 use thalweg_reactor::{Signal, within};
 
-use crate::clients::Client;
-
 /// One core's quota state.
 pub struct Quotas {
     /// Whether any quota exists, apart from connection rate quotas.
@@ -52,9 +50,9 @@ impl Quotas {
         self.changed.count()
     }
 
-    /// Waits until the client's throttle ends or the quotas change.
-    pub async fn wait_out(&self, client: &Client) {
-        while let Some(pause) = client.take_pause() {
+    /// Waits until a client's pause ends or the quotas change.
+    pub async fn wait_out(&self, pending: &Cell<Option<Pause>>) {
+        while let Some(pause) = pending.take() {
             let left = pause.until.saturating_duration_since(Instant::now());
             if left > Duration::ZERO {
                 within(left, self.changed.wait(pause.generation)).await;

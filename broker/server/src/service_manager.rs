@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
-use crate::cores::Shared;
+use thalweg_cluster::LocalNode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -18,7 +18,7 @@ const READY_DELAY_MAX: Duration = Duration::from_secs(2);
 const SERVING: &str = "serving clients";
 
 /// One line about the current step of the start, for `systemctl status`.
-pub(crate) struct StartStatus(Mutex<String>);
+pub struct StartStatus(Mutex<String>);
 
 impl Default for StartStatus {
     fn default() -> Self {
@@ -38,23 +38,23 @@ impl StartStatus {
 }
 
 /// Does nothing unless a service manager has set `NOTIFY_SOCKET`.
-pub fn report_start(shared: Arc<Shared>) -> io::Result<()> {
+pub fn report_start(node: Arc<LocalNode>, status: Arc<StartStatus>) -> io::Result<()> {
     let Ok(name) = env::var("NOTIFY_SOCKET") else { return Ok(()) };
     let report = move || {
-        if let Err(error) = report_until_serving(&shared, &name) {
+        if let Err(error) = report_until_serving(&node, &status, &name) {
             tracing::warn!(%error, "cannot tell the service manager that the node has started");
         }
     };
     thread::Builder::new().name("notify".to_owned()).spawn(report).map(drop)
 }
 
-fn report_until_serving(shared: &Shared, name: &str) -> io::Result<()> {
+fn report_until_serving(node: &LocalNode, status: &StartStatus, name: &str) -> io::Result<()> {
     let address =
         name.strip_prefix('@').map_or_else(|| SocketAddr::from_pathname(name), SocketAddr::from_abstract_name)?;
     let (socket, began, mut sent) = (UnixDatagram::unbound()?, Instant::now(), String::new());
-    while !shared.is_ready() {
+    while !node.is_ready() {
         let ready = if began.elapsed() >= READY_DELAY_MAX { "READY=1\n" } else { "" };
-        let message = format!("{ready}STATUS={}", shared.status.get());
+        let message = format!("{ready}STATUS={}", status.get());
         if message != sent {
             socket.send_to_addr(message.as_bytes(), &address)?;
             sent = message;

@@ -12,7 +12,6 @@ use thalweg_reactor::unblock;
 use super::entry::unix_ms;
 use super::files::Files;
 use super::{Audit, Stream};
-use crate::cores::Shared;
 use crate::refused::Refused;
 
 /// The bytes of each stream that one request scans. It exceeds the longest line.
@@ -21,14 +20,14 @@ const SCAN_BYTES: usize = 256 * 1024;
 const MODIFIED_SLACK_MS: i64 = 2_000;
 
 /// The caller has checked the user's rights.
-pub(crate) async fn read(shared: Arc<Shared>, query: Query) -> Result<Page, Refused> {
-    if !shared.audit.to_file.is_enabled {
+pub(crate) async fn read(audit: Arc<Audit>, query: Query) -> Result<Page, Refused> {
+    if !audit.to_file.is_enabled {
         return Err(Refused::new(ErrorCode::InvalidConfig, "thalweg.audit.file.enable is false"));
     }
-    let turn = Arc::clone(&shared.audit.reading).lock_owned().await;
+    let turn = Arc::clone(&audit.reading).lock_owned().await;
     let page = unblock(move || {
         let _turn = turn;
-        shared.audit.page(&query)
+        audit.page(&query)
     });
     page.await.map_err(|error| Refused::new(ErrorCode::KafkaStorageError, format!("cannot read the files: {error}")))
 }

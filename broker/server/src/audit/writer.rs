@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use thalweg_model::config::audit::AuditSettings;
 use thalweg_replica::errors;
 
 use super::{Audit, SinkStats, Stream, lock};
-use crate::cores::Shared;
 
 /// The longest wait of an access event. A change wakes the writer at once.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,17 +24,17 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn start(shared: &Arc<Shared>) -> Result<Self, String> {
-        let settings = &shared.config.audit;
+    pub(crate) fn start(audit: &Arc<Audit>, settings: &AuditSettings) -> Result<Self, String> {
         if let Some(dir) = settings.file_dir.as_ref().filter(|_| settings.file_enable) {
             std::fs::create_dir_all(dir)
                 .map_err(|error| format!("cannot create {}: {error}; check thalweg.audit.file.dir", dir.display()))?;
         }
         let is_closing = Arc::new(AtomicBool::new(false));
-        let (node, flag) = (Arc::clone(shared), Arc::clone(&is_closing));
-        let thread = thread::Builder::new().name("audit".to_owned()).spawn(move || node.audit.run_writer(&flag));
+        let log = Arc::clone(audit);
+        let flag = Arc::clone(&is_closing);
+        let thread = thread::Builder::new().name("audit".to_owned()).spawn(move || log.run_writer(&flag));
         let thread = thread.map_err(|error| format!("cannot start the audit thread: {error}"))?;
-        shared.audit.writer.get_or_init(|| thread.thread().clone());
+        audit.writer.get_or_init(|| thread.thread().clone());
         Ok(Self { thread, is_closing })
     }
 

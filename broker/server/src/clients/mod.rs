@@ -25,9 +25,8 @@ use thalweg_reactor::Signal;
 use self::grant::Grant;
 use self::placement::Placement;
 use crate::clients::share_sessions::Member;
-use crate::cores::Core;
 use crate::metrics::ClientUsage;
-use crate::quota::Pause;
+use crate::quota::{Pause, Quotas};
 use crate::security::sasl::Session;
 pub use origin::{Origin, endpoint};
 
@@ -264,10 +263,9 @@ impl Client {
     }
 
     /// Attributes the connection to a client in metrics. Its first client id after authentication decides.
-    pub(crate) fn attribute(&self, core: &Core, client_id: Option<&str>) {
+    pub(crate) fn attribute(&self, client_id: Option<&str>, connect: impl FnOnce(&Principal) -> Arc<ClientUsage>) {
         if self.usage.get().is_none() && !self.is_stranger() {
-            let (clients, user) = (&core.shared.metrics.clients, self.principal());
-            self.usage.get_or_init(|| clients.connect(core, &user.name, client_id.unwrap_or(""), self.address.ip()));
+            self.usage.get_or_init(|| connect(&self.principal()));
             self.client_id.get_or_init(|| client_id.unwrap_or("").chars().take(CLIENT_ID_KEPT_CHARS).collect());
         }
     }
@@ -292,14 +290,17 @@ impl Client {
         self.usage.get().map(Arc::as_ref)
     }
 
-    /// The quotas that apply to the client, if any.
-    pub fn quotas(&self, core: &Core, client_id: Option<&StrBytes>) -> Option<Rc<ClientQuotas>> {
-        let (principal, generation) = (self.principal(), core.clients.quotas.generation());
+    /// The client's quotas, if any. `find` runs after a change of the user, the client id or the quotas.
+    pub fn quotas(
+        &self,
+        generation: u64,
+        client_id: Option<&StrBytes>,
+        find: impl FnOnce(Arc<Principal>) -> ClientQuotas,
+    ) -> Option<Rc<ClientQuotas>> {
+        let principal = self.principal();
         let mut known = self.quotas.borrow_mut();
         if !known.as_ref().is_some_and(|known| known.is_for(generation, &principal, client_id)) {
-            let table = &core.image().security.quotas;
-            let found = ClientQuotas::find(&core.shared.quotas, table, generation, principal, client_id.cloned());
-            known.replace(Rc::new(found));
+            known.replace(Rc::new(find(principal)));
         }
         known.as_ref().filter(|known| known.any()).map(Rc::clone)
     }
@@ -311,9 +312,9 @@ impl Client {
         }
     }
 
-    /// Removes and returns the delay to apply before the next request.
-    pub fn take_pause(&self) -> Option<Pause> {
-        self.pause.take()
+    /// Waits until the pause ends or the quotas change.
+    pub fn wait_out_pause(&self, quotas: &Quotas) -> impl Future<Output = ()> {
+        quotas.wait_out(&self.pause)
     }
 
     pub(crate) fn carried_state(&self) -> ConnectionState {

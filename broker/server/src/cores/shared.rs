@@ -27,7 +27,7 @@ use uuid::Uuid;
 use super::Services;
 use crate::audit::Audit;
 use crate::metrics::Metrics;
-use crate::preflight::Identity;
+use crate::preflight::{self, Identity};
 use crate::replicas::{Recovery, WatchedDrives};
 use crate::scrape::Samples;
 use crate::security::sasl::{Kerberos, ProviderKeys};
@@ -51,7 +51,7 @@ pub struct Shared {
     /// By core.
     pub(crate) storage_health: Vec<StorageHealth>,
     /// The step of the start that the node is at.
-    pub(crate) status: StartStatus,
+    pub status: Arc<StartStatus>,
     /// The number of cores that have finished their leadership transfers.
     pub left_cores: AtomicUsize,
     /// Set if the process must restart after the shutdown.
@@ -60,7 +60,7 @@ pub struct Shared {
     pub drained_cores: AtomicUsize,
     pub admission: Admission,
     pub(crate) services: Services,
-    pub audit: Audit,
+    pub audit: Arc<Audit>,
     /// The keys of the identity providers that sign clients' bearer tokens.
     pub provider_keys: ProviderKeys,
     pub kerberos: Kerberos,
@@ -200,13 +200,13 @@ impl Shared {
             samples: Samples::new(config.cores),
             telemetry: Telemetry::default(),
             storage_health: (0..config.cores).map(|_| StorageHealth::default()).collect(),
-            status: StartStatus::default(),
+            status: Arc::default(),
             left_cores: AtomicUsize::new(0),
             starts_anew: AtomicBool::new(false),
             drained_cores: AtomicUsize::new(0),
             admission: Admission::new(config.cores),
             services: Services::new(config),
-            audit: Audit::new(config),
+            audit: Arc::new(Audit::new(config)),
             provider_keys: ProviderKeys::default(),
             kerberos: Kerberos::default(),
             ignored_settings: Vec::new(),
@@ -219,6 +219,16 @@ impl Shared {
             cache_share: CacheShare::default(),
             node,
         }
+    }
+
+    /// `config` includes the dynamic settings.
+    pub fn report_ignored_settings(&self, config: &Config) {
+        preflight::report_ignored_settings(
+            &self.ignored_settings,
+            config,
+            &self.concerns,
+            &self.metrics.ignored_settings,
+        );
     }
 
     pub(crate) fn is_disk_full(&self) -> bool {

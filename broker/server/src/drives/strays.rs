@@ -3,22 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use thalweg_cluster::LocalNode;
 use thalweg_protocol::admin::Concern;
 use thalweg_reactor::sleep;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::losses::strays_in;
 
-use crate::cores::Shared;
-
 const INTERVAL: Duration = Duration::from_secs(10);
 const SUBJECT: &str = "stray replicas";
 
 /// Strays are no ailment: they can stay for weeks, and a rolling restart waits for health.
-pub(crate) async fn watch(shared: Arc<Shared>) {
+pub(crate) async fn watch(node: Arc<LocalNode>) {
     let disk = direct_disk();
     loop {
         let mut strays = Vec::new();
-        for log_dir in &shared.config.log_dirs {
+        for log_dir in &node.config.log_dirs {
             // The logs' own writes report a drive that fails.
             strays.extend(strays_in(disk.as_ref(), log_dir).await.unwrap_or_default());
         }
@@ -31,9 +30,9 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
                 first.display(),
                 strays.len()
             );
-            shared.concerns.raise(Concern { subject: SUBJECT.to_owned(), message, is_ailment: false });
+            node.concerns.raise(Concern { subject: SUBJECT.to_owned(), message, is_ailment: false });
         } else {
-            shared.concerns.clear(SUBJECT);
+            node.concerns.clear(SUBJECT);
         }
         sleep(INTERVAL).await;
     }

@@ -5,11 +5,10 @@ use std::path::PathBuf;
 use thalweg_model::config::Config;
 use thalweg_storage::dirs::{WalDirs, WalPlaces, recorded_cores};
 use thalweg_storage::io::{HostLinks, direct_disk};
-use thalweg_storage::store::Lost;
+use thalweg_storage::store::{Lost, LostCores};
 use uuid::Uuid;
 
 use super::mounts::Mounts;
-use crate::cores::Shared;
 use crate::startup_io::run_alone;
 
 /// Finds and locks the write-ahead logs, before any is read. The data directories must be locked.
@@ -56,9 +55,9 @@ pub fn make_writable(mut dirs: WalDirs) -> Result<WalDirs, String> {
 ///
 /// # Errors
 /// If a drive fails or is full, or its files are damaged.
-pub fn prepare(shared: &Shared, mut dirs: WalDirs) -> Result<WalDirs, String> {
-    let cores = shared.cores;
-    let lost = Lost { dirs: shared.config.lost_dirs.clone(), cores: shared.lost_cores.clone() };
+pub fn prepare(config: &Config, lost_cores: Option<LostCores>, mut dirs: WalDirs) -> Result<WalDirs, String> {
+    let cores = config.cores;
+    let lost = Lost { dirs: config.lost_dirs.clone(), cores: lost_cores };
     let prepared =
         run_alone(async move { dirs.prepare(direct_disk(), &HostLinks, cores, &lost).await.map(|()| dirs) })?;
     prepared.map_err(|error| error.to_string())

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use thalweg_cluster::LocalNode;
 use thalweg_host::WalDrive;
 use thalweg_model::config::Config;
+use thalweg_model::counters::Gauge;
 use thalweg_protocol::admin::Concern;
 use thalweg_reactor::{sleep, unblock};
-
-use crate::cores::Shared;
 
 const INTERVAL: Duration = Duration::from_secs(2);
 const SUBJECT: &str = "wal drive";
@@ -26,8 +26,8 @@ pub(crate) fn drive(config: &Config) -> Option<WalDrive> {
 
 /// Reports a drive on which the logs cannot reach their size. That is no ailment: they recycle the files that they
 /// have. A core whose log cannot do that counts as full.
-pub(crate) async fn watch(shared: Arc<Shared>) {
-    let Some(drive) = drive(&shared.config) else { return };
+pub(crate) async fn watch(node: Arc<LocalNode>, missing: Arc<Gauge>) {
+    let Some(drive) = drive(&node.config) else { return };
     let mut was_short = false;
     loop {
         let measured = drive.clone();
@@ -35,16 +35,16 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         if let Ok(space) = unblock(move || measured.measure()).await {
             let missing_bytes = drive.missing_bytes(space);
             if missing_bytes == 0 {
-                shared.concerns.clear(SUBJECT);
+                node.concerns.clear(SUBJECT);
             } else {
                 let finding = drive.judge(space);
                 let message = format!("{}; {}", finding.found, finding.how.unwrap_or_default());
                 if !was_short {
                     tracing::warn!("{message}");
                 }
-                shared.concerns.raise(Concern { subject: SUBJECT.to_owned(), message, is_ailment: false });
+                node.concerns.raise(Concern { subject: SUBJECT.to_owned(), message, is_ailment: false });
             }
-            shared.metrics.wal_drive_missing_bytes.set(missing_bytes);
+            missing.set(missing_bytes);
             was_short = missing_bytes > 0;
         }
         sleep(INTERVAL).await;

@@ -13,7 +13,6 @@ use thalweg_protocol::ErrorCode;
 
 use super::series::Labels;
 use super::{Metric, Series};
-use crate::cores::Core;
 
 /// A client without connections keeps its series for this time.
 const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
@@ -124,9 +123,16 @@ impl Table {
 
 impl ClientTable {
     /// Counts a connection, and returns its client's counters.
-    pub(crate) fn connect(&self, core: &Core, user: &str, client_id: &str, address: IpAddr) -> Arc<ClientUsage> {
+    pub(crate) fn connect(
+        &self,
+        user: &str,
+        client_id: &str,
+        address: IpAddr,
+        cores: usize,
+        clients_max: usize,
+    ) -> Arc<ClientUsage> {
         let labels = [user, client_id, &address.to_canonical().to_string()].map(Into::into);
-        self.lock().connect(labels, core.shared.cores, core.config().monitoring.clients_max, Instant::now())
+        self.lock().connect(labels, cores, clients_max, Instant::now())
     }
 
     pub(super) fn report(&self, series: &mut Series) {

@@ -1,5 +1,6 @@
 //! The counters and gauges that any thread of the node may update.
 
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use thalweg_model::counters::{Counter, Gauge};
@@ -9,7 +10,7 @@ use super::throttled::Throttled;
 use super::{Metric, Series};
 
 macro_rules! node_metrics {
-    ($($field:ident: $kind:ident = $metric:ident;)*) => {
+    ($($field:ident: $kind:ty = $metric:ident;)*) => {
         /// Shared by all cores and the admin thread.
         #[derive(Default)]
         pub struct Metrics {
@@ -43,11 +44,11 @@ node_metrics! {
     dead_letters: Counter = dead_letters_total;
     dead_letters_failed: Counter = dead_letters_failed_total;
     ignored_settings: Gauge = ignored_settings;
-    wal_drive_missing_bytes: Gauge = wal_drive_missing_bytes;
+    wal_drive_missing_bytes: Arc<Gauge> = wal_drive_missing_bytes;
     clock_disagrees: Gauge = clock_disagrees;
     forgotten_replicas: Gauge = forgotten_replicas;
-    traces_exported: Counter = traces_exported_total;
-    traces_dropped: Counter = traces_dropped_total;
+    traces_exported: Arc<Counter> = traces_exported_total;
+    traces_dropped: Arc<Counter> = traces_dropped_total;
 }
 
 impl Metrics {

@@ -258,7 +258,7 @@ async fn read_requests(
         if let Some(done) = wait {
             await_answer(client, &frames.transport, done).await?;
         }
-        core.clients.quotas.wait_out(client).await;
+        client.wait_out_pause(&core.clients.quotas).await;
         if let Some(core) = client.placement.destination() {
             return Ok(core);
         }

@@ -18,7 +18,7 @@ use super::slow_reader::{SlowReader, Unsent};
 use crate::clients::Client;
 use crate::cores::Core;
 use crate::request::{Answer, RequestMemory};
-use crate::timeline::Timeline;
+use crate::timeline::{Finished, Timeline, slow_log};
 
 /// A request in flight: its future response, and the memory it holds until the response is ready.
 pub(super) struct InFlight {
@@ -94,7 +94,9 @@ pub(super) async fn write_answers(
             }
         }
 
-        timeline.finish(&core, &client, response.size_bytes, client.touch());
+        if let Some(request) = timeline.finish(core.id, &client, response.size_bytes, client.touch()) {
+            report(&core, &request);
+        }
         if let Sequel::Close(why) = sequel {
             close(&client, &why);
             return Ok(());
@@ -134,4 +136,19 @@ async fn send_rest(
 fn close(client: &Client, why: &str) {
     tracing::warn!(client = %client.address, "closing the connection: {why}");
     client.abort.abort();
+}
+
+/// Passes a finished request to the metrics, the slow-request log and traces.
+fn report(core: &Core, request: &Finished<'_>) {
+    let Finished { head, stages, request_bytes, response_bytes, .. } = request;
+    let config = core.view.config.borrow();
+    let is_slow = stages.duration >= config.monitoring.slow_request;
+
+    core.recorder.requests.borrow_mut().of(head.api).record(stages, *request_bytes, *response_bytes, is_slow);
+    if is_slow {
+        slow_log::write(&core.image(), request);
+    }
+    if let Some(tracer) = &core.tracer {
+        tracer.offer(&core.view.image.borrow(), request, config.monitoring.traces_sample_ratio);
+    }
 }

@@ -58,7 +58,7 @@ pub(super) async fn run_housekeeping(core: Core) {
         if core.id == CoreId::FIRST {
             file_shortage.review(&core.shared, Instant::now());
             refusals.tell(&core.shared.state_memory, Instant::now());
-            crate::preflight::report_ignored_settings(&core.shared, &core.config());
+            core.shared.report_ignored_settings(&core.config());
         }
         core.stock_producer_ids();
         replication::tick(&core);

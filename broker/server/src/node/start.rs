@@ -75,8 +75,9 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
     let (mut first, cores) = (Some((doors, guest)), shared.cores);
     let mut threads = Vec::with_capacity(shared.cores);
     let mut cpus = if shared.config.cpu_pin { cpus_for(shared.cores)? } else { Vec::new() }.into_iter();
-    let exporter = start_exporter(shared).map_err(|error| format!("cannot start the thread for traces: {error}"))?;
-    let audit = crate::audit::Writer::start(shared)?;
+    let exporter = start_exporter(&shared.node, &shared.metrics)
+        .map_err(|error| format!("cannot start the thread for traces: {error}"))?;
+    let audit = crate::audit::Writer::start(&shared.audit, &shared.config.audit)?;
     for (core, ends) in connect(shared.cores).into_iter().enumerate() {
         let cpu = cpus.next();
         let shared = Arc::clone(shared);
@@ -186,8 +187,9 @@ impl Core {
         self.in_background(maintenance::run_relief(self.clone()));
         if self.id == CoreId::FIRST {
             self.in_background(room::run_room(self.clone()));
-            self.in_background(drives::wal_space::watch(Arc::clone(&self.shared)));
-            self.in_background(drives::strays::watch(Arc::clone(&self.shared)));
+            let missing_bytes = Arc::clone(&self.shared.metrics.wal_drive_missing_bytes);
+            self.in_background(drives::wal_space::watch(Arc::clone(&self.shared.node), missing_bytes));
+            self.in_background(drives::strays::watch(Arc::clone(&self.shared.node)));
             self.in_background(owed_votes::run_owed_votes(self.clone()));
             self.in_background(replication::recovery::run_unclean_elections(self.clone()));
             self.in_background(balance::run_balancer(self.clone()));

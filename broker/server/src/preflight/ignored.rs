@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
+use thalweg_cluster::Concerns;
 use thalweg_model::config::{Config, Ignored, ignored_dynamic};
+use thalweg_model::counters::Gauge;
 use thalweg_protocol::admin::Concern;
 
 use super::meta::Meta;
-use crate::cores::Shared;
 
 const SUBJECT: &str = "settings";
 
@@ -32,14 +33,14 @@ fn may_have_data(dir: &Path) -> bool {
 
 /// Shows the ignored settings in health and the metrics. They are no ailment, which would stop a rolling upgrade at
 /// the first node.
-pub fn report_ignored_settings(shared: &Shared, config: &Config) {
-    let mut lines: Vec<String> = shared.ignored_settings.iter().map(|setting| setting.warning.to_string()).collect();
+pub fn report_ignored_settings(at_start: &[Ignored], config: &Config, concerns: &Concerns, count: &Gauge) {
+    let mut lines: Vec<String> = at_start.iter().map(|setting| setting.warning.to_string()).collect();
     lines.extend(ignored_dynamic(&config.layers));
 
     if lines.is_empty() {
-        shared.concerns.clear(SUBJECT);
+        concerns.clear(SUBJECT);
     } else {
-        shared.concerns.raise(Concern { subject: SUBJECT.to_owned(), message: lines.join("; "), is_ailment: false });
+        concerns.raise(Concern { subject: SUBJECT.to_owned(), message: lines.join("; "), is_ailment: false });
     }
-    shared.metrics.ignored_settings.set(lines.len() as u64);
+    count.set(lines.len() as u64);
 }

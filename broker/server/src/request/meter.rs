@@ -57,7 +57,16 @@ impl Meter {
     /// connection's next request however many are in flight.
     pub fn start(context: &Context, api: ApiKey, size_bytes: usize) -> Option<Rc<Self>> {
         let Context { core, client, client_id, .. } = context;
-        let quotas = if is_exempt(api) { None } else { client.quotas(core, client_id.as_ref()) }?;
+        if is_exempt(api) {
+            return None;
+        }
+
+        let generation = core.clients.quotas.generation();
+        let quotas = client.quotas(generation, client_id.as_ref(), |principal| {
+            let table = &core.image().security.quotas;
+            ClientQuotas::find(&core.shared.quotas, table, generation, principal, client_id.clone())
+        })?;
+
         let meter = Self {
             core: core.clone(),
             client: Rc::clone(client),

@@ -2,18 +2,18 @@
 //! slow-request log and traces.
 
 mod parent;
-mod slow_log;
+pub(crate) mod slow_log;
 
 use std::cell::{Cell, OnceCell};
 use std::time::Instant;
 
+use thalweg_model::CoreId;
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::{ErrorCode, StrBytes};
 use thalweg_raft_types::GroupId;
 
 pub(crate) use self::parent::{Parent, find_parents};
 use crate::clients::Client;
-use crate::cores::Core;
 use crate::metrics::{Recorder, Spent, Stages};
 
 /// Shared by the connection and the handler, on the connection's core.
@@ -52,6 +52,7 @@ pub(crate) struct Finished<'a> {
     pub(crate) response_bytes: usize,
     pub(crate) error: ErrorCode,
     pub(crate) partition: Option<GroupId>,
+    pub(crate) parents: &'a [Parent],
 }
 
 impl Timeline {
@@ -106,24 +107,30 @@ impl Timeline {
         self.error.update(|first| if first.is_error() { first } else { error });
     }
 
-    /// Records the request after its response was sent.
-    pub(crate) fn finish(&self, core: &Core, client: &Client, response_bytes: usize, now: Instant) {
-        let (request_bytes, error) = (self.request_bytes, self.error.get());
+    /// Ends the timeline, and counts it in the client's usage. `None` for a frame that is no request of a Kafka API.
+    #[inline]
+    pub(crate) fn finish<'a>(
+        &'a self,
+        core: CoreId,
+        client: &'a Client,
+        response_bytes: usize,
+        now: Instant,
+    ) -> Option<Finished<'a>> {
+        let error = self.error.get();
         if let Some(usage) = client.usage() {
-            usage.note_request(core.id, request_bytes, response_bytes, error);
+            usage.note_request(core, self.request_bytes, response_bytes, error);
         }
-        let Some(head) = self.head.get() else { return };
-        let stages =
-            Stages::between([self.began, self.started, self.ready.get().unwrap_or(now), now], self.spent.get());
-        let is_slow = stages.duration >= core.view.config.borrow().monitoring.slow_request;
-        core.recorder.requests.borrow_mut().of(head.api).record(&stages, request_bytes, response_bytes, is_slow);
-        let partition = self.partition.get();
-        let finished = || Finished { head, client, stages, request_bytes, response_bytes, error, partition };
-        if is_slow {
-            slow_log::write(&core.image(), &finished());
-        }
-        if let Some(tracer) = &core.tracer {
-            tracer.offer(core, &finished(), self.parents.get().map_or(&[], Vec::as_slice));
-        }
+
+        let ready = self.ready.get().unwrap_or(now);
+        Some(Finished {
+            head: self.head.get()?,
+            client,
+            stages: Stages::between([self.began, self.started, ready, now], self.spent.get()),
+            request_bytes: self.request_bytes,
+            response_bytes,
+            error,
+            partition: self.partition.get(),
+            parents: self.parents.get().map_or(&[], Vec::as_slice),
+        })
     }
 }

@@ -7,7 +7,7 @@ use thalweg_model::metadata::ClusterImage;
 use super::Finished;
 
 #[cold]
-pub(super) fn write(image: &ClusterImage, request: &Finished<'_>) {
+pub(crate) fn write(image: &ClusterImage, request: &Finished<'_>) {
     let Finished { head, client, stages, error, .. } = request;
 
     let named = request.partition.and_then(|group| image.groups.get(&group));

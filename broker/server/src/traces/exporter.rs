@@ -5,9 +5,12 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 use std::{io, thread};
 
+use thalweg_cluster::LocalNode;
+use thalweg_model::counters::Counter;
+
 use super::collector::{Collector, Refusal};
 use super::{Exporter, Traced, otlp};
-use crate::cores::Shared;
+use crate::metrics::Metrics;
 
 /// The size of the queue and of a batch. With [`PAUSE`], it limits a node to 2 048 traces a second.
 const QUEUED_MAX: usize = 512;
@@ -19,19 +22,30 @@ const PAUSE: Duration = Duration::from_millis(250);
 const ATTEMPTS_MAX: usize = 3;
 
 /// Starts the thread if `thalweg.traces.endpoint` is set. It ends with the last [`Exporter`].
-pub(crate) fn start_exporter(shared: &Arc<Shared>) -> io::Result<Option<Exporter>> {
-    let Some(url) = shared.config.monitoring.traces_endpoint.clone() else { return Ok(None) };
-    let (shared, (sender, queue)) = (Arc::clone(shared), sync_channel(QUEUED_MAX));
-    thread::Builder::new().name("traces".to_owned()).spawn(move || run(&shared, &Collector::new(url), &queue))?;
-    Ok(Some(Exporter(sender)))
+pub(crate) fn start_exporter(node: &Arc<LocalNode>, metrics: &Metrics) -> io::Result<Option<Exporter>> {
+    let Some(url) = node.config.monitoring.traces_endpoint.clone() else { return Ok(None) };
+    let (sender, queue) = sync_channel(QUEUED_MAX);
+
+    let node = Arc::clone(node);
+    let totals =
+        Totals { exported: Arc::clone(&metrics.traces_exported), dropped: Arc::clone(&metrics.traces_dropped) };
+    let export = move || run(&node, &Collector::new(url), &queue, &totals);
+    thread::Builder::new().name("traces".to_owned()).spawn(export)?;
+
+    Ok(Some(Exporter { queue: sender, dropped: Arc::clone(&metrics.traces_dropped) }))
 }
 
-fn run(shared: &Shared, collector: &Collector, queue: &Receiver<Traced>) {
+struct Totals {
+    exported: Arc<Counter>,
+    dropped: Arc<Counter>,
+}
+
+fn run(node: &LocalNode, collector: &Collector, queue: &Receiver<Traced>, totals: &Totals) {
     let mut is_failing = false;
     while let Ok(first) = queue.recv() {
         thread::sleep(PAUSE);
         let batch: Vec<Traced> = std::iter::once(first).chain(queue.try_iter()).take(QUEUED_MAX).collect();
-        let refusal = post(collector, &otlp::encode(shared, &batch)).err();
+        let refusal = post(collector, &otlp::encode(node, &batch)).err();
         if let Some(Refusal { reason, .. }) = refusal.as_ref().filter(|_| !is_failing) {
             tracing::warn!(error = reason, "traces are dropped until thalweg.traces.endpoint accepts them");
         }
@@ -39,8 +53,8 @@ fn run(shared: &Shared, collector: &Collector, queue: &Receiver<Traced>) {
         // A collector does not say which spans it rejected, so each counts as one trace.
         let traces = batch.len() as u64;
         let dropped = refusal.map_or(0, |refusal| refusal.rejected_spans.unwrap_or(traces).min(traces));
-        shared.metrics.traces_dropped.add(dropped);
-        shared.metrics.traces_exported.add(traces - dropped);
+        totals.dropped.add(dropped);
+        totals.exported.add(traces - dropped);
     }
 }
 

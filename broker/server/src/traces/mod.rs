@@ -12,12 +12,13 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::SystemTime;
 
+use thalweg_model::counters::Counter;
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::messages::ApiKey;
 use thalweg_protocol::{ErrorCode, PartitionIndex};
 use uuid::Uuid;
 
 pub(crate) use self::exporter::start_exporter;
-use crate::cores::Core;
 use crate::metrics::Stages;
 use crate::timeline::{Finished, Parent};
 
@@ -40,7 +41,10 @@ struct Traced {
 
 /// The exporter's queue.
 #[derive(Clone)]
-pub(crate) struct Exporter(SyncSender<Traced>);
+pub(crate) struct Exporter {
+    queue: SyncSender<Traced>,
+    dropped: Arc<Counter>,
+}
 
 /// One core's sampler.
 pub(crate) struct Tracer {
@@ -55,10 +59,10 @@ impl Tracer {
     }
 
     /// Exports the request once for each parent. Without a parent, the sampler decides.
-    pub(crate) fn offer(&self, core: &Core, request: &Finished<'_>, parents: &[Parent]) {
-        parents.iter().for_each(|parent| self.export(core, request, Some(*parent)));
-        if parents.is_empty() && self.draw() < core.view.config.borrow().monitoring.traces_sample_ratio {
-            self.export(core, request, None);
+    pub(crate) fn offer(&self, image: &ClusterImage, request: &Finished<'_>, sample_ratio: f64) {
+        request.parents.iter().for_each(|parent| self.export(image, request, Some(*parent)));
+        if request.parents.is_empty() && self.draw() < sample_ratio {
+            self.export(image, request, None);
         }
     }
 
@@ -72,7 +76,7 @@ impl Tracer {
         (bits >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    fn export(&self, core: &Core, request: &Finished<'_>, parent: Option<Parent>) {
+    fn export(&self, image: &ClusterImage, request: &Finished<'_>, parent: Option<Parent>) {
         let Finished { head, client, stages, error, partition, .. } = *request;
         let traced = Traced {
             parent,
@@ -83,10 +87,10 @@ impl Tracer {
             error,
             address: client.address,
             client_id: head.client_id.as_deref().unwrap_or_default().chars().take(CLIENT_ID_LENGTH_MAX).collect(),
-            partition: partition.and_then(|group| core.view.image.borrow().groups.get(&group).cloned()),
+            partition: partition.and_then(|group| image.groups.get(&group).cloned()),
         };
-        if self.exporter.0.try_send(traced).is_err() {
-            core.shared.metrics.traces_dropped.add(1);
+        if self.exporter.queue.try_send(traced).is_err() {
+            self.exporter.dropped.add(1);
         }
     }
 }

@@ -4,10 +4,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use thalweg_cluster::LocalNode;
 use uuid::Uuid;
 
 use super::Traced;
-use crate::cores::Shared;
 use crate::metrics::Stage;
 
 const SPAN_KIND_INTERNAL: u8 = 1;
@@ -45,11 +45,11 @@ impl Span {
     }
 }
 
-pub(super) fn encode(shared: &Shared, requests: &[Traced]) -> String {
+pub(super) fn encode(node: &LocalNode, requests: &[Traced]) -> String {
     let attributes = [
         attribute("service.name", "thalweg"),
         attribute("service.version", thalweg_version::VERSION),
-        attribute("service.instance.id", &format!("{}/{}", shared.cluster_id(), shared.config.node_id)),
+        attribute("service.instance.id", &format!("{}/{}", node.cluster_id(), node.config.node_id)),
     ];
     let spans: Vec<Span> = requests.iter().flat_map(spans).collect();
     let scope = json!({ "scope": { "name": "thalweg" }, "spans": spans });

@@ -13,7 +13,7 @@ use crate::request::Context;
 
 /// The files hold the same events as the topic, and need the same permission.
 pub(super) async fn answer(context: &Context, query: Query) -> Result<Page, Refused> {
-    let shared = Arc::clone(&context.core.shared);
+    let shared = &context.core.shared;
     if shared.config.authorizer.is_some() && !shared.ready.load(Ordering::Acquire) {
         return Err(Refused::new(ErrorCode::BrokerNotAvailable, "this node has not loaded its ACLs yet"));
     }
@@ -21,5 +21,5 @@ pub(super) async fn answer(context: &Context, query: Query) -> Result<Page, Refu
         .check_topic(Operation::Read, TOPIC)
         .map_err(|code| Refused::new(code, format!("the audit log needs READ permission on the topic {TOPIC}")))?;
 
-    audit::read(shared, query).await
+    audit::read(Arc::clone(&shared.audit), query).await
 }
