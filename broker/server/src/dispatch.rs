@@ -286,14 +286,26 @@ where
     Running: Future<Output = Response>,
 {
     if body.len() > READ_BUFFER_BYTES {
-        let elements = thalweg_protocol::request::count_elements(Request::KEY, context.version, &body);
-        context.memory.make_room(&context.core.budgets.decoded, elements * ELEMENT_SIZE_BYTES).await;
+        make_room_to_decode(&context, Request::KEY, &body).await;
     }
     let request = match decode(&context, &mut body) {
         Ok(request) => request,
         Err(close) => return close,
     };
-    context.respond(&handle(context.clone(), request).await)
+    context.respond(&handle(copy_for_handler(&context), request).await)
+}
+
+/// Keeps the code of the clone out of each API's [`answer`].
+#[inline(never)]
+fn copy_for_handler(context: &Context) -> Context {
+    context.clone()
+}
+
+/// Waits for the memory of a large request's decoded form. The box keeps this code out of each API's [`answer`].
+#[inline(never)]
+fn make_room_to_decode<'a>(context: &'a Context, api_key: i16, body: &Bytes) -> LocalBoxFuture<'a, ()> {
+    let elements = thalweg_protocol::request::count_elements(api_key, context.version, body);
+    context.memory.make_room(&context.core.budgets.decoded, elements * ELEMENT_SIZE_BYTES).boxed_local()
 }
 
 /// Whether an API is served before the node is ready: only ApiVersions, SASL and the admin API are.

@@ -147,12 +147,12 @@ fn parse(text: &str) -> Result<Probe, String> {
         format: String,
     }
     let not_a_result = |error: serde_json::Error| format!("it is not a result of `thalweg-bench probe` ({error})");
-    let head: Head = serde_json::from_str(text).map_err(not_a_result)?;
+    let head: Head = serde_json::from_slice(text.as_bytes()).map_err(not_a_result)?;
     if head.format != FORMAT {
         let found: String = head.format.chars().filter(|c| !c.is_control()).take(60).collect();
         return Err(format!("its format is \"{found}\", and this broker reads \"{FORMAT}\""));
     }
-    let probe: Probe = serde_json::from_str(text).map_err(not_a_result)?;
+    let probe: Probe = serde_json::from_slice(text.as_bytes()).map_err(not_a_result)?;
     match probe.conclusions.wal_writes_in_flight {
         Some(depth) if !(1..=WRITES_IN_FLIGHT_MAX).contains(&depth) => {
             Err(format!("its wal_writes_in_flight is {depth}, and must be 1 to {WRITES_IN_FLIGHT_MAX}"))

@@ -8,7 +8,8 @@ use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
-use std::task::Poll;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
 use futures::channel::oneshot;
 use futures::future::{Either, LocalBoxFuture};
@@ -134,12 +135,16 @@ impl Mesh {
         }
     }
 
-    fn expect(&self, from: CoreId) -> (u64, oneshot::Receiver<Reply>) {
+    /// The part of [`Core::on`] that all jobs share.
+    #[inline(never)]
+    fn submit(&self, target: CoreId, job: Job) -> PendingReply {
         let id = self.next_id.get();
         self.next_id.set(id + 1);
         let (sender, receiver) = oneshot::channel();
-        self.waiting.borrow_mut().insert(id, (from, sender));
-        (id, receiver)
+        self.waiting.borrow_mut().insert(id, (target, sender));
+
+        self.post(target, Envelope::Job { id, job });
+        PendingReply(receiver)
     }
 
     fn answered(&self, id: u64, value: Reply) {
@@ -152,6 +157,26 @@ impl Mesh {
     /// Fails the pending jobs of a core that has exited.
     fn gone(&self, core: CoreId) {
         self.waiting.borrow_mut().retain(|_, (from, _)| *from != core);
+    }
+}
+
+/// The reply to a job on another core.
+struct PendingReply(oneshot::Receiver<Reply>);
+
+impl PendingReply {
+    /// It is generic only over the result, so jobs with the same result share its code.
+    async fn downcast<R: 'static>(self) -> Result<R, Stopping> {
+        let value = self.await?;
+        value.downcast::<R>().map(|value| *value).map_err(|_| Stopping)
+    }
+}
+
+impl Future for PendingReply {
+    type Output = Result<Reply, Stopping>;
+
+    #[inline(never)]
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(context).map_err(|_| Stopping)
     }
 }
 
@@ -172,16 +197,12 @@ impl Core {
             let local = job(self.clone());
             return Either::Left(async move { Ok(local.await) });
         }
-        let (id, receiver) = self.mesh.expect(target);
+
         let job: Job = Box::new(move |core| {
             let running = job(core);
             Box::pin(async move { Box::new(running.await) as Reply })
         });
-        self.mesh.post(target, Envelope::Job { id, job });
-        Either::Right(async move {
-            let value = receiver.await.map_err(|_| Stopping)?;
-            value.downcast::<R>().map(|value| *value).map_err(|_| Stopping)
-        })
+        Either::Right(self.mesh.submit(target, job).downcast())
     }
 
     /// Runs `notice` on core `target` without a reply, in order with this core's jobs for that target. A stopping core

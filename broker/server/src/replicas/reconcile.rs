@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
+use futures::future::{LocalBoxFuture, try_join_all};
 use thalweg_cluster::Stopping;
 use thalweg_cluster::leadership::leaders;
 use thalweg_model::CoreId;
@@ -37,7 +39,7 @@ impl Core {
                 }
             })
         });
-        futures::future::try_join_all(waits).await.map(drop)
+        await_all(waits.map(FutureExt::boxed_local).collect()).await
     }
 
     /// Like [`Self::settle`], for a version seen by another node or core. Returns `false` on a timeout or shutdown.
@@ -132,7 +134,7 @@ impl Core {
             })
         });
         // This fails only during a shutdown.
-        let _ = futures::future::try_join_all(others).await;
+        let _ = await_all(others.map(FutureExt::boxed_local).collect()).await;
     }
 
     /// Applies changed dynamic broker settings, which can affect the defaults of every topic.
@@ -158,4 +160,9 @@ impl Core {
     pub(crate) fn hosts(&self, info: &PartitionInfo) -> bool {
         self.owner(info.group) == self.id && info.replicas.contains(&self.shared.config.node_id.0)
     }
+}
+
+/// Ends at the first core that has stopped.
+async fn await_all(jobs: Vec<LocalBoxFuture<'_, Result<(), Stopping>>>) -> Result<(), Stopping> {
+    try_join_all(jobs).await.map(drop)
 }

@@ -1,5 +1,7 @@
 //! The outcome of a request, and its encoding.
 
+use std::any::type_name;
+
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use thalweg_protocol::{Encodable, EncodeError, HeaderVersion};
@@ -31,7 +33,7 @@ pub enum Starting {
 
 /// Encodes a response in full.
 pub fn encode<Response: Encodable + HeaderVersion>(correlation_id: i32, version: i16, response: &Response) -> Answer {
-    answer_with::<Response>(version, thalweg_protocol::encode_response(correlation_id, version, response))
+    answer_with(type_name::<Response>(), version, thalweg_protocol::encode_response(correlation_id, version, response))
 }
 
 /// Like [`encode`], for small and frequent responses.
@@ -40,14 +42,19 @@ pub fn encode_small<Response: Encodable + HeaderVersion>(
     version: i16,
     response: &Response,
 ) -> Answer {
-    answer_with::<Response>(version, thalweg_protocol::encode_small_response(correlation_id, version, response))
+    answer_with(
+        type_name::<Response>(),
+        version,
+        thalweg_protocol::encode_small_response(correlation_id, version, response),
+    )
 }
 
-fn answer_with<Response>(version: i16, encoded: Result<Bytes, EncodeError>) -> Answer {
+#[inline(never)]
+fn answer_with(type_path: &str, version: i16, encoded: Result<Bytes, EncodeError>) -> Answer {
     match encoded {
         Ok(bytes) => Answer::Send(vec![bytes]),
         Err(error) => {
-            let name = std::any::type_name::<Response>().rsplit("::").next().unwrap_or_default();
+            let name = type_path.rsplit("::").next().unwrap_or_default();
             Answer::Close(format!("a {name} of version {version} could not be encoded: {error}"))
         }
     }

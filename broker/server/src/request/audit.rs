@@ -1,9 +1,13 @@
 //! A request's events for the audit log.
 
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::FutureExt as _;
 use futures::channel::oneshot;
+use futures::future::LocalBoxFuture;
 use thalweg_model::security::acl::{Operation, ResourceType};
 
 use super::Context;
@@ -26,18 +30,32 @@ impl Context {
     where
         F: Future<Output = T> + 'static,
     {
-        let (sender, receiver) = oneshot::channel();
-        let (core, work) = (self.core.clone(), work(self.clone()));
-        core.shared.audit.in_flight.fetch_add(1, Ordering::AcqRel);
-        let task = work.map(move |output| {
-            core.shared.audit.in_flight.fetch_sub(1, Ordering::AcqRel);
-            drop(sender.send(output));
-        });
-        thalweg_reactor::spawn(task.boxed_local()).detach();
-        match receiver.await {
-            Ok(output) => output,
+        let output = Rc::new(Cell::new(None));
+        let slot = Rc::clone(&output);
+        let work = work(self.clone()).map(move |value| slot.set(Some(value)));
+        self.spawn_audited(work.boxed_local()).await;
+
+        match output.take() {
+            Some(output) => output,
             // Only a reactor that ends drops a detached task, and it drops the caller too.
-            Err(oneshot::Canceled) => std::future::pending().await,
+            None => std::future::pending().await,
         }
+    }
+
+    /// The part of [`Self::run_to_end`] that all APIs share. The future resolves when the task has ended.
+    #[inline(never)]
+    fn spawn_audited(&self, work: LocalBoxFuture<'static, ()>) -> LocalBoxFuture<'static, ()> {
+        let (sender, ended) = oneshot::channel::<()>();
+        let audit = Arc::clone(&self.core.shared.audit);
+
+        audit.in_flight.fetch_add(1, Ordering::AcqRel);
+        let task = async move {
+            work.await;
+            audit.in_flight.fetch_sub(1, Ordering::AcqRel);
+            drop(sender);
+        };
+        thalweg_reactor::spawn(task).detach();
+
+        ended.map(drop).boxed_local()
     }
 }

@@ -7,10 +7,11 @@ mod loan;
 mod memory;
 mod meter;
 
+use std::any::type_name;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, StrBytes};
+use thalweg_protocol::{DecodeError, Encodable, ErrorCode, ErrorCodes, HeaderVersion, StrBytes};
 
 pub use self::answer::{Answer, Pending, Starting, encode, encode_small};
 pub(crate) use self::loan::{Loan, PartitionShare};
@@ -56,9 +57,14 @@ impl Context {
 
 /// Decodes a request body. The error is an [`Answer::Close`] with the reason.
 pub fn decode<Request: thalweg_protocol::Request>(context: &Context, body: &mut Bytes) -> Result<Request, Answer> {
-    thalweg_protocol::request::decode_request(body, context.version).map_err(|error| {
-        let name = std::any::type_name::<Request>().rsplit("::").next().unwrap_or_default();
-        context.note_error(ErrorCode::InvalidRequest);
-        Answer::Close(format!("unreadable {name} of version {}: {error}", context.version))
-    })
+    thalweg_protocol::request::decode_request(body, context.version)
+        .map_err(|error| refuse_unreadable(context, type_name::<Request>(), error))
+}
+
+#[cold]
+#[inline(never)]
+fn refuse_unreadable(context: &Context, type_path: &str, error: DecodeError) -> Answer {
+    let name = type_path.rsplit("::").next().unwrap_or_default();
+    context.note_error(ErrorCode::InvalidRequest);
+    Answer::Close(format!("unreadable {name} of version {}: {error}", context.version))
 }

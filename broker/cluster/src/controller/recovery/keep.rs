@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use futures::future::join_all;
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX, FOLLOWER_READ_BYTES};
 use thalweg_model::metadata::{ClusterLevel, Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::MetadataReport;
 use thalweg_raft::{node_id, raft_id};
 use thalweg_raft_types::{EntryKind, RaftIndex, Term};
+use thalweg_reactor::join_all;
 use thalweg_replica::replication::forgetting::has_forgotten;
 use thalweg_replica::replication::recovery::forced;
 use thalweg_storage::log::read_entries;

@@ -11,11 +11,11 @@ mod restore;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::join_all;
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, MEMBER_COMMANDS_MAX};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Limit};
+use thalweg_reactor::join_all;
 
 use self::choice::UncleanElections;
 pub use self::choice::{Holding, LogEnd, Refusal};
