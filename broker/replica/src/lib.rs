@@ -7,10 +7,12 @@
 //! | [`partition`] | one partition as its leader serves it |
 //! | [`orders`] | the requests that a leader takes from services |
 //! | [`settings`], [`errors`] | the settings and the errors of storage and Raft |
+//! | [`collections`] | ordered collections that compile to little code |
 //!
 //! **Invariant:** peers, tasks and timers come from a [`replication::ReplicaHost`], so the simulation runs this crate
 //! as it is.
 
+pub mod collections;
 pub mod errors;
 pub mod orders;
 pub mod partition;

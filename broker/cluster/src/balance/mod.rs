@@ -23,6 +23,7 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{MoveReason, NodeState};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, join_all, within};
+use thalweg_replica::collections::{Grouped, InsertAll as _};
 
 use self::loads::Loads;
 use self::plan::{Aims, Host, Move, Placed, Situation, plan};
@@ -187,11 +188,11 @@ async fn carry_out_moves(host: &impl ClusterHost, image: &ClusterImage, moves: V
 /// Elects the new preferred leaders. If that fails, the periodic leader rebalance does it later.
 async fn elect_preferred(host: &impl ClusterHost, moves: &[Move]) {
     let image = host.metadata();
-    let mut elections = BTreeMap::<NodeId, Vec<Election>>::new();
+    let mut elections = Grouped::<NodeId, Election>::default();
     for Move { group, to, .. } in moves.iter().filter(|one| one.reason == MoveReason::Leader) {
         let leader = image.partition_of_group(*group).and_then(|info| host.peers().leader_of(info).node);
         if let Some(leader) = leader.filter(|leader| leader.0 != *to) {
-            elections.entry(leader).or_default().push(Election { group: group.0, to: *to });
+            elections.push(leader, Election { group: group.0, to: *to });
         }
     }
     join_all(elections.into_iter().map(|(leader, elections)| ask_to_elect(host, leader, elections))).await;
@@ -247,7 +248,7 @@ fn situation(host: &impl ClusterHost, image: &ClusterImage) -> Situation {
     });
     let partitions =
         image.topics.values().enumerate().flat_map(|(at, topic)| topic.partitions.iter().map(move |it| (at, it)));
-    let nodes: BTreeMap<i32, Host> = nodes.collect();
+    let nodes: BTreeMap<i32, Host> = nodes.insert_all();
     let placed = partitions.map(|(topic, info)| {
         // A reassignment to a node that is gone needs a new target.
         let arrives = info.adding.iter().all(|node| nodes.get(node).is_none_or(|member| !member.is_gone));

@@ -7,6 +7,7 @@ use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::Generation;
 use thalweg_reactor::join_all;
+use thalweg_replica::collections::InsertAll as _;
 use thalweg_replica::errors::fatal;
 use uuid::Uuid;
 
@@ -73,7 +74,7 @@ async fn look_for_cluster(host: &impl ClusterHost) -> Result<ClusterIdentity, St
             (address, answer)
         }
     }));
-    let answers: BTreeMap<String, Option<Hello>> = asked.await.into_iter().collect();
+    let answers: BTreeMap<String, Option<Hello>> = asked.await.into_iter().insert_all();
     match decide(&me, &answers) {
         Decision::Wait(why) => Err(why),
         Decision::Refuse(why) => fatal(&format!("this node cannot join the cluster: {why}")),

@@ -80,7 +80,8 @@ impl ClusterIdentity {
     /// The lines of `meta.properties`.
     pub fn properties(&self) -> BTreeMap<&'static str, String> {
         let founders: Vec<String> = self.founders.iter().map(Founder::text).collect();
-        let mut properties = BTreeMap::from([(Self::ID, self.id.clone())]);
+        let mut properties = BTreeMap::new();
+        properties.insert(Self::ID, self.id.clone());
         if self.founders.len() > 1 || self.joined_at > 0 {
             properties.insert(FOUNDERS, founders.join(","));
         }

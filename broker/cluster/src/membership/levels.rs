@@ -10,6 +10,7 @@ use std::time::Duration;
 use thalweg_model::metadata::{ClusterLevel, Command, KnownLevels, features};
 use thalweg_protocol::NodeId;
 use thalweg_raft::node_id;
+use thalweg_replica::collections::InsertAll as _;
 
 use crate::controller::{GROUP, propose};
 use crate::{ClusterHost, LocalNode};
@@ -76,7 +77,7 @@ fn level_to_raise(host: &impl ClusterHost) -> Option<ClusterLevel> {
     let members = host.replicas().raft.borrow().membership(GROUP)?;
     let in_group = [members.voters, members.voters_outgoing, members.learners, members.learners_next].concat();
     let nodes: BTreeSet<i32> =
-        in_group.into_iter().filter_map(node_id).map(|node| node.0).chain(image.brokers.keys().copied()).collect();
+        in_group.into_iter().filter_map(node_id).map(|node| node.0).chain(image.brokers.keys().copied()).insert_all();
     let me = host.node().config.node_id;
     let known = nodes
         .into_iter()

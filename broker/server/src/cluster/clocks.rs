@@ -30,7 +30,8 @@ impl ClockHost for Core {
 
     fn other_nodes(&self) -> Vec<NodeId> {
         // Live founders count before they have registered. The directory also keeps those that were removed.
-        let mut nodes = BTreeSet::from_iter(self.shared.directory.nodes());
+        let mut nodes = BTreeSet::new();
+        nodes.extend(self.shared.directory.nodes());
         nodes.retain(|node| self.peers.is_up(*node));
         if let Some(controller) = &self.controller {
             nodes.extend(controller.image().brokers.keys().copied().map(NodeId));

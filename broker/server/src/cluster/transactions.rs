@@ -1,7 +1,5 @@
 //! Transaction requests between a coordinator and partition leaders on other nodes.
 
-use std::collections::BTreeMap;
-
 use thalweg_cluster::question::transactions::{Marking, Vouching};
 use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_coordinator::transaction::{Producer, TransactionVersion};
@@ -12,6 +10,7 @@ use thalweg_protocol::messages::TopicName;
 use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
+use thalweg_replica::collections::Grouped;
 
 use crate::coordination::transaction_routes;
 use crate::cores::Core;
@@ -60,9 +59,9 @@ impl Core {
     pub(super) async fn mark(&self, marking: Marking) -> Vec<i16> {
         let Marking { marker, version, groups } = marking;
         let mut codes = vec![ErrorCode::NotLeaderOrFollower; groups.len()];
-        let mut by_owner = BTreeMap::<CoreId, Vec<(usize, GroupId)>>::new();
+        let mut by_owner = Grouped::<CoreId, (usize, GroupId)>::default();
         for (slot, group) in groups.into_iter().map(GroupId).enumerate() {
-            by_owner.entry(self.owner(group)).or_default().push((slot, group));
+            by_owner.push(self.owner(group), (slot, group));
         }
         let written = by_owner.into_iter().map(|(owner, groups)| {
             self.on(owner, move |core| async move {

@@ -1,6 +1,6 @@
 //! Queries and changes of a share group across this node's cores.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use thalweg_cluster::question::share::{Kept, ShareName};
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
@@ -10,6 +10,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, join_bounded};
+use thalweg_replica::collections::Grouped;
 use thalweg_replica::partition::Partition;
 
 use super::locate;
@@ -113,11 +114,11 @@ pub fn reload_here(core: &Core, group: &StrBytes, topic: Option<uuid::Uuid>) {
 /// The high watermarks of partitions. A partition is omitted if its leader does not report one.
 pub async fn ends(core: &Core, of: Vec<TopicIndex>) -> HashMap<TopicIndex, i64> {
     let image = core.image();
-    let mut by_node = BTreeMap::<NodeId, Vec<TopicIndex>>::new();
+    let mut by_node = Grouped::<NodeId, TopicIndex>::default();
     for (topic, index) in of {
         let found = image.topic_by_id(topic).and_then(|topic| topic.partition(PartitionIndex(index)));
         if let Some(node) = found.and_then(|info| core.peers.leader_of(info).node) {
-            by_node.entry(node).or_default().push((topic, index));
+            by_node.push(node, (topic, index));
         }
     }
     let asked = by_node.into_iter().map(|(node, of)| async move {

@@ -1,6 +1,5 @@
 //! The part of the shard driver that is specific to transactions: supplying producer ids and writing markers.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -18,6 +17,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
+use thalweg_replica::collections::Grouped;
 use thalweg_replica::shards::{Coordinators, Hosted};
 
 use super::shards::Kind;
@@ -77,8 +77,8 @@ impl Core {
 
     /// Sends the markers of a decision to the partitions' leaders, and reports the results as they arrive.
     async fn write_markers(self, hosted: Rc<Hosted<TransactionShard>>, marking: Marking) {
-        let mut by_owner: BTreeMap<CoreId, Vec<(GroupId, TopicPartition)>> = BTreeMap::new();
-        let mut by_node: BTreeMap<NodeId, Vec<(GroupId, TopicPartition)>> = BTreeMap::new();
+        let mut by_owner: Grouped<CoreId, (GroupId, TopicPartition)> = Grouped::default();
+        let mut by_node: Grouped<NodeId, (GroupId, TopicPartition)> = Grouped::default();
         let mut gone = Vec::new();
         // Catch up with the controller first. In a stale image, a new partition would look deleted.
         if marking.inherited && propose::change(&self, Command::nothing()).await.is_err() {
@@ -88,10 +88,10 @@ impl Core {
         for partition in &marking.partitions {
             match self.find_partition(partition).await {
                 Ok(Some((group, leader))) if leader == Some(self.shared.config.node_id) => {
-                    by_owner.entry(self.owner(group)).or_default().push((group, partition.clone()));
+                    by_owner.push(self.owner(group), (group, partition.clone()));
                 }
                 Ok(Some((group, Some(leader)))) => {
-                    by_node.entry(leader).or_default().push((group, partition.clone()));
+                    by_node.push(leader, (group, partition.clone()));
                 }
                 // The partition has no leader; the shard retries.
                 Ok(Some((_, None))) => gone.push((partition.clone(), Err(ErrorCode::NotLeaderOrFollower))),

@@ -1,7 +1,5 @@
 //! Splits a request's partitions by owner, and merges the owners' results in request order.
 
-use std::collections::BTreeMap;
-
 use futures::FutureExt as _;
 use thalweg_model::CoreId;
 use thalweg_model::security::acl::Operation;
@@ -10,6 +8,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, join_bounded};
+use thalweg_replica::collections::Grouped;
 
 use super::topics;
 use crate::cores::Core;
@@ -37,7 +36,7 @@ where
     Fut: Future<Output = Result<A, ErrorCode>> + 'static,
 {
     let mut answers: Vec<Option<Result<A, ErrorCode>>> = Vec::with_capacity(asked.len());
-    let mut by_owner: BTreeMap<CoreId, Vec<(usize, GroupId, Q)>> = BTreeMap::new();
+    let mut by_owner: Grouped<CoreId, (usize, GroupId, Q)> = Grouped::default();
     for (slot, Asked { topic, partition, question }) in asked.iter().enumerate() {
         let info = topics::find(context, needed, false, topic, uuid::Uuid::nil()).and_then(|topic| {
             let info = topic.partition(PartitionIndex(*partition));
@@ -45,7 +44,7 @@ where
         });
         answers.push(match info {
             Ok(group) => {
-                by_owner.entry(context.core.owner(group)).or_default().push((slot, group, question.clone()));
+                by_owner.push(context.core.owner(group), (slot, group, question.clone()));
                 None
             }
             Err(code) => Some(Err(code)),

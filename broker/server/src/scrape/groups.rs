@@ -1,6 +1,6 @@
 //! The metrics of the groups and transactions that one core coordinates.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use thalweg_model::config::monitoring::Detail;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_reactor::{join_all, yield_now};
+use thalweg_replica::collections::Grouped;
 
 use crate::coordination::locate::all_shards;
 use crate::cores::Core;
@@ -47,7 +48,7 @@ struct Offset {
 struct Survey<'a> {
     core: &'a Core,
     image: Arc<ClusterImage>,
-    by_leader: BTreeMap<NodeId, Vec<Position>>,
+    by_leader: Grouped<NodeId, Position>,
     offsets_left: usize,
     /// After a failure the other share groups are skipped, because each would wait for the same node.
     has_share_states: bool,
@@ -57,7 +58,7 @@ impl GroupsSample {
     pub(super) async fn take(core: &Core) -> Self {
         let mut sample = Self::default();
         let (image, offsets_left) = (core.image(), OFFSETS_MAX / core.shared.cores);
-        let mut survey = Survey { core, image, by_leader: BTreeMap::new(), offsets_left, has_share_states: true };
+        let mut survey = Survey { core, image, by_leader: Grouped::default(), offsets_left, has_share_states: true };
         for shard in all_shards(core, OFFSETS_TOPIC).remove(&core.id).unwrap_or_default() {
             let Ok(hosted) = core.shard::<GroupShard>(shard).await else { continue };
             let count = hosted.shard.borrow().groups_count();
@@ -124,7 +125,7 @@ impl Survey<'_> {
         let position = Position { group: info.group.0, offset };
         group.offsets.push(Offset { topic: Arc::clone(&topic.name), partition, position, finished });
         if let Some(leader) = self.core.peers.leader_of(info).node.filter(|leader| self.core.is_up(*leader)) {
-            self.by_leader.entry(leader).or_default().push(position);
+            self.by_leader.push(leader, position);
         }
     }
 }

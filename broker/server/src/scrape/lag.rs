@@ -1,6 +1,5 @@
 //! Measures the records after committed offsets. The coordinator asks each partition's leader.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -13,6 +12,7 @@ use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, NodeId, TimestampMs};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, yield_now};
+use thalweg_replica::collections::Grouped;
 use thalweg_storage::log::{LogRef, read};
 
 use super::per_core::ITEMS_PER_STEP;
@@ -47,9 +47,9 @@ pub(super) async fn backlogs_on(core: &Core, node: NodeId, positions: &[Position
 
 /// Measures the positions in the partitions that this node leads.
 pub(crate) async fn backlogs_here(core: &Core, positions: Vec<Position>) -> Vec<(Position, Backlog)> {
-    let mut by_owner = BTreeMap::<CoreId, Vec<Position>>::new();
+    let mut by_owner = Grouped::<CoreId, Position>::default();
     for position in positions {
-        by_owner.entry(core.owner(GroupId(position.group))).or_default().push(position);
+        by_owner.push(core.owner(GroupId(position.group)), position);
     }
     let asked = by_owner.into_iter().map(|(owner, positions)| core.on(owner, |core| measure_all(core, positions)));
     join_all(asked).await.into_iter().flatten().flatten().collect()

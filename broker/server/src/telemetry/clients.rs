@@ -9,6 +9,7 @@ use thalweg_model::limits::{TELEMETRY_CLIENTS_MAX, TELEMETRY_SERIES_MAX};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Compression;
 use thalweg_protocol::records::compression::decompress;
+use thalweg_replica::collections::InsertAll as _;
 use uuid::Uuid;
 
 use super::otlp;
@@ -83,9 +84,9 @@ impl Wanted {
     fn of(id: Uuid, about: &About, subscriptions: &[Subscription]) -> Self {
         let mine: Vec<_> =
             subscriptions.iter().filter(|one| one.matches(|property| about.value_of(property))).collect();
-        let mut metrics: BTreeSet<String> = mine.iter().flat_map(|one| one.metrics.iter().cloned()).collect();
+        let mut metrics: BTreeSet<String> = mine.iter().flat_map(|one| one.metrics.iter().cloned()).insert_all();
         if metrics.contains(EVERYTHING) {
-            metrics = BTreeSet::from([EVERYTHING.to_owned()]);
+            metrics = std::iter::once(EVERYTHING.to_owned()).insert_all();
         }
         let interval_ms = mine.iter().map(|one| one.interval_ms).min().unwrap_or(INTERVAL_MS_DEFAULT);
         let interval_ms = interval_ms.min(INTERVAL_MS_DEFAULT);

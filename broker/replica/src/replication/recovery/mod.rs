@@ -120,7 +120,10 @@ fn eligible_for_unclean_election(host: &impl ReplicaHost) -> BTreeSet<GroupId> {
     };
     let affected = image.topics.values().filter(|topic| topic.partitions.iter().any(|info| is_lost(&info)));
     let allowed = affected.filter(|topic| config.topic_config(&topic.configs).unclean_elections);
-    allowed.flat_map(|topic| &topic.partitions).filter(is_lost).map(|info| info.group).collect()
+
+    let mut eligible = BTreeSet::new();
+    eligible.extend(allowed.flat_map(|topic| &topic.partitions).filter(is_lost).map(|info| info.group));
+    eligible
 }
 
 /// Completes the recoveries of this core's partitions.

@@ -186,8 +186,9 @@ fn peers(host: &impl ReplicaHost, group: GroupId) -> Vec<NodeId> {
     let ids = [members.voters, members.voters_outgoing, members.learners].concat();
     // A replica that cannot append may not know the latest members.
     let assigned = host.metadata().partition_of_group(group).map(|info| info.replicas.clone()).unwrap_or_default();
-    let others: BTreeSet<NodeId> =
-        ids.into_iter().filter_map(node_id).chain(assigned.into_iter().map(NodeId)).collect();
+    let mut others = BTreeSet::new();
+    others.extend(ids.into_iter().filter_map(node_id));
+    others.extend(assigned.into_iter().map(NodeId));
     std::iter::once(me).chain(others.into_iter().filter(|node| *node != me && host.is_node_up(*node))).collect()
 }
 

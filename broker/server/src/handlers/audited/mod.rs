@@ -9,12 +9,13 @@ mod groups;
 mod security;
 mod topics;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::hash::Hash;
 
 use futures::FutureExt as _;
 use thalweg_protocol::Request;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_replica::collections::Grouped;
 use uuid::Uuid;
 
 pub(crate) use self::cluster::admin_entry;
@@ -79,9 +80,9 @@ impl<K: Hash + Eq> Codes<K> {
 
 /// Records a topic's partitions, given as error code and description, with one event for each code.
 fn audit_partitions(context: &Context, entry: &Entry, name: &str, partitions: impl Iterator<Item = (i16, String)>) {
-    let mut by_code: BTreeMap<i16, Vec<String>> = BTreeMap::new();
+    let mut by_code: Grouped<i16, String> = Grouped::default();
     for (code, partition) in partitions {
-        by_code.entry(code).or_default().push(partition);
+        by_code.push(code, partition);
     }
     for (code, partitions) in by_code {
         for some in partitions.chunks(PARTITIONS_PER_EVENT_MAX) {

@@ -20,6 +20,7 @@ use thalweg_protocol::messages::describe_log_dirs_response::{
 use thalweg_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::{join_all, unblock};
+use thalweg_replica::collections::InsertAll as _;
 
 use crate::handlers::topics;
 use crate::replicas::{FutureSize, LogSize};
@@ -43,7 +44,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
     });
     let sizes = context.core.cores().map(|core| context.core.on(core, |core| future::ready(core.replicas.log_sizes())));
     let mut by_dir: BTreeMap<PathBuf, Replicas> =
-        context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).collect();
+        context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).insert_all();
     for size in join_all(sizes).await.into_iter().flatten().flatten() {
         if wanted.as_ref().is_none_or(|wanted| wanted.contains(&(size.topic.clone(), size.partition.0))) {
             note(&mut by_dir, size);

@@ -10,7 +10,6 @@
 //! Version notes:
 //! - v1 the election type (KIP-460) and a top-level error
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use thalweg_cluster::leadership::elections::{Election, ask_to_elect};
@@ -23,6 +22,7 @@ use thalweg_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, Topi
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
+use thalweg_replica::collections::Grouped;
 use thalweg_replica::replication::recovery::{Refusal, recover};
 
 use crate::cores::Core;
@@ -127,13 +127,13 @@ async fn elect_all(context: &Context, kind: Kind, wanted: &[(TopicName, i32)], u
     let mut moved = Vec::new();
     loop {
         let image = core.image();
-        let mut moves = BTreeMap::<NodeId, Vec<(usize, Election)>>::new();
+        let mut moves = Grouped::<NodeId, (usize, Election)>::default();
         let mut forced = Vec::new();
         for (slot, (outcome, (topic, index))) in outcomes.iter_mut().zip(wanted).enumerate() {
             if outcome.is_none() {
                 match step(core, &image, kind, &topic.0, *index) {
                     Step::Done(done) => *outcome = Some(done),
-                    Step::Move { from, election } => moves.entry(from).or_default().push((slot, election)),
+                    Step::Move { from, election } => moves.push(from, (slot, election)),
                     Step::Force(group) => forced.push((slot, group)),
                     Step::Wait => {}
                 }
@@ -205,7 +205,7 @@ fn preferred(core: &Core, image: &ClusterImage, topic: &Topic, info: &PartitionI
 }
 
 /// Sends the transfer requests to all current leaders concurrently.
-async fn move_all(core: &Core, moves: BTreeMap<NodeId, Vec<(usize, Election)>>) -> Vec<(usize, ErrorCode)> {
+async fn move_all(core: &Core, moves: Grouped<NodeId, (usize, Election)>) -> Vec<(usize, ErrorCode)> {
     let asked = moves.into_iter().map(|(node, moves)| async move {
         let mut codes = Vec::with_capacity(moves.len());
         for part in moves.chunks(ELECTIONS_PER_QUESTION_MAX) {

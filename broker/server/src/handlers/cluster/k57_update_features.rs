@@ -18,6 +18,7 @@ use thalweg_protocol::messages::update_features_request::FeatureUpdateKey;
 use thalweg_protocol::messages::update_features_response::UpdatableFeatureResult;
 use thalweg_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_replica::collections::InsertAll as _;
 
 use crate::refused::Refused;
 use crate::request::Context;
@@ -62,7 +63,7 @@ async fn update(context: &Context, request: &UpdateFeaturesRequest) -> Result<()
 
 fn check_all(image: &ClusterImage, node: i32, updates: &[FeatureUpdateKey]) -> Result<BTreeMap<String, i16>, Refused> {
     let proposed: BTreeMap<String, i16> =
-        updates.iter().map(|update| (update.feature.to_string(), update.max_version_level)).collect();
+        updates.iter().map(|update| (update.feature.to_string(), update.max_version_level)).insert_all();
     for update in updates {
         check(image, node, update, &proposed)?;
     }

@@ -20,6 +20,7 @@ use thalweg_protocol::messages::describe_share_group_offsets_response::{
 use thalweg_protocol::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::join_at_most;
+use thalweg_replica::collections::InsertAll as _;
 
 use crate::clients::share_sessions::TopicIndex;
 use crate::coordination::share_queries;
@@ -80,7 +81,7 @@ async fn read(context: &Context, group: &StrBytes) -> Result<Starts, ErrorCode> 
         });
         (of, Start { offset: kept.start_offset, leader_epoch, lag })
     };
-    Ok(states.into_iter().map(start).collect())
+    Ok(states.into_iter().map(start).insert_all())
 }
 
 fn told(
@@ -98,7 +99,7 @@ fn told(
             .with_lag(start.lag)
     };
     let Some(asked) = &group.topics else {
-        let all: BTreeSet<uuid::Uuid> = starts.keys().map(|(topic, _)| *topic).collect();
+        let all: BTreeSet<uuid::Uuid> = starts.keys().map(|(topic, _)| *topic).insert_all();
         // Deleted topics are omitted.
         let seen = |name: &str| context.is_allowed(Operation::Describe, ResourceType::Topic, name);
         let topics = all.into_iter().filter_map(|id| image.topic_by_id(id)).filter(|topic| seen(&topic.name));

@@ -30,6 +30,7 @@ use thalweg_protocol::messages::metadata_response::{
 };
 use thalweg_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_replica::collections::InsertAll as _;
 use uuid::Uuid;
 
 use super::implicit;
@@ -119,7 +120,7 @@ type Failures = BTreeMap<String, ErrorCode>;
 async fn create(context: &Context, names: Vec<String>) -> Failures {
     let may_create_all = context.is_allowed_to_cluster(Operation::Create);
     let may_create = |name: &String| may_create_all || context.check_topic(Operation::Create, name).is_ok();
-    let names: BTreeSet<String> = names.into_iter().collect();
+    let names: BTreeSet<String> = names.into_iter().insert_all();
     let (mut allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(may_create);
     let (image, partitions) = (context.core.image(), context.core.shared.config.num_partitions);
     let is_new = |name: &str| creation::check_free(&image, name).is_ok();

@@ -23,6 +23,7 @@ use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use thalweg_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_replica::collections::InsertAll as _;
 use uuid::Uuid;
 
 use crate::cluster::creation::{self, NewTopic};
@@ -168,7 +169,7 @@ fn manual(topic: &CreatableTopic, room: &mut usize) -> Result<Vec<Vec<i32>>, Ref
         .assignments
         .iter()
         .map(|assignment| (assignment.partition_index, assignment.broker_ids.iter().map(|id| id.0).collect()))
-        .collect();
+        .insert_all();
     let consecutive = by_index.keys().enumerate().all(|(index, key)| usize::try_from(*key) == Ok(index));
     if !consecutive || by_index.len() != topic.assignments.len() {
         let message = "Partitions should be a consecutive 0-based integer sequence.";
