@@ -3,12 +3,14 @@
 //! | module | job |
 //! |---|---|
 //! | [`balance`] | spreads replicas and leaders over the nodes, and places partitions |
-//! | [`leadership`] | announces and transfers the leadership of partitions |
 //! | [`membership`] | forms and joins a cluster, changes its voters, and raises its level |
+//! | [`leadership`] | announces and transfers the leadership of partitions |
 //! | [`controller`] | Raft group 0: commands, images, snapshots, and the recovery of the metadata |
-//! | [`clocks`] | the node's time, and its comparison with the peers' |
-//! | [`question`] | the requests between nodes |
 //! | [`peer`] | lanes to other nodes, and their liveness |
+//! | [`clocks`] | the node's time, and its comparison with the peers' |
+//!
+//! Each module imports only those after it. All share [`LocalNode`], the host's traits, and [`question`], which has the
+//! requests between nodes.
 //!
 //! **Invariant:** the cores are reached only through [`PeerHost`] and [`ClusterHost`], which the server implements.
 

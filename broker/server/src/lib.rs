@@ -12,12 +12,18 @@
 //!
 //! | module | job |
 //! |---|---|
+//! | [`admin`], [`debug`], [`services`], `audit_topic` | users of the cores other than clients |
 //! | [`cores`] | a core's state, and the mesh |
-//! | [`clients`], [`security`], [`quota`] | the state of connections: sessions, logins and pauses |
 //! | [`append`], [`reads`], [`coordination`] | the work on a partition's core |
-//! | [`replicas`], [`cluster`], [`services`] | a core as the host of the lower crates |
-//! | [`metrics`], [`audit`], [`timeline`], `traces`, [`logging`] | receive events |
-//! | [`admin`], [`debug`], [`telemetry`] | the admin listener, debug bundles, and metrics that clients push |
+//! | [`replicas`], [`cluster`] | a core as the host of the lower crates |
+//! | `scrape` | samples the cores for the metrics |
+//!
+//! **Invariant:** the rest knows neither `Core` nor `Shared`.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`clients`], [`security`], [`quota`] | the state of connections: sessions, logins and pauses |
+//! | [`metrics`], [`audit`], [`timeline`], `traces`, [`logging`], [`telemetry`] | receive events |
 //! | [`preflight`], [`drives`], [`probe`] | check the host and the data directories |
 
 // The compiler needs this depth to lay out the nested futures of a core's start.

@@ -1,5 +1,15 @@
 //! Appends on the core that owns the partitions: admission, the appends, and the wait for their acknowledgements. They
 //! serve Produce requests, and the broker's [own] records.
+//!
+//! ```text
+//!  connection's core                         owning core
+//!  frame ─► decode ─► plan ─► (mesh) ─► execute: check the batch and its sequence, assign offsets
+//!                                            ├► propose to the Raft group
+//!                                            └► one WAL write for all proposals
+//!                                       turn, during the write: Raft's bookkeeping, messages to peers
+//!                                       write done ─► persisted ─► committed ─► high watermark
+//!  respond in order ◄── finish ◄─────────────┘
+//! ```
 
 pub(crate) mod own;
 mod timing;

@@ -1,4 +1,16 @@
 //! Reads of records for clients: their sessions, their memory and their waits.
+//!
+//! ```text
+//!  connection's core                                  owning core
+//!  session ─► changed partitions ─► (mesh) ─► look: check the position, leave a watch, predict the read
+//!     ▲          too little: wait                       │
+//!     └───────── list of changes ◄───────────── the watch fires
+//!  reserve memory ─► divide it ───► (mesh) ─► read: the tail, a cached window, or the drive; read ahead
+//!  respond ◄────────────────────────────────────────────┘
+//! ```
+//!
+//! A small read from one core's tails is part of the look. `handlers/fetch/gather.rs` has the steps. Flushed entries
+//! stay in the tail while the read cache has room (ADR 0010).
 
 pub mod closest;
 pub mod memory;
