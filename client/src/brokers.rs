@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::Request;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::{FindCoordinatorRequest, MetadataResponse};
 
 use crate::coordinator::{BACKOFF, Coordinator, Key, is_moving};
@@ -71,14 +72,14 @@ pub trait Brokers {
     /// Every topic, by name.
     async fn topics(&mut self) -> Result<Vec<Topic>> {
         let mut topics: Vec<Topic> = self.metadata(None).await?.topics.iter().map(Topic::from_metadata).collect();
-        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        topics.lean_sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
 
     /// The ids of the brokers that are up, in order.
     async fn running_nodes(&mut self) -> Result<Vec<i32>> {
         let mut nodes: Vec<_> = self.metadata(Some(&[])).await?.brokers.iter().map(|it| it.node_id.0).collect();
-        nodes.sort_unstable();
+        nodes.lean_sort();
         Ok(nodes)
     }
 

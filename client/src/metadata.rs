@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
 use thalweg_protocol::messages::{MetadataRequest, MetadataResponse};
@@ -58,7 +59,7 @@ impl Topic {
                 offline: partition.offline_replicas.iter().map(|node| node.0).collect(),
             })
             .collect();
-        partitions.sort_by_key(|partition| partition.index);
+        partitions.lean_sort_by_key(|partition| partition.index);
         Self {
             name: topic.name.as_ref().map(|name| name.0.to_string()).unwrap_or_default(),
             id: topic.topic_id,
@@ -114,7 +115,7 @@ pub fn address(broker: &MetadataResponseBroker) -> String {
 
 /// The addresses of the brokers that are up, by id.
 pub(crate) fn brokers(response: &MetadataResponse) -> BTreeMap<i32, String> {
-    response.brokers.iter().map(|broker| (broker.node_id.0, address(broker))).collect()
+    response.brokers.iter().map(|broker| (broker.node_id.0, address(broker))).lean_collect()
 }
 
 /// `host:port`, with brackets around an IPv6 address.

@@ -15,6 +15,7 @@ pub mod fetch_view;
 pub mod frame;
 pub mod header;
 pub mod java_text;
+pub mod lean;
 pub mod link;
 mod newer;
 pub mod records;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{Bounds, Cut, CutStep, CutTopic, Survey};
 
 use crate::cluster::{Cluster, Error, Result};
@@ -128,7 +129,7 @@ struct Findings {
 
 impl Findings {
     fn of(survey: &Survey) -> Self {
-        let led = survey.led.iter().map(|(group, term, bounds)| ((*group, *term), *bounds)).collect();
+        let led = survey.led.iter().map(|(group, term, bounds)| ((*group, *term), *bounds)).lean_collect();
         Self { terms: Terms::of(&survey.terms), led }
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use thalweg_protocol::Request;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::MetadataResponse;
 use tokio::time::timeout;
 
@@ -128,7 +129,7 @@ impl Cluster {
                 peers.push(Peer { node: Some(*node), address: address.clone() });
             }
         }
-        peers.sort_by_key(|peer| Some(&peer.address) == failed.as_ref());
+        peers.lean_sort_by_key(|peer| Some(&peer.address) == failed.as_ref());
         let mut last = Error::NoBootstrap;
         for peer in peers {
             match self.connect(&peer).await {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
 use thalweg_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
@@ -92,11 +93,12 @@ impl Membership {
         let assignor = joined.protocol_name.as_deref().and_then(Assignor::from_name);
         let assignor = assignor.ok_or_else(|| Error::decode(JoinGroupRequest::KEY, "the assignor is unknown"))?;
         let mut members: Vec<_> = joined.members.iter().collect();
-        members.sort_by_key(|member| member.group_instance_id.as_ref().unwrap_or(&member.member_id).as_str());
+        members.lean_sort_by_key(|member| member.group_instance_id.as_ref().unwrap_or(&member.member_id).as_str());
         // A member with a damaged subscription gets no partitions.
         let subscriptions: Vec<_> =
             members.iter().map(|member| embedded::decode_subscription(&member.metadata).unwrap_or_default()).collect();
-        let topics: BTreeSet<&String> = subscriptions.iter().flat_map(|subscription| &subscription.topics).collect();
+        let topics: BTreeSet<&String> =
+            subscriptions.iter().flat_map(|subscription| &subscription.topics).lean_collect();
         let counts = self.partition_counts(topics.into_iter())?;
         let assigned = assignor.assign(&subscriptions, &counts);
         self.assigned_from = Some((counts, Instant::now()));
@@ -126,6 +128,6 @@ impl Membership {
         let topics = self.cluster.metadata(Some(&names))?.topics.into_iter();
         Ok(topics
             .filter_map(|topic| Some((topic.name?.to_string(), i32::try_from(topic.partitions.len()).ok()?)))
-            .collect())
+            .lean_collect())
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use thalweg_protocol::java_text;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::Login;
 
 use super::kerberos::Kerberos;
@@ -37,14 +38,14 @@ impl Properties {
             hint: None,
         })?;
         let values = properties.into_iter().map(|property| (property.key, property.value.trim().to_owned()));
-        Ok(Self { origin, values: values.collect(), ..Self::default() })
+        Ok(Self { origin, values: values.lean_collect(), ..Self::default() })
     }
 
     /// The TLS and SASL properties with their files, for a client on another host.
     pub fn export(&self) -> Result<Login> {
         let is_wanted = |key: &str| ["security.", "ssl.", "sasl."].iter().any(|it| key.starts_with(it));
         let all = self.values.iter().chain(&self.overrides).filter(|(key, _)| is_wanted(key));
-        let values: BTreeMap<_, _> = all.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let values: BTreeMap<_, _> = all.map(|(key, value)| (key.clone(), value.clone())).lean_collect();
         let mut files = BTreeMap::new();
         for key in values.keys().filter(|key| key.ends_with("location")) {
             files.extend(self.contents(&[key])?.map(|(_, bytes)| (key.clone(), bytes)));

@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_protocol::lean::LeanCollect as _;
+
 use super::broker::Config;
 use super::layers::{BrokerLayers, Overrides};
 use super::relations::has_twice;
@@ -267,7 +269,7 @@ fn not_a_list(op: AlterOp, name: &str, of: Of) -> String {
 
 /// Rejects duplicate keys and null values.
 pub(super) fn check_form(alterations: &[Alteration]) -> Result<(), AlterError> {
-    let names: BTreeSet<&str> = alterations.iter().map(|alteration| alteration.name.as_str()).collect();
+    let names: BTreeSet<&str> = alterations.iter().map(|alteration| alteration.name.as_str()).lean_collect();
     if names.len() != alterations.len() {
         return Err(AlterError::request("Error due to duplicate config keys"));
     }
@@ -382,7 +384,7 @@ fn check_broker_value(name: &str, text: &str) -> Result<(), AlterError> {
 pub(super) fn difference(before: &Overrides, after: Overrides, lookup: Lookup) -> Change {
     let unset = before.keys().filter(|name| !after.contains_key(*name)).cloned().collect();
     let set: BTreeMap<String, String> =
-        after.into_iter().filter(|(name, value)| before.get(name) != Some(value)).collect();
+        after.into_iter().filter(|(name, value)| before.get(name) != Some(value)).lean_collect();
     let without_effect = |name: &String| match lookup(name)?.usage {
         Use::NoEffect(reason) => Some((name.clone(), reason)),
         Use::Used | Use::Refused(_) => None,

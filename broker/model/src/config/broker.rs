@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use thalweg_host::Backend;
 use thalweg_protocol::NodeId;
+use thalweg_protocol::lean::LeanCollect as _;
 
 use super::TopicConfig;
 use super::audit::AuditSettings;
@@ -255,7 +256,7 @@ impl Config {
             ("compression.type", "producer".to_owned()),
             ("segment.bytes", self.offsets_topic_segment_bytes.to_string()),
         ];
-        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).lean_collect()
     }
 
     /// The directory of a core's write-ahead log. Cores are assigned to data directories round-robin.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use thalweg_host::Backend;
 use thalweg_protocol::NodeId;
+use thalweg_protocol::lean::LeanCollect as _;
 
 use super::audit::AuditSettings;
 use super::balance::BalanceSettings;
@@ -172,7 +173,7 @@ impl Config {
             let value = if super::is_sensitive(name) { self.secret_keys.reveal(text)? } else { text.into() };
             Some((name.clone(), value.into_owned()))
         };
-        Arc::new(settings.iter().filter_map(reveal).collect())
+        Arc::new(settings.iter().filter_map(reveal).lean_collect())
     }
 }
 
@@ -241,7 +242,7 @@ impl Reader<'_> {
         let excluded = self.principals("thalweg.audit.exclude.principals")?;
         Ok(AuditSettings {
             categories: self.list("thalweg.audit.categories")?,
-            exclude_principals: excluded.iter().map(Principal::to_string).collect(),
+            exclude_principals: excluded.iter().map(Principal::to_string).lean_collect(),
             exclude_topics: self.list("thalweg.audit.exclude.topics")?,
             file_enable: self.boolean("thalweg.audit.file.enable")?,
             file_dir: self.optional_file("thalweg.audit.file.dir")?,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_protocol::lean::LeanSort as _;
+
 use super::broker::Config;
 use super::layers::{BrokerLayers, Overrides, Source};
 use super::schema::{ConfigKey, UpdateMode, ValueKind};
@@ -194,6 +196,6 @@ pub(super) fn canonical(key: &ConfigKey, text: &str) -> String {
 }
 
 pub(super) fn sorted(mut entries: Vec<Described>) -> Vec<Described> {
-    entries.sort_by(|a, b| a.name.cmp(&b.name));
+    entries.lean_sort_by(|a, b| a.name.cmp(&b.name));
     entries
 }

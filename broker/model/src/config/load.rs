@@ -10,6 +10,8 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
+
 pub use self::ignored::{Ignored, ignored_dynamic};
 use self::properties::Origin;
 pub use self::shell_syntax::ShellSyntax;
@@ -139,12 +141,12 @@ impl Config {
         let config = build(&settings, machine)?;
 
         let mut ignored = ignored::find(&settings, &config);
-        ignored.sort_by_key(|setting| order(&Some(setting.warning.origin.clone())));
+        ignored.lean_sort_by_key(|setting| order(&Some(setting.warning.origin.clone())));
         for Ignored { warning, .. } in &ignored {
             warnings.retain(|general| general.key != warning.key || general.origin != warning.origin);
             warnings.push(warning.clone());
         }
-        warnings.sort_by_key(|warning| order(&Some(warning.origin.clone())));
+        warnings.lean_sort_by_key(|warning| order(&Some(warning.origin.clone())));
         Ok(Loaded { config, warnings, ignored })
     }
 }
@@ -159,7 +161,7 @@ fn order(origin: &Option<Origin>) -> usize {
 }
 
 fn in_order(mut mistakes: Vec<Mistake>) -> Vec<Mistake> {
-    mistakes.sort_by_key(|mistake| order(&mistake.origin));
+    mistakes.lean_sort_by_key(|mistake| order(&mistake.origin));
     mistakes
 }
 
@@ -279,7 +281,7 @@ fn build(settings: &BTreeMap<String, Setting>, machine: Machine) -> Result<Confi
         Some(rest) => (format!("listener.name.{}", rest.to_ascii_lowercase()), setting),
         None => (setting.key.clone(), setting),
     });
-    let fixed: Overrides = known.map(|(key, setting)| (key, setting.value.trim().to_owned())).collect();
+    let fixed: Overrides = known.map(|(key, setting)| (key, setting.value.trim().to_owned())).lean_collect();
     let layers = BrokerLayers { fixed: Arc::new(fixed), ..BrokerLayers::default() };
     let mistake = |name: &str, message: String| {
         ConfigError::Invalid(vec![match settings.get(name) {

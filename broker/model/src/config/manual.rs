@@ -1,5 +1,7 @@
 //! Generates the man page of `thalwegd` from the tables.
 
+use thalweg_protocol::lean::LeanSort as _;
+
 use super::reference::{default, sentence};
 use super::tables::{Area, BROKER_AREAS, GROUP_AREAS, TOPIC_AREAS};
 
@@ -32,7 +34,7 @@ pub fn page(usage: &str) -> String {
 
 fn area(area: &Area) -> String {
     let mut keys: Vec<_> = area.keys.iter().filter(|key| !key.internal).collect();
-    keys.sort_by_key(|key| key.name);
+    keys.lean_sort_by_key(|key| key.name);
     let entries = keys.iter().map(|key| {
         let values = Some(key.check.describe()).filter(|values| !values.is_empty());
         let values = values.map(|values| format!(" Values: {values}.")).unwrap_or_default();

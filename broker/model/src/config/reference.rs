@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use thalweg_protocol::lean::LeanSort as _;
+
 use super::schema::{ConfigKey, DefaultValue, Use};
 use super::tables::{self, Area, BROKER_AREAS, GROUP_AREAS, TOPIC_AREAS};
 
@@ -66,7 +68,7 @@ fn write_area(page: &mut String, area: &Area, place: impl Fn(&ConfigKey) -> Stri
     if keys.is_empty() {
         return;
     }
-    keys.sort_by_key(|key| key.name);
+    keys.lean_sort_by_key(|key| key.name);
     let of_broker = BROKER_AREAS.iter().any(|known| known.title == area.title);
     let column = if of_broker { "update" } else { "default from" };
     push(page, format_args!("\n### {}\n\n", area.title));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::NodeState;
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use uuid::Uuid;
 
@@ -49,7 +50,7 @@ impl ClusterImage {
                 self.change_broker(node_id, |broker| broker.absent_after = broker.absent_after.or(Some(last)))
             }
             Command::LoseCores { node_id, directory_id, cores, lost, migrated } => {
-                let migrated: BTreeMap<u64, usize> = migrated.into_iter().collect();
+                let migrated: BTreeMap<u64, usize> = migrated.into_iter().lean_collect();
                 self.lose_cores(node_id, directory_id, |group| {
                     lost.contains(migrated.get(&group.0).unwrap_or(&((group.0 % cores.max(1) as u64) as usize)))
                 })
@@ -280,13 +281,13 @@ impl ClusterImage {
     fn place_all(&mut self, topic: &Arc<str>, first: usize, assignments: Vec<Vec<i32>>) -> Vec<PartitionInfo> {
         let mut assignments: Vec<_> = assignments.into_iter().enumerate().collect();
         if self.level >= ClusterLevel::SNAPSHOTS {
-            assignments.sort_by_key(|(_, replicas)| replicas.first().copied());
+            assignments.lean_sort_by_key(|(_, replicas)| replicas.first().copied());
         }
         let index = |place| PartitionIndex(i32::try_from(first + place).unwrap_or(i32::MAX));
         let placed =
             assignments.into_iter().map(|(place, replicas)| (place, self.place(topic, index(place), replicas)));
         let mut placed: Vec<_> = placed.collect();
-        placed.sort_by_key(|(place, _)| *place);
+        placed.lean_sort_by_key(|(place, _)| *place);
         placed.into_iter().map(|(_, partition)| partition).collect()
     }
 
@@ -338,7 +339,7 @@ impl ClusterImage {
             return Err(Rejection::UnknownBroker(*unknown));
         }
         let (version, pins) = (self.version, ends_recovery && self.level >= ClusterLevel::INCARNATIONS);
-        let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).collect();
+        let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).lean_collect();
         self.change_partition(id, partition, |info| {
             if ends_recovery {
                 info.kept_of.clear();

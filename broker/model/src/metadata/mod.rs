@@ -31,6 +31,7 @@ pub use records::ImageRecord;
 pub use remote::{Origin, RemoteCommand, RemoteImage};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 use thalweg_protocol::admin::NodeState;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use uuid::Uuid;
@@ -157,7 +158,7 @@ impl ClusterImage {
             _ => None,
         });
         let founders = assignments.flatten().flatten().filter(|_| self.level >= ClusterLevel::INCARNATIONS);
-        let down: BTreeSet<i32> = founders.copied().filter(|node| !is_up(NodeId(*node))).collect();
+        let down: BTreeSet<i32> = founders.copied().filter(|node| !is_up(NodeId(*node))).lean_collect();
         down.into_iter().map(|node_id| Command::MarkAbsent { node_id }).collect()
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use thalweg_protocol::lean::LeanCollect as _;
 
 use super::Kind;
 
@@ -74,7 +75,7 @@ fn entity(user: &Name, client_id: &Name) -> QuotaEntity {
         Name::Default => Some((kind.to_owned(), None)),
         Name::Is(name) => Some((kind.to_owned(), Some(name.clone()))),
     });
-    parts.collect()
+    parts.lean_collect()
 }
 
 #[cfg(test)]

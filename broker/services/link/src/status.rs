@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use thalweg_model::metadata::Link;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{LinkStatus, MirrorStatus, PartitionStatus, Progress, Stage};
 use thalweg_service::cut::NODE_ANSWER_TIME_MAX;
 use thalweg_service::tasks::unless;
@@ -43,7 +44,7 @@ pub async fn status(site: &impl Site, link: &Link) -> LinkStatus {
     });
     let age = |at_ms: i64| now_ms.saturating_sub(at_ms).max(0).unsigned_abs();
     let cut_ms = reports.iter().filter_map(|report| report.cut_ms).max();
-    let problems: BTreeSet<&String> = reports.iter().flat_map(|report| &report.problems).collect();
+    let problems: BTreeSet<&String> = reports.iter().flat_map(|report| &report.problems).lean_collect();
     LinkStatus {
         spec: link.spec.clone(),
         state: image.links.get(name).map_or(link.state, |link| link.state),

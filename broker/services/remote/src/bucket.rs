@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
 use thalweg_service::cluster::Cluster as _;
@@ -195,7 +196,7 @@ impl<S: Site> Bucket<S> {
     pub(crate) async fn owners(&self) -> Result<Vec<u64>> {
         let names = self.list("").await?.folders.into_iter().filter(|name| name.len() == 16);
         let mut owners: Vec<_> = names.filter_map(|name| u64::from_str_radix(&name, 16).ok()).collect();
-        owners.sort_unstable();
+        owners.lean_sort();
         Ok(owners)
     }
 
@@ -207,7 +208,7 @@ impl<S: Site> Bucket<S> {
             file.to_string().ends_with(&format!("/{name}")).then_some(file)
         };
         let mut files: Vec<_> = self.list(&folder(owner, kind)).await?.objects.into_iter().filter_map(parse).collect();
-        files.sort();
+        files.lean_sort();
         Ok(files)
     }
 

@@ -6,6 +6,7 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thalweg_model::metadata::ImageRecord;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::GroupOffsets;
 use thalweg_protocol::remote::{CutSummary, TopicSummary};
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
@@ -147,7 +148,7 @@ impl Point {
             size_bytes: topic.partitions.iter().flat_map(|it| &it.segments).map(|it| u64::from(it.size_bytes)).sum(),
             partitions: topic.partitions.iter().map(|partition| (partition.start, partition.end)).collect(),
         };
-        let keys: BTreeSet<_> = self.segments().map(|segment| segment.key).filter(|key| *key != 0).collect();
+        let keys: BTreeSet<_> = self.segments().map(|segment| segment.key).filter(|key| *key != 0).lean_collect();
         CutSummary {
             cluster: self.cluster.clone(),
             backup,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::{Brokers, To, check_with_message, text};
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -48,7 +49,7 @@ pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Users> {
             MECHANISMS.iter().filter(|(_, number)| user.credential_infos.iter().any(|it| it.mechanism == *number));
         (user.user.to_string(), has.map(|(mechanism, _)| *mechanism).collect())
     });
-    Ok(users.collect())
+    Ok(users.lean_collect())
 }
 
 /// `has` are the user's mechanisms so far. Returns when all running nodes know the user.

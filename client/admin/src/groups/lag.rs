@@ -7,6 +7,7 @@ use serde::Serialize;
 use thalweg_client::Brokers;
 use thalweg_client::offsets::{Moment, TopicOffsets};
 use thalweg_protocol::ErrorCode;
+use thalweg_protocol::lean::LeanCollect as _;
 
 use super::committed::{self, Offsets};
 use super::members::{self, Described};
@@ -100,7 +101,7 @@ impl Meter {
 fn shown(described: &Described, committed: &Offsets) -> BTreeSet<(String, i32)> {
     let assigned = described.members.iter().flat_map(|member| &member.assigned);
     let assigned = assigned.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.clone(), *index)));
-    committed.keys().cloned().chain(assigned).collect()
+    committed.keys().cloned().chain(assigned).lean_collect()
 }
 
 fn row(

@@ -11,6 +11,7 @@ mod target;
 use thalweg_client::coordinator::Key;
 use thalweg_client::{Brokers, check, text};
 use thalweg_protocol::ErrorCode;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId, ListGroupsRequest};
 
 use crate::Result;
@@ -45,7 +46,7 @@ pub async fn all(brokers: &mut impl Brokers) -> Result<Vec<Listed>> {
     for node in brokers.running_nodes().await? {
         groups.extend(of_node(brokers, node).await?);
     }
-    groups.sort_by(|a, b| a.group.cmp(&b.group));
+    groups.lean_sort_by(|a, b| a.group.cmp(&b.group));
     Ok(groups)
 }
 

@@ -3,6 +3,7 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_protocol::diagnostics::{ClientConnection, DiagnosticsReply, DiagnosticsRequest};
+use thalweg_protocol::lean::LeanSort as _;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -51,7 +52,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         listed.retain(|it| {
             it.principal.iter().chain(&it.client_id).chain([&it.address]).any(|text| text.contains(wanted))
         });
-        listed.sort_by_key(|connection| std::cmp::Reverse(connection.age_ms));
+        listed.lean_sort_by_key(|connection| std::cmp::Reverse(connection.age_ms));
         connections.extend(listed.into_iter().map(|connection| Row { node, connection }));
     }
     global.output().emit(&List { connections }, text_of)

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::Serialize;
 use thalweg_client::offsets::Moment;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{LinkReply, LinkRequest, LinkStatus, SET_ASIDE_SUFFIX, Stage};
 use thalweg_text::time::duration_of;
 
@@ -129,7 +130,7 @@ fn switch(cluster: &mut Cluster, name: &str, request: LinkRequest, patience: &Pa
         thread::sleep(LOOK_INTERVAL);
     };
     let known: BTreeMap<_, _> =
-        before.partitions().map(|(mirror, it)| ((&mirror.name, it.partition), it.source_end)).collect();
+        before.partitions().map(|(mirror, it)| ((&mirror.name, it.partition), it.source_end)).lean_collect();
     let partitions = after.partitions().map(|(mirror, it)| {
         let (end, known) =
             (it.end.unwrap_or_default().offset, known.get(&(&mirror.name, it.partition)).copied().flatten());

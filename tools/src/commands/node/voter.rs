@@ -3,6 +3,7 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::voters::{add, quorum, remove, voter};
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState};
 
 use super::Switch;
@@ -43,7 +44,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 
 fn voters(quorum: &PartitionData) -> Vec<i32> {
     let mut voters: Vec<i32> = quorum.current_voters.iter().map(|voter| voter.replica_id.0).collect();
-    voters.sort_unstable();
+    voters.lean_sort();
     voters
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::cli::Global;
 use crate::failure::Failure;
@@ -36,13 +37,13 @@ struct Row {
 
 pub(super) fn run(global: &Global, registry: &Registry, arguments: &Arguments) -> Result<(), Failure> {
     let prefix = arguments.prefix.as_deref().unwrap_or(EVERYTHING);
-    let live: BTreeSet<_> = registry.subjects(prefix, Among::Live)?.into_iter().collect();
+    let live: BTreeSet<_> = registry.subjects(prefix, Among::Live)?.into_iter().lean_collect();
     let mut names = live.clone();
     if arguments.deleted {
         names.extend(registry.subjects(prefix, Among::All)?);
     }
     let latest = registry.schemas(prefix, "latestOnly=true")?;
-    let latest: BTreeMap<_, _> = latest.iter().map(|version| (&version.subject, version)).collect();
+    let latest: BTreeMap<_, _> = latest.iter().map(|version| (&version.subject, version)).lean_collect();
     let row = |subject: String| {
         let found = latest.get(&subject);
         Row {

@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use thalweg_protocol::lean::LeanSort as _;
 
 use super::Arguments;
 use super::column::{self, Column};
@@ -51,7 +52,7 @@ pub(super) fn largest<T>(items: impl IntoIterator<Item = T>, figure: impl Fn(&T)
 
 /// A stable sort, with unknown figures last.
 pub(super) fn sort_descending<T>(rows: &mut [T], figure: impl Fn(&T) -> Option<f64>) {
-    rows.sort_by(|a, b| figure(b).unwrap_or(f64::MIN).total_cmp(&figure(a).unwrap_or(f64::MIN)));
+    rows.lean_sort_by(|a, b| figure(b).unwrap_or(f64::MIN).total_cmp(&figure(a).unwrap_or(f64::MIN)));
 }
 
 #[derive(Debug, Serialize)]

@@ -3,6 +3,7 @@
 use thalweg_admin::transactions;
 use thalweg_client::Brokers as _;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_protocol::messages::describe_transactions_response::TransactionState;
 
@@ -34,7 +35,7 @@ pub(crate) fn all(cluster: &mut Cluster, request: &ListTransactionsRequest) -> R
             coordinator: broker,
         }));
     }
-    listed.sort_by(|a, b| a.id.cmp(&b.id));
+    listed.lean_sort_by(|a, b| a.id.cmp(&b.id));
     Ok(listed)
 }
 

@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use thalweg_protocol::lean::LeanSort as _;
 
 use super::http::Http;
 use crate::compare::meter::rss_mib;
@@ -148,7 +149,7 @@ fn pages(session: &mut Session<'_>, address: &str) -> Result<()> {
             times_ms.push(began.elapsed().as_secs_f64() * 1e3);
             session.bench.interrupt.sleep(LOAD_INTERVAL)?;
         }
-        times_ms.sort_by(f64::total_cmp);
+        times_ms.lean_sort_by(f64::total_cmp);
         let [median, slowest] =
             [times_ms.get(times_ms.len() / 2), times_ms.last()].map(|it| it.copied().unwrap_or(0.0));
         let figures = metrics(&[("median_ms", median), ("slowest_ms", slowest), ("kb", bytes as f64 / 1e3)]);

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use thalweg_protocol::lean::LeanSort as _;
 
 use self::minio::Minio;
 use super::first_read;
@@ -80,7 +81,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
+    values.lean_sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use thalweg_protocol::StrBytes;
+use thalweg_protocol::lean::LeanCollect as _;
 
 use super::join::Joining;
 use super::member::{Member, Protocol};
@@ -58,7 +59,7 @@ impl Group {
         };
         let topics = |protocols: &[Protocol]| -> Option<BTreeSet<String>> {
             let offered = protocols.iter().find(|offered| &*offered.name == protocol)?;
-            Some(subscription::topics(&offered.metadata)?.into_iter().collect())
+            Some(subscription::topics(&offered.metadata)?.into_iter().lean_collect())
         };
         topics(&old.protocols) == topics(&joining.protocols)
     }

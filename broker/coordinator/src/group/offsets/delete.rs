@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use thalweg_model::limits::Limit;
 use thalweg_protocol::StrBytes;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
@@ -112,7 +113,7 @@ impl Group {
         let pending = self.pending.keys().map(|(topic, index)| (topic, *index));
         let mut known: Vec<(StrBytes, i32)> =
             durable.chain(in_flight).chain(pending).map(|(topic, index)| (topic.clone(), index)).collect();
-        known.sort_unstable();
+        known.lean_sort();
         known.dedup();
         known
     }

@@ -2,6 +2,7 @@
 
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::StrBytes;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::StreamsGroupHeartbeatResponse;
 use thalweg_protocol::messages::streams_group_heartbeat_request::{StreamsGroupHeartbeatRequest, TaskIds};
 
@@ -161,7 +162,7 @@ pub(crate) fn check_epoch(member: &Member, received: i32, owned: Option<&TaskSet
 fn updated(before: &MemberMetadata, request: &StreamsGroupHeartbeatRequest, caller: &Caller) -> MemberMetadata {
     let tags = request.client_tags.as_ref().map(|tags| {
         let mut tags: Vec<(StrBytes, StrBytes)> = tags.iter().map(|tag| (own(&tag.key), own(&tag.value))).collect();
-        tags.sort();
+        tags.lean_sort();
         tags
     });
     let endpoint = request.user_endpoint.as_ref().map(|endpoint| (own(&endpoint.host), endpoint.port));

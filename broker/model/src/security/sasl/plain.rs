@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use subtle::ConstantTimeEq as _;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::scram;
 
 use super::{LoginModule, Refusal};
@@ -32,7 +33,7 @@ impl Users {
             let name = option.strip_prefix("user_")?;
             Some((name.to_owned(), digest(password.reveal())))
         });
-        Self(users.collect())
+        Self(users.lean_collect())
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {

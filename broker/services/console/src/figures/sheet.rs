@@ -10,6 +10,7 @@ use thalweg_admin::metrics::{self, PREFIX};
 use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To};
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::problem::Result;
 use crate::ui::{Notice, Tone, format};
@@ -86,7 +87,7 @@ impl Survey {
         let scrapes = answers
             .into_iter()
             .filter_map(|(node, answer)| answer.map(|(text, at)| (node, self.read(node, &text, at))));
-        let (scrapes, mut rows): (BTreeMap<_, _>, _) = (scrapes.collect(), Rows::new());
+        let (scrapes, mut rows): (BTreeMap<_, _>, _) = (scrapes.lean_collect(), Rows::new());
         for (node, scrape) in &scrapes {
             for (key, values) in &scrape.rows {
                 let before =

@@ -3,6 +3,7 @@
 use thalweg_admin::nodes::call_admin;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::remote::{PartitionStatus, StoreReply, StoreRequest, StoreStatus};
 
 use crate::http::Reply;
@@ -52,7 +53,7 @@ async fn backups(visit: &Visit) -> Result<Html> {
     let StoreReply::Backups(mut all) = ask(visit, StoreRequest::Backups { cluster: None }).await? else {
         return Err(unexpected());
     };
-    all.sort_by_key(|it| std::cmp::Reverse(it.taken_ms));
+    all.lean_sort_by_key(|it| std::cmp::Reverse(it.taken_ms));
     let table = Table::new("Backups", &all).text("Backup", |it| Cell::text(&it.name));
     let table = table.text("Taken", |it| Cell::time(it.taken_ms)).section();
     Ok(table.empty("No backups yet", "`thalweg backup create` keeps the cluster as it is now.").html(visit))

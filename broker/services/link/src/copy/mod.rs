@@ -16,6 +16,7 @@ use std::time::Instant;
 use futures::future::join;
 use thalweg_client::metadata;
 use thalweg_model::metadata::{ClusterImage, Command, LinkChange, Mirror, MirrorPartition};
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{End, PartitionStatus, Stage, Stop};
 use thalweg_protocol::{LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
@@ -246,9 +247,10 @@ impl<S: Site> Copier<S> {
             let names: Vec<&str> = mirrors.iter().map(|name| link.source_name(name)).collect();
             let found = if names.is_empty() { Ok(Vec::new()) } else { source.topics(Some(&names)).await };
             if let Some(found) = self.run.note("the source", found) {
-                let mut found: BTreeMap<_, _> = found.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
+                let mut found: BTreeMap<_, _> =
+                    found.into_iter().map(|topic| (topic.name.clone(), topic)).lean_collect();
                 let sighted = mirrors.iter().map(|name| (Arc::clone(name), found.remove(link.source_name(name))));
-                self.sighted.replace(sighted.collect());
+                self.sighted.replace(sighted.lean_collect());
             }
             site.sleep(2 * SUPERVISION_INTERVAL).await;
             unless(site.sleep(SOURCE_LEADERS_INTERVAL), self.outdated.notified()).await;

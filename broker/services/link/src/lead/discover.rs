@@ -7,6 +7,7 @@ use thalweg_client::offsets::Moment;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{Command, Link, LinkChange, MirrorPartition, NewMirror, Topic};
 use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{LinkState, Plan, PlannedTopic};
 use thalweg_service::cluster::Placing;
 use uuid::Uuid;
@@ -180,7 +181,7 @@ impl Missing {
         Plan {
             source_cluster: link.source_cluster.clone(),
             topics: self.mirrors.iter().map(|(_, planned)| planned.clone()).collect(),
-            skipped: skipped.collect(),
+            skipped: skipped.lean_collect(),
             notes: Vec::new(),
         }
     }

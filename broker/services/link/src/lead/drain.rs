@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use thalweg_client::offsets::Moment;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{MirrorStatus, Stage};
 
 use super::discover::LATEST;
@@ -36,7 +37,7 @@ impl Drain {
         }
         let (topics, asked_at) = (source.topics(Some(&names)).await?, site.now());
         let by_mirror =
-            |all: Vec<Vec<Option<i64>>>| topics.iter().map(|it| link.mirror_name(&it.name)).zip(all).collect();
+            |all: Vec<Vec<Option<i64>>>| topics.iter().map(|it| link.mirror_name(&it.name)).zip(all).lean_collect();
         let ends: Ends = by_mirror(source.bounds(&topics, LATEST).await?);
         let before = self.seen.take().filter(|(before, _)| *before == ends).map(|(_, since)| since);
         let is_quiet = before.is_some_and(|since| asked_at >= since + quiet);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::metadata;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{LinkState, Stage};
 use thalweg_protocol::records::{Marker, batches};
 
@@ -35,7 +36,7 @@ async fn find<S: Site>(run: &Running<S>) -> Result<BTreeMap<String, i64>> {
     let is_turned = image.links.get(run.name()).is_none_or(|link| link.state == LinkState::Turned);
     let promoted = image.mirrors(run.name()).filter(|(_, mirror)| mirror.stage == Stage::Promoted && !is_turned);
     let promoted: BTreeMap<_, _> =
-        promoted.map(|(topic, mirror)| (run.link.source_name(&topic.name), mirror)).collect();
+        promoted.map(|(topic, mirror)| (run.link.source_name(&topic.name), mirror)).lean_collect();
     if promoted.is_empty() {
         return Ok(stranded);
     }

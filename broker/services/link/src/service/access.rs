@@ -8,6 +8,7 @@ use thalweg_admin::access::rules::{self, Change, Rule};
 use thalweg_client::To;
 use thalweg_client::driver::Client;
 use thalweg_model::metadata::Link;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::LinkState;
 use thalweg_service::cluster::Cluster as _;
 
@@ -44,7 +45,9 @@ pub(super) async fn run(site: &Local, node: &Node<Local>) {
 
 async fn limits(client: &mut Client) -> Result<Limits> {
     let all = quotas::list(client, To::Any).await?.into_iter();
-    Ok(all.flat_map(|quota| quota.limits.into_iter().map(move |(key, it)| ((quota.entity.clone(), key), it))).collect())
+    Ok(all
+        .flat_map(|quota| quota.limits.into_iter().map(move |(key, it)| ((quota.entity.clone(), key), it)))
+        .lean_collect())
 }
 
 async fn follow(site: &Local, link: &Link, source: &Kafka, known: &mut Option<Added>) -> Result<()> {

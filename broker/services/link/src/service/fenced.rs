@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use thalweg_admin::transactions;
 use thalweg_client::{Brokers as _, To, text};
 use thalweg_model::metadata::ClusterImage;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_service::cluster::Cluster as _;
 
@@ -29,7 +30,7 @@ pub(super) async fn run(site: &Local) {
         let image = site.image();
         let fences = image.topics.values().filter_map(|topic| topic.fence.as_ref());
         let first_seen = |at_ms| sightings.get(&at_ms).copied().unwrap_or_else(|| site.now());
-        sightings = fences.map(|fence| (fence.at_ms, first_seen(fence.at_ms))).collect();
+        sightings = fences.map(|fence| (fence.at_ms, first_seen(fence.at_ms))).lean_collect();
 
         if sightings.values().all(|seen| site.now() >= *seen + WATCH) {
             site.pause(60 * INTERVAL).await;

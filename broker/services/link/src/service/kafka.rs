@@ -15,6 +15,7 @@ use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Brokers as _, Connector, To, check_with_message, error_name, text, topic_name};
 use thalweg_model::metadata::Link;
 use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{Cut, GroupOffset, GroupOffsets, LinkReply, LinkRequest, Login, RemoteRequest};
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -148,7 +149,7 @@ impl Source for Kafka {
                         Setting { value: it.value.as_ref()?.to_string(), is_own: it.config_source == TOPIC_SOURCE };
                     Some((it.name.to_string(), setting))
                 });
-                let settings = error_name(result.error_code).map_or_else(|| Ok(settings.collect()), Err);
+                let settings = error_name(result.error_code).map_or_else(|| Ok(settings.lean_collect()), Err);
                 all.insert(result.resource_name.to_string(), settings);
             }
         }

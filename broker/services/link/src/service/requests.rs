@@ -6,6 +6,7 @@ use futures::future::join_all;
 use thalweg_client::{Brokers as _, To};
 use thalweg_model::metadata::{Link, LinkChange};
 use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::link::{
     Alteration, LinkReply, LinkRequest, LinkSpec, LinkState, Login, Plan, RemoteRequest, SharedTopic,
 };
@@ -58,7 +59,7 @@ pub(super) async fn answer(site: &Local, request: LinkRequest) -> Result<LinkRep
             LinkReply::Cut(cut::take(site, &topics, groups.as_deref()).await?)
         }
         LinkRequest::Remote(RemoteRequest::Fence { link, mut topics, is_on }) => {
-            topics.sort();
+            topics.lean_sort();
             let is_named = |name: &str| topics.binary_search_by(|it| it.as_str().cmp(name)).is_ok();
             LinkReply::Topics(operate::fence(site, is_on.then_some(&link), is_named).await?)
         }

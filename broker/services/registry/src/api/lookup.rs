@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_schema::{Format, Rigor, Schema};
 
 use super::{Call, Response};
@@ -68,7 +69,7 @@ impl Call<'_> {
         let mut schema = source.parse(&self.state, rigor)?;
         if normalize {
             schema = Source { text: &schema.normalized()?, ..source }.parse(&self.state, Rigor::Stored)?;
-            references.sort();
+            references.lean_sort();
             references.dedup();
         }
         Ok(Candidate { schema, references })

@@ -7,6 +7,7 @@ use thalweg_model::config::alter::{self, BrokerTarget};
 use thalweg_model::config::{Config, Overrides};
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange};
 use thalweg_model::security::secrets::{SecretKeys, key_of};
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::records::{BatchHeader, Marker, control, stamp};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_storage::log::AbortedTransaction;
@@ -46,7 +47,7 @@ pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config) ->
         }
     }
     // A group may have committed an offset while the cut was taken.
-    let ends: BTreeMap<_, _> = point.topics.iter().map(|topic| (&topic.name, &topic.partitions)).collect();
+    let ends: BTreeMap<_, _> = point.topics.iter().map(|topic| (&topic.name, &topic.partitions)).lean_collect();
     for topics in point.groups.values_mut() {
         topics.retain(|name, _| ends.contains_key(name));
         for (name, offsets) in topics {
@@ -110,7 +111,7 @@ fn keep_valid(
 /// Appends an abort marker for each open transaction, as a part of `writer`'s object.
 pub(super) fn abort_open(saved: &mut SavedPartition, index: usize, writer: &mut ObjectWriter, now: TimestampMs) {
     let mut open = std::mem::take(&mut saved.open);
-    open.sort_by_key(|(_, first)| *first);
+    open.lean_sort_by_key(|(_, first)| *first);
     let (base, epoch) = (KafkaOffset(saved.end), LeaderEpoch(saved.epochs.last().map_or(0, |(epoch, _)| *epoch)));
     let (end, mut aborted) = (base.plus(open.len() as i64), Vec::new());
     for (at, (producer, first)) in open.iter().enumerate() {

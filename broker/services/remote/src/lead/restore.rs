@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_model::metadata::{ClusterImage, Command, ImageRecord, OWN_PRODUCER_IDS, Origin, RemoteCommand};
 use thalweg_protocol::TimestampMs;
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::remote::{Report, Source};
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_service::cluster::{Cluster as _, Placing};
@@ -44,7 +45,7 @@ impl<S: Site> Lead<S> {
             let Some(saved) = point.topics.first_mut() else { continue };
             saved.name = name.to_owned();
             for topics in point.groups.values_mut() {
-                *topics = topics.remove(topic).map(|offsets| (name.to_owned(), offsets)).into_iter().collect();
+                *topics = topics.remove(topic).map(|offsets| (name.to_owned(), offsets)).into_iter().lean_collect();
             }
             if source.backup.is_none() && !file.label.is_empty() {
                 remarks.push(format!("the newest copy of the topic is in the backup `{}`", file.label));
@@ -83,7 +84,7 @@ impl<S: Site> Lead<S> {
         let cut = Some(point.summary(Some(file.label.clone()).filter(|name| !name.is_empty())));
         let open: usize = point.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.open.len()).sum();
         remarks.extend((open > 0).then(|| "the transactions that were open at the cut are aborted".to_owned()));
-        let keys: BTreeSet<_> = site.keys().fingerprints().chain([0]).collect();
+        let keys: BTreeSet<_> = site.keys().fingerprints().chain([0]).lean_collect();
         if let Some(segment) = point.segments().find(|segment| !keys.contains(&segment.key)) {
             return Err(Error::Invalid(format!(
                 "the cut needs the key {:08x}, which thalweg.remote.key.file lacks",
@@ -138,7 +139,7 @@ impl<S: Site> Lead<S> {
             // The registry creates its topic whenever it is missing, so both commands go together.
             commands.push(Command::DeleteTopic { id: vacant.id });
         }
-        missing.sort_by_key(|topic| topic.name != SCHEMAS_TOPIC);
+        missing.lean_sort_by_key(|topic| topic.name != SCHEMAS_TOPIC);
         let replaces = !commands.is_empty();
         let wanted = missing.iter().map(|it| Placing { is_new: !replaces || it.name != SCHEMAS_TOPIC, ..placing(it) });
         for (topic, placed) in missing.iter().zip(site.place(wanted.collect()).await?) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::join_all;
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange};
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::Survey;
 use thalweg_protocol::remote::{NodeRequest, SavedEnd, StoreReply};
 use thalweg_raft_types::remote::ObjectId;
@@ -132,7 +133,8 @@ fn assemble(
         terms.extend(catalog.terms);
         led.extend(catalog.led.into_iter().map(|(group, term, saved)| ((group, term), saved)));
     }
-    let (terms, cut_terms) = (Terms::of(&terms), ends.iter().map(|it| (it.group, it.term)).collect::<BTreeMap<_, _>>());
+    let (terms, cut_terms) =
+        (Terms::of(&terms), ends.iter().map(|it| (it.group, it.term)).lean_collect::<BTreeMap<_, _>>());
     for (group, term, producer, first) in &cut.open {
         led.get_mut(&(*group, *term)).into_iter().for_each(|saved| saved.open.push((*producer, *first)));
     }

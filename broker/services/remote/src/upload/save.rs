@@ -10,6 +10,7 @@ use std::rc::Rc;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::records::batches;
 use thalweg_protocol::remote::{SavedEnd, StoreReply};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
@@ -115,7 +116,7 @@ impl<S: Site> Uploader<S> {
 
     async fn save(&self, ends: &[SavedEnd]) -> Result<Catalog> {
         let (site, owner) = (&self.shared.site, self.shared.owner()?);
-        let ends: BTreeMap<_, _> = ends.iter().map(|it| ((GroupId(it.group), Term(it.term)), it.end)).collect();
+        let ends: BTreeMap<_, _> = ends.iter().map(|it| ((GroupId(it.group), Term(it.term)), it.end)).lean_collect();
         self.shared.bucket.check_mark(owner).await.inspect_err(|_| self.checked.set(None))?;
         let led = site.scan().await?.into_iter();
         let led = led.filter_map(|it| Some((KafkaOffset(ends.get(&(it.group, it.term))?.offset), it)));

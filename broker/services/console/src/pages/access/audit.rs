@@ -8,6 +8,7 @@ use thalweg_client::{Brokers as _, To};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::audit::{self, Cursor, Event, Filter, Query};
+use thalweg_protocol::lean::LeanSort as _;
 
 use super::{page, user_of};
 use crate::http::Reply;
@@ -66,7 +67,7 @@ async fn events(visit: &Visit) -> Result<Html> {
 }
 
 fn keep_newest(events: &mut Vec<Event>) {
-    events.sort_by_key(|event| std::cmp::Reverse(event.time_ms));
+    events.lean_sort_by_key(|event| std::cmp::Reverse(event.time_ms));
     events.truncate(EVENTS_MAX);
 }
 

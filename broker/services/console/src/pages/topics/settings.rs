@@ -3,6 +3,7 @@
 use thalweg_client::{Brokers as _, To, check_with_message, text};
 use thalweg_model::config::tables::topic_keys;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as Setting;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -58,7 +59,7 @@ fn gloss(name: &str, value: &str) -> String {
 pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let topic = visit.topic(visit.name())?;
     let mut settings = describe(visit, &topic.name).await?;
-    settings.sort_by(|a, b| (a.config_source, &a.name).cmp(&(b.config_source, &b.name)));
+    settings.lean_sort_by(|a, b| (a.config_source, &a.name).cmp(&(b.config_source, &b.name)));
     let may_alter = visit.may_change(Operation::AlterConfigs, On::Topic(&topic.name));
     let value = |it: &Setting| it.value.as_deref().unwrap_or_default().to_owned();
     let change = |it: &Setting| address(&path(&topic.name, "/alter"), &[("key", &it.name), ("value", &value(it))]);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Link};
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{Bounds, Cut, CutTopic, GroupOffset, LinkStatus, Stage};
 use thalweg_service::cluster::TopicOffsets;
 use uuid::Uuid;
@@ -48,7 +49,7 @@ impl Mirrors {
                 Target { name: mirror.name.clone(), rule, ends: ends.collect() },
             ))
         });
-        Self(targets.collect())
+        Self(targets.lean_collect())
     }
 
     pub(super) fn with_rule(mut self, rule: Rule) -> Self {
@@ -67,9 +68,9 @@ impl Mirrors {
                     GroupOffset { offset: at.offset.min(end), metadata: at.metadata.clone(), has_epoch: false },
                 ))
             });
-            Some((target.name.clone(), clamped.collect()))
+            Some((target.name.clone(), clamped.lean_collect()))
         });
-        topics.collect()
+        topics.lean_collect()
     }
 
     /// Those of the wanted offsets that must be committed.
@@ -100,7 +101,7 @@ pub(super) fn completed(
     is_skipped: impl Fn(&str) -> bool,
 ) -> Option<Cut> {
     let mut stored = cut.clone();
-    let mirrors: BTreeMap<_, _> = status.mirrors.iter().map(|it| (link.source_name(&it.name), it)).collect();
+    let mirrors: BTreeMap<_, _> = status.mirrors.iter().map(|it| (link.source_name(&it.name), it)).lean_collect();
     if cut.topics.keys().any(|name| !mirrors.contains_key(name.as_str()) && !is_skipped(name)) {
         return None;
     }

@@ -8,6 +8,7 @@ use std::time::Instant;
 use futures::{StreamExt as _, stream};
 use thalweg_model::metadata::LinkChange;
 use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, LinkStatus, Stage};
 use thalweg_raft_types::Limit;
 use thalweg_service::cluster::TopicOffsets;
@@ -207,7 +208,7 @@ impl Offsets {
                 Err(error) => failure = Some(error),
             }
         }
-        self.active.sort();
+        self.active.lean_sort();
         // Under a prefix, a group usually runs in both clusters.
         let is_told = !self.active.is_empty() && run.link.spec.prefix.is_empty();
         run.tell(
