@@ -1,5 +1,6 @@
 //! Text as people write and read it. The command line and the console share it, so both take the same times and files.
 
+pub mod diff;
 pub mod encoding;
 pub mod escape;
 pub mod files;

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use similar::TextDiff;
 use thalweg_schema::{Rigor, Roles, Schema};
+use thalweg_text::diff;
 
 use super::check::{Reason, cannot_read, lines};
 use super::show::pretty;
@@ -69,7 +69,7 @@ pub(super) fn run(global: &Global, registry: &Registry, arguments: &Arguments) -
     let (old_text, new_text) = (old_text?, new_text?);
     let names = [&old.name, &new.name].map(|name| printable(name));
     let compared = Compared {
-        diff: TextDiff::from_lines(&old_text, &new_text).unified_diff().header(&names[0], &names[1]).to_string(),
+        diff: diff::unified(&names[0], &names[1], &diff::hunks(&old_text, &new_text, None)),
         backward: cannot_read(&new.schema, &old.schema, Roles::BACKWARD, None)?,
         forward: cannot_read(&old.schema, &new.schema, Roles::FORWARD, None)?,
         old: old.name,

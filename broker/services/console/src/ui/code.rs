@@ -1,9 +1,9 @@
 //! A record or a schema in a box: coloured JSON, plain text, a hex dump, or the differences of two texts.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use askama::Template;
-use similar::{ChangeTag, TextDiff};
+use thalweg_text::diff::{self, ChangeTag};
 use thalweg_text::escape::printable_lines;
 
 use super::{Html, Link, format};
@@ -53,11 +53,10 @@ impl Code {
 
     /// The changed lines, with three around them.
     pub(crate) fn differences(title: &str, old: &str, new: &str) -> Self {
-        let diff = TextDiff::configure().timeout(DIFF_TIME_MAX).diff_lines(old, new);
         let mut lines = Vec::new();
-        for group in diff.grouped_ops(3) {
+        for hunk in diff::hunks(old, new, Some(Instant::now() + DIFF_TIME_MAX)) {
             lines.extend((!lines.is_empty()).then(|| ("line faint", "⋯\n".to_owned())));
-            lines.extend(group.iter().flat_map(|op| diff.iter_changes(op)).map(|change| {
+            lines.extend(hunk.lines.iter().map(|change| {
                 let (class, sign) = match change.tag() {
                     ChangeTag::Equal => ("line", ' '),
                     ChangeTag::Delete => ("line removed", '-'),
