@@ -1,5 +1,8 @@
 //! Requests to frames, and frames to responses. Sans-IO.
+//!
+//! The generic functions are compiled for each request in each crate, so they handle only the body.
 
+use std::fmt::Display;
 use std::io::{self, Read};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
@@ -16,15 +19,9 @@ pub(crate) const RESPONSE_SIZE_MAX_BYTES: usize = 128 << 20;
 
 /// A request with its size prefix and header, ready to send.
 pub fn encode<Q: Request>(request: &Q, version: i16, correlation_id: i32, client_id: &StrBytes) -> Result<Bytes> {
-    let header = RequestHeader::default()
-        .with_request_api_key(Q::KEY)
-        .with_request_api_version(version)
-        .with_correlation_id(correlation_id)
-        .with_client_id(Some(client_id.clone()));
-    with_prefix(Q::KEY, version, |frame| {
-        header.encode(frame, Q::header_version(version))?;
-        request.encode(frame, version)
-    })
+    let mut frame = start_request(Q::KEY, version, Q::header_version(version), correlation_id, client_id)?;
+    request.encode(&mut frame, version).map_err(|error| unencodable(Q::KEY, version, &error))?;
+    finish_request(frame, Q::KEY, version)
 }
 
 /// The response in a frame without its size prefix. It must have this correlation id.
@@ -38,21 +35,21 @@ pub(crate) fn decode_with_throttle<Q: Request>(
     version: i16,
     correlation_id: i32,
 ) -> Result<(Q::Response, i32)> {
-    let header = ResponseHeader::decode(&mut frame, Q::Response::header_version(version));
-    let header = header.map_err(|error| Error::decode(Q::KEY, error))?;
-    check_correlation(Q::KEY, correlation_id, header.correlation_id)?;
-    let throttle_ms = ApiKey::try_from(Q::KEY).ok().and_then(|api| throttle_time_ms(api, version, &frame));
+    let header_version = Q::Response::header_version(version);
+    let throttle_ms = start_response(&mut frame, Q::KEY, version, header_version, correlation_id)?;
     let response = decode_response::<Q>(frame, version).map_err(|error| Error::decode(Q::KEY, error))?;
-    Ok((response, throttle_ms.unwrap_or(0)))
+    Ok((response, throttle_ms))
 }
 
 pub(crate) fn encode_admin(request: &AdminRequest, correlation_id: i32) -> Result<Bytes> {
-    with_prefix(admin::API_KEY, admin::VERSION, |frame| {
-        frame.put_i16(admin::API_KEY);
-        frame.put_i16(admin::VERSION);
-        frame.put_i32(correlation_id);
-        serde_json::to_writer(frame.writer(), request)
-    })
+    let mut frame = BytesMut::zeroed(PREFIX_BYTES);
+    frame.put_i16(admin::API_KEY);
+    frame.put_i16(admin::VERSION);
+    frame.put_i32(correlation_id);
+
+    let body = serde_json::to_vec(request).map_err(|error| unencodable(admin::API_KEY, admin::VERSION, &error))?;
+    frame.put_slice(&body);
+    finish_request(frame, admin::API_KEY, admin::VERSION)
 }
 
 pub(crate) fn decode_admin(mut frame: Bytes, correlation_id: i32) -> Result<AdminReply> {
@@ -101,18 +98,49 @@ pub(crate) fn check_correlation(api_key: i16, expected: i32, found: i32) -> Resu
     Err(Error::decode(api_key, format!("its correlation id is {found} instead of {expected}")))
 }
 
-fn with_prefix<E: ToString>(
+/// Removes and checks the header, and returns the throttle time in milliseconds.
+fn start_response(
+    frame: &mut Bytes,
     api_key: i16,
     version: i16,
-    write: impl FnOnce(&mut BytesMut) -> Result<(), E>,
-) -> Result<Bytes> {
-    let failed = |problem| Error::Encode { request: api_name(api_key), version, problem };
+    header_version: i16,
+    correlation_id: i32,
+) -> Result<i32> {
+    let header = ResponseHeader::decode(frame, header_version).map_err(|error| Error::decode(api_key, error))?;
+    check_correlation(api_key, correlation_id, header.correlation_id)?;
+    Ok(ApiKey::try_from(api_key).ok().and_then(|api| throttle_time_ms(api, version, frame)).unwrap_or(0))
+}
+
+/// Room for the size prefix, and the header.
+fn start_request(
+    api_key: i16,
+    version: i16,
+    header_version: i16,
+    correlation_id: i32,
+    client_id: &StrBytes,
+) -> Result<BytesMut> {
+    let header = RequestHeader::default()
+        .with_request_api_key(api_key)
+        .with_request_api_version(version)
+        .with_correlation_id(correlation_id)
+        .with_client_id(Some(client_id.clone()));
+
     let mut frame = BytesMut::new();
     frame.put_i32(0);
-    write(&mut frame).map_err(|error| failed(error.to_string()))?;
-    let size = i32::try_from(frame.len() - PREFIX_BYTES).map_err(|_| failed("it exceeds 2 GiB".to_owned()))?;
+    header.encode(&mut frame, header_version).map_err(|error| unencodable(api_key, version, &error))?;
+    Ok(frame)
+}
+
+/// Fills in the size prefix.
+fn finish_request(mut frame: BytesMut, api_key: i16, version: i16) -> Result<Bytes> {
+    let too_large = |_| unencodable(api_key, version, &"it exceeds 2 GiB");
+    let size = i32::try_from(frame.len() - PREFIX_BYTES).map_err(too_large)?;
     if let Some(prefix) = frame.first_chunk_mut() {
         *prefix = size.to_be_bytes();
     }
     Ok(frame.freeze())
+}
+
+fn unencodable(api_key: i16, version: i16, problem: &dyn Display) -> Error {
+    Error::Encode { request: api_name(api_key), version, problem: problem.to_string() }
 }

@@ -28,11 +28,15 @@ const SMALL_ROOM_BYTES: usize = 256;
 pub fn decode_response<Q: Request>(mut body: Bytes, version: i16) -> Result<Q::Response, DecodeError> {
     let api_key = Q::KEY;
     check_response(api_key, version, &body).map_err(|source| DecodeError::Shape { api_key, version, source })?;
-    Q::Response::decode(&mut body, version).map_err(|error| DecodeError::Message {
-        api_key,
-        version,
-        reason: error.to_string(),
-    })
+    Q::Response::decode(&mut body, version).map_err(|error| undecodable(api_key, version, error))
+}
+
+fn undecodable(api_key: i16, version: i16, error: anyhow::Error) -> DecodeError {
+    DecodeError::Message { api_key, version, reason: error.to_string() }
+}
+
+fn unencodable(version: i16, error: anyhow::Error) -> EncodeError {
+    EncodeError::Message { version, reason: error.to_string() }
 }
 
 /// The whole frame: four bytes of size, the response header of the version that belongs to `version`, the body.
@@ -44,8 +48,7 @@ pub fn encode_response<T: Encodable + HeaderVersion>(
     version: i16,
     body: &T,
 ) -> Result<Bytes, EncodeError> {
-    let size =
-        body.compute_size(version).map_err(|error| EncodeError::Message { version, reason: error.to_string() })?;
+    let size = body.compute_size(version).map_err(|error| unencodable(version, error))?;
     write(BytesMut::with_capacity(HEAD_LEN_MAX + size), correlation_id, version, body)
 }
 
@@ -72,7 +75,7 @@ fn write<T: Encodable + HeaderVersion>(
     if T::header_version(version) >= 1 {
         frame.put_u8(0);
     }
-    body.encode(&mut frame, version).map_err(|error| EncodeError::Message { version, reason: error.to_string() })?;
+    body.encode(&mut frame, version).map_err(|error| unencodable(version, error))?;
     let size_bytes = frame.len() - 4;
     let announced = i32::try_from(size_bytes).map_err(|_| EncodeError::TooLarge { size_bytes })?;
     for (place, byte) in frame.iter_mut().zip(announced.to_be_bytes()) {

@@ -11,7 +11,7 @@ use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::MetadataResponse;
 use tokio::time::timeout;
 
-use super::{Connection, Dial, Peer, Sockets, lock};
+use super::{BoxFuture, Connection, Dial, Peer, Sockets, lock};
 use crate::{Brokers, Connector, Error, Result, To, Versions, metadata};
 
 /// Its requests are the methods of [`Brokers`]. Clones share the connections, and can call at the same time.
@@ -54,34 +54,40 @@ impl Client {
     }
 
     /// The shared connection to a broker.
-    pub async fn connection(&self, to: To) -> Result<Connection> {
-        match to {
-            To::Any => self.any().await,
-            To::Node(id) => self.shared(to, async |_| self.open(id).await).await,
-        }
+    pub fn connection(&self, to: To) -> BoxFuture<'_, Result<Connection>> {
+        Box::pin(async move {
+            match to {
+                To::Any => self.any().await,
+                To::Node(id) => self.shared(to, async |_| self.open(id).await).await,
+            }
+        })
     }
 
     /// A connection of the caller's own, for requests that wait at the broker.
-    pub async fn open(&self, id: i32) -> Result<Connection> {
-        self.refresh(Some(&[])).await?;
-        let address = {
-            let brokers = lock(&self.cluster.brokers);
-            let unknown = || Error::UnknownBroker { id, known: brokers.keys().copied().collect() };
-            brokers.get(&id).cloned().ok_or_else(unknown)?
-        };
-        self.cluster.connect(&Peer { node: Some(id), address }).await
+    pub fn open(&self, id: i32) -> BoxFuture<'_, Result<Connection>> {
+        Box::pin(async move {
+            self.refresh(Some(&[])).await?;
+            let address = {
+                let brokers = lock(&self.cluster.brokers);
+                let unknown = || Error::UnknownBroker { id, known: brokers.keys().copied().collect() };
+                brokers.get(&id).cloned().ok_or_else(unknown)?
+            };
+            self.cluster.connect(&Peer { node: Some(id), address }).await
+        })
     }
 
     /// Sends further requests for any broker to another one, if one is reachable.
-    pub async fn change_broker(&self) {
-        let slot = Arc::clone(lock(&self.connections).entry(To::Any).or_default());
-        let mut slot = slot.lock().await;
-        let Some(Ok(present)) = &*slot else { return };
+    pub fn change_broker(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let slot = Arc::clone(lock(&self.connections).entry(To::Any).or_default());
+            let mut slot = slot.lock().await;
+            let Some(Ok(present)) = &*slot else { return };
 
-        let address = present.peer().to_owned();
-        if let Ok(other) = self.cluster.connect_any(Some(address)).await {
-            *slot = Some(Ok(other));
-        }
+            let address = present.peer().to_owned();
+            if let Ok(other) = self.cluster.connect_any(Some(address)).await {
+                *slot = Some(Ok(other));
+            }
+        })
     }
 
     async fn any(&self) -> Result<Connection> {
@@ -106,10 +112,12 @@ impl Client {
         slot.insert(open(failed).await).clone()
     }
 
-    async fn refresh(&self, topics: Option<&[&str]>) -> Result<MetadataResponse> {
-        let response = self.any().await?.call(&metadata::request(topics)).await?;
-        *lock(&self.cluster.brokers) = metadata::brokers(&response);
-        Ok(response)
+    fn refresh<'a>(&'a self, topics: Option<&'a [&'a str]>) -> BoxFuture<'a, Result<MetadataResponse>> {
+        Box::pin(async move {
+            let response = self.any().await?.call(&metadata::request(topics)).await?;
+            *lock(&self.cluster.brokers) = metadata::brokers(&response);
+            Ok(response)
+        })
     }
 }
 

@@ -9,8 +9,8 @@ use thalweg_protocol::messages::{ApiKey, FetchRequest, ProduceRequest, ProduceRe
 use thalweg_protocol::{FetchView, Request};
 use tokio::sync::{mpsc, oneshot};
 
-use super::Stream;
 use super::pipeline::{self, Call, Line};
+use super::{BoxFuture, Stream};
 use crate::{Connector, Result, Versions, fetch, frame};
 
 /// Clones share the connection, which closes with the last one. Concurrent calls are written in the order of their
@@ -101,17 +101,25 @@ impl Connection {
     }
 
     /// Calls Thalweg's own admin API. Returns `None` if the broker lacks it.
-    pub async fn call_admin(&self, request: &AdminRequest) -> Result<Option<AdminReply>> {
-        if !self.versions.serves(admin::API_KEY) {
-            return Ok(None);
-        }
-        let correlation_id = self.line.next_correlation_id();
-        let call = Call::new(admin::API_KEY, frame::encode_admin(request, correlation_id)?);
-        frame::decode_admin(self.exchange(admin::API_KEY, call).await?, correlation_id).map(Some)
+    pub fn call_admin<'a>(&'a self, request: &'a AdminRequest) -> BoxFuture<'a, Result<Option<AdminReply>>> {
+        Box::pin(async move {
+            if !self.versions.serves(admin::API_KEY) {
+                return Ok(None);
+            }
+            let correlation_id = self.line.next_correlation_id();
+            let call = Call::new(admin::API_KEY, frame::encode_admin(request, correlation_id)?);
+            frame::decode_admin(self.exchange(admin::API_KEY, call).await?, correlation_id).map(Some)
+        })
     }
 
-    async fn exchange(&self, api_key: i16, (call, response): (Call, oneshot::Receiver<Bytes>)) -> Result<Bytes> {
-        self.calls.send(call).await.map_err(|_| self.line.failure(api_key))?;
-        response.await.map_err(|_| self.line.failure(api_key))
+    fn exchange(
+        &self,
+        api_key: i16,
+        (call, response): (Call, oneshot::Receiver<Bytes>),
+    ) -> BoxFuture<'_, Result<Bytes>> {
+        Box::pin(async move {
+            self.calls.send(call).await.map_err(|_| self.line.failure(api_key))?;
+            response.await.map_err(|_| self.line.failure(api_key))
+        })
     }
 }

@@ -20,6 +20,9 @@ pub struct Consumer {
     last_served: i32,
 }
 
+/// A leader's id, and the outcome of its fetch.
+type Response = (i32, Result<Fetched>);
+
 enum Link {
     Opening(BoxFuture<'static, Result<Connection>>),
     Idle(Connection),
@@ -40,10 +43,7 @@ impl Consumer {
         wait: Duration,
         mut visit: impl FnMut(Origin<'_>, &Record) -> ControlFlow<()>,
     ) -> Result<()> {
-        self.reader.discover(&mut self.client).await?;
-        self.reader.route(&mut self.client).await?;
-        let deadline = self.reader.next_due().into_iter().fold(Instant::now() + wait, Instant::min);
-        if let Ok((id, fetched)) = timeout_at(deadline.into(), poll_fn(|context| self.poll_leaders(context))).await {
+        if let Some((id, fetched)) = self.next_response(wait).await? {
             self.last_served = id;
             self.reader.with_leader(id, |mut turn| turn.handle(&fetched?.view()?, &mut visit).map(drop))?;
         }
@@ -70,8 +70,19 @@ impl Consumer {
         std::mem::take(&mut self.reader.notices)
     }
 
+    /// Finds leaders and offsets, then waits up to `wait` for a fetch to end.
+    fn next_response(&mut self, wait: Duration) -> BoxFuture<'_, Result<Option<Response>>> {
+        Box::pin(async move {
+            self.reader.discover(&mut self.client).await?;
+            self.reader.route(&mut self.client).await?;
+
+            let deadline = self.reader.next_due().into_iter().fold(Instant::now() + wait, Instant::min);
+            Ok(timeout_at(deadline.into(), poll_fn(|context| self.poll_leaders(context))).await.ok())
+        })
+    }
+
     /// Keeps a fetch in flight to each leader, and returns the next outcome.
-    fn poll_leaders(&mut self, context: &mut Context<'_>) -> Poll<(i32, Result<Fetched>)> {
+    fn poll_leaders(&mut self, context: &mut Context<'_>) -> Poll<Response> {
         let mut leaders: Vec<_> = self.reader.leaders.iter_mut().collect();
         leaders.sort_by_key(|(id, _)| **id <= self.last_served);
         for (id, leader) in leaders {

@@ -23,6 +23,7 @@ pub use self::dial::{Dial, Peer, Sockets, Stream};
 pub use self::producer::Producer;
 pub use self::receipts::{Delivered, Delivery};
 
+/// The body of an `async fn` is compiled in each crate that awaits it. A function that returns this is compiled once.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// No lock is held across an `.await`, and none guards an invariant that a panic could break.
