@@ -1,7 +1,7 @@
 //! The controller's log: a batch of records, each one command as JSON.
 
 use bytes::BytesMut;
-use thalweg_model::metadata::Command;
+use thalweg_model::metadata::{Command, json};
 use thalweg_protocol::records::{BatchBuilder, BatchView, RecordError};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
@@ -38,7 +38,7 @@ pub fn commands(batch: &[u8]) -> Result<(KafkaOffset, Vec<Command>), LogError> {
         let record = record?;
         let offset = record.offset;
         let value = record.value.ok_or(LogError::Empty(offset))?;
-        commands.push(serde_json::from_slice(&value).map_err(|source| LogError::Command { offset, source })?);
+        commands.push(json::command(&value).map_err(|source| LogError::Command { offset, source })?);
     }
     Ok((view.header.next_offset(), commands))
 }

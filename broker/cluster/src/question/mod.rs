@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
-use thalweg_model::metadata::{Command, Generation, Outcome, Rejection};
+use thalweg_model::metadata::{Command, Generation, Outcome, Rejection, json};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_replica::replication::forgetting::{Contradiction, Runs};
@@ -40,7 +40,7 @@ pub enum Question {
     /// Add the sender to the controller's group.
     Join(Joining),
     /// Apply these commands. Sent to the controller's leader.
-    Propose(Vec<Command>),
+    Propose(#[serde(deserialize_with = "json::commands")] Vec<Command>),
     /// Announce the current leaders of these partitions.
     Leaders(Vec<LeaderNotice>),
     Vouch(Vouching),

@@ -8,6 +8,7 @@ mod command;
 mod credentials;
 pub mod features;
 mod generation;
+pub mod json;
 mod leadership;
 mod level;
 mod links;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use thalweg_model::metadata::ImageRecord;
+use thalweg_model::metadata::{ImageRecord, json};
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::GroupOffsets;
 use thalweg_protocol::remote::{CutSummary, TopicSummary};
@@ -22,6 +22,7 @@ pub(crate) struct Point {
     pub(crate) taken_ms: i64,
     pub(crate) features: BTreeMap<String, i16>,
     /// Settings, users, rules and quotas, as a controller's snapshot has them.
+    #[serde(deserialize_with = "json::records")]
     pub(crate) records: Vec<ImageRecord>,
     pub(crate) groups: GroupOffsets,
     pub(crate) topics: Vec<SavedTopic>,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, ImageRecord, KnownLevels};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, KnownLevels, json};
 use thalweg_protocol::records::{BatchBuilder, Compression, RecordError, batches};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::{RaftIndex, Term};
@@ -123,7 +123,7 @@ impl Snapshot {
         }
         let mut image = ClusterImage::default();
         for (at, value) in (1..).zip(records) {
-            image.restore(read::<ImageRecord>(at, value)?);
+            image.restore(json::record(value).map_err(|source| SnapshotError::Record { at, source })?);
         }
         let Head { index, term, next_offset, .. } = head;
         let point = LogPoint { index: RaftIndex(index), term: Term(term), next_offset: KafkaOffset(next_offset) };
