@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 
-use futures::future::{AbortHandle, Either, abortable, select};
+use futures::future::{AbortHandle, Either, FutureExt as _, LocalBoxFuture, abortable, select};
 
 use crate::cluster::Cluster;
 
@@ -11,8 +11,8 @@ pub struct Task(AbortHandle);
 
 impl Task {
     pub fn spawn(cluster: &impl Cluster, task: impl Future<Output = ()> + 'static) -> Self {
-        let (task, handle) = abortable(task);
-        cluster.spawn(async move { _ = task.await });
+        let (task, handle) = abortable(task.boxed_local());
+        cluster.spawn(task.map(drop));
         Self(handle)
     }
 }
@@ -21,6 +21,16 @@ impl Drop for Task {
     fn drop(&mut self) {
         self.0.abort();
     }
+}
+
+/// Starts a task on this thread's `LocalSet`. Tokio compiles its task machinery for each type of future, and the box
+/// makes them one type.
+pub fn spawn_local(task: impl Future<Output = ()> + 'static) {
+    fn spawn_boxed(task: LocalBoxFuture<'static, ()>) {
+        tokio::task::spawn_local(task);
+    }
+
+    spawn_boxed(Box::pin(task));
 }
 
 /// The result of `future`, or `None` if `limit` ends first.

@@ -3,8 +3,9 @@
 use std::io;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 
 /// Enough for the deepest schema.
 const STACK_BYTES: usize = 16 << 20;
@@ -36,8 +37,20 @@ impl Workers {
 
     /// Work that has begun runs to its end, and keeps its thread, even if the caller leaves.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let turn = Arc::clone(&self.0).acquire_owned().await;
-        let done = tokio::task::spawn_blocking(move || (work(), drop(turn)).0).await;
-        done.expect("a panic ends the process, and the runtime never stops")
+        let (sender, result) = oneshot::channel();
+        self.run_boxed(Box::new(move || drop(sender.send(work())))).await;
+        result.await.expect("the work has run")
+    }
+
+    /// Not generic, because Tokio compiles its task machinery for each type of work.
+    fn run_boxed(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let turn = Arc::clone(&self.0).acquire_owned().await;
+            let done = tokio::task::spawn_blocking(move || {
+                work();
+                drop(turn);
+            });
+            done.await.expect("a panic ends the process, and the runtime never stops");
+        })
     }
 }

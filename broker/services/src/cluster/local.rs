@@ -16,6 +16,7 @@ use thalweg_protocol::messages::{self, OffsetCommitRequest, OffsetCommitResponse
 use uuid::Uuid;
 
 use super::{Cluster, Error, Members, Placing, Result, TopicOffsets, kafka};
+use crate::tasks::spawn_local;
 use crate::{Broker, Job};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -78,7 +79,7 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + 'static) {
-        tokio::task::spawn_local(task);
+        spawn_local(task);
     }
 
     async fn members(&self) -> Members {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use thalweg_admin::metrics::interpolate;
 use thalweg_client::driver::Client;
+use thalweg_service::tasks::spawn_local;
 
 use super::sheet::Fold::{Max, Rate};
 use super::sheet::{Sheet, Survey};
@@ -50,7 +51,7 @@ pub(crate) struct History(RefCell<VecDeque<Point>>);
 impl History {
     pub(super) fn start(client: Client) -> Rc<Self> {
         let history = Rc::new(Self::default());
-        tokio::task::spawn_local(Rc::clone(&history).run(client));
+        spawn_local(Rc::clone(&history).run(client));
         history
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::LocalBoxFuture;
 use thalweg_client::driver::Client;
+use thalweg_service::tasks::spawn_local;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -48,7 +49,7 @@ impl<T: 'static> Watch<T> {
 
     pub(crate) async fn latest(self: &Rc<Self>) -> Latest<T> {
         if self.wanted.replace(Some(Instant::now())).is_none() {
-            tokio::task::spawn_local(Rc::clone(self).run());
+            spawn_local(Rc::clone(self).run());
         }
         if self.latest.borrow().is_none() {
             let _ = timeout(FIRST_WAIT_MAX, self.measured.notified()).await;

@@ -11,6 +11,7 @@ use std::convert::Infallible;
 use std::rc::Rc;
 
 use thalweg_service::http::{HttpServer, idleness};
+use thalweg_service::tasks::spawn_local;
 use thalweg_service::{Accepted, Connected, Listener};
 
 pub(crate) use self::reply::Reply;
@@ -22,7 +23,7 @@ const HTTP: HttpServer = HttpServer { head_bytes_max: HEAD_BYTES_MAX, capitalize
 pub(crate) async fn serve(console: Rc<Console>, listener: Listener) {
     loop {
         let (console, accepted) = (Rc::clone(&console), listener.accept().await);
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             let address = accepted.address;
             if let Err(why) = converse(&console, accepted).await {
                 tracing::debug!(client = %address, why, "a connection to the console failed");

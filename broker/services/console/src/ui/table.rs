@@ -54,23 +54,23 @@ impl<'a, T> Table<'a, T> {
     }
 
     pub(crate) fn text(self, title: &'a str, cell: impl Fn(&T) -> Cell + 'a) -> Self {
-        self.column(title, Kind::Text, cell)
+        self.column(title, Kind::Text, Box::new(cell))
     }
 
     pub(crate) fn sortable(self, title: &'a str, cell: impl Fn(&T) -> Cell + 'a) -> Self {
-        self.column(title, Kind::Sortable, cell)
+        self.column(title, Kind::Sortable, Box::new(cell))
     }
 
     pub(crate) fn number(self, title: &'a str, cell: impl Fn(&T) -> Cell + 'a) -> Self {
-        self.column(title, Kind::Number, cell)
+        self.column(title, Kind::Number, Box::new(cell))
     }
 
     pub(crate) fn extra(self, title: &'a str, cell: impl Fn(&T) -> Cell + 'a) -> Self {
-        self.column(title, Kind::Extra, cell)
+        self.column(title, Kind::Extra, Box::new(cell))
     }
 
     pub(crate) fn actions<const N: usize>(self, links: impl Fn(&T) -> [Option<Link>; N] + 'a) -> Self {
-        self.column("Actions", Kind::Actions, move |row| Cell::actions(links(row)))
+        self.column("Actions", Kind::Actions, Box::new(move |row| Cell::actions(links(row))))
     }
 
     /// One of several on its page, under a heading.
@@ -115,7 +115,8 @@ impl<'a, T> Table<'a, T> {
         self.layout.html(visit)
     }
 
-    fn column(mut self, title: &'a str, kind: Kind, cell: impl Fn(&T) -> Cell + 'a) -> Self {
+    /// With `cell` in a box, this is compiled for each type of row instead of each column.
+    fn column(mut self, title: &'a str, kind: Kind, cell: Box<dyn Fn(&T) -> Cell + 'a>) -> Self {
         let rows = self.rows;
         let cell = Box::new(move |row| rows.get(row).map_or_else(Cell::none, &cell));
         self.layout.columns.push(Column { title, kind, cell });

@@ -21,9 +21,10 @@ use thalweg_protocol::link::{LinkReply, LinkRequest, Stage};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::LinkFigures;
 use thalweg_service::hooks::{LinksHook, Refused};
+use thalweg_service::tasks::spawn_local;
 use thalweg_service::{Broker, Reply};
 use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::LocalSet;
 
 use self::local::Local;
 use crate::{Error, Node, Result, Site as _};

@@ -16,10 +16,11 @@ use thalweg_raft_types::remote::RemoteSegment;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::StoreFigures;
 use thalweg_service::hooks::{Refused, StoreHook};
+use thalweg_service::tasks::spawn_local;
 use thalweg_service::{Broker, Reply};
 use thalweg_storage::log::{AbortedTransaction, RemoteError, RemoteReader, WantedBlock};
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::LocalSet;
 
 use self::site::{Local, read_keys};
 use self::store::Objects;

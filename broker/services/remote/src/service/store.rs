@@ -160,7 +160,7 @@ impl Objects {
             request.await
         };
         let (task, outcome) = in_turn.remote_handle();
-        self.runtime.spawn(task);
+        self.runtime.spawn(task.boxed());
         outcome.await.map_err(|error| match error {
             // S3 answers so for a missing bucket too.
             object_store::Error::NotFound { source, .. } if !source.to_string().contains("NoSuchBucket") => {
