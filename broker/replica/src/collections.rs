@@ -1,16 +1,4 @@
-//! Ordered collections that take less code than the usual ones, which shortens the build.
-
-/// Collects into a `BTreeMap` or a `BTreeSet` without a sort.
-pub trait InsertAll: Iterator + Sized {
-    /// Like `collect`, which compiles a sort of about 7 KB for each type of B-tree. The last value of a key wins.
-    fn insert_all<Tree: Default + Extend<Self::Item>>(self) -> Tree {
-        let mut tree = Tree::default();
-        tree.extend(self);
-        tree
-    }
-}
-
-impl<I: Iterator> InsertAll for I {}
+//! An ordered collection that takes less code than a `BTreeMap`, which shortens the build.
 
 /// Items by key, in the order of the keys. A new key takes linear time, so it suits few keys, such as cores or nodes.
 pub struct Grouped<K, T>(Vec<(K, Vec<T>)>);
@@ -47,16 +35,9 @@ impl<K, T> IntoIterator for Grouped<K, T> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
 
     const PAIRS: [(u8, char); 5] = [(3, 'e'), (1, 'd'), (3, 'c'), (2, 'b'), (1, 'a')];
-
-    #[test]
-    fn inserting_gives_the_same_map_as_collecting() {
-        assert_eq!(PAIRS.into_iter().insert_all::<BTreeMap<_, _>>(), BTreeMap::from(PAIRS));
-    }
 
     #[test]
     fn keys_are_sorted_and_items_keep_their_order() {

@@ -5,8 +5,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use futures::future::ready;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::{join_all, unblock};
-use thalweg_replica::collections::InsertAll as _;
 use thalweg_replica::replication::ReplicaSet;
 
 use super::loads::{NodeLoad, PartitionLoad, Space};
@@ -38,7 +38,7 @@ fn space(dirs: &[impl AsRef<Path>]) -> Space {
         let found = rustix::fs::statvfs(dir.as_ref()).ok()?;
         Some((device, (found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize)))
     });
-    let by_device: BTreeMap<u64, (u64, u64)> = by_device.insert_all();
+    let by_device: BTreeMap<u64, (u64, u64)> = by_device.lean_collect();
     let sum = by_device.values().fold((0, 0), |(all, free), of| (all + of.0, free + of.1));
     Space { capacity_bytes: sum.0, free_bytes: sum.1 }
 }

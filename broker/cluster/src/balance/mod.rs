@@ -21,9 +21,10 @@ use thalweg_model::limits::{
 use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{MoveReason, NodeState};
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, join_all, within};
-use thalweg_replica::collections::{Grouped, InsertAll as _};
+use thalweg_replica::collections::Grouped;
 
 use self::loads::Loads;
 use self::plan::{Aims, Host, Move, Placed, Situation, plan};
@@ -248,7 +249,7 @@ fn situation(host: &impl ClusterHost, image: &ClusterImage) -> Situation {
     });
     let partitions =
         image.topics.values().enumerate().flat_map(|(at, topic)| topic.partitions.iter().map(move |it| (at, it)));
-    let nodes: BTreeMap<i32, Host> = nodes.insert_all();
+    let nodes: BTreeMap<i32, Host> = nodes.lean_collect();
     let placed = partitions.map(|(topic, info)| {
         // A reassignment to a node that is gone needs a new target.
         let arrives = info.adding.iter().all(|node| nodes.get(node).is_none_or(|member| !member.is_gone));

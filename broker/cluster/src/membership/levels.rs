@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use thalweg_model::metadata::{ClusterLevel, Command, KnownLevels, features};
 use thalweg_protocol::NodeId;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::node_id;
-use thalweg_replica::collections::InsertAll as _;
 
 use crate::controller::{GROUP, propose};
 use crate::{ClusterHost, LocalNode};
@@ -77,7 +77,7 @@ fn level_to_raise(host: &impl ClusterHost) -> Option<ClusterLevel> {
     let members = host.replicas().raft.borrow().membership(GROUP)?;
     let in_group = [members.voters, members.voters_outgoing, members.learners, members.learners_next].concat();
     let nodes: BTreeSet<i32> =
-        in_group.into_iter().filter_map(node_id).map(|node| node.0).chain(image.brokers.keys().copied()).insert_all();
+        in_group.into_iter().filter_map(node_id).map(|node| node.0).chain(image.brokers.keys().copied()).lean_collect();
     let me = host.node().config.node_id;
     let known = nodes
         .into_iter()

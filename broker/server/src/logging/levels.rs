@@ -7,7 +7,7 @@ use std::time::Instant;
 use thalweg_model::config::alter::AlterError;
 use thalweg_model::config::loggers::{LevelChanges, ROOT_LOGGER};
 use thalweg_protocol::diagnostics::{LevelSource, Logger};
-use thalweg_replica::collections::InsertAll as _;
+use thalweg_protocol::lean::LeanCollect as _;
 use tracing::Metadata;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::{ParseError, Targets};
@@ -142,7 +142,7 @@ impl Levels {
 pub fn loggers() -> Vec<Logger> {
     let levels = lock(&CURRENT);
     let set = levels.directives().map(|directive| &directive.prefix).filter(|prefix| !prefix.is_empty());
-    let names: BTreeSet<&str> = set.chain(&*MODULES).map(String::as_str).chain(ROOTS).insert_all();
+    let names: BTreeSet<&str> = set.chain(&*MODULES).map(String::as_str).chain(ROOTS).lean_collect();
     names.into_iter().map(|name| levels.describe(name, Instant::now())).collect()
 }
 

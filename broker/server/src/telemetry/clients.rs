@@ -7,9 +7,9 @@ use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::client_metrics::{INTERVAL_MS_DEFAULT, Property, Subscription};
 use thalweg_model::limits::{TELEMETRY_CLIENTS_MAX, TELEMETRY_SERIES_MAX};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::records::Compression;
 use thalweg_protocol::records::compression::decompress;
-use thalweg_replica::collections::InsertAll as _;
 use uuid::Uuid;
 
 use super::otlp;
@@ -84,9 +84,9 @@ impl Wanted {
     fn of(id: Uuid, about: &About, subscriptions: &[Subscription]) -> Self {
         let mine: Vec<_> =
             subscriptions.iter().filter(|one| one.matches(|property| about.value_of(property))).collect();
-        let mut metrics: BTreeSet<String> = mine.iter().flat_map(|one| one.metrics.iter().cloned()).insert_all();
+        let mut metrics: BTreeSet<String> = mine.iter().flat_map(|one| one.metrics.iter().cloned()).lean_collect();
         if metrics.contains(EVERYTHING) {
-            metrics = std::iter::once(EVERYTHING.to_owned()).insert_all();
+            metrics = std::iter::once(EVERYTHING.to_owned()).lean_collect();
         }
         let interval_ms = mine.iter().map(|one| one.interval_ms).min().unwrap_or(INTERVAL_MS_DEFAULT);
         let interval_ms = interval_ms.min(INTERVAL_MS_DEFAULT);

@@ -6,10 +6,10 @@ use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTI
 use thalweg_model::metadata::{ClusterLevel, Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::MetadataReport;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::{node_id, raft_id};
 use thalweg_raft_types::{EntryKind, RaftIndex, Term};
 use thalweg_reactor::join_all;
-use thalweg_replica::collections::InsertAll as _;
 use thalweg_replica::replication::forgetting::has_forgotten;
 use thalweg_replica::replication::recovery::forced;
 use thalweg_storage::log::read_entries;
@@ -75,12 +75,12 @@ async fn ask_all(host: &impl MetadataHost) -> (Answers, BTreeSet<i32>) {
     // Cores may have no image yet.
     let image = host.metadata_controller().map(Controller::image).unwrap_or_default();
     let mut all: BTreeSet<i32> =
-        image.brokers.keys().copied().chain(here.voters.iter().flatten().copied()).insert_all();
+        image.brokers.keys().copied().chain(here.voters.iter().flatten().copied()).lean_collect();
     // A node that joined after the end of the local log has newer metadata.
     all.extend(host.live_peers().into_iter().map(|node| node.0));
     let live = all.iter().copied().filter(|node| *node != me && host.is_node_up(NodeId(*node)));
     let asked = live.map(async |node| (node, host.ask_metadata(NodeId(node)).await));
-    let mut answers: Answers = join_all(asked).await.into_iter().insert_all();
+    let mut answers: Answers = join_all(asked).await.into_iter().lean_collect();
     answers.insert(me, Some(here));
     (answers, all)
 }
@@ -222,7 +222,7 @@ pub(super) async fn lead(host: &impl MetadataHost) {
     // The first attempt makes Raft forget the other members, before the log records their removal.
     let members = host.replicas().raft.borrow().membership(GROUP).unwrap_or_default();
     let voters: BTreeSet<u64> =
-        members.voters.into_iter().chain(members.voters_outgoing).filter(|id| *id != me).insert_all();
+        members.voters.into_iter().chain(members.voters_outgoing).filter(|id| *id != me).lean_collect();
     let lost: Vec<u64> = voters.iter().copied().chain(members.learners).filter(|id| *id != me).collect();
     let voted = voters.into_iter().filter_map(node_id).map(|node| node.0).collect();
     let committed = host.metadata_controller().map(Controller::image).unwrap_or_default();

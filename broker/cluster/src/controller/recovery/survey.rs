@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::admin::{MetadataChange, MetadataNode, MetadataReport};
-use thalweg_replica::collections::InsertAll as _;
+use thalweg_protocol::lean::LeanCollect as _;
 
 /// The limit on the changes that a report lists.
 pub(super) const CHANGES_MAX: usize = 10;
@@ -98,7 +98,7 @@ pub(super) fn report(answers: &Answers, all: &BTreeSet<i32>) -> MetadataReport {
         let end = answers.get(node).and_then(Option::as_ref).map(MetadataHere::end);
         MetadataNode { node: *node, votes: votes(node), term: end.map(|end| end.0), index: end.map(|end| end.1) }
     });
-    let changes: BTreeSet<&Change> = there().flat_map(|(_, one)| &one.changes).insert_all();
+    let changes: BTreeSet<&Change> = there().flat_map(|(_, one)| &one.changes).lean_collect();
     let changes = changes.into_iter().rev().take(CHANGES_MAX).rev().map(|change| MetadataChange {
         index: change.index,
         at_ms: change.at_ms,

@@ -15,8 +15,8 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEncryption, NodeState};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::join_all;
-use thalweg_replica::collections::InsertAll as _;
 use thalweg_replica::replication::recovery::{Refusal, recover};
 
 use super::{audit_log, diagnostics, links, store};
@@ -181,13 +181,13 @@ fn pinned(image: &ClusterImage) -> BTreeMap<String, Vec<i32>> {
         let pinned = topic.partitions.iter().zip(0..).filter(|(info, _)| info.is_pinned).map(|(_, index)| index);
         (topic.name.to_string(), pinned.collect::<Vec<_>>())
     });
-    of_topics.filter(|(_, indexes)| !indexes.is_empty()).insert_all()
+    of_topics.filter(|(_, indexes)| !indexes.is_empty()).lean_collect()
 }
 
 async fn release(context: &Context, topic: &str, partitions: &[i32]) -> Result<AdminReply, Refused> {
     await_level(&context.core, ClusterLevel::INCARNATIONS).await?;
     let image = context.core.image();
-    let named: BTreeSet<i32> = partitions.iter().copied().insert_all();
+    let named: BTreeSet<i32> = partitions.iter().copied().lean_collect();
     let topic =
         image.topic(topic).ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, "there is no such topic"))?;
     let released = (0..).take(topic.partitions.len()).filter(|index| named.contains(index));

@@ -14,13 +14,13 @@ use std::path::{Path, PathBuf};
 use futures::future;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use thalweg_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_reactor::{join_all, unblock};
-use thalweg_replica::collections::InsertAll as _;
 
 use crate::handlers::topics;
 use crate::replicas::{FutureSize, LogSize};
@@ -44,7 +44,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
     });
     let sizes = context.core.cores().map(|core| context.core.on(core, |core| future::ready(core.replicas.log_sizes())));
     let mut by_dir: BTreeMap<PathBuf, Replicas> =
-        context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).insert_all();
+        context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).lean_collect();
     for size in join_all(sizes).await.into_iter().flatten().flatten() {
         if wanted.as_ref().is_none_or(|wanted| wanted.contains(&(size.topic.clone(), size.partition.0))) {
             note(&mut by_dir, size);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_cluster::balance::Placer;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_replica::collections::InsertAll as _;
+use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
 
 use crate::audit::Entry;
@@ -38,7 +38,7 @@ pub(crate) async fn auto_create(context: &Context, names: Vec<String>) -> BTreeM
     let image = core.image();
     let mut placer = Placer::new(core, &image);
     let mut room = PARTITIONS_PER_REQUEST_MAX;
-    for name in names.into_iter().insert_all::<BTreeSet<_>>() {
+    for name in names.into_iter().lean_collect::<BTreeSet<_>>() {
         match check_free(&image, &name).and_then(|()| by_default(core, &mut placer, &name)) {
             Ok(topic) if topic.assignments.len() <= room => {
                 room -= topic.assignments.len();

@@ -24,13 +24,13 @@ use thalweg_cluster::leadership::seen::Seen;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use thalweg_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_replica::collections::InsertAll as _;
 use uuid::Uuid;
 
 use super::implicit;
@@ -120,7 +120,7 @@ type Failures = BTreeMap<String, ErrorCode>;
 async fn create(context: &Context, names: Vec<String>) -> Failures {
     let may_create_all = context.is_allowed_to_cluster(Operation::Create);
     let may_create = |name: &String| may_create_all || context.check_topic(Operation::Create, name).is_ok();
-    let names: BTreeSet<String> = names.into_iter().insert_all();
+    let names: BTreeSet<String> = names.into_iter().lean_collect();
     let (mut allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(may_create);
     let (image, partitions) = (context.core.image(), context.core.shared.config.num_partitions);
     let is_new = |name: &str| creation::check_free(&image, name).is_ok();

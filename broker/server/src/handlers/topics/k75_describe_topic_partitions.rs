@@ -11,11 +11,11 @@ use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 use thalweg_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
-use thalweg_replica::collections::InsertAll as _;
 use uuid::Uuid;
 
 use crate::cluster::creation;
@@ -34,9 +34,9 @@ pub(crate) async fn handle(
         None => (String::new(), 0),
     };
     let names: BTreeSet<String> = if request.topics.is_empty() {
-        image.topics.keys().map(|name| name.to_string()).insert_all()
+        image.topics.keys().map(|name| name.to_string()).lean_collect()
     } else {
-        request.topics.iter().map(|topic| topic.name.0.to_string()).insert_all()
+        request.topics.iter().map(|topic| topic.name.0.to_string()).lean_collect()
     };
     let is_there = request.topics.is_empty() || names.contains(&from);
     if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0 || !is_there) {
