@@ -1,13 +1,13 @@
 //! `thalweg-bench compare` with a real broker: startup, saved results and cleanup.
 
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
+
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use thalweg_testkit::Program;
-
-use crate::BENCH;
 
 /// The limit of every wait.
 const LIMIT: Duration = Duration::from_secs(240);
@@ -31,7 +31,7 @@ impl Run {
     }
 
     fn start(&self, thalwegd: &Path, args: &[&str]) -> Child {
-        let mut command = Command::new(BENCH);
+        let mut command = Command::new(Program::Bench.path());
         command.args(["compare", "--systems", "thalweg", "--scale", "quick", "--quiet", "0"]);
         command.arg("--thalwegd").arg(thalwegd);
         command.arg("--out").arg(self.path("out")).arg("--work").arg(self.dir.path());
@@ -103,7 +103,11 @@ fn phases_are_measured_saved_and_tabulated() {
     }
     assert!(out.contains("### throughput: 1 KiB") && out.contains("thalwegd"), "{out}");
     assert_eq!(std::fs::read_to_string(run.path("out/tables.md")).unwrap(), out);
-    let again = Command::new(BENCH).args(["compare", "--from"]).arg(run.path("out/results.jsonl")).output().unwrap();
+    let again = Command::new(Program::Bench.path())
+        .args(["compare", "--from"])
+        .arg(run.path("out/results.jsonl"))
+        .output()
+        .unwrap();
     assert_eq!(text(&again.stdout), out);
     run.assert_clean();
 }
@@ -239,7 +243,7 @@ fn sigterm_leaves_no_process_or_data() {
 #[test]
 fn invalid_arguments_are_refused_before_anything_starts() {
     let refused = |args: &[&str], message: &str| {
-        let done = Command::new(BENCH).arg("compare").args(args).output().unwrap();
+        let done = Command::new(Program::Bench.path()).arg("compare").args(args).output().unwrap();
         let err = text(&done.stderr);
         assert!(!done.status.success() && err.contains(message), "{args:?}: {err}");
     };

@@ -40,6 +40,19 @@ const CRATES: &[(&str, &str)] = &[
     ("tests/testkit", "client protocol"),
 ];
 
+/// The folders of the tests that `cargo test` runs, apart from unit tests.
+const OWN_TESTS: &[&str] = &[
+    "bench/tests",
+    "broker/tests",
+    "client/schema/tests",
+    "protocol/tests",
+    "raft/tests",
+    "storage/reactor/tests",
+    "tests/simulation/src",
+    "tools/tests",
+];
+const OUTSIDE_TESTS: &[&str] = &["tests/broker", "tests/cli", "tests/schemas"];
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
 }
@@ -106,9 +119,8 @@ fn source_folders() -> Vec<String> {
 }
 
 fn all_sources() -> Vec<(String, String)> {
-    let tests = ["broker/tests", "tests/broker", "tests/simulation/src", "raft/tests", "tools/tests", "bench/tests"]
-        .map(str::to_owned);
-    source_folders().iter().chain(&tests).flat_map(|folder| sources(folder)).collect()
+    let tests = OWN_TESTS.iter().chain(OUTSIDE_TESTS).map(|folder| folder.to_string());
+    source_folders().into_iter().chain(tests).flat_map(|folder| sources(&folder)).collect()
 }
 
 #[test]
@@ -307,10 +319,34 @@ fn cargo(arguments: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_report_of_skipped_suites_runs_last() {
-    let packages = cargo("tree --workspace --depth 0 --format {p}");
-    // The crate `version` has no test program.
-    let with_tests = packages.iter().filter(|package| !package.starts_with("thalweg-version "));
-    assert!(with_tests.max().unwrap().starts_with("thalweg-verdict "), "{packages:#?}");
+    let packages = cargo("tree --depth 0 --format {p}");
+    assert!(packages.last().unwrap().starts_with("thalweg-verdict "), "{packages:#?}");
+}
+
+#[test]
+fn cargo_test_needs_no_further_tool_and_skips_nothing() {
+    for package in cargo("tree --prefix none --format {p}") {
+        assert!(!["rdkafka", "cmake ", "criterion "].iter().any(|name| package.starts_with(name)), "{package}");
+    }
+
+    let ways_to_skip = [" have(", "!have(", "::have(", " skip(", "::skip(", "Kdc::start", "ObjectStore::start"];
+    for (name, text) in OWN_TESTS.iter().flat_map(|folder| sources(folder)) {
+        let skips = ways_to_skip.iter().any(|call| text.contains(call));
+        assert!(!skips || name == "broker/tests/tidy.rs", "{name} can skip a test; move that to tests/");
+    }
+}
+
+#[test]
+fn the_merge_checks_run_each_test_program_that_cargo_test_leaves_out() {
+    let script = read(".ci/run");
+    let selected: Vec<_> = script.split("--test ").skip(1).filter_map(|rest| rest.split_whitespace().next()).collect();
+
+    for manifest in ["tests/Cargo.toml", "tests/testkit/service/Cargo.toml"] {
+        for target in read(manifest).split("[[test]]").skip(1) {
+            let name = target.split('"').nth(1).unwrap();
+            assert!(selected.contains(&name), ".ci/run lacks `--test {name}`");
+        }
+    }
 }
 
 /// A test that looks at these itself could leave itself out in silence.

@@ -1,11 +1,11 @@
 //! What a hostile or broken client, and a mistaken operator, meet: Kafka's error code, or a closed connection with one
 //! line in the log; and everybody else is served meanwhile.
 
+mod batches;
 mod frames;
 mod nodes;
 mod random;
 mod recompression;
-mod startup;
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};
@@ -212,8 +212,8 @@ fn misbehave(broker: &Broker) {
     frames::unknown_apis(broker);
     frames::api_versions_of_the_future(broker);
     frames::slow_frames(broker);
-    crate::records::records(&mut Client::connect(broker.bootstrap()), "records");
-    crate::records::topic_names(&mut Client::connect(broker.bootstrap()));
+    batches::records(&mut Client::connect(broker.bootstrap()), "records");
+    batches::topic_names(&mut Client::connect(broker.bootstrap()));
     flood(broker);
     let peak = memory_kib(broker.pid(), "VmHWM:");
     assert!(peak < PEAK_MAX_KIB, "{peak} KiB resident at most, and {PEAK_MAX_KIB} are allowed");

@@ -13,7 +13,6 @@ mod forming;
 mod leaders;
 mod levels;
 mod listeners;
-mod log_end;
 mod losses;
 mod members;
 mod metadata;

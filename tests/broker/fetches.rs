@@ -1,6 +1,4 @@
-//! Fetch sessions, the memory of fetches, and slow clients.
+//! Fetch sessions, and the memory of fetches.
 
-pub(crate) mod consumer;
 mod memory;
 mod sessions;
-mod slow_clients;

@@ -1,4 +1,4 @@
-//! The broker as its host sees it: encrypted drives, limits, sandboxes, signals and the service manager.
+//! The broker as its host sees it: encrypted drives, limits and sandboxes.
 
 mod encryption;
 mod file_systems;
@@ -6,4 +6,3 @@ mod open_files;
 mod recovery_memory;
 mod resources;
 mod seccomp;
-mod service;

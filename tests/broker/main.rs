@@ -1,35 +1,29 @@
-//! The broker's tests from outside: one program, so that it is linked once and all of its tests share the machine.
+//! The broker's tests that need other clients, servers, root or much time. They are one program, which is linked once.
 //!
-//! Each module is a suite; `cargo test -p thalweg-broker --test outside cluster::` runs one of them.
+//! Each module is a suite; `cargo test --workspace --test outside cluster::` runs one of them.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, unreachable_pub, reason = "tests")]
 
 mod acls;
-mod answers;
 mod bad_input;
 mod clients;
 mod cluster;
 mod durability;
-mod expected;
 mod fetches;
 mod host;
 mod links;
 mod metrics;
 mod placement;
-mod probe;
 mod quotas;
 mod registry;
 mod remote;
 mod sasl;
 mod share;
 mod state_memory;
-mod tls;
 mod transactions;
 mod upgrades;
 
 // What several suites use.
-#[path = "answers/asker.rs"]
-mod asker;
 #[path = "bad_input/body.rs"]
 mod body;
 #[path = "bad_input/every_api.rs"]
@@ -42,17 +36,9 @@ mod fields;
 mod jvm;
 #[path = "bad_input/node.rs"]
 mod node;
-#[path = "sasl/provider.rs"]
-mod provider;
-#[path = "bad_input/records.rs"]
-mod records;
-#[path = "share/member.rs"]
-mod share_member;
 #[path = "clients/suite.rs"]
 mod suite;
-#[path = "tls/client.rs"]
-mod tls_client;
 #[path = "clients/toolchain.rs"]
 mod toolchain;
-#[path = "bad_input/wire.rs"]
-mod wire;
+
+use thalweg_testkit::requests::{asker, consumer, provider, records, share_member, speaker, tls_client, wire};

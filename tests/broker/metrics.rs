@@ -1,7 +1,6 @@
 //! The values of `GET /metrics`, and the slow-request log. `monitoring/tests` covers failures with a real Prometheus.
 
 pub(crate) mod page;
-mod routes;
 mod traces;
 
 use thalweg_client::{text, topic_name};

@@ -35,8 +35,7 @@ mod three;
 #[path = "clients/toolchain.rs"]
 #[allow(dead_code, unreachable_pub, reason = "another program's, which uses all of it")]
 mod toolchain;
-#[path = "bad_input/wire.rs"]
-#[allow(dead_code, unreachable_pub, reason = "this program uses a part of it")]
-mod wire;
 #[path = "netns/writers.rs"]
 mod writers;
+
+use thalweg_testkit::requests::wire;

@@ -8,49 +8,13 @@ use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
-use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use thalweg_protocol::messages::create_topics_request::CreatableTopic;
+use thalweg_protocol::messages::FetchRequest;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
-use thalweg_protocol::messages::{
-    AlterClientQuotasRequest, CreateTopicsRequest, DescribeClientQuotasRequest, FetchRequest, HeartbeatRequest,
-    MetadataRequest,
-};
-use thalweg_testkit::{Broker, Options};
-
-use crate::asker::{Asker, string, topic_name};
+use thalweg_testkit::Broker;
+use thalweg_testkit::requests::quotas::{set, set_for_all, start, throttled};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const RECORD_BYTES: usize = 10_000;
-
-/// Three samples: a client may have two seconds' worth, and a part of a third, before it is throttled.
-fn start() -> (Broker, Asker) {
-    let options = Options::default().property("quota.window.num", 3).property("controller.quota.window.num", 1);
-    let broker = Broker::start(options);
-    let asker = Asker::new(broker.bootstrap(), "quotas-");
-    (broker, asker)
-}
-
-/// Sets a quota, or removes it; the error's code and message.
-fn alter(asker: &mut Asker, entity: &[(&str, Option<&str>)], key: &str, value: Option<f64>) -> (i16, Option<String>) {
-    let parts = entity
-        .iter()
-        .map(|(kind, name)| EntityData::default().with_entity_type(string(kind)).with_entity_name(name.map(string)));
-    let change = OpData::default().with_key(string(key)).with_value(value.unwrap_or(0.0)).with_remove(value.is_none());
-    let entry = EntryData::default().with_entity(parts.collect()).with_ops(vec![change]);
-    let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
-    let answer = asker.quietly(1, &request).unwrap();
-    assert_eq!(answer.entries.len(), 1);
-    (answer.entries[0].error_code, answer.entries[0].error_message.as_ref().map(ToString::to_string))
-}
-
-fn set(asker: &mut Asker, entity: &[(&str, Option<&str>)], key: &str, value: Option<f64>) {
-    assert_eq!(alter(asker, entity, key, value), (0, None));
-}
-
-pub(crate) fn set_for_all(broker: &Broker, key: &str, value: f64) {
-    set(&mut Asker::new(broker.bootstrap(), "quotas-"), &[("user", None)], key, Some(value));
-}
 
 fn client(broker: &Broker, id: &str) -> ClientConfig {
     let mut config = ClientConfig::new();
@@ -86,10 +50,6 @@ fn consume(config: &ClientConfig, topic: &str, partition: i32, records: usize) -
         }
     }
     began.elapsed()
-}
-
-fn throttled(broker: &Broker, quota: &str) -> u64 {
-    broker.metric(&format!("thalweg_throttled_requests_total{{quota=\"{quota}\"}}"))
 }
 
 /// Two partitions next to each other are on two cores: what goes through both counts together.
@@ -148,22 +108,6 @@ fn removing_a_quota_frees_who_is_throttled() {
     });
 }
 
-/// Every answer tells the time; then the connection is not read for as long.
-#[test]
-fn requests_beyond_the_percentage_are_answered_and_the_next_waits() {
-    let (broker, mut asker) = start();
-    set(&mut asker, &[("user", None)], "request_percentage", Some(0.00001));
-    let told = asker.quietly(12, &MetadataRequest::default()).unwrap().throttle_time_ms;
-    assert!((1..=1000).contains(&told), "{told} ms, and a window is 1 s");
-    let began = Instant::now();
-    let again = asker.quietly(4, &HeartbeatRequest::default()).unwrap();
-    assert!(began.elapsed() > Duration::from_millis(told as u64 / 2), "{told} ms told, {:?} waited", began.elapsed());
-    assert!(again.throttle_time_ms > 0);
-    assert!(throttled(&broker, "request_percentage") >= 2);
-    set(&mut asker, &[("user", None)], "request_percentage", None);
-    assert_eq!(asker.quietly(12, &MetadataRequest::default()).unwrap().throttle_time_ms, 0);
-}
-
 #[test]
 fn a_fetch_that_can_never_fit_its_quota_is_served_and_then_throttled() {
     for (quota, value) in [("consumer_byte_rate", 100.0), ("request_percentage", 0.00001)] {
@@ -179,65 +123,4 @@ fn a_fetch_that_can_never_fit_its_quota_is_served_and_then_throttled() {
         let bytes: usize = partitions.flat_map(|partition| &partition.records).map(|records| records.len()).sum();
         assert!(bytes > RECORD_BYTES && response.throttle_time_ms > 0, "{quota}: {bytes} bytes");
     }
-}
-
-#[test]
-fn partitions_beyond_the_quota_are_refused() {
-    let (_broker, mut asker) = start();
-    set(&mut asker, &[("user", Some("ANONYMOUS"))], "controller_mutation_rate", Some(2.0));
-    let topics = ["one", "two"].map(|name| {
-        CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(8).with_replication_factor(1)
-    });
-    let request = CreateTopicsRequest::default().with_topics(topics.to_vec()).with_timeout_ms(10_000);
-    let answer = asker.quietly(7, &request).unwrap();
-    // 2 tokens are enough to begin with 8 partitions; 6 are owed then.
-    let codes: Vec<i16> = answer.topics.iter().map(|topic| topic.error_code).collect();
-    assert_eq!(codes, [0, 89], "{answer:?}");
-    assert!((1..=3000).contains(&answer.throttle_time_ms), "{}", answer.throttle_time_ms);
-}
-
-/// Asking for a topic may create it.
-#[test]
-fn topics_made_in_passing_count_as_others() {
-    let (_broker, mut asker) = start();
-    set(&mut asker, &[("user", Some("ANONYMOUS"))], "controller_mutation_rate", Some(1.0));
-    let topics = ["a", "b", "c"].map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
-    let request = MetadataRequest::default().with_topics(Some(topics.to_vec())).with_allow_auto_topic_creation(true);
-    let answer = asker.quietly(12, &request).unwrap();
-    // One token is enough for the first, and with none owed the second may be had on credit.
-    assert!(answer.throttle_time_ms > 0);
-    let answer = asker.quietly(12, &request.with_allow_auto_topic_creation(false)).unwrap();
-    let codes: Vec<i16> = answer.topics.iter().map(|topic| topic.error_code).collect();
-    assert_eq!(codes, [0, 0, 3], "{answer:?}");
-}
-
-#[test]
-fn quotas_are_checked_and_described_as_kafka_does() {
-    let (_broker, mut asker) = start();
-    let (client, ip) = ([("client-id", Some("c"))], [("ip", Some("10.0.0.1"))]);
-    let refused = [
-        (&[][..], "producer_byte_rate", 1.0, "Invalid empty client quota entity"),
-        (&client, "no_such_rate", 1.0, "Invalid configuration key no_such_rate"),
-        (&client, "connection_creation_rate", 1.0, "Invalid configuration key connection_creation_rate"),
-        (&ip, "producer_byte_rate", 1.0, "Invalid configuration key producer_byte_rate"),
-        (&client, "producer_byte_rate", 0.0, "Quota producer_byte_rate must be greater than 0"),
-        (&client, "producer_byte_rate", 1.5, "producer_byte_rate cannot be a fractional value."),
-        (&[("planet", None)], "producer_byte_rate", 1.0, "Unhandled client quota entity type: planet"),
-        (&[("user", Some(""))], "producer_byte_rate", 1.0, "Empty user not supported"),
-        (
-            &[("ip", Some("no address"))],
-            "connection_creation_rate",
-            1.0,
-            "no address is not a valid IP or resolvable host.",
-        ),
-    ];
-    for (entity, key, value, message) in refused {
-        assert_eq!(alter(&mut asker, entity, key, Some(value)), (42, Some(message.to_owned())));
-    }
-    set(&mut asker, &client, "request_percentage", Some(12.5));
-    set(&mut asker, &ip, "connection_creation_rate", Some(7.0));
-    let all = asker.quietly(1, &DescribeClientQuotasRequest::default()).unwrap().entries.unwrap();
-    let values: Vec<_> =
-        all.iter().flat_map(|entry| &entry.values).map(|value| (value.key.as_str(), value.value)).collect();
-    assert_eq!(values, [("request_percentage", 12.5), ("connection_creation_rate", 7.0)]);
 }

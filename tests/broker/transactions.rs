@@ -20,7 +20,6 @@
 mod checker;
 mod clients;
 mod copies;
-mod deposed;
 mod follower;
 mod next;
 mod turned_away;

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use thalweg_testkit::{Cluster, FailingDrive, Options, SmallDisk, have};
 
-use crate::members::await_health;
-use crate::support::thalweg;
+use crate::support::{await_health, thalweg};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 /// `EX_SOFTWARE`: a process that cannot go on.

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use thalweg_testkit::{Cluster, Options};
 
-use crate::members::await_health;
-use crate::support::{Operator, Terminal, eventually, utf16};
+use crate::support::{Operator, await_health, eventually, utf16};
+use crate::terminal::Terminal;
 
 fn cluster() -> (Operator, Cluster) {
     let settings = |node| {

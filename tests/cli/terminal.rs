@@ -5,7 +5,7 @@ use std::io::Write as _;
 
 use thalweg_testkit::Running;
 
-use super::{Operator, PATIENCE, eventually};
+use crate::support::{Operator, PATIENCE, eventually};
 
 pub(crate) struct Terminal {
     running: Running,

@@ -8,8 +8,8 @@ use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Connector, metadata};
 use thalweg_testkit::{Broker, Cluster, Options, Signal};
 
-use crate::members::await_health;
-use crate::support::{Operator, PATIENCE, Terminal, eventually, thalweg};
+use crate::support::{Operator, PATIENCE, await_health, eventually, thalweg};
+use crate::terminal::Terminal;
 
 /// A client id with the syntax of metrics and of terminals.
 const ODD_CLIENT: &str = "odd\"} 1\u{1b}[2J";

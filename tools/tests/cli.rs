@@ -16,14 +16,10 @@ mod cluster_and_config;
 mod consume;
 #[path = "cli/debug_bundle.rs"]
 mod debug_bundle;
-#[path = "cli/failures.rs"]
-mod failures;
 #[path = "cli/files.rs"]
 mod files;
 #[path = "cli/groups.rs"]
 mod groups;
-#[path = "cli/host.rs"]
-mod host;
 #[path = "cli/cluster/local.rs"]
 mod local;
 #[path = "cli/log.rs"]
@@ -32,8 +28,6 @@ mod log;
 mod logging;
 #[path = "cli/cluster/members.rs"]
 mod members;
-#[path = "cli/cluster/moves.rs"]
-mod moves;
 #[path = "cli/cluster/nodes.rs"]
 mod nodes;
 #[path = "cli/cluster/pods.rs"]
@@ -54,16 +48,11 @@ mod schema_transfer;
 mod security;
 #[path = "cli/tls_properties.rs"]
 mod tls_properties;
-#[path = "cli/top.rs"]
-mod top;
 #[path = "cli/topics.rs"]
 mod topics;
-#[path = "cli/transactions.rs"]
-mod transactions;
 #[path = "cli/upkeep.rs"]
 mod upkeep;
 #[path = "cli/usage.rs"]
 mod usage;
-#[path = "../../tests/broker/bad_input/wire.rs"]
-#[allow(dead_code, unreachable_pub, reason = "another program's, which uses all of it")]
-mod wire;
+
+use thalweg_testkit::requests::wire;

@@ -1,7 +1,7 @@
 //! What it costs to ask another core: a job over the mesh and its answer back, between two cores of a whole broker.
 //!
 //! The broker runs in this process, as `thalwegd` starts it, on an empty directory and without listeners; a guest on its
-//! first core does the asking. `cargo bench -p thalweg-broker`.
+//! first core does the asking. `cargo bench -p thalweg-microbench --bench broker`.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot begin says why and ends")]
 

@@ -1,6 +1,6 @@
 //! What every request pays on its way from bytes to types and back: frames, and the batches in them.
 //!
-//! All of it is the crate's public API, called as the broker calls it. `cargo bench -p thalweg-protocol`.
+//! All of it is the crate's public API, called as the broker calls it. `cargo bench -p thalweg-microbench --bench protocol`.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot begin says why and ends")]
 

@@ -1,7 +1,7 @@
 //! The cost of a batch's path through Raft on a single voter: proposed, taken for writing, persisted, committed. Writes
 //! complete at once, so the drive is not measured.
 //!
-//! It calls the public API as the broker's turn does. Run it with `cargo bench -p thalweg-raft`.
+//! It calls the public API as the broker's turn does. Run it with `cargo bench -p thalweg-microbench --bench raft`.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 

@@ -43,7 +43,7 @@ fn options() -> Options {
 
 #[test]
 fn edge_cases_are_answered_as_kafka_answers_them() {
-    let path = thalweg_testkit::repository().join("tests/broker/answers/kafka.txt");
+    let path = thalweg_testkit::repository().join("broker/tests/features/answers/kafka.txt");
     let broker = match std::env::var("THALWEG_TEST_BOOTSTRAP") {
         Ok(_) => None,
         Err(_) => Some(Broker::start(options())),

@@ -6,13 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use thalweg_testkit::{Broker, repository};
+use thalweg_testkit::{Broker, Release, repository};
 
-use super::Release;
-use super::data::transact;
+use crate::transactions::Transactor;
 
 fn archives() -> PathBuf {
-    repository().join("tests/broker/upgrades/archives")
+    repository().join("broker/tests/features/archives")
 }
 
 /// The changelog's versions, so a release without archives fails the tests.
@@ -94,7 +93,11 @@ fn opens_whole(archive: &str) {
             assert_backup_restores(&broker);
         }
 
-        transact(&broker);
+        let mut producer = Transactor::init(&broker, "shop");
+        producer.write("transactional", "aborted");
+        producer.abort();
+        producer.write("transactional", "committed");
+        producer.commit();
         let committed = current.ok(&broker, "thalweg consume transactional -n 3");
         assert_eq!(committed, "committed 1\ncommitted 2\ncommitted\n");
 

@@ -1,14 +1,9 @@
 //! Listeners with SASL, asked by a client that says exactly what it is told to. Clients that know what they do are in
-//! `clients/sasl.rs`.
-
-mod kerberos;
-mod secrets;
-mod speaker;
+//! `tests/broker/clients/sasl.rs`.
 
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use speaker::{CLOSED, Speaker, alter, delete, set_password};
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::{
     ApiVersionsRequest, CreateDelegationTokenRequest, DescribeDelegationTokenRequest,
@@ -19,6 +14,7 @@ use thalweg_protocol::scram::Mechanism;
 use thalweg_testkit::{Broker, Cluster, Options, free_ports, soon};
 
 use crate::provider::{Provider, Signer, claims};
+use crate::speaker::{CLOSED, Speaker, alter, delete, set_password};
 use crate::wire::{PATIENCE, Reply, frame};
 
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"top secret\";";

@@ -14,8 +14,8 @@ use thalweg_protocol::messages::{
 use thalweg_testkit::{Broker, eventually};
 use uuid::Uuid;
 
-use super::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, produce_request, write};
 use crate::asker::topic_name;
+use crate::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, produce_request, write};
 use crate::share_member::{create_group, create_topic, string};
 use crate::tls::{Served, serve};
 use crate::tls_client;

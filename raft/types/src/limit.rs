@@ -168,7 +168,7 @@ impl Limit {
             slot.lowered.set(lowered);
             slot.overflows.take()
         });
-        overflows.unwrap_or_else(|| panic!("{self:?} can be lowered only with debug assertions: use --profile ci"))
+        overflows.unwrap_or_else(|| panic!("{self:?} can be lowered only with debug assertions: leave out --release"))
     }
 
     #[inline]

@@ -1,4 +1,4 @@
-//! The checks on a made-up tree of `/proc` and `/sys`. `tools/tests/cli/host.rs` runs them on the real one.
+//! The checks on a made-up tree of `/proc` and `/sys`. `tests/cli/host.rs` runs them on the real one.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -7,8 +7,8 @@ use thalweg_protocol::messages::{FetchRequest, ListOffsetsRequest};
 use thalweg_testkit::{Broker, Options, eventually, soon};
 use uuid::Uuid;
 
-use super::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, records_bytes, write};
 use crate::asker::topic_name;
+use crate::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, records_bytes, write};
 use crate::share_member::{Member, create_group, create_topic};
 use crate::wire::{Client, PATIENCE};
 

@@ -9,9 +9,9 @@ use thalweg_protocol::messages::fetch_request::ForgottenTopic;
 use thalweg_protocol::messages::{CreateAclsRequest, DeleteRecordsRequest, DeleteTopicsRequest};
 use thalweg_testkit::{Broker, Cluster, Options};
 
-use super::consumer::{Consumer, FOR_EVER_MS, write};
 use crate::asker::{string, topic_name};
 use crate::cluster::client;
+use crate::consumer::{Consumer, FOR_EVER_MS, write};
 use crate::share_member::create_topic;
 use crate::wire::{Client, PATIENCE, Reply};
 
@@ -133,7 +133,7 @@ fn a_read_committed_session_wakes_at_the_marker() {
 #[test]
 fn records_that_a_quota_withheld_come_without_another_change() {
     let (broker, mut writer, mut consumer) = start(Options::default().property("quota.window.num", 2), 2);
-    crate::quotas::set_for_all(&broker, "consumer_byte_rate", 20_000.0);
+    thalweg_testkit::requests::quotas::set_for_all(&broker, "consumer_byte_rate", 20_000.0);
     for end in 1.. {
         write(&mut writer, TOPIC, 0, 15_000);
         if consumer.fetch(FOR_EVER_MS).is_empty() {

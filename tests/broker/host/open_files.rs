@@ -7,7 +7,7 @@ use thalweg_model::limits::{FileNeeds, FileShares};
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_testkit::{Broker, Options, free_ports, get};
 
-use crate::fetches::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, records_bytes, write};
+use crate::consumer::{Consumer, FOR_EVER_MS, VERSION, fetch_request, records_bytes, write};
 use crate::share_member::create_topic;
 use crate::wire::{Client, PATIENCE};
 

@@ -9,7 +9,7 @@ use thalweg_protocol::messages::MetadataRequest;
 use thalweg_testkit::kerberos::{AES, FAR, HOME, Kdc, MODULE, SERVICE, SHA1, SHA2};
 use thalweg_testkit::{Broker, Need, Options, Program, eventually, have, operate, try_operate};
 
-use super::speaker::Speaker;
+use crate::speaker::Speaker;
 use crate::wire::{PATIENCE, Reply, frame};
 
 const KCAT: Need = Need::tool(&["kcat", "-V"], "kcat");

@@ -9,9 +9,9 @@ use thalweg_protocol::scram::Credential;
 use thalweg_testkit::{Broker, Cluster, Options, eventually, free_ports, scratch_dir};
 
 use super::SHA256;
-use super::speaker::{Speaker, alter, set_password};
 use crate::links::becomes;
 use crate::links::site::Site;
+use crate::speaker::{Speaker, alter, set_password};
 
 const KEY_FILE: &str = "thalweg.secrets.key.file";
 const JAAS: &str = "listener.name.sasl_plaintext.plain.sasl.jaas.config";

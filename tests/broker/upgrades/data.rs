@@ -34,7 +34,7 @@ const READS: [&str; 7] = [
 ];
 
 /// Commits one transaction and aborts another.
-pub(super) fn transact(broker: &Broker) {
+fn transact(broker: &Broker) {
     let producer: BaseProducer = config(broker.bootstrap()).set("transactional.id", "shop").create().unwrap();
     producer.init_transactions(PATIENCE).unwrap();
     for value in ["aborted", "committed"] {

@@ -94,7 +94,7 @@ fn ask_ours(case: &Case) -> Answer {
 }
 
 fn ask_java(cases: &[Case]) -> Vec<Option<Answer>> {
-    let (sources, scratch) = (repository().join("client/schema/tests/schema/avro_java"), scratch_dir());
+    let (sources, scratch) = (repository().join("tests/schemas/avro_java"), scratch_dir());
     let [class_path, questions, answers] = ["path", "questions", "answers"].map(|name| scratch.path().join(name));
     let mut maven = Command::new("mvn");
     maven.args(["-B", "-q", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"]);

@@ -79,7 +79,7 @@ fn the_known_departures_from_protoc_remain() {
 
 /// The titles and texts in a file. A line that begins with `# ` is a title.
 fn cases(name: &str) -> Vec<(String, String)> {
-    let all = fs::read_to_string(repository().join("client/schema/tests/schema/protoc").join(name)).unwrap();
+    let all = fs::read_to_string(repository().join("tests/schemas/protoc").join(name)).unwrap();
     let cases = all.split("\n# ").skip(1).map(|case| case.split_once('\n').unwrap());
     cases.map(|(title, text)| (title.to_owned(), text.to_owned())).collect()
 }

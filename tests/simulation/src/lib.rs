@@ -12,7 +12,7 @@
 //! | runs | `seeds` chooses the seeds, `draw` gives each its features and limits, `run` is one cluster's run, `seen` counts the rare events |
 //!
 //! ```text
-//! SIMULATION_SECONDS=3600 cargo test --profile ci -p thalweg-simulation many   # as many as there is time for
+//! SIMULATION_SECONDS=3600 cargo test --test simulation many   # as many as there is time for
 //! SIMULATION_SEEDS=1000..5000 …                                                # these
 //! ```
 #![cfg(test)]

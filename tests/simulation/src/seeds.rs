@@ -12,8 +12,10 @@ use super::draw::{Draw, Outcome};
 use super::faults::Fault;
 use super::seen::{Count, Seen};
 
-/// The seeds of every test run, however slow the machine is.
-const FIXED_SEEDS: Range<u64> = 0..50;
+/// The seeds of `cargo test`, however slow the machine is. `.ci/run` adds those below them.
+const FIXED_SEEDS: Range<u64> = 50..60;
+/// This many runs must contain every rare event.
+const COVERAGE_RUNS_MIN: usize = 50;
 /// A search continues after a failure, up to this many.
 const FAILURES_MAX: usize = 20;
 
@@ -32,7 +34,7 @@ pub(super) fn asked_for() -> Option<Range<u64>> {
 pub(super) fn again(seed: u64, fault: Fault) -> String {
     let fault = if fault == Fault::None { String::new() } else { format!("SIMULATION_FAULT={} ", fault.name()) };
     let seeds = format!("SIMULATION_SEEDS={seed}..{}", seed + 1);
-    format!("{}{fault}{seeds} cargo test --profile ci -p thalweg-simulation many", Draw::forcing())
+    format!("{}{fault}{seeds} cargo test --test simulation many", Draw::forcing())
 }
 
 pub(super) fn text_of(panic: Box<dyn Any + Send>) -> String {
@@ -51,7 +53,7 @@ fn many_runs_keep_every_promise() {
     let Findings { runs, seen, failures } = search(seeds, time_max.unwrap_or(Duration::MAX), Fault::asked_for());
     assert!(failures.is_empty(), "these commands repeat the failures:\n{}", failures.join("\n"));
 
-    if runs >= FIXED_SEEDS.count() && Draw::forcing().is_empty() {
+    if runs >= COVERAGE_RUNS_MIN && Draw::forcing().is_empty() {
         seen.assert_coverage(runs);
         seen.assert_draws_are_covered(runs);
     }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::Program;
+use crate::{Program, eventually};
 
 /// Runs a command whose words are separated by single spaces. Returns its output, or its error.
 pub fn try_operate(bootstrap: &str, line: &str) -> Result<String, String> {
@@ -16,4 +16,13 @@ pub fn try_operate(bootstrap: &str, line: &str) -> Result<String, String> {
 #[track_caller]
 pub fn operate(bootstrap: &str, line: &str) -> String {
     try_operate(bootstrap, line).unwrap()
+}
+
+/// Repeats a command until it prints exactly this.
+#[track_caller]
+pub fn await_output(bootstrap: &str, line: &str, expected: &str) {
+    eventually(|| {
+        let output = try_operate(bootstrap, line)?;
+        if output == expected { Ok(()) } else { Err(format!("`{line}` prints {output:?} instead of {expected:?}")) }
+    });
 }

@@ -36,11 +36,11 @@ impl Program {
     }
 }
 
-/// A package's programs come with its tests. Asking the whole workspace for one resolves features as most test runs do,
-/// so nothing is built twice.
+/// A package's programs come with its tests. `cargo build` would resolve other features than `cargo test`, and build
+/// them again.
 fn build_test(test: &str) {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| env!("CARGO").into()));
-    cargo.args(["test", "--quiet", "--workspace", "--test", test, "--no-run"]);
+    cargo.args(["test", "--quiet", "--test", test, "--no-run"]);
     if let Some(profile) = profile_dir().file_name().filter(|name| *name != "debug") {
         cargo.arg("--profile").arg(profile);
     }

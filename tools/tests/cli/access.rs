@@ -4,73 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use serde_json::json;
-use thalweg_testkit::{Broker, Options};
 
-use crate::support::{Operator, Terminal, eventually, utf16};
-
-/// The operator's current profile is the administrator's.
-fn secured() -> (Operator, Broker) {
-    let operator = Operator::new(None);
-    operator.run("cluster init site 127.0.0.1").ok();
-    let dir = operator.path("site/127.0.0.1");
-    let settings = fs::read_to_string(dir.join("server.properties")).unwrap();
-    let settings = settings.replace("/etc/thalweg", dir.to_str().unwrap());
-    let is_portable = |line: &&str| {
-        ["#", "log.dirs", "listeners", "thalweg.rpc", "controller."].iter().all(|it| !line.starts_with(it))
-    };
-    // With one core, a change that the broker shows is in force on every connection.
-    let more = ["thalweg.cores=1", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1"];
-    let settings: Vec<_> = settings.lines().filter(is_portable).chain(more).map(str::to_owned).collect();
-    let broker = Broker::start(Options::default().protocol("SASL_SSL").settings(&settings));
-    operator.run(&format!("profile create site --from site --replace -b {}", broker.bootstrap())).ok();
-    operator.run("topic create orders payments").ok();
-    (operator, broker)
-}
-
-fn add_user(operator: &Operator, name: &str) {
-    let password = "a \"quoted\\ p\u{e4}ssword\r\n";
-    operator.pipe(password, &format!("user create {name}")).ok();
-    operator.pipe(password, &format!("profile create {name} --from site --user {name}")).ok();
-}
-
-/// Whether the user may write to the topic. A refusal must say how to get the right.
-fn may_write(operator: &Operator, user: &str, topic: &str) -> bool {
-    let outcome = operator.run(&format!("produce {topic} x --profile {user}"));
-    assert!(outcome.code == Some(0) || outcome.failed().contains("thalweg acl grant"), "{outcome}");
-    outcome.code == Some(0)
-}
-
-#[test]
-fn a_user_logs_in_with_the_latest_password_only() {
-    let (operator, _broker) = secured();
-    let run = |line: &str| operator.run(line);
-    add_user(&operator, "alice");
-    run("topic list --profile alice").ok();
-    assert!(run("user list --profile alice").failed().contains("administrator's --profile"));
-    assert!(operator.pipe("x", "user create alice").failed().contains("thalweg user password alice"));
-    assert!(run("user create bob").refused().contains("--password-file"));
-    assert!(run("user password alcie --generate").failed().contains("did you mean `alice`"));
-    assert_eq!(run("user create alice --generate --if-not-exists --json").json()["changed"], false);
-
-    let changed = run("user password alice --generate --mechanism scram-sha-256 --json").json();
-    assert_eq!(run("user list --json").json(), json!({"users": [{"name": "alice", "mechanisms": ["SCRAM-SHA-256"]}]}));
-    assert!(run("topic list --profile alice").failed().contains("check the name, the password"));
-    operator.save("password", utf16(&format!("{}\n", changed["generated_password"].as_str().unwrap())));
-    run("profile create alice --replace --from site --user alice --mechanism SCRAM-SHA-256 --password-file password")
-        .ok();
-    run("topic list --profile alice").ok();
-
-    let mut terminal = Terminal::start(&operator, "user create bob");
-    terminal.press("", "password for bob: ");
-    terminal.press("unseen\r", "again: ");
-    terminal.press("unseen\r", "created user bob");
-    assert!(!terminal.finish().contains("unseen"));
-    operator.pipe("unseen", "profile create bob --from site --user bob").ok();
-    run("acl grant bob --topic orders --produce").ok();
-    assert!(may_write(&operator, "bob", "orders"));
-    assert!(run("user delete bob").stderr.contains("would inherit 1 rule"));
-    run("topic list --profile bob").failed();
-}
+use crate::support::{add_user, eventually, may_write, secured, utf16};
 
 #[test]
 fn rules_allow_what_they_name_and_nothing_else() {

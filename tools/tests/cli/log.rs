@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use thalweg_protocol::records::{BatchBuilder, Compression, stamp};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
 
-use crate::support::{Outcome, broker, thalweg, unique};
+use crate::support::{Outcome, thalweg, unique};
 
 fn log(arguments: &[&str]) -> Outcome {
     thalweg("127.0.0.1:1", &[&["log"], arguments].concat())
@@ -104,12 +104,11 @@ fn paths_without_data_files_are_errors() {
 
 #[test]
 fn a_running_brokers_data_is_good() {
-    let broker = broker();
+    let broker = thalweg_testkit::Broker::start(thalweg_testkit::Options::default());
     let topic = unique("verify");
     thalweg(broker.bootstrap(), &["topic", "create", &topic, "-p", "1"]).ok();
     thalweg(broker.bootstrap(), &["produce", &topic, "a", "b", "c"]).ok();
-    // With a broker that runs elsewhere, its directory is not ours to know.
-    let Some(dir) = broker.data_dir() else { return };
+    let dir = broker.data_dir();
     let report = log(&["verify", dir.to_str().unwrap(), "--json"]).json();
     assert!(report["wal_records"].as_u64().unwrap() > 0, "{report}");
     let copy = tempfile::tempdir().unwrap();

@@ -49,13 +49,13 @@ else
 fi
 jvm kafka.Kafka "$dir/server.properties" &
 
-until target/ci/thalweg topic create ready --if-not-exists -b 127.0.0.1:9092 > /dev/null 2>&1; do
+until target/debug/thalweg topic create ready --if-not-exists -b 127.0.0.1:9092 > /dev/null 2>&1; do
   [ "$SECONDS" -lt 180 ] || { cat "$dir/log"; echo "Kafka $version did not start" >&2; exit 1; }
   sleep 1
 done
 
-target/ci/thalweg cluster health -b 127.0.0.1:9092
-bench() { target/ci/thalweg-bench "$@" --bootstrap 127.0.0.1:9092; }
+target/debug/thalweg cluster health -b 127.0.0.1:9092
+bench() { target/debug/thalweg-bench "$@" --bootstrap 127.0.0.1:9092; }
 bench topic --topic load --partitions 2
 bench latency --topic load --records 100 --warmup 10
 bench run --topic load --rate 1000 --warmup 1 --duration 2 --tail 1
@@ -63,22 +63,22 @@ bench verify --topic verified --partitions 2 --replication 1 --duration 2 --idem
 bench groups --groups 3 --members 2 --rounds 1 --commits 100 --duration 1
 
 # A link copies from it. Kafka before 4.0 can store the message formats 0 and 1.
-target/ci/thalwegd --override listeners=PLAINTEXT://127.0.0.1:9192 --override "log.dirs=$dir/mirror" >> "$dir/log" 2>&1 &
+target/debug/thalwegd --override listeners=PLAINTEXT://127.0.0.1:9192 --override "log.dirs=$dir/mirror" >> "$dir/log" 2>&1 &
 formats=(current)
 [ "${version%%.*}" -ge 4 ] || formats+=(0.9.0 0.10.2)
 for format in "${formats[@]}"; do
   settings=()
   [ "$format" = current ] || settings=(--config "message.format.version=$format")
-  target/ci/thalweg topic create "linked-$format" "${settings[@]}"
-  for codec in none gzip; do seq 1000 | target/ci/thalweg produce "linked-$format" -X "compression.type=$codec" -X enable.idempotence=false; done
-  target/ci/thalweg topic trim "linked-$format" --before 1500
-  seq 10 | target/ci/thalweg produce "linked-$format" -X enable.idempotence=false
-  target/ci/thalweg group reset-offsets linked --topic "linked-$format" --to-offset 1700 --execute
+  target/debug/thalweg topic create "linked-$format" "${settings[@]}"
+  for codec in none gzip; do seq 1000 | target/debug/thalweg produce "linked-$format" -X "compression.type=$codec" -X enable.idempotence=false; done
+  target/debug/thalweg topic trim "linked-$format" --before 1500
+  seq 10 | target/debug/thalweg produce "linked-$format" -X enable.idempotence=false
+  target/debug/thalweg group reset-offsets linked --topic "linked-$format" --to-offset 1700 --execute
 done
-target/ci/thalweg link create kafka --from 127.0.0.1:9092 --topics 'linked-.*' -b 127.0.0.1:9192
-target/ci/thalweg link promote kafka --quiet 0s --wait 2m -b 127.0.0.1:9192
+target/debug/thalweg link create kafka --from 127.0.0.1:9092 --topics 'linked-.*' -b 127.0.0.1:9192
+target/debug/thalweg link promote kafka --quiet 0s --wait 2m -b 127.0.0.1:9192
 for port in 9092 9192; do
-  for format in "${formats[@]}"; do target/ci/thalweg consume "linked-$format" --group linked --until-end --json -b "127.0.0.1:$port"; done > "$dir/read-$port"
+  for format in "${formats[@]}"; do target/debug/thalweg consume "linked-$format" --group linked --until-end --json -b "127.0.0.1:$port"; done > "$dir/read-$port"
 done
 [ "$(wc --lines < "$dir/read-9192")" = $((310 * ${#formats[@]})) ]
 cmp "$dir/read-9092" "$dir/read-9192"
@@ -86,5 +86,5 @@ cmp "$dir/read-9092" "$dir/read-9192"
 # These modules use the shared broker.
 modules=(client:: cluster_and_config:: consume:: files:: groups:: produce:: topics:: transactions:: upkeep::)
 mapfile -t skipped < <(awk -v version="$version" '$1 == version { print "--skip=" $2 }' $here/skipped.txt)
-THALWEG_TEST_BOOTSTRAP=127.0.0.1:9092 cargo test --offline --profile ci --workspace --test cli -- "${modules[@]}" "${skipped[@]}"
-THALWEG_TEST_BOOTSTRAP=127.0.0.1:9092 cargo test --offline --profile ci --workspace --test driver -- records_of_many_topics
+THALWEG_TEST_BOOTSTRAP=127.0.0.1:9092 cargo test --offline --workspace --test cli --test outside_cli -- "${modules[@]}" "${skipped[@]}"
+THALWEG_TEST_BOOTSTRAP=127.0.0.1:9092 cargo test --offline --workspace --test driver -- records_of_many_topics

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use thalweg_testkit::Running;
+use thalweg_testkit::{Program, Running};
 
 /// No command of these tests has a reason to take this long.
 const TIME_MAX: Duration = Duration::from_secs(60);
@@ -69,7 +69,7 @@ pub(crate) fn thalweg_with_input(bootstrap: &str, arguments: &[&str], input: &[u
 
 /// Starts a command whose stdin is a pipe.
 pub(crate) fn start(bootstrap: &str, arguments: &[&str]) -> Running {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_thalweg"));
+    let mut command = Command::new(Program::CommandLine.path());
     Running::start(command.args(arguments).env("THALWEG_BOOTSTRAP", bootstrap).stdin(Stdio::piped()))
 }
 

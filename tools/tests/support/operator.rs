@@ -1,11 +1,12 @@
 //! A person with a home directory of their own, who types command lines.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use thalweg_testkit::Running;
+use thalweg_testkit::{Program, Running};
 
 use super::{Outcome, finish};
 
@@ -28,19 +29,19 @@ impl Operator {
 
     pub(crate) fn pipe(&self, input: impl AsRef<[u8]>, line: &str) -> Outcome {
         let arguments: Vec<_> = line.split(' ').collect();
-        let mut running = Running::start(self.command(env!("CARGO_BIN_EXE_thalweg")).args(&arguments));
+        let mut running = Running::start(self.command(Program::CommandLine.path()).args(&arguments));
         let _ = running.child.stdin.take().unwrap().write_all(input.as_ref());
         finish(running, &arguments)
     }
 
     /// A program in the home directory. `$THALWEG` is the path of `thalweg`.
-    pub(crate) fn command(&self, program: &str) -> Command {
+    pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         for name in ["XDG_CONFIG_HOME", "THALWEG_BOOTSTRAP", "THALWEG_COMMAND_CONFIG", "THALWEG_PROFILE"] {
             command.env_remove(name);
         }
         command.envs(self.bootstrap.iter().map(|bootstrap| ("THALWEG_BOOTSTRAP", bootstrap)));
-        command.env("THALWEG", env!("CARGO_BIN_EXE_thalweg")).env("HOME", self.home.path());
+        command.env("THALWEG", Program::CommandLine.path()).env("HOME", self.home.path());
         command.current_dir(self.home.path()).stdin(Stdio::piped());
         command
     }

@@ -2,11 +2,10 @@
 //!
 //! `THALWEG_TEST_BOOTSTRAP=HOST:PORT` has the tests talk to a broker that runs already, Apache Kafka for example.
 
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use thalweg_testkit::{Broker, Options, skip};
+use thalweg_testkit::{Broker, Options};
 
 static SHARED: Mutex<Weak<SharedBroker>> = Mutex::new(Weak::new());
 static NAMES: AtomicU32 = AtomicU32::new(0);
@@ -46,14 +45,5 @@ impl SharedBroker {
     pub(crate) fn is_old(&self) -> bool {
         let apis = || super::thalweg(self.bootstrap(), &["cluster", "info", "--apis"]).ok();
         matches!(self, Self::External(_)) && !apis().contains("DescribeCluster")
-    }
-
-    /// For checks that only a broker of the test's own allows. With an external one, they are skipped.
-    pub(crate) fn data_dir(&self) -> Option<PathBuf> {
-        let Self::Own(broker) = self else {
-            skip("cli-data-directory", "by THALWEG_TEST_BOOTSTRAP");
-            return None;
-        };
-        Some(broker.data_dir())
     }
 }

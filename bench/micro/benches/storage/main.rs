@@ -1,7 +1,7 @@
 //! The CPU cost of a batch in storage: building a block of the write-ahead log, an index lookup, and a producer's
 //! sequence check.
 //!
-//! `cargo bench -p thalweg-storage --bench hot_paths`.
+//! `cargo bench -p thalweg-microbench --bench storage`.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark may panic if its setup fails")]
 

@@ -41,7 +41,8 @@ fn all(count: i16) -> Vec<Delivered> {
 }
 
 /// A member that goes without a word has its records no longer; one that had begun again on another connection still has them.
-pub(crate) fn with_its_connection() {
+#[test]
+fn a_session_ends_with_its_connection() {
     let (mut broker, topic) = start();
     let mut first = member(&broker, 2, topic);
     assert_eq!(first.fetch(10, 10_000, &[]).unwrap().delivered, all(1));
@@ -62,7 +63,8 @@ pub(crate) fn with_its_connection() {
 }
 
 /// Who waits for records is given those of a member that goes.
-pub(crate) fn while_another_waits() {
+#[test]
+fn a_session_that_ends_ends_the_wait_of_another_member() {
     let (mut broker, topic) = start();
     let mut first = member(&broker, 2, topic);
     assert_eq!(first.fetch(10, 10_000, &[]).unwrap().delivered, all(1));

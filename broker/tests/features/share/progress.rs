@@ -13,10 +13,10 @@ use thalweg_protocol::messages::{
 };
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
+use thalweg_testkit::requests::quotas;
 use thalweg_testkit::{Broker, Options};
 use uuid::Uuid;
 
-use crate::quotas;
 use crate::share_member::{Ack, Member, coordinator, create_group, create_topic, produce, set_group, string};
 use crate::wire::{Client, PATIENCE};
 

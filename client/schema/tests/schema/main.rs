@@ -1,15 +1,10 @@
 //! The three formats, through the crate's public interface.
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod avro_java;
-mod choices;
 mod hostile;
 mod payloads;
-mod protoc;
 mod texts;
 mod verdicts;
-
-use std::process::{Command, Output};
 
 use thalweg_schema::{Format, Result, Rigor, Schema};
 
@@ -24,10 +19,4 @@ fn record(fields: &str) -> String {
 
 fn proto(declarations: &str) -> String {
     format!("syntax = \"proto3\";\npackage river;\n{declarations}")
-}
-
-/// A program's output, or its complaint.
-fn run(command: &mut Command) -> std::result::Result<Vec<u8>, String> {
-    let Output { status, stdout, stderr } = command.output().unwrap();
-    if status.success() { Ok(stdout) } else { Err(String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned()) }
 }

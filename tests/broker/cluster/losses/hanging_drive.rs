@@ -7,7 +7,7 @@ use thalweg_testkit::{Broker, Cluster, FailingDrive, Options, eventually, have, 
 
 use crate::cluster::client::{create_topic, leader, producer, read, send};
 use crate::cluster::moves::reassign::reassign_topic;
-use crate::fetches::consumer::Consumer;
+use crate::consumer::Consumer;
 
 const TOPIC: &str = "hangs";
 

@@ -9,7 +9,7 @@ use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, sen
 use crate::cluster::losses::damaged::lead;
 use crate::cluster::losses::forgotten::{accept_loss, assert_refuses, await_sole_copy_on};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
-use crate::fetches::consumer::Consumer;
+use crate::consumer::Consumer;
 
 /// Groups 1 to 3: the first and the last are on core 1.
 const TOPICS: [&str; 3] = ["a", "b", "c"];

@@ -7,7 +7,7 @@ use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::{CreateTopicsRequest, DescribeLogDirsRequest, MetadataRequest};
 use thalweg_protocol::{Decodable, HeaderVersion, Request, StrBytes};
 
-use crate::wire::{Client, PATIENCE, Reply};
+use super::wire::{Client, PATIENCE, Reply};
 
 pub struct Asker {
     bootstrap: String,

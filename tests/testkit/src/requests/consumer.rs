@@ -10,23 +10,23 @@ use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicPro
 use thalweg_protocol::messages::{FetchRequest, FetchResponse, ProduceRequest};
 use thalweg_protocol::records::{BatchBuilder, batches};
 
-use crate::asker::topic_name;
-use crate::wire::Client;
+use super::asker::topic_name;
+use super::wire::Client;
 
-pub(crate) const VERSION: i16 = 12;
+pub const VERSION: i16 = 12;
 /// A wait that only a missed change uses up. It exceeds the client's patience, so the test then fails.
-pub(crate) const FOR_EVER_MS: i32 = 600_000;
+pub const FOR_EVER_MS: i32 = 600_000;
 
-pub(crate) struct Consumer {
-    pub(crate) client: Client,
+pub struct Consumer {
+    pub client: Client,
     /// The next request, without its partitions.
-    pub(crate) request: FetchRequest,
+    pub request: FetchRequest,
     topic: String,
-    pub(crate) positions: BTreeMap<i32, i64>,
+    pub positions: BTreeMap<i32, i64>,
     moved: Vec<i32>,
 }
 
-pub(crate) fn fetch_request(topic: &str, positions: impl Iterator<Item = (i32, i64)>) -> FetchRequest {
+pub fn fetch_request(topic: &str, positions: impl Iterator<Item = (i32, i64)>) -> FetchRequest {
     let partition = |(index, offset)| {
         FetchPartition::default().with_partition(index).with_fetch_offset(offset).with_partition_max_bytes(1 << 20)
     };
@@ -35,12 +35,12 @@ pub(crate) fn fetch_request(topic: &str, positions: impl Iterator<Item = (i32, i
 }
 
 /// Writes a batch of one record.
-pub(crate) fn write(client: &mut Client, topic: &str, partition: i32, value_bytes: usize) {
+pub fn write(client: &mut Client, topic: &str, partition: i32, value_bytes: usize) {
     let request = produce_request(topic, partition, &vec![7; value_bytes]);
     assert_eq!(client.ask(9, &request).responses[0].partition_responses[0].error_code, 0);
 }
 
-pub(crate) fn produce_request(topic: &str, partition: i32, value: &[u8]) -> ProduceRequest {
+pub fn produce_request(topic: &str, partition: i32, value: &[u8]) -> ProduceRequest {
     let now_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let mut batch = BatchBuilder::new();
     batch.push(TimestampMs(now_ms.try_into().unwrap()), None, Some(value), &[]).unwrap();
@@ -50,13 +50,13 @@ pub(crate) fn produce_request(topic: &str, partition: i32, value: &[u8]) -> Prod
     ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![data])
 }
 
-pub(crate) fn records_bytes(response: &FetchResponse) -> usize {
+pub fn records_bytes(response: &FetchResponse) -> usize {
     let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
     partitions.flat_map(|partition| &partition.records).map(Bytes::len).sum()
 }
 
 impl Consumer {
-    pub(crate) fn new(bootstrap: &str, topic: &str, partitions: i32) -> Self {
+    pub fn new(bootstrap: &str, topic: &str, partitions: i32) -> Self {
         Self {
             client: Client::connect(bootstrap),
             request: fetch_request(topic, std::iter::empty()).with_session_epoch(0),
@@ -67,15 +67,15 @@ impl Consumer {
     }
 
     /// Fetches until it has a session, and nothing more to hear.
-    pub(crate) fn idle(mut self) -> Self {
-        let deadline = std::time::Instant::now() + crate::wire::PATIENCE;
+    pub fn idle(mut self) -> Self {
+        let deadline = std::time::Instant::now() + super::wire::PATIENCE;
         while !self.fetch(0).is_empty() || self.request.session_id == 0 {
             assert!(std::time::Instant::now() < deadline, "{:?}", self.fetch(0));
         }
         self
     }
 
-    pub(crate) fn send(&mut self, wait_ms: i32) {
+    pub fn send(&mut self, wait_ms: i32) {
         let moved = std::mem::take(&mut self.moved);
         let named = if self.request.session_id == 0 { self.positions.keys().copied().collect() } else { moved };
         let topics = fetch_request(&self.topic, named.into_iter().map(|index| (index, self.positions[&index]))).topics;
@@ -83,8 +83,8 @@ impl Consumer {
     }
 
     /// The response's partitions. Positions move after their records.
-    pub(crate) fn receive(&mut self) -> BTreeMap<i32, PartitionData> {
-        let response = self.client.response::<FetchRequest>(VERSION, crate::wire::PATIENCE).unwrap();
+    pub fn receive(&mut self) -> BTreeMap<i32, PartitionData> {
+        let response = self.client.response::<FetchRequest>(VERSION, super::wire::PATIENCE).unwrap();
         self.request.session_epoch = if response.session_id == 0 { 0 } else { self.request.session_epoch + 1 };
         self.request.session_id = response.session_id;
         let partitions = response.responses.into_iter().flat_map(|topic| topic.partitions);
@@ -98,14 +98,14 @@ impl Consumer {
         partitions
     }
 
-    pub(crate) fn fetch(&mut self, wait_ms: i32) -> BTreeMap<i32, PartitionData> {
+    pub fn fetch(&mut self, wait_ms: i32) -> BTreeMap<i32, PartitionData> {
         self.send(wait_ms);
         self.receive()
     }
 
     /// Fetches until it is at these offsets, through any errors.
-    pub(crate) fn read_up_to(&mut self, ends: &[i64]) {
-        let deadline = std::time::Instant::now() + crate::wire::PATIENCE;
+    pub fn read_up_to(&mut self, ends: &[i64]) {
+        let deadline = std::time::Instant::now() + super::wire::PATIENCE;
         while !self.positions.values().eq(ends) {
             let news = self.fetch(FOR_EVER_MS);
             assert!(std::time::Instant::now() < deadline, "{:?} of {ends:?}: {news:?}", self.positions);

@@ -18,7 +18,7 @@ use thalweg_protocol::records::{self, BatchBuilder};
 use thalweg_protocol::{StrBytes, TimestampMs};
 use uuid::Uuid;
 
-use crate::wire::{Client, PATIENCE};
+use super::wire::{Client, PATIENCE};
 
 const SHARE_FETCH: i16 = 2;
 const SHARE_ACKNOWLEDGE: i16 = 2;
@@ -28,12 +28,12 @@ const NONE: i16 = 0;
 /// Of a resource that is a group.
 const GROUP: i8 = 32;
 
-pub(crate) fn string(text: &str) -> StrBytes {
+pub fn string(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
 /// The topic's id.
-pub(crate) fn create_topic(bootstrap: &str, name: &str, partitions: i32) -> Uuid {
+pub fn create_topic(bootstrap: &str, name: &str, partitions: i32) -> Uuid {
     let topic = CreatableTopic::default().with_name(TopicName(string(name))).with_num_partitions(partitions);
     let topic = topic.with_replication_factor(1);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
@@ -43,7 +43,7 @@ pub(crate) fn create_topic(bootstrap: &str, name: &str, partitions: i32) -> Uuid
 }
 
 /// Where a group's coordinator listens; looking for one makes it.
-pub(crate) fn coordinator(bootstrap: &str, group: &str) -> String {
+pub fn coordinator(bootstrap: &str, group: &str) -> String {
     let sought = FindCoordinatorRequest::default().with_coordinator_keys(vec![string(group)]);
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -58,7 +58,7 @@ pub(crate) fn coordinator(bootstrap: &str, group: &str) -> String {
 }
 
 /// Settings of a group's own.
-pub(crate) fn set_group(client: &mut Client, group: &str, settings: &[(&str, &str)]) {
+pub fn set_group(client: &mut Client, group: &str, settings: &[(&str, &str)]) {
     let config =
         |(key, value): &(&str, &str)| AlterableConfig::default().with_name(string(key)).with_value(Some(string(value)));
     let resource = AlterConfigsResource::default()
@@ -70,7 +70,7 @@ pub(crate) fn set_group(client: &mut Client, group: &str, settings: &[(&str, &st
 }
 
 /// A group that begins at the first records, and that `topic` is subscribed to.
-pub(crate) fn create_group(bootstrap: &str, group: &str, topic: &str) {
+pub fn create_group(bootstrap: &str, group: &str, topic: &str) {
     let mut client = Client::connect(&coordinator(bootstrap, group));
     set_group(&mut client, group, &[("share.auto.offset.reset", "earliest")]);
     let request = ShareGroupHeartbeatRequest::default()
@@ -86,7 +86,7 @@ pub(crate) fn create_group(bootstrap: &str, group: &str, topic: &str) {
 }
 
 /// Records of one batch; the first one's offset, if the broker said one.
-pub(crate) fn produce(client: &mut Client, topic: &str, partition: i32, count: usize) -> Option<i64> {
+pub fn produce(client: &mut Client, topic: &str, partition: i32, count: usize) -> Option<i64> {
     let mut batch = BatchBuilder::new();
     (0..count).for_each(|_| batch.push(TimestampMs(1_700_000_000_000), None, Some(b"value"), &[]).unwrap());
     let records = Bytes::from(batch.build().unwrap());
@@ -100,33 +100,33 @@ pub(crate) fn produce(client: &mut Client, topic: &str, partition: i32, count: u
 
 /// What a member is given.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Delivered {
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
-    pub(crate) count: i16,
+pub struct Delivered {
+    pub partition: i32,
+    pub offset: i64,
+    pub count: i16,
 }
 
 /// What it says of records: one type for all, or one for each.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Ack {
-    pub(crate) partition: i32,
-    pub(crate) first: i64,
-    pub(crate) last: i64,
-    pub(crate) types: Vec<i8>,
+pub struct Ack {
+    pub partition: i32,
+    pub first: i64,
+    pub last: i64,
+    pub types: Vec<i8>,
 }
 
 /// The answer to a fetch: what was given out, and what became of the acknowledgements of each partition.
 #[derive(Debug, Default)]
-pub(crate) struct Fetched {
-    pub(crate) delivered: Vec<Delivered>,
-    pub(crate) acknowledged: BTreeMap<i32, i16>,
+pub struct Fetched {
+    pub delivered: Vec<Delivered>,
+    pub acknowledged: BTreeMap<i32, i16>,
 }
 
 /// Why a member has to begin again: the broker is gone (`None`), or said this.
-pub(crate) type Lost = Option<i16>;
+pub type Lost = Option<i16>;
 
 /// A member with a connection of its own, that reads partitions of one topic.
-pub(crate) struct Member {
+pub struct Member {
     client: Client,
     group: GroupId,
     id: StrBytes,
@@ -137,18 +137,18 @@ pub(crate) struct Member {
 
 impl Member {
     /// Of all partitions of a topic that has so many.
-    pub(crate) fn connect(bootstrap: &str, group: &str, id: u128, of: (Uuid, i32)) -> std::io::Result<Self> {
+    pub fn connect(bootstrap: &str, group: &str, id: u128, of: (Uuid, i32)) -> std::io::Result<Self> {
         Self::of_partitions(bootstrap, group, id, (of.0, (0..of.1).collect()))
     }
 
-    pub(crate) fn of_partitions(bootstrap: &str, group: &str, id: u128, of: (Uuid, Vec<i32>)) -> std::io::Result<Self> {
+    pub fn of_partitions(bootstrap: &str, group: &str, id: u128, of: (Uuid, Vec<i32>)) -> std::io::Result<Self> {
         let client = Client::try_connect(bootstrap)?;
         let (group, id) = (GroupId(string(group)), string(&Uuid::from_u128(id).to_string()));
         Ok(Self { client, group, id, topic: of.0, partitions: of.1, epoch: 0 })
     }
 
     /// Reads up to `records_max`, or about so many if that is even, waiting for some up to `wait_ms`.
-    pub(crate) fn fetch(&mut self, records_max: i32, wait_ms: i32, acks: &[Ack]) -> Result<Fetched, Lost> {
+    pub fn fetch(&mut self, records_max: i32, wait_ms: i32, acks: &[Ack]) -> Result<Fetched, Lost> {
         let acknowledged = by_partition(acks, |ack| {
             fetch::AcknowledgementBatch::default()
                 .with_first_offset(ack.first)
@@ -193,7 +193,7 @@ impl Member {
     }
 
     /// What became of the acknowledgements of each partition.
-    pub(crate) fn acknowledge(&mut self, acks: &[Ack]) -> Result<BTreeMap<i32, i16>, Lost> {
+    pub fn acknowledge(&mut self, acks: &[Ack]) -> Result<BTreeMap<i32, i16>, Lost> {
         let acknowledged = by_partition(acks, |ack| {
             acknowledge::AcknowledgementBatch::default()
                 .with_first_offset(ack.first)
@@ -219,7 +219,7 @@ impl Member {
     }
 
     /// Ends the session; what the member has is free.
-    pub(crate) fn close(mut self) -> Result<(), Lost> {
+    pub fn close(mut self) -> Result<(), Lost> {
         self.epoch = -1;
         self.acknowledge(&[]).map(drop)
     }

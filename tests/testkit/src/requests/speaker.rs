@@ -13,7 +13,7 @@ use thalweg_protocol::messages::{
 };
 use thalweg_protocol::scram::{self, Mechanism};
 
-use crate::wire::{Client, Reply};
+use super::wire::{Client, Reply};
 
 /// Instead of an answer: to be tried again.
 pub const CLOSED: &str = "the connection was closed";

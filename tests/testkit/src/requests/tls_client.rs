@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::certificates::{Authority, Identity};
 use bytes::Buf as _;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -12,7 +13,6 @@ use rustls::{ClientConfig, ClientConnection, ProtocolVersion, RootCertStore, Str
 use thalweg_client::frame;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::ApiVersionsRequest;
-use thalweg_testkit::certificates::{Authority, Identity};
 
 pub const PATIENCE: Duration = Duration::from_secs(20);
 

@@ -1,0 +1,12 @@
+//! The schema registry of real processes. Its rules have tests in `broker/services/registry/`.
+
+mod cluster;
+mod http;
+mod topic;
+mod validation;
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use thalweg_testkit::requests::registry::{PATIENCE, ask, get, options, record, register, try_ask};
+use thalweg_testkit::{Broker, Cluster, Options, operate, soon};
