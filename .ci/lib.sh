@@ -9,8 +9,6 @@ export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
 export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/clippy.sh
 # Low optimisation halves the build time of the C libraries. librdkafka reads only CFLAGS and CXXFLAGS.
 export CFLAGS=${CFLAGS:--O0 -g0} CXXFLAGS=${CXXFLAGS:--O0 -g0} HOST_CFLAGS=${HOST_CFLAGS:--O1 -g0}
-# Most tests wait for brokers.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) * 2))}
 # With these, a test would rewrite its expectations, test another program, or do less.
 unset THALWEG_WRITE_DOCS THALWEG_WRITE_ANSWERS THALWEG_REWRITE RAFT_SCRIPTS_REWRITE THALWEG_TEST_BOOTSTRAP THALWEG_TEST_ACLS \
   THALWEG_TEST_PROGRAMS SIMULATION_SEEDS SIMULATION_SECONDS SIMULATION_FAULT SIMULATION_FEATURES SIMULATION_LIMITS RAFT_SEEDS DIRECT_SEEDS
@@ -98,10 +96,11 @@ install_tools() {
 }
 
 # Benchmarks are built for their lints.
-build() { cargo test --profile ci --workspace --all-targets --no-run; }
+build() { cargo test --workspace --tests --bench '*' --no-run; }
 
 # some_tests ARGUMENT…: fails if libtest's arguments select no test, as they would after a rename.
 some_tests() {
-  cargo test --profile ci --workspace --no-fail-fast -- "$@" | tee "$logs/tests" | grep --invert-match --extended-regexp '^$|^running 0|^test result: ok. 0 passed'
-  grep --quiet '^test result: ok. [1-9]' "$logs/tests" || die "no test matches $*"
+  local log=$logs/tests-$BASHPID
+  cargo test --workspace --no-fail-fast -- "$@" | tee "$log" | grep --invert-match --extended-regexp '^$|^running 0|^test result: ok. 0 passed'
+  grep --quiet '^test result: ok. [1-9]' "$log" || die "no test matches $*"
 }

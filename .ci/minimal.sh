@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Runs the README's test command in a Debian that has only Rust and build-essential, as root and then as a user. Both
-# runs must pass, and end by naming the suites that they skipped. Needs root and mmdebstrap.
+# Runs the README's test command as a user, in a Debian that has only Rust, gcc and libc's headers, and again where
+# io_uring is denied. Both runs must pass and skip nothing. Needs root and mmdebstrap.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . .ci/cache.sh
 
-debian=$THALWEG_CACHE/minimal-debian
+debian=$THALWEG_CACHE/minimal-debian-gcc
 if [ ! -d "$debian" ]; then
   rm -rf "$debian.new"
-  mmdebstrap --quiet --variant=minbase --include=build-essential bookworm "$debian.new"
+  mmdebstrap --quiet --variant=minbase --include=gcc,libc6-dev bookworm "$debian.new"
   mv "$debian.new" "$debian"
 fi
 
@@ -39,19 +39,21 @@ git ls-files -z --cached --others --exclude-standard | tar --null --files-from=-
 # Debian's installer and container runtimes write this file.
 echo '127.0.0.1 localhost' > "$root/etc/hosts"
 chroot "$root" useradd --home-dir /home/tester tester
-command=$(sed -n 's/^\(cargo test [^#]*[^# ]\).*/\1/p' README.md)
+chroot "$root" chown --recursive tester /home/tester /opt/cargo
 
-# test_as USER HOME
-test_as() {
-  printf '\n== %s as %s (at %d s)\n' "$command" "$1" "$SECONDS"
-  chroot "$root" chown --recursive "$1" /home/tester /opt/cargo
-  chroot --userspec="$1:$1" "$root" env --ignore-environment --chdir=/home/tester/thalweg "HOME=$2" CARGO_HOME=/opt/cargo \
-    CARGO_NET_OFFLINE=true PATH=/opt/rust/bin:/usr/sbin:/usr/bin sh -c "$command" 2>&1 | tee "$work/log" \
+grep --quiet '^cargo test  *#' README.md || { echo "README.md names another test command" >&2; exit 1; }
+for tool in make c++ python3 git; do
+  [ ! -e "$root/usr/bin/$tool" ] || { echo "$debian is not minimal: it has $tool" >&2; exit 1; }
+done
+
+# run_tests [WRAPPER…]
+run_tests() {
+  printf '\n== %s (at %d s)\n' "${*:+$* }cargo test" "$SECONDS"
+  "$@" chroot --userspec=tester:tester "$root" env --ignore-environment --chdir=/home/tester/thalweg HOME=/home/tester \
+    CARGO_HOME=/opt/cargo CARGO_NET_OFFLINE=true PATH=/opt/rust/bin:/usr/bin cargo test 2>&1 | tee "$work/log" \
     | grep --line-buffered --extended-regexp --invert-match '^ *Compiling|^test .* ok$|^$'
-  for suite in netns kcat "${@:3}"; do
-    tail --lines=30 "$work/log" | grep --quiet "^SKIPPED: .*[ ,]$suite\b" || { echo "the closing lines do not name $suite" >&2; exit 1; }
-  done
+  tail --lines=15 "$work/log" | grep --quiet '^No suite was skipped' || { echo 'the closing lines do not rule out skips' >&2; exit 1; }
 }
 
-test_as root /root
-test_as tester /home/tester failing-drive full-disk
+run_tests
+run_tests python3 .ci/without_io_uring.py

@@ -15,9 +15,9 @@ want c++ build-essential
 # Hosts in network namespaces (tests/broker/netns.rs).
 want ip iproute2
 want nft nftables
-# Drive failure tests (tests/testkit/src/failing_drive.rs).
+# Drive failure tests (tests/testkit/src/drives/failing_drive.rs).
 want mkfs.ext4 e2fsprogs
-# Keys of fscrypt (tests/testkit/src/encrypted_drive.rs).
+# Keys of fscrypt (tests/testkit/src/drives/encrypted_drive.rs).
 want xfs_io xfsprogs
 # The packages (packaging/tests).
 want musl-gcc musl-tools
@@ -31,7 +31,7 @@ want ssh openssh-client
 want dpkg-scanpackages dpkg-dev
 want openssl openssl
 /usr/bin/python3 -c 'import venv, ensurepip' > /dev/null 2>&1 || packages+=(python3-venv)
-# The comparison with protoc (client/schema/tests). Google's .proto files are in the library's package.
+# The comparison with protoc (tests/schemas). Google's .proto files are in the library's package.
 want protoc protobuf-compiler
 protoc --descriptor_set_out=/dev/null google/protobuf/any.proto > /dev/null 2>&1 || packages+=(libprotobuf-dev)
 # The console (broker/services/console/tests).
