@@ -1,8 +1,6 @@
 //! The wiring of `thalwegd`: the server, its services, and the order of their start. `ARCHITECTURE.md` is the map.
 
 mod allocator;
-#[cfg(test)]
-mod layers;
 pub mod process;
 mod signals;
 

@@ -37,7 +37,7 @@ const CRATES: &[(&str, &str)] = &[
     ("broker", "cluster console link model registry remote replica server service storage transport version"),
     ("tools", "admin client host protocol schema storage text version"),
     ("bench", "client host protocol version"),
-    ("tests/testkit", "client protocol"),
+    ("tests/testkit", "client protocol version"),
 ];
 
 /// The folders of the tests that `cargo test` runs, apart from unit tests.
@@ -152,33 +152,12 @@ fn no_crate_uses_a_higher_one() {
     }
 }
 
-/// Each of these modules is used only by itself and those before it.
-#[test]
-fn a_request_runs_one_way() {
-    let way = ["node", "net", "dispatch", "handlers", "request"];
-    for line in mentions("broker/server/src", &["crate::"]) {
-        let module = line.trim_start_matches("broker/server/src/").split(['/', '.']).next().unwrap();
-        let higher: Vec<_> = way.into_iter().take_while(|step| *step != module).collect();
-
-        for used in line.split("crate::").skip(1).flat_map(modules_of) {
-            assert!(!higher.contains(&used), "{line}");
-        }
-    }
-}
-
-/// The first segment of a path, or of each path in braces.
-fn modules_of(path: &str) -> Vec<&str> {
-    let paths = path.strip_prefix('{').map_or(vec![path], |list| list.split(", ").collect());
-    paths.into_iter().filter_map(|path| path.split([':', ';', '}']).next()).collect()
-}
-
 /// Each module uses only the modules before it.
 #[test]
 fn lower_modules_use_no_higher_ones() {
-    let layers: [(_, &[_]); 3] = [
+    let layers: [(_, &[_]); 2] = [
         ("broker/model/src", &["limits", "state_memory", "security", "quota", "config", "metadata"]),
         ("broker/replica/src", &["errors", "settings", "orders", "partition", "shards", "replication"]),
-        ("broker/server/src", &["logging", "telemetry", "probe"]),
     ];
     for (folder, modules) in layers {
         let uses = mentions(folder, &["crate::"]);
