@@ -57,8 +57,9 @@ __thalweg_remote_properties: >-
 __thalweg_remote_dirs: "{{ [__thalweg_remote_url] | select('match', 'file://') | map('regex_replace', '^file://', '-') | list }}"
 __thalweg_written_dirs: "{{ thalweg_data_dirs + [thalweg_properties['thalweg.wal.dir'] | default('')] | select | list }}"
 __thalweg_encryption_property: "{{ {} if thalweg_encryption == 'none' else {'thalweg.encryption.required': true} }}"
-# A host that loses io_uring must not become slower unnoticed.
-__thalweg_backend_property: "{{ {'thalweg.io.backend': 'io_uring'} if __thalweg_backend_known.rc | default(1) == 0 else {} }}"
+# A host that loses io_uring must not become slower unnoticed. Only a release that refuses the key goes without it.
+__thalweg_backend_property: >-
+  {{ {} if 'unknown key thalweg.io.backend' in __thalweg_backend_known.stderr | default('') else {'thalweg.io.backend': 'io_uring'} }}
 # Where the inventory says nothing of how brokers know each other, they do so by a secret that the role makes (tasks/secret.yml).
 __thalweg_makes_secret: >-
   {{ 'thalweg.rpc.secret.file' not in thalweg_properties
