@@ -180,6 +180,8 @@ struct Inner {
     /// Logs that are migrating to or from another core.
     parked: RefCell<GroupMap<migrate::Parked>>,
     owners_at_start: Owners,
+    /// Of the latest list that every drive has.
+    owners_generation: Cell<u64>,
     /// One checkpoint at a time.
     checkpointing: Gate,
     checkpoint_wanted: Signal,

@@ -3,7 +3,7 @@
 //!
 //! | step | after a crash, the log is on |
 //! |---|---|
-//! | [`Owners`](super::Owners) lists the group with its current core | the old core |
+//! | [`Owners`] lists the group with its current core | the old core |
 //! | the old core parks the log: [`Store::park`] | the old core |
 //! | the new core writes the parked log to a checkpoint: [`Store::take_parked`] | the old core |
 //! | `Owners` lists the group with the new core | the new core |
@@ -16,7 +16,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::open::recovered;
-use super::{RecoveredGroup, Store};
+use super::{Owners, RecoveredGroup, Store};
 use crate::codec::Reader;
 use crate::error::StorageError;
 use crate::log::{Direct, PartitionLog, STATE_VERSION, contain, sync_files, write_committed_so_far};
@@ -105,8 +105,11 @@ impl Store {
         self.log(group).map(recovered)
     }
 
-    /// Drops the parked state of a log that another core owns.
-    pub fn forget_parked(&self, group: GroupId) {
-        self.inner.parked.borrow_mut().remove(&group);
+    /// Ends a migration with the list that every drive has. Drops the parked state of a log that another core owns.
+    pub fn end_migration(&self, group: GroupId, owners: &Owners) {
+        self.inner.owners_generation.set(owners.generation);
+        if owners.is_elsewhere(group, self.inner.config.core) {
+            self.inner.parked.borrow_mut().remove(&group);
+        }
     }
 }

@@ -72,6 +72,7 @@ impl Store {
             wal,
             logs: RefCell::new(replayed.logs),
             parked: RefCell::default(),
+            owners_generation: Cell::new(owners.generation),
             owners_at_start: owners,
             checkpointing: Gate::default(),
             checkpoint_wanted: Signal::default(),

@@ -22,7 +22,7 @@ const VERSION: u16 = 1;
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Owners {
     /// Incremented with each change, because a crash can leave drives with different lists.
-    generation: u64,
+    pub(super) generation: u64,
     /// A group stays listed when it is back on its first core, as another core's checkpoint may still have it.
     pub migrated: BTreeMap<GroupId, usize>,
 }
@@ -41,31 +41,28 @@ impl Owners {
         self.migrated.get(&group).is_some_and(|owner| *owner != core)
     }
 
-    /// The newest list on any drive.
+    /// The newest list on any drive. One intact copy is enough, as a change takes effect only when all drives have it.
     pub(super) async fn read(disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<Self, StorageError> {
         let mut newest = Self::default();
+        let mut damage = None;
         for log_dir in log_dirs {
-            let found = Self::read_file(disk, &path_in(log_dir)).await?;
-            newest = newest.or_newer(found);
+            match Self::read_file(disk, &path_in(log_dir)).await {
+                Err(error @ StorageError::FileDamaged { .. }) => damage = Some(error),
+                found => newest = std::cmp::max_by_key(newest, found?, |owners| owners.generation),
+            }
         }
-        Ok(newest)
-    }
 
-    pub(super) fn or_newer(self, other: Self) -> Self {
-        std::cmp::max_by_key(self, other, |owners| owners.generation)
-    }
-
-    pub(super) fn followed_by(&self, migrated: BTreeMap<GroupId, usize>) -> Self {
-        Self { generation: self.generation + 1, migrated }
+        match damage {
+            Some(error) if newest == Self::default() => Err(error),
+            _ => Ok(newest),
+        }
     }
 
     pub(super) async fn read_file(disk: &dyn Disk, path: &Path) -> Result<Self, StorageError> {
         match disk.read_file(path).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             read => Self::decode(&read.map_err(StorageError::io("read", path))?).map_err(|error| {
-                let problem = format!(
-                    "{error}; copy this file from another directory of log.dirs, or run once with --accept-data-loss"
-                );
+                let problem = format!("{error}; restore this file, or run once with --accept-data-loss");
                 StorageError::FileDamaged { file: path.to_path_buf(), problem }
             }),
         }
@@ -101,7 +98,11 @@ impl Owners {
     /// When a drive fails. The next start finds this list or the previous one.
     pub async fn commit(&self, disk: &dyn Disk, log_dirs: &[PathBuf]) -> Result<(), StorageError> {
         for path in log_dirs.iter().map(|log_dir| path_in(log_dir)) {
-            if !self.is_in(disk, &path).await {
+            let found = Self::read_file(disk, &path).await;
+            if matches!(found, Err(StorageError::FileDamaged { .. })) {
+                tracing::warn!(file = %path.display(), "this list of owners is damaged, and is replaced");
+            }
+            if !found.is_ok_and(|found| found == *self) {
                 let staged = path.with_file_name(STAGED_NAME);
                 disk.rename(&staged, &path).await.map_err(StorageError::io("rename", &staged))?;
             }
@@ -165,7 +166,26 @@ impl Owners {
 
 #[cfg(test)]
 mod tests {
+    use futures::executor::block_on;
+
     use super::*;
+    use crate::io::sim::SimDisk;
+
+    #[test]
+    fn a_damaged_copy_counts_only_without_an_intact_one() {
+        let sim = SimDisk::new(1);
+        let dirs = ["/a", "/b", "/added"].map(PathBuf::from);
+        dirs.iter().for_each(|dir| block_on(sim.create_dir_all(&dir.join("thalweg"))).unwrap());
+        let owners = Owners::default().with_owner(GroupId(3), 0);
+        block_on(owners.spread(&sim, &dirs[..2])).unwrap();
+        block_on(sim.replace_file(&path_in(&dirs[1]), Bytes::new())).unwrap();
+
+        assert_eq!(block_on(Owners::read(&sim, &dirs)).unwrap(), owners);
+        assert!(matches!(block_on(Owners::read(&sim, &dirs[1..])), Err(StorageError::FileDamaged { .. })));
+
+        block_on(owners.spread(&sim, &dirs)).unwrap();
+        assert_eq!(block_on(Owners::read(&sim, &dirs[1..2])).unwrap(), owners);
+    }
 
     #[test]
     fn the_format_is_frozen_and_every_byte_is_checked() {

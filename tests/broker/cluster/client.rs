@@ -30,6 +30,12 @@ pub(crate) fn create_topic(bootstrap: &str, name: &str, partitions: i32, replica
     assert!(made.iter().all(Result::is_ok), "{made:?}");
 }
 
+pub(crate) fn delete_topic(bootstrap: &str, name: &str) {
+    let admin: AdminClient<DefaultClientContext> = config(bootstrap).create().unwrap();
+    let deleted = block_on(admin.delete_topics(&[name], &AdminOptions::new().request_timeout(Some(PATIENCE)))).unwrap();
+    assert!(deleted.iter().all(Result::is_ok), "{deleted:?}");
+}
+
 pub(crate) fn producer(bootstrap: &str) -> FutureProducer {
     config(bootstrap)
         .set("acks", "all")

@@ -116,13 +116,11 @@ async fn carry_out(cores: &[SimCore], action: Action, version: u64) -> Option<Ev
             Event::Done
         }
         Action::Release { group, owners } => {
-            node.owners.replace(owners);
             for core in cores {
-                if !core.owns(group) {
-                    core.store.forget_parked(group);
-                }
+                core.store.end_migration(group, &owners);
                 core.replicas.early.borrow_mut().take(group);
             }
+            node.owners.replace(owners);
             node.is_paused.set(false);
             node.image_changed.raise();
             Event::Done

@@ -203,10 +203,8 @@ impl Core {
     }
 
     fn release(&self, group: GroupId, owners: Owners) {
+        self.store.end_migration(group, &owners);
         self.replicas.migrations.owners.replace(owners);
-        if self.owner(group) != self.id {
-            self.store.forget_parked(group);
-        }
         self.replicas.early.borrow_mut().take(group);
         self.replicas.migrations.hold.take();
         // A stopping node may have left the replica parked, so it must not reconcile again.

@@ -49,9 +49,12 @@ pub enum Finding {
     Interrupted,
     #[error("{0}")]
     Damaged(String),
-    /// The core's files agree with each other, but a peer knows of later ones, or the list of owners is lost.
+    /// The core's files agree with each other, but a peer knows of later ones.
     #[error("{0}")]
     Outdated(String),
+    /// The core's files agree with each other, but another core may have continued its replicas.
+    #[error("thalweg/owners, the list of migrated replicas, is missing, damaged or out of date")]
+    NoOwners,
 }
 
 /// The conditions that count as findings.
@@ -77,6 +80,7 @@ pub struct CoreReport {
     /// At least the last durable sequence, if the log is the one of the last run.
     last_sequence: Option<WalSequence>,
     highest_run: u64,
+    pub(super) owners_generation: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -229,6 +233,7 @@ async fn examine_core(
         has_sole_copies: records.newest().is_some_and(|reach| reach.has_sole_copies),
         last_sequence: None,
         highest_run: records.newest().map_or(0, |reach| reach.id.run),
+        owners_generation: records.newest().map_or(0, |reach| reach.owners_generation),
     };
     match check_core(disk, dir, &records, scrutiny).await {
         Ok(last_sequence) => report.last_sequence = last_sequence,

@@ -57,7 +57,8 @@ impl Holding {
     }
 }
 
-/// The list that must replace the stored one, if that lacks a migrated replica. Changes no file.
+/// The list that must replace the stored one, if that is older than a core has recorded or lacks a migrated replica.
+/// Changes no file.
 ///
 /// With `reports_damage`, a damaged list is replaced too. Otherwise damage stops the start at a later step.
 ///
@@ -81,34 +82,36 @@ async fn derive(
     cores: &[CoreReport],
     reports_damage: bool,
 ) -> Result<Option<Owners>, StorageError> {
+    let (stored, is_damaged) = match Owners::read(disk.as_ref(), log_dirs).await {
+        Err(error) if is_invalid(&error) && reports_damage => (Owners::default(), true),
+        read => (read?, false),
+    };
+    let recorded = cores.iter().map(|core| core.owners_generation).max().unwrap_or(0);
+    let is_lost = is_damaged || stored.generation < recorded;
+
     let mut counts = BTreeSet::new();
-    let mut stored = Owners::default();
-    let mut is_damaged = false;
     for log_dir in log_dirs {
         counts.extend(read_count(disk.as_ref(), &count_path(log_dir)).await?);
-        match Owners::read(disk.as_ref(), std::slice::from_ref(log_dir)).await {
-            Err(error) if is_invalid(&error) && reports_damage => is_damaged = true,
-            found => stored = stored.or_newer(found?),
-        }
     }
     if counts.is_empty() {
         counts.extend(cores.iter().map(|report| report.core + 1).max());
     }
-    if cores.is_empty() || counts.iter().all(|count| *count < 2) {
+    if cores.is_empty() || !is_lost && counts.iter().all(|count| *count < 2) {
         return Ok(None);
     }
 
+    // The records of the reach lag, and older releases write none.
     // A migration puts its replica into a checkpoint, so an ordinary start reads no write-ahead log here.
     let first_look = if reports_damage { Applied::CreationsAndRemovals } else { Applied::Nothing };
     let is_unlisted = |held: &Holding| held.has_migrated(&counts) && !stored.migrated.contains_key(&held.group);
     let mut holdings = Vec::new();
     for applied in [first_look, Applied::All] {
         holdings = read_holdings(disk, log_dirs, cores, applied).await?;
-        if !is_damaged && !holdings.iter().any(is_unlisted) {
+        if !is_lost && !holdings.iter().any(is_unlisted) {
             return Ok(None);
         }
     }
-    Ok(Some(stored.followed_by(choose(&holdings, &counts))))
+    Ok(Some(Owners { generation: stored.generation.max(recorded) + 1, migrated: choose(&holdings, &counts) }))
 }
 
 async fn read_holdings(

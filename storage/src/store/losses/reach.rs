@@ -17,9 +17,9 @@ use crate::store::cores::names_in;
 use crate::types::WalSequence;
 use crate::wal::extent::{EXTENT_FILES_MAX, Extent, FileExtent};
 
-const HEAD_BYTES: usize = 5 * 8 + 2 + 4;
+const FIXED_BYTES: usize = 6 * 8 + 2 + 4;
 const FILE_BYTES: usize = 3 * 8;
-const _: () = assert!(HEAD_BYTES + EXTENT_FILES_MAX * FILE_BYTES <= Slots::VALUE_MAX_BYTES);
+const _: () = assert!(FIXED_BYTES + EXTENT_FILES_MAX * FILE_BYTES <= Slots::VALUE_MAX_BYTES);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Reach {
@@ -27,6 +27,8 @@ pub(super) struct Reach {
     pub(super) has_checkpoint: bool,
     /// The core had a replica whose group has no other voter.
     pub(super) has_sole_copies: bool,
+    /// Of a list of owners that every drive had.
+    pub(super) owners_generation: u64,
     pub(super) extent: Extent,
 }
 
@@ -57,6 +59,7 @@ impl Reach {
             out.put_u64_le(file.len_bytes);
             out.put_u64_le(file.last_sequence.0);
         }
+        out.put_u64_le(self.owners_generation);
         out.freeze()
     }
 
@@ -79,7 +82,8 @@ impl Reach {
                 last_sequence: WalSequence(reader.u64("sequence")?),
             });
         }
-        Ok(Self { id, has_checkpoint, has_sole_copies, extent })
+        let owners_generation = reader.u64("generation of the owners")?;
+        Ok(Self { id, has_checkpoint, has_sole_copies, owners_generation, extent })
     }
 }
 
@@ -120,7 +124,7 @@ impl ReachWriter {
             files.push(Slots::open(disk, &path_in(log_dir, config.core), 1).await?);
         }
 
-        let written = Reach { id, has_checkpoint, has_sole_copies, extent: Extent::default() };
+        let written = Reach { id, has_checkpoint, has_sole_copies, owners_generation: 0, extent: Extent::default() };
         let mut writer = Self { store: store.clone(), files, written };
         writer.update(None).await?;
 
@@ -141,6 +145,7 @@ impl ReachWriter {
             id: self.written.id,
             has_checkpoint: self.written.has_checkpoint || extent.covered > WalSequence::ZERO,
             has_sole_copies: has_sole_copies.unwrap_or(self.written.has_sole_copies),
+            owners_generation: self.store.inner.owners_generation.get(),
             extent,
         };
         if reach == self.written {
@@ -164,10 +169,16 @@ mod tests {
     fn the_format_is_frozen() {
         let files = vec![FileExtent { number: 6, len_bytes: 7, last_sequence: WalSequence(8) }];
         let extent = Extent { durable: WalSequence(3), covered: WalSequence(4), next_file_number: 5, files };
-        let reach = Reach { id: WalId { run: 1, random: 2 }, has_checkpoint: true, has_sole_copies: false, extent };
+        let reach = Reach {
+            id: WalId { run: 1, random: 2 },
+            has_checkpoint: true,
+            has_sole_copies: false,
+            owners_generation: 9,
+            extent,
+        };
         let golden = Bytes::from_static(
             b"\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x01\0\x03\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\
-              \x01\0\0\0\x06\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\0",
+              \x01\0\0\0\x06\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0",
         );
 
         assert_eq!(reach.encode(), golden);

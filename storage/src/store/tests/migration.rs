@@ -67,7 +67,7 @@ impl Node {
                 5 => self.list(owner, 2),
                 6 => {
                     stores[owner].resume(GROUP).unwrap();
-                    stores[other].forget_parked(GROUP);
+                    stores[other].end_migration(GROUP, &self.owners);
                 }
                 _ => {}
             }

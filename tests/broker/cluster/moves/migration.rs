@@ -5,7 +5,7 @@ use std::time::Instant;
 use rdkafka::producer::FutureProducer;
 use thalweg_testkit::{Broker, Cluster, Options, soon};
 
-use crate::cluster::client::{PATIENCE, config, create_topic, producer, read, send};
+use crate::cluster::client::{PATIENCE, config, create_topic, delete_topic, producer, read, send};
 use crate::cluster::losses::damaged::lead;
 use crate::cluster::losses::forgotten::{accept_loss, assert_refuses, await_sole_copy_on};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic};
@@ -82,6 +82,76 @@ fn an_accepted_loss_of_the_list_of_owners_loses_no_record() {
         }
         soon(|| (!node.data_dir().join("thalweg/loss-accepted").exists()).then_some(()));
     }
+}
+
+/// Kills the node once both cores have recorded a generation of the list, and removes the list.
+fn lose_owners(node: &mut Broker) {
+    for core in 0..2 {
+        soon(|| {
+            let slot = std::fs::read(node.data_dir().join(format!("thalweg/reach-{core}"))).unwrap();
+            // The generation ends the value, whose length ends the slot's head.
+            let end = 14 + u32::from_le_bytes(slot[10..14].try_into().unwrap()) as usize;
+            (slot[end - 8..end] != [0; 8]).then_some(())
+        });
+    }
+    node.kill9();
+    std::fs::remove_file(node.data_dir().join("thalweg/owners")).unwrap();
+}
+
+#[test]
+fn a_lost_list_of_owners_is_noticed_after_the_migrated_topic_was_created_again() {
+    let mut node = Broker::start(options());
+    TOPICS.iter().for_each(|topic| create_topic(node.bootstrap(), topic, 1, 1));
+    write_until_migrated(&node, &producer(node.bootstrap()));
+
+    // So much brings about a checkpoint without the migrated replica.
+    let values = vec!["x".repeat(500_000); 100];
+    for topic in BUSY {
+        delete_topic(node.bootstrap(), topic);
+        create_topic(node.bootstrap(), topic, 1, 1);
+    }
+    let writer = producer(node.bootstrap());
+    for value in &values {
+        send(&writer, "a", 0, value);
+    }
+    send(&writer, "c", 0, "only");
+
+    lose_owners(&mut node);
+    assert_refuses(&mut node, "thalweg/owners");
+    accept_loss(&node);
+    node.restart();
+    assert!(read(node.bootstrap(), "a", 0) == values);
+    assert_eq!(read(node.bootstrap(), "c", 0), ["only"]);
+}
+
+#[test]
+fn the_state_that_a_replica_left_behind_is_not_trusted_without_its_core_and_the_list_of_owners() {
+    let mut node = Broker::start(options());
+    // The busy topics start on the controller's core, which stays.
+    create_topic(node.bootstrap(), "first", 1, 1);
+    TOPICS.iter().for_each(|topic| create_topic(node.bootstrap(), topic, 1, 1));
+    write_until_migrated(&node, &producer(node.bootstrap()));
+
+    lose_owners(&mut node);
+    std::fs::remove_dir_all(node.data_dir().join("thalweg/core-1")).unwrap();
+    assert_refuses(&mut node, "2 cores are affected");
+}
+
+#[test]
+fn a_node_that_was_reduced_to_one_core_accepts_a_damaged_list_of_owners() {
+    let mut node = Broker::start(options());
+    TOPICS.iter().for_each(|topic| create_topic(node.bootstrap(), topic, 1, 1));
+    let values = write_until_migrated(&node, &producer(node.bootstrap()));
+    node.kill9();
+    *node.options_mut() = options().cores(1);
+    node.restart();
+
+    node.kill9();
+    std::fs::write(node.data_dir().join("thalweg/owners"), "damaged").unwrap();
+    assert_refuses(&mut node, "thalweg/owners");
+    accept_loss(&node);
+    node.restart();
+    BUSY.iter().for_each(|topic| assert!(read(node.bootstrap(), topic, 0) == values, "{topic}"));
 }
 
 #[test]

@@ -50,6 +50,8 @@ enum Accident {
     Missing(Part),
     Older(Part),
     TruncatedWal,
+    /// No drive has the list of migrated replicas.
+    MissingOwners,
     /// All drives return to a snapshot, and the stale peer has seen the host after it.
     OlderVolumes,
     /// All files return from a copy, and the stale peer has not seen the host after it.
@@ -65,7 +67,7 @@ enum Part {
     FirstDrive,
 }
 
-const ACCIDENTS: [Accident; 11] = [
+const ACCIDENTS: [Accident; 12] = [
     Accident::Missing(Part::WalFile),
     Accident::Missing(Part::Wal),
     Accident::Missing(Part::Checkpoint),
@@ -75,6 +77,7 @@ const ACCIDENTS: [Accident; 11] = [
     Accident::Older(Part::Core),
     Accident::Older(Part::FirstDrive),
     Accident::TruncatedWal,
+    Accident::MissingOwners,
     Accident::OlderVolumes,
     Accident::OlderCopy,
 ];
@@ -183,6 +186,11 @@ impl Machine {
                 let mut content = self.disk.content(&file).unwrap();
                 content.truncate(content.len() / 8);
                 block_on(self.disk.replace_file(&file, content.into())).unwrap();
+            }
+            Accident::MissingOwners => {
+                for dir in [DATA_DIR, SPARE_DIR] {
+                    self.disk.restore(&SimDisk::new(0), &Path::new(dir).join("thalweg/owners"));
+                }
             }
             Accident::OlderVolumes | Accident::OlderCopy => {
                 [DATA_DIR, SPARE_DIR].iter().for_each(|dir| self.disk.restore(older, Path::new(dir)));

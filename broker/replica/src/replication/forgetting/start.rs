@@ -26,11 +26,9 @@ const RUNS: &str = "runs";
 /// Both get the same value in turn, so a torn write or a flipped bit leaves one.
 const RUN_SLOTS: usize = 2;
 const PEERS: &str = "peers";
-/// Holds a peer's proof, or [`NO_OWNERS`], until the salvage is complete.
+/// Holds a peer's proof, or [`Finding::NoOwners`], until the salvage is complete.
 pub(super) const OUTDATED: &str = "outdated";
 pub(super) const ACCEPTED: &str = "loss-accepted";
-
-const NO_OWNERS: &str = "thalweg/owners, the list of migrated replicas, is missing, damaged or out of date";
 
 /// A write-ahead log of the default size covers less. Without an accepted loss, other nodes have the batches.
 const ACCEPTED_READ_ON_MAX_BYTES: usize = 512 << 20;
@@ -108,8 +106,11 @@ impl Inquiry {
         let mut examination = examine(disk, &premises.log_dirs, scrutiny).await?;
 
         if let Some(proof) = read(disk, &home.join(OUTDATED)).await? {
+            let proof = String::from_utf8_lossy(&proof).into_owned();
+            let finding =
+                if proof == Finding::NoOwners.to_string() { Finding::NoOwners } else { Finding::Outdated(proof) };
             for core in &mut examination.cores {
-                core.finding.get_or_insert(Finding::Outdated(String::from_utf8_lossy(&proof).into_owned()));
+                core.finding.get_or_insert_with(|| finding.clone());
             }
         }
         Ok(Self { premises, home, examination, runs, memory, memory_file, is_accepted, derived_owners: None })
@@ -123,7 +124,9 @@ impl Inquiry {
 
         if self.derived_owners.is_some() {
             for core in &mut self.examination.cores {
-                core.finding.get_or_insert_with(|| Finding::Outdated(NO_OWNERS.to_owned()));
+                if matches!(core.finding, None | Some(Finding::Outdated(_))) {
+                    core.finding = Some(Finding::NoOwners);
+                }
             }
         }
         Ok(self)
@@ -209,7 +212,7 @@ impl Inquiry {
         let is_copy = self.is_copy() && !is_blank && !self.is_accepted;
         let last_number = self.runs.as_ref().map_or(0, |runs| runs.current.number).max(self.examination.highest_run());
         let run = Run { number: last_number + 1, id: new.id, directory: new.directory, progress: 0 };
-        let is_outdated = self.losses().any(|(_, finding)| matches!(finding, Finding::Outdated(_)));
+        let is_outdated = self.losses().any(|(_, finding)| matches!(finding, Finding::Outdated(_) | Finding::NoOwners));
         let runs = match self.runs {
             Some(runs) if !is_blank && !is_outdated => runs.followed_by(run, self.examination.progress()),
             _ => Runs::only(run),
@@ -266,7 +269,8 @@ impl Inquiry {
 
         // The list removes the evidence, and a crash must still repeat the salvage.
         let proof = self.home.join(OUTDATED);
-        disk.replace_file(&proof, Bytes::from(NO_OWNERS)).await.map_err(StorageError::io("write", &proof))?;
+        let text = Bytes::from(Finding::NoOwners.to_string());
+        disk.replace_file(&proof, text).await.map_err(StorageError::io("write", &proof))?;
         owners.spread(disk, &self.premises.log_dirs).await
     }
 }

@@ -30,7 +30,7 @@ pub enum Action {
     Take { core: CoreId, group: GroupId, log: ParkedLog },
     /// `Store::resume` the log and open the replica, unless it is open. `Done`.
     Resume { core: CoreId, group: GroupId },
-    /// On every core: adopt the list, `Store::forget_parked` unless it owns the group, and end the pause. `Done`.
+    /// On every core: adopt the list, `Store::end_migration`, and end the pause. `Done`.
     Release { group: GroupId, owners: Owners },
 }
 

@@ -49,8 +49,7 @@ async fn carry_out(sim: &SimDisk, stores: &[Store], action: Action) -> Event {
         Action::Take { core, group, log } => Event::done_if(stores[core.0].take_parked(group, log).await.unwrap()),
         Action::Resume { core, group } => stores[core.0].resume(group).map(|_| Event::Done).unwrap(),
         Action::Release { group, owners } => {
-            let others = (0..CORES).filter(|core| *core != owners.of(group, CORES));
-            others.for_each(|core| stores[core].forget_parked(group));
+            stores.iter().for_each(|store| store.end_migration(group, &owners));
             Event::Done
         }
     }
