@@ -16,10 +16,8 @@ pub(crate) async fn all<S: Site>(shared: &Shared<S>) -> Result<Vec<Folder>> {
     let mut folders = Vec::new();
     for owner in shared.bucket.owners().await? {
         let Some(cluster) = shared.bucket.get_text(&mark_path(owner)).await? else { continue };
-        let newest_cut_ms = match shared.bucket.files(owner, Kind::Cuts).await?.last() {
-            Some(cut) => Some(date_of(shared, cut).await),
-            None => None,
-        };
+        let cuts = shared.bucket.files(owner, Kind::Cuts).await?;
+        let newest_cut_ms = date_of_newest(shared, &cuts).await;
         folders.push(Folder {
             folder: folder_name(owner),
             cluster,
@@ -63,6 +61,10 @@ pub(crate) async fn backups<S: Site>(shared: &Shared<S>, cluster: Option<&str>) 
     Ok(backups)
 }
 
+pub(super) async fn date_of_newest<S: Site>(shared: &Shared<S>, files: &[File]) -> Option<i64> {
+    Some(date_of(shared, files.last()?).await)
+}
+
 /// A file's round is its date, unless a clock was ahead: rounds never decrease. Only the content has the date then.
 async fn date_of<S: Site>(shared: &Shared<S>, file: &File) -> i64 {
     let round_ms = file.round.cast_signed();
@@ -101,7 +103,8 @@ impl<S: Site> Lead<S> {
             return Err(Error::Invalid(format!("`{cluster}` is this cluster")));
         }
         let cuts = bucket.files(owner, Kind::Cuts).await?;
-        let age_ms = cuts.last().map(|cut| self.shared.site.date_ms() - cut.round.cast_signed());
+        let newest_cut_ms = date_of_newest(&self.shared, &cuts).await;
+        let age_ms = newest_cut_ms.map(|taken_ms| self.shared.site.date_ms() - taken_ms);
         if let Some(age_ms) = age_ms.filter(|age| *age < ALIVE_MS && !is_forced) {
             let problem = format!("that cluster wrote a cut {} s ago, and may be running", age_ms / 1000);
             return Err(Error::Invalid(format!("{problem}; if it is gone for good, repeat this with --force")));

@@ -111,7 +111,8 @@ impl<S: Site> Lead<S> {
             Err(_) => self.adopt().await?,
         };
         if shared.cut_ms.get().is_none() {
-            shared.cut_ms.set(shared.bucket.files(owner, Kind::Cuts).await?.last().map(|cut| cut.round.cast_signed()));
+            let cuts = shared.bucket.files(owner, Kind::Cuts).await?;
+            shared.cut_ms.set(folders::date_of_newest(shared, &cuts).await);
         }
         if let Some(seed) = shared.site.image().remote.restoring {
             self.finish_restore(seed).await?;
