@@ -1,9 +1,10 @@
 //! Starts that must be refused: exit code not 0, and one line that says what is wrong and what to do.
 
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use thalweg_testkit::{Broker, Options, Program, StartError, free_ports, soon, try_operate};
+use thalweg_testkit::{Broker, Options, Program, StartError, free_ports, operate, scratch_dir, soon, try_operate};
 
 /// The arguments alone; the process must end by itself.
 fn refused(arguments: &[&str], code: i32, says: &[&str]) {
@@ -92,6 +93,32 @@ fn a_directory_and_a_port_in_use() {
     let mut third = Broker::prepare(Options::default().cores(1).property("listeners", taken));
     let log = refusal(&mut third);
     assert!(log.contains("address already in use") && log.contains("set `listeners` to another"), "{log}");
+}
+
+#[test]
+fn a_node_without_its_data_drive_founds_no_cluster_beside_its_logs() {
+    for log_dir in ["real", "link", "link/below"] {
+        let root = scratch_dir();
+        let [drive, away, wal_dir] = ["drive", "away", "wal"].map(|name| root.path().join(name));
+        fs::create_dir_all(drive.join("real")).unwrap();
+        symlink("real", drive.join("link")).unwrap();
+
+        let options = Options::default().cores(1).property("log.dirs", drive.join(log_dir).display());
+        let mut broker = Broker::start(options.property("thalweg.wal.dir", wal_dir.display()));
+        operate(broker.bootstrap(), "topic create orders -p 1");
+        operate(broker.bootstrap(), "produce orders a");
+        broker.kill9();
+
+        fs::rename(&drive, &away).unwrap();
+        let log = refusal(&mut broker);
+        assert!(log.contains("has lost its files"), "{log_dir}: {log}");
+        assert!(broker.try_restart().is_err(), "{log_dir}: the second attempt starts");
+
+        fs::remove_dir_all(&drive).unwrap();
+        fs::rename(&away, &drive).unwrap();
+        broker.restart();
+        assert_eq!(operate(broker.bootstrap(), "consume orders -e"), "a\n");
+    }
 }
 
 #[test]

@@ -25,6 +25,8 @@ const NEXT: &str = "wal.next";
 const PARTIAL: &str = "wal.partial";
 /// In a linked log: the directory of the core that writes it.
 const OWNER: &str = "owner";
+/// The same directory as `log.dirs` spells it. A link in that path may be lost together with the directory.
+const OWNER_ALIAS: &str = "owner-alias";
 /// The start of the names in `thalweg.wal.dir`. A random id follows, so nodes may share the directory.
 const PREFIX: &str = "thalweg-wal-";
 
@@ -164,7 +166,28 @@ impl WalDirs {
                 }
             }
         }
+        self.record_aliases(files).await?;
         Ok(self.report_unused(files).await?)
+    }
+
+    async fn record_aliases(&self, files: Files<'_>) -> Result<(), StorageError> {
+        let mut logs = self.linked_logs(files).await?;
+        logs.retain(|_, log| has_prefix(log) && self.is_writable(log));
+        if logs.is_empty() {
+            return Ok(());
+        }
+
+        for log_dir in &self.places.log_dirs {
+            let log_dir = std::path::absolute(log_dir).map_err(StorageError::io("find", log_dir))?;
+            for alias in files.named(&log_dir.join(CORES), "core-").await? {
+                if let Some(core) = files.resolve(&alias)?
+                    && let Some(log) = logs.get(&core)
+                {
+                    path_file::refresh(files.disk, &log.join(OWNER_ALIAS), &alias).await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn claim_log_of(&mut self, files: Files<'_>, core: &Path) -> Result<(), WalDirError> {
@@ -327,7 +350,9 @@ impl Files<'_> {
         tracing::info!(core = %core.display(), to = %to.display(), "a write-ahead log moves");
         self.disk.create_dir_all(to).await.map_err(StorageError::io("create", to))?;
 
-        for file in self.named(&core.join(WAL), "").await?.iter().filter(|file| !file.ends_with(OWNER)) {
+        let mut sources = self.named(&core.join(WAL), "").await?;
+        sources.retain(|file| !file.ends_with(OWNER) && !file.ends_with(OWNER_ALIAS));
+        for file in &sources {
             let copy = to.join(file.file_name().unwrap_or_default());
             if let Err(error) = self.links.copy_file(file, &copy) {
                 // The drive may be full. Only the first error is reported.
@@ -385,12 +410,15 @@ impl Files<'_> {
     }
 }
 
-/// The cores that the logs in `wal_dir` name. Unreadable logs are skipped, as they may be another user's.
+/// The cores that the logs in `wal_dir` name, by their resolved and their configured paths.
+/// Unreadable logs are skipped, as they may be another user's.
 pub async fn recorded_cores(disk: &dyn Disk, wal_dir: &Path) -> Vec<PathBuf> {
     let names = disk.read_dir(wal_dir).await.unwrap_or_default();
     let mut cores = Vec::new();
     for name in names.iter().filter(|name| has_prefix(name)) {
-        cores.extend(path_file::read(disk, &wal_dir.join(name).join(OWNER)).await.unwrap_or_default());
+        for file in [OWNER, OWNER_ALIAS] {
+            cores.extend(path_file::read(disk, &wal_dir.join(name).join(file)).await.unwrap_or_default());
+        }
     }
     cores
 }

@@ -37,8 +37,8 @@ pub(super) fn outlived_dir(config: &Config) -> Option<&PathBuf> {
     let mut cores = run_alone(async move { recorded_cores(direct_disk().as_ref(), &wal_dir).await }).ok()?;
     cores.retain(|core| !core.exists());
     config.log_dirs.iter().find(|dir| {
-        let Ok(resolved) = dir.canonicalize() else { return false };
-        cores.iter().any(|core| core.starts_with(resolved.join("thalweg")))
+        let mut spellings = [dir.canonicalize(), std::path::absolute(dir)].into_iter().flatten();
+        spellings.any(|spelling| cores.iter().any(|core| core.starts_with(spelling.join("thalweg"))))
     })
 }
 

@@ -110,7 +110,7 @@ fn a_copy_of_a_release_without_recorded_paths_leaves_its_original_alone() {
     let expected = fill(&older);
     let sim = SimDisk::new(2);
     let mut tree = older.read_tree(Path::new("/"));
-    tree.retain(|name, _| !name.ends_with("path") && !name.ends_with("owner"));
+    tree.retain(|name, _| !name.ends_with("path") && !name.ends_with("owner") && !name.ends_with("owner-alias"));
     for root in ["/", "/copy"] {
         sim.write_tree(Path::new(root), &tree).unwrap();
     }
