@@ -228,17 +228,30 @@ impl Sites {
         let image = self.runs[EAST].model.image();
         let history = current_history(&image, image.topic(topic).unwrap().partitions[0].group).unwrap();
 
-        let mut signs = match self.stop_of(EAST, topic) {
+        let signs = match self.stop_of(EAST, topic) {
             Some(Stop::Diverged { .. } | Stop::Truncated { .. }) => {
-                vec![format!("{topic}-0 is stopped"), "the mirrors are not promoted".to_owned()]
+                [format!("{topic}-0 is stopped"), "the mirrors are not promoted".to_owned()]
             }
             Some(_) => return false,
-            None => vec![format!("the promoted {topic} ends with"), format!("of {topic}, before the end of the copy")],
+            None => [format!("the promoted {topic} ends with"), format!("of {topic}, before the end of the copy")],
         };
-        signs.push(format!("as Commit, although its marker is None, in {history:?}"));
 
         let first_line = failure.lines().next().unwrap_or_default();
+        if let Some(offset) = offset_without_marker(first_line) {
+            return first_line.contains(&format!("in {history:?}")) && self.may_lose_marker_to_fork(topic, offset);
+        }
         signs.iter().any(|sign| first_line.contains(sign.as_str()))
+    }
+
+    /// The failback keeps the old site's records up to the end of the copy. A transaction among them that is also open
+    /// in the copy must get its marker from the other site, whether or not the topic has forked.
+    fn may_lose_marker_to_fork(&self, topic: &str, offset: i64) -> bool {
+        let image = self.runs[WEST].model.image();
+        let copy_end = image.topic(topic).unwrap().mirror.as_ref().unwrap().partitions[0].end.offset;
+        let copy = self.records(WEST, topic).before(copy_end);
+        let kept = self.records(EAST, topic);
+
+        offset < copy_end && kept.batch_at(offset).is_some_and(|batch| !copy.has_undecided(batch))
     }
 
     fn lose_cache(&mut self, topic: &str) -> Verdict {
@@ -323,6 +336,23 @@ impl Sites {
             }
         })?;
         state.map(drop).ok_or_else(|| format!("the share group has no position in the {kind} topic"))
+    }
+}
+
+/// The offset that a failure names as committed without a marker.
+fn offset_without_marker(failure: &str) -> Option<i64> {
+    let (head, _) = failure.split_once(" as Commit, although its marker is None")?;
+    head.rsplit(' ').next()?.parse().ok()
+}
+
+#[test]
+fn a_wrong_marker_is_not_taken_for_a_missing_one() {
+    for (failure, expected) in [
+        ("host 2 serves offset 17 as Commit, although its marker is None, in", Some(17)),
+        ("host 2 serves offset 17 as Commit, although its marker is Some(Abort), in", None),
+        ("host 2 serves offset 17 as Abort, although its marker is None, in", None),
+    ] {
+        assert_eq!(offset_without_marker(failure), expected);
     }
 }
 

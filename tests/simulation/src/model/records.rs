@@ -67,6 +67,16 @@ impl Records {
         self.0.values()
     }
 
+    pub(crate) fn batch_at(&self, offset: i64) -> Option<&Bytes> {
+        self.batches().find(|batch| offsets(batch).contains(&offset))
+    }
+
+    /// Whether this batch is here, and no marker of its producer follows it.
+    pub(crate) fn has_undecided(&self, batch: &[u8]) -> bool {
+        let header = header(batch);
+        self.contains(batch) && self.marker_after(header.producer_id, header.base_offset.0).is_none()
+    }
+
     pub(crate) fn end(&self) -> i64 {
         self.0.last_key_value().map_or(0, |(_, batch)| offsets(batch).end)
     }
