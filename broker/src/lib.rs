@@ -5,5 +5,9 @@ pub mod process;
 mod signals;
 
 /// The services of `thalwegd`, in the order of their start.
-pub const SERVICES: &[thalweg_service::Start] =
-    &[thalweg_registry::start, thalweg_link::start, thalweg_remote::start, thalweg_console::start];
+pub const SERVICES: &[thalweg_service::Prepare] = &[
+    thalweg_registry::prepare,
+    |_| Ok(Box::new(thalweg_link::start)),
+    |_| Ok(Box::new(thalweg_remote::start)),
+    thalweg_console::prepare,
+];

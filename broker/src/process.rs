@@ -14,7 +14,7 @@ use thalweg_server::cores::Shared;
 use thalweg_server::node::{self, Listeners};
 use thalweg_server::security::sasl;
 use thalweg_server::{admin, drives, logging, preflight, probe, service_manager};
-use thalweg_service::{Start, bind};
+use thalweg_service::{Prepare, bind};
 use thalweg_transport::tls;
 
 use crate::{allocator, signals};
@@ -29,7 +29,7 @@ The keys are Kafka's; --manual prints a man page with all of them. `thalweg clus
 --accept-data-loss lets the next start continue without records that only this node had, then exits.";
 
 /// Runs a node with these services until it stops.
-pub fn main(services: &[Start]) -> ExitCode {
+pub fn main(services: &[Prepare]) -> ExitCode {
     let began = Instant::now();
     drives::note_start();
     let arguments = match Arguments::parse(std::env::args().skip(1)) {
@@ -55,7 +55,7 @@ pub fn main(services: &[Start]) -> ExitCode {
     }
 }
 
-fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), String> {
+fn run(arguments: &Arguments, services: &[Prepare], began: Instant) -> Result<(), String> {
     let signals = signals::Handler::install().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let Loaded { mut config, warnings, ignored } =
         Config::load(arguments.file.as_deref(), &arguments.overrides).map_err(|error| error.to_string())?;
@@ -124,8 +124,12 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
         None => None,
     };
     config.adopt_ports(listeners.iter().map(std::net::TcpListener::local_addr));
-    let admin_listener =
-        config.admin_listener.as_ref().map(|address| bind(&address.to_string(), "thalweg.admin.listener"));
+    let admin_listener = match &config.admin_listener {
+        Some(address) => Some(bind(&address.to_string(), "thalweg.admin.listener")?),
+        None => None,
+    };
+    let starts = services.iter().map(|prepare| prepare(&config)).collect::<Result<Vec<_>, _>>()?;
+
     let witness = preflight::begin_run(&config, &mut identity)?;
     let mut shared = Shared::new(config, &identity, tls, node_secrets);
     shared.witness = Some(witness);
@@ -135,10 +139,10 @@ fn run(arguments: &Arguments, services: &[Start], began: Instant) -> Result<(), 
     shared.report_ignored_settings(&shared.config);
     let shared = Arc::new(shared);
     if let Some(listener) = admin_listener {
-        admin::start(Arc::clone(&shared), listener?)
+        admin::start(Arc::clone(&shared), listener)
             .map_err(|error| format!("cannot start the admin listener: {error}"))?;
     }
-    services.iter().try_for_each(|start| start(thalweg_server::services::broker(&shared)))?;
+    starts.into_iter().try_for_each(|start| start(thalweg_server::services::broker(&shared)))?;
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared.node), Arc::clone(&shared.status))
         .map_err(|error| format!("cannot start a thread: {error}"))?;

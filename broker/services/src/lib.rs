@@ -30,6 +30,7 @@ use std::time::Duration;
 use thalweg_client::driver::{BoxFuture, Client, Dial, Peer, Stream};
 use thalweg_client::security::Security;
 use thalweg_client::{Connector, Error};
+use thalweg_model::config::Config;
 use thalweg_model::security::Principal;
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::KafkaOffset;
@@ -44,8 +45,11 @@ pub use self::places::{Occupant, Patience, Place, Placed, Places, Sockets};
 /// The limit on opening a connection, and on each response.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Binds a service's ports before the node records its run, so that a taken port ends the process first.
+pub type Prepare = fn(&Config) -> Result<Start, String>;
+
 /// Starts a service before the node serves. An error ends the process, and is its last line.
-pub type Start = fn(Broker) -> Result<(), String>;
+pub type Start = Box<dyn FnOnce(Broker) -> Result<(), String>>;
 
 /// The user that a service acts for. The service has authenticated it.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,6 +1,7 @@
 //! Starts that must be refused: exit code not 0, and one line that says what is wrong and what to do.
 
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
@@ -93,6 +94,23 @@ fn a_directory_and_a_port_in_use() {
     let mut third = Broker::prepare(Options::default().cores(1).property("listeners", taken));
     let log = refusal(&mut third);
     assert!(log.contains("address already in use") && log.contains("set `listeners` to another"), "{log}");
+}
+
+#[test]
+fn a_start_on_a_taken_port_begins_no_run() {
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut broker = Broker::start(Options::default().cores(1));
+    broker.stop();
+
+    // Each run replaces this file.
+    let place = broker.data_dir().join("thalweg/place");
+    let before = fs::read(&place).unwrap();
+
+    for key in ["thalweg.admin.listener", "thalweg.registry.listener", "thalweg.console.listener"] {
+        let setting = format!("{key}={}", taken.local_addr().unwrap());
+        check(broker.command().arg("--override").arg(setting), 1, &["cannot listen on", key]);
+        assert_eq!(fs::read(&place).unwrap(), before, "{key}");
+    }
 }
 
 #[test]

@@ -30,9 +30,9 @@ use std::io;
 use std::net::TcpListener;
 use std::rc::Rc;
 
-use thalweg_model::config::ConsoleSettings;
+use thalweg_model::config::{Config, ConsoleSettings, HostPort};
 use thalweg_service::workers::{self, Workers};
-use thalweg_service::{Broker, Listener};
+use thalweg_service::{Broker, Listener, Start};
 use tokio::task::LocalSet;
 
 /// The name of the service, in client ids and the audit log.
@@ -52,10 +52,12 @@ struct Console {
     progress: pages::groups::Observations,
 }
 
-/// Starts the console's thread, if the node has a listener for it.
-pub fn start(broker: Broker) -> Result<(), String> {
-    let settings = broker.host().config().console.clone();
-    let Some(mut address) = settings.listener.clone() else { return Ok(()) };
+/// Binds the console's port. Without one, the console does not start.
+pub fn prepare(config: &Config) -> Result<Start, String> {
+    let settings = &config.console;
+    let stay_off: Start = Box::new(|_: Broker| Ok(()));
+    let Some(mut address) = settings.listener.clone() else { return Ok(stay_off) };
+
     let host = if address.host.is_empty() { "0.0.0.0" } else { &address.host };
     let socket = match TcpListener::bind((host, address.port)) {
         Ok(socket) => socket,
@@ -65,10 +67,15 @@ pub fn start(broker: Broker) -> Result<(), String> {
                 return Err(why);
             }
             tracing::warn!("this node serves no console: {why}");
-            return Ok(());
+            return Ok(stay_off);
         }
     };
     address.port = socket.local_addr().map_or(address.port, |bound| bound.port());
+    Ok(Box::new(move |broker: Broker| start(broker, socket, &address)))
+}
+
+fn start(broker: Broker, socket: TcpListener, address: &HostPort) -> Result<(), String> {
+    let settings = broker.host().config().console.clone();
     let has_tls = broker.host().tls(settings.security_listener).is_some();
     let base = format!("{}/", settings.url.as_ref().map_or("", |url| &url.prefix));
     tracing::info!("the console is at {}://{address}{base}", if has_tls { "https" } else { "http" });

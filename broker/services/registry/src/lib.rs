@@ -27,7 +27,7 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use thalweg_model::config::Config;
-use thalweg_service::{Broker, bind, workers};
+use thalweg_service::{Broker, Start, bind, workers};
 use tokio::runtime::Handle;
 
 use self::service::Service;
@@ -60,9 +60,18 @@ impl Registry {
     }
 }
 
+/// Binds the registry's port, if it has one.
+pub fn prepare(config: &Config) -> Result<Start, String> {
+    let listener = listen(config)?;
+    Ok(Box::new(move |broker: Broker| start(broker, listener)))
+}
+
 /// Starts the registry. Without a listener, it still serves the node's other services and validates records.
-pub fn start(broker: Broker) -> Result<(), String> {
-    let listener = listen(&broker.host().config())?;
+fn start(broker: Broker, listener: Option<TcpListener>) -> Result<(), String> {
+    if let Some(listener) = &listener {
+        announce(&broker.host().config(), listener);
+    }
+
     let registry = Registry::start(broker.clone(), listener)
         .map_err(|error| format!("cannot start the schema registry: {error}"))?;
     broker.host().hooks().registry.get_or_init(|| Box::new(registry));
@@ -71,17 +80,21 @@ pub fn start(broker: Broker) -> Result<(), String> {
 
 fn listen(config: &Config) -> Result<Option<TcpListener>, String> {
     let settings = &config.registry;
-    let Some(mut address) = settings.listener.clone() else { return Ok(None) };
-    let listener = match bind(&address.to_string(), "thalweg.registry.listener") {
+    let Some(address) = &settings.listener else { return Ok(None) };
+    match bind(&address.to_string(), "thalweg.registry.listener") {
         Err(why) if settings.is_optional => {
             tracing::warn!(target: START_LOGGER, "this node serves no schema registry: {why}");
-            return Ok(None);
+            Ok(None)
         }
-        bound => bound?,
-    };
+        bound => bound.map(Some),
+    }
+}
+
+fn announce(config: &Config, listener: &TcpListener) {
+    let settings = &config.registry;
+    let Some(mut address) = settings.listener.clone() else { return };
     address.port = listener.local_addr().map_or(address.port, |bound| bound.port());
     let has_tls = config.listeners.get(settings.security_listener).is_some_and(|listener| listener.protocol.has_tls());
     let scheme = if has_tls { "https" } else { "http" };
     tracing::info!(target: START_LOGGER, "the schema registry is at {scheme}://{address}");
-    Ok(Some(listener))
 }

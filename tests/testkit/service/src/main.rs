@@ -4,5 +4,6 @@ mod commands;
 mod service;
 
 fn main() -> std::process::ExitCode {
-    thalweg_broker::process::main(&[thalweg_broker::SERVICES, &[service::start]].concat())
+    let prepare: thalweg_service::Prepare = |_| Ok(Box::new(service::start));
+    thalweg_broker::process::main(&[thalweg_broker::SERVICES, &[prepare]].concat())
 }
