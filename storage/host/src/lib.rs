@@ -5,6 +5,7 @@
 //! **Invariant:** only [`Change::apply`] writes anything.
 
 mod checks;
+mod credentials;
 mod device;
 mod drives;
 mod encryption;
@@ -46,6 +47,8 @@ pub struct Host {
     requires_encryption: bool,
     /// `None` stands for `thalweg.io.backend=auto`.
     demanded_backend: Option<Backend>,
+    /// Whether the checks run in another process than the broker's.
+    is_seen_from_outside: bool,
     /// Creates this many rings at once.
     try_rings: fn(usize) -> io::Result<()>,
 }
@@ -76,6 +79,7 @@ impl Host {
             wal_drive: None,
             requires_encryption: false,
             demanded_backend: None,
+            is_seen_from_outside: false,
             try_rings,
         }
     }
@@ -84,6 +88,12 @@ impl Host {
     #[must_use]
     pub fn requiring_encryption(self, requires_encryption: bool) -> Self {
         Self { requires_encryption, ..self }
+    }
+
+    /// For a tool, whose user need not be the broker's.
+    #[must_use]
+    pub fn seen_from_outside(self) -> Self {
+        Self { is_seen_from_outside: true, ..self }
     }
 
     /// For a broker with `thalweg.io.backend`.

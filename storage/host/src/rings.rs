@@ -5,13 +5,16 @@ use std::io::{self, ErrorKind};
 
 use thalweg_reactor::{Backend, RING_LOCKED_BYTES, is_ring_refusal};
 
+use crate::credentials::Credentials;
 use crate::{Finding, Host, Limits};
 
 const RAISE_LOCKED: &str = "raise it with `ulimit -l` or LimitMEMLOCK=, or lower thalweg.cores";
 const ALLOW_CALLS: &str = "allow io_uring_setup, io_uring_enter and io_uring_register in the seccomp profile or security \
-                           module; Docker and Podman deny them unless run with `--security-opt seccomp=unconfined`";
+                           module; run Docker or Podman with `--security-opt seccomp=FILE` and the Helm chart's \
+                           profile, packaging/helm/thalweg/files/seccomp.json";
 const CHANGE_KERNEL: &str = "use Linux 5.11 or newer with CONFIG_IO_URING, outside a sandbox such as gVisor";
-const NAME_GROUP: &str = "sysctl kernel.io_uring_group=$(id -g thalweg), and the same in /etc/sysctl.d";
+const NAME_GROUP: &str = "add the broker's user to the group in kernel.io_uring_group, or run \
+                          `sysctl kernel.io_uring_group=$(id -g thalweg)` and put the same in /etc/sysctl.d";
 
 /// The reason why a process gets no io_uring.
 #[derive(Debug)]
@@ -87,13 +90,13 @@ pub(crate) fn io_uring(host: &Host) -> Finding {
     // The operator who runs the check need not be in the broker's group.
     let may_lack_group = policy == Policy::OneGroup && !has_seccomp_filter(host);
     match failure {
-        Some(error) if may_lack_group && error.kind() == ErrorKind::PermissionDenied => restricted(host),
+        Some(error) if may_lack_group && error.kind() == ErrorKind::PermissionDenied => restricted(host, false),
         Some(error) if is_ring_refusal(&error) => RingObstacle::of(host, &error).judge(host),
         Some(error) => Finding::failed(
             format!("cannot create an io_uring: {error}"),
             "remove the cause, or set thalweg.io.backend=epoll",
         ),
-        None if policy == Policy::OneGroup => restricted(host),
+        None if policy == Policy::OneGroup => restricted(host, true),
         None => Finding::ok("allowed; the broker uses io_uring"),
     }
 }
@@ -103,8 +106,30 @@ fn has_seccomp_filter(host: &Host) -> bool {
     status.lines().any(|line| line.strip_prefix("Seccomp:").is_some_and(|mode| mode.trim() == "2"))
 }
 
-fn restricted(host: &Host) -> Finding {
-    match host.read("proc/sys/kernel/io_uring_group").filter(|group| group != "-1") {
+/// Judges `kernel.io_uring_disabled=1`. `has_ring` is the kernel's own verdict on this process.
+fn restricted(host: &Host, has_ring: bool) -> Finding {
+    // -1 names no group.
+    let group = host.read("proc/sys/kernel/io_uring_group").and_then(|id| id.parse::<u32>().ok());
+    let broker = if host.is_seen_from_outside { Credentials::of_broker(host) } else { None };
+    let is_allowed = broker.as_ref().map_or(has_ring, |broker| broker.may_use_rings(group));
+    let Some(Credentials { owner, groups, .. }) = broker.or_else(|| Credentials::own(host)) else {
+        return restricted_for_unknown_user(group);
+    };
+    if is_allowed {
+        return Finding::ok(format!("allowed for {owner}; the broker uses io_uring"));
+    }
+
+    let cause = match group {
+        Some(group) => {
+            format!("io_uring needs CAP_SYS_ADMIN or the group {group}, and {owner} has only the groups {groups:?}")
+        }
+        None => format!("io_uring needs CAP_SYS_ADMIN, which {owner} lacks"),
+    };
+    RingObstacle { cause, remedy: NAME_GROUP }.judge(host)
+}
+
+fn restricted_for_unknown_user(group: Option<u32>) -> Finding {
+    match group {
         Some(group) => Finding::ok(format!("allowed for root and the group with id {group}")),
         None => Finding::warning("only root may use io_uring", NAME_GROUP),
     }

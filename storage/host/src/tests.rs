@@ -45,6 +45,7 @@ fn host(root: &Path, files: &[(&str, &str)]) -> Host {
         wal_drive: None,
         requires_encryption: false,
         demanded_backend: Some(Backend::IoUring),
+        is_seen_from_outside: false,
         try_rings: |_| Ok(()),
     }
 }
@@ -123,6 +124,65 @@ fn a_ring_that_the_kernel_refuses_fails_the_check_of_its_cause() {
         host.limits.locked_bytes = 300 << 10;
         assert_eq!(objections(&host), expected);
     }
+}
+
+const OUTSIDER: &str = "Gid:\t5\t5\t5\t5\nGroups:\t70 \nCapEff:\t0000000000000000";
+
+/// Only the group 7 may use io_uring.
+fn restricted_host(root: &Path, files: &[(&str, &str)]) -> Host {
+    let mut all = vec![
+        ("proc/sys/kernel/io_uring_disabled", "1"),
+        ("proc/sys/kernel/io_uring_group", "7"),
+        ("proc/self/status", OUTSIDER),
+    ];
+    all.extend_from_slice(files);
+    host(root, &all)
+}
+
+#[test]
+fn a_tool_judges_restricted_rings_by_the_brokers_groups_and_capabilities() {
+    let running = |status: &'static str| vec![("proc/9/comm", "thalwegd"), ("proc/9/status", status)];
+    let user = ("etc/passwd", "root:x:0:0::/root:/bin/sh\nthalweg:x:7:5::/:/bin/false");
+    for (files, expected) in [
+        (running(OUTSIDER), "io-uring Failed"),
+        (running("Gid:\t7\t7\t7\t7\nGroups:\t\nCapEff:\t0"), ""),
+        (running("Gid:\t5\t5\t5\t5\nGroups:\t6 7 \nCapEff:\t0"), ""),
+        (running("Gid:\t5\t5\t5\t5\nGroups:\t\nCapEff:\t0000000000200000"), ""),
+        (vec![user], "io-uring Failed"),
+        (vec![user, ("etc/group", "rings:x:7:other,thalweg")], ""),
+        (vec![user, ("proc/sys/kernel/io_uring_group", "5")], ""),
+        (vec![user, ("proc/sys/kernel/io_uring_group", "-1")], "io-uring Failed"),
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let mut host = restricted_host(root.path(), &files).seen_from_outside();
+        assert_eq!(objections(&host), expected, "{files:?}");
+
+        host.try_rings = |_| Err(io::ErrorKind::PermissionDenied.into());
+        assert_eq!(objections(&host), expected, "{files:?}");
+    }
+}
+
+#[test]
+fn a_broker_judges_restricted_rings_by_its_own_attempt() {
+    let root = tempfile::tempdir().unwrap();
+    let mut host = restricted_host(root.path(), &[("proc/9/comm", "thalwegd"), ("proc/9/status", OUTSIDER)]);
+    assert_eq!(objections(&host), "");
+
+    host.try_rings = |_| Err(io::ErrorKind::PermissionDenied.into());
+    assert_eq!(objections(&host), "io-uring Failed");
+
+    host.demanded_backend = None;
+    assert_eq!(objections(&host), "io-uring Warning");
+}
+
+#[test]
+fn the_remedy_for_a_seccomp_filter_names_the_shipped_profile() {
+    let root = tempfile::tempdir().unwrap();
+    let host = host(root.path(), &[("proc/self/status", "Seccomp:\t2")]);
+    let remedy = RingObstacle::of(&host, &io::Error::from(io::ErrorKind::PermissionDenied)).remedy;
+
+    let profile = remedy.rsplit(' ').next().unwrap();
+    assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(profile).is_file(), "{remedy}");
 }
 
 #[test]

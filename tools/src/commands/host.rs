@@ -89,7 +89,7 @@ impl Broker {
             }
         };
 
-        let host = Host::new(Limits::of_broker_or_own(), cores, dirs).demanding_backend(backend);
+        let host = Host::new(Limits::of_broker_or_own(), cores, dirs).seen_from_outside().demanding_backend(backend);
         Ok(host.requiring_encryption(is_required).with_wal_drive(wal_drive))
     }
 }
