@@ -328,6 +328,20 @@ fn the_merge_checks_run_each_test_program_that_cargo_test_leaves_out() {
     }
 }
 
+#[test]
+fn cargo_test_runs_the_unit_tests_of_every_crate() {
+    let workspace = read("Cargo.toml");
+    let default_members = workspace.split("default-members = [").nth(1).unwrap().split(']').next().unwrap();
+
+    for &(folder, _) in CRATES {
+        let is_member = default_members.contains(&format!("\"{folder}\""));
+        let is_tested = is_member && !read(&format!("{folder}/Cargo.toml")).contains("\ntest = false");
+        for (name, text) in sources(&format!("{folder}/src")) {
+            assert!(is_tested || !text.contains("#[test]"), "no suite runs the tests of {name}");
+        }
+    }
+}
+
 /// A test that looks at these itself could leave itself out in silence.
 #[test]
 fn only_the_testkit_decides_that_a_test_is_skipped() {

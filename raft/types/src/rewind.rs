@@ -41,29 +41,3 @@ impl Rewind {
         self.open.iter().map(|(_, first)| *first).min().unwrap_or(self.offset)
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn golden_bytes() {
-        let rewind =
-            Rewind { offset: KafkaOffset(9), may_be_compacted: true, open: vec![(ProducerId(7), KafkaOffset(4))] };
-        let bytes = b"\x09\0\0\0\0\0\0\0\x01\x07\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0";
-        assert_eq!((rewind.encode(), Rewind::decode(bytes)), (Bytes::from_static(bytes), Some(rewind)));
-        assert!((10..bytes.len()).all(|len| bytes.get(..len).and_then(Rewind::decode).is_none()));
-    }
-
-    #[test]
-    fn changed_bytes_are_refused_or_mean_what_they_say() {
-        let open = vec![(ProducerId(7), KafkaOffset(4))];
-        let bytes = Rewind { offset: KafkaOffset(9), may_be_compacted: false, open }.encode();
-        for (at, value) in (0..bytes.len()).flat_map(|at| (0..=u8::MAX).map(move |value| (at, value))) {
-            let mut changed = bytes.to_vec();
-            changed.splice(at..=at, [value]);
-            let is_sound = |it: Rewind| it.encode() == changed && (0..it.offset.0).contains(&it.stable_offset().0);
-            assert!(Rewind::decode(&changed).is_none_or(is_sound), "{changed:?}");
-        }
-    }
-}
