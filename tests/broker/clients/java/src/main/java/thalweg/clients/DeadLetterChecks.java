@@ -6,6 +6,7 @@ import static thalweg.clients.Checks.that;
 import static thalweg.clients.Fixture.bytes;
 import static thalweg.clients.Fixture.text;
 import static thalweg.clients.ShareChecks.commit;
+import static thalweg.clients.ShareChecks.hold;
 import static thalweg.clients.ShareChecks.nothing;
 import static thalweg.clients.ShareChecks.set;
 import static thalweg.clients.ShareChecks.some;
@@ -166,7 +167,7 @@ final class DeadLetterChecks {
             "d-held", "errors.deadletterqueue.topic.name", queue,
             "share.delivery.count.limit", "2", "share.record.lock.duration.ms", "1000");
         try (var first = share.explicit(group, topic); var second = share.explicit(group, topic)) {
-            some(first);
+            hold(first);
             some(second);
             equal(reason(topic, 0, 0, group, 2, TOO_OFTEN), headers(fixture.read(queue, 0, 1).get(0)), "headers");
         }

@@ -116,6 +116,18 @@ final class ShareChecks {
         return records;
     }
 
+    /**
+     * A member's first records, after which it fetches no more. Each poll that finds nothing asks the client's thread
+     * to fetch until records come. If that request crosses a response, the thread goes on, and takes the redelivery.
+     * A single poll asks once, before any response.
+     */
+    static List<ConsumerRecord<byte[], byte[]>> hold(KafkaShareConsumer<byte[], byte[]> member) {
+        List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();
+        member.poll(PATIENCE).forEach(records::add);
+        that(!records.isEmpty(), "no record came to be held");
+        return records;
+    }
+
     /** Takes `count` records and accepts them; `done` is given each of them. */
     private static List<ConsumerRecord<byte[], byte[]>> take(KafkaShareConsumer<byte[], byte[]> member, int count) {
         List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();
@@ -206,7 +218,7 @@ final class ShareChecks {
         fixture.fill(topic, 0, 3);
         String group = group("s-lock", "share.record.lock.duration.ms", "1500");
         try (var first = explicit(group, topic); var second = explicit(group, topic)) {
-            var held = some(first);
+            var held = hold(first);
             equal(3, held.size(), "records held");
             nothing(second);
             var again = some(second);
