@@ -388,15 +388,13 @@ fn overflows_and_debug_assertions_panic_in_tests() {
     );
 }
 
-/// Another selection of packages resolves other features, and builds the dependencies again.
 #[test]
-fn the_release_builds_of_the_readme_select_the_same_packages() {
-    let readme = read("README.md");
-    let builds: Vec<_> =
-        readme.lines().filter(|line| line.starts_with("cargo ") && line.contains("--release")).collect();
-    assert!(!builds.is_empty());
-
-    for build in builds {
-        assert!(build.split(' ').all(|word| !["-p", "--package", "--workspace"].contains(&word)), "{build}");
+fn programs_share_the_builds_of_their_dependencies() {
+    let tree = "tree --edges normal,build --prefix none --format {p}:{f}";
+    let together = cargo(tree);
+    for package in ["thalweg-broker", "thalweg-tools", "thalweg-bench"] {
+        let alone = cargo(&format!("{tree} --package {package}"));
+        let differing: Vec<_> = alone.difference(&together).collect();
+        assert!(differing.is_empty(), "{package} builds these again; ask for their other features: {differing:#?}");
     }
 }
