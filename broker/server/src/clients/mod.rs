@@ -1,5 +1,6 @@
 //! The state of a core's client connections.
 
+pub mod fetch;
 mod grant;
 mod origin;
 pub(crate) mod placement;

@@ -10,7 +10,7 @@ use thalweg_reactor::Budget;
 
 use super::read_memory::ReadMemory;
 use super::state_memory::Counted;
-use crate::reads::memory::FetchMemory;
+use crate::clients::fetch::memory::FetchMemory;
 
 /// Each class of request has its own budget, so that one class cannot starve another.
 pub(crate) struct Budgets {

@@ -10,10 +10,10 @@ use thalweg_model::CoreId;
 
 use super::Shared;
 use crate::clients::Connections;
+use crate::clients::fetch::session::FetchSessions;
+use crate::clients::fetch::watch::Watch;
 use crate::clients::share_sessions::ShareSessions;
 use crate::quota::Quotas;
-use crate::reads::session::FetchSessions;
-use crate::reads::watch::Watch;
 
 /// Connections, and the state that outlives a request.
 pub(crate) struct Clients {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use thalweg_reactor::Outgoing;
 
 use super::run::Run;
-use crate::reads::memory::Held;
+use crate::clients::fetch::memory::Held;
 use crate::request::{Loan, PartitionShare};
 
 enum Part {

@@ -14,8 +14,8 @@ use thalweg_storage::StorageError;
 use thalweg_storage::io::BLOCK_SIZE_BYTES;
 use thalweg_storage::log::{LogRef, ReadResult, RemoteError, read_within};
 
+use crate::clients::fetch::memory::Held;
 use crate::cores::Core;
-use crate::reads::memory::Held;
 use crate::reads::remote::awaits_store;
 
 /// A larger run is a single batch.

@@ -4,25 +4,13 @@
 //! in that rack that has the requested offset. A follower serves consumers regardless of this setting, up to its own
 //! high watermark.
 
-use thalweg_protocol::{KafkaOffset, NodeId, StrBytes};
+use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::raft_id;
 use thalweg_replica::partition::Partition;
 
 use crate::clients::endpoint;
+use crate::clients::fetch::session::Reader;
 use crate::cores::Core;
-
-/// The sender of a fetch.
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub struct Reader {
-    /// True for consumers from v11 on. Older consumers and replicas read only from leaders.
-    pub takes_any_replica: bool,
-    /// The request claims to come from a replica.
-    pub is_replica: bool,
-    /// `client.rack`; empty for none.
-    pub rack: StrBytes,
-    /// The client's listener. The client can reach only brokers with a listener of the same name.
-    pub listener: Option<usize>,
-}
 
 /// The preferred read replica, if any. Candidates are the in-sync replicas in the reader's rack that have offset
 /// `from`. The candidate with the longest log wins.

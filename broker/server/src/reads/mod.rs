@@ -1,4 +1,4 @@
-//! Reads of records for clients: their sessions, their memory and their waits.
+//! Reads of records for clients, and their waits. [`crate::clients::fetch`] has their sessions and their memory.
 //!
 //! ```text
 //!  connection's core                                  owning core
@@ -13,10 +13,6 @@
 //! stay in the tail while the read cache has room (ADR 0010).
 
 pub mod closest;
-pub mod memory;
-pub mod partition_set;
 pub mod read;
 pub(crate) mod remote;
-pub mod room;
-pub mod session;
 pub mod watch;

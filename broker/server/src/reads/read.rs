@@ -9,22 +9,23 @@ use std::time::Instant;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::records::{BatchHeader, batches, without_fillers};
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
+use thalweg_protocol::records::{BatchHeader, without_fillers};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 use thalweg_replica::errors;
 use thalweg_replica::partition::{Changes, EpochCheck};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{
-    AbortedTransaction, Extent, LogRef, MemoryRead, ReadResult, RemoteError, aborted_transactions, read_ahead,
-    read_long,
+    Extent, LogRef, MemoryRead, ReadResult, RemoteError, aborted_transactions, read_ahead, read_long,
 };
 
-use super::closest::{Reader, closer_replica};
-use super::partition_set::Wanted;
+use super::closest::closer_replica;
 use super::remote::awaits_store;
-use super::room::{Allotment, Room};
+use crate::clients::fetch::look::{Look, Offsets, Outcome, Records};
+use crate::clients::fetch::partition_set::Wanted;
+use crate::clients::fetch::room::{Allotment, Room};
+use crate::clients::fetch::session::Reader;
 use crate::cores::Core;
 use crate::metrics::Spent;
 
@@ -34,7 +35,7 @@ const READS_AT_ONCE_MAX: usize = 16;
 /// One partition to look at.
 #[derive(Clone, Copy, Debug)]
 pub struct Item {
-    /// The partition's slot in its [`super::partition_set::PartitionSet`].
+    /// The partition's slot in its [`crate::clients::fetch::partition_set::PartitionSet`].
     pub slot: usize,
     pub group: GroupId,
     pub wanted: Wanted,
@@ -50,68 +51,6 @@ pub struct Order {
     pub changes: Arc<Changes>,
     /// Reserved in advance. If all records are in tails and fit here, the owner reads them without allotments.
     pub spare: Option<Room>,
-}
-
-/// The result for one partition.
-#[derive(Debug)]
-pub struct Look {
-    pub slot: usize,
-    pub offsets: Offsets,
-    pub outcome: Outcome,
-}
-
-/// The offsets that a response reports for a partition.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Offsets {
-    pub high_watermark: i64,
-    pub last_stable_offset: i64,
-    pub log_start_offset: i64,
-}
-
-impl Offsets {
-    pub const UNKNOWN: Self = Self { high_watermark: -1, last_stable_offset: -1, log_start_offset: -1 };
-}
-
-#[derive(Debug)]
-pub enum Outcome {
-    /// The client has all records.
-    AtEnd,
-    /// Records exist, and were not read.
-    Available(Extent),
-    Records(Records),
-    Failed(ErrorCode),
-    /// The last epoch that the client and the log share, and its end.
-    Diverged(LeaderEpoch, KafkaOffset),
-    /// The preferred read replica.
-    Redirected(NodeId),
-}
-
-#[derive(Debug)]
-pub struct Records {
-    pub group: GroupId,
-    pub chunks: Vec<Bytes>,
-    pub size_bytes: usize,
-    /// The memory that the chunks keep allocated.
-    pub held_bytes: usize,
-    /// The high watermark or the last stable offset that limited the read.
-    pub end: KafkaOffset,
-    /// The transactions whose records a `read_committed` consumer must skip.
-    pub aborted: Vec<AbortedTransaction>,
-}
-
-impl Records {
-    /// The number of records, without transaction markers.
-    pub fn count(&self) -> u64 {
-        let headers =
-            self.chunks.iter().flat_map(|chunk| batches(chunk).map_while(Result::ok)).map(|batch| batch.header);
-        headers.filter(|it| !it.attributes.is_control()).map(|it| u64::from(it.records_count.unsigned_abs())).sum()
-    }
-}
-
-impl Look {
-    pub fn failed(slot: usize, code: ErrorCode) -> Self {
-        Self { slot, offsets: Offsets::UNKNOWN, outcome: Outcome::Failed(code) }
-    }
 }
 
 /// A partition with records for the client.

@@ -1,6 +1,5 @@
 //! Waits of fetches that a shutdown, or the requesting core, can end early.
 
-use std::cell::Cell;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
@@ -8,27 +7,10 @@ use std::time::Instant;
 
 use futures::future::{Either, select};
 use thalweg_model::CoreId;
-use thalweg_reactor::{Signal, within};
+use thalweg_reactor::within;
 
+use crate::clients::fetch::watch::Watch;
 use crate::cores::Core;
-
-/// A cancellable wait.
-#[derive(Default)]
-pub struct Watch {
-    pub signal: Rc<Signal>,
-    called_off: Cell<bool>,
-}
-
-impl Watch {
-    pub fn is_called_off(&self) -> bool {
-        self.called_off.get()
-    }
-
-    pub fn call_off(&self) {
-        self.called_off.set(true);
-        self.signal.raise();
-    }
-}
 
 /// A watch in its core's table, until this is dropped.
 pub struct Registered {

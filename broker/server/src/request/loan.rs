@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use thalweg_raft_types::GroupId;
 
-use crate::reads::memory::Held;
+use crate::clients::fetch::memory::Held;
 
 /// The reservation for a response's records, and their partitions.
 pub(crate) struct Loan {

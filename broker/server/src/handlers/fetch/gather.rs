@@ -20,13 +20,14 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 
+use crate::clients::fetch::look::{Look, Outcome};
+use crate::clients::fetch::memory::Held;
+use crate::clients::fetch::partition_set::{Key, Outcomes, PartitionSet};
+use crate::clients::fetch::room::{Allotment, Room};
+use crate::clients::fetch::session::Reader;
 use crate::handlers::topics;
 use crate::metrics::Spent;
-use crate::reads::closest::Reader;
-use crate::reads::memory::Held;
-use crate::reads::partition_set::{Key, Outcomes, PartitionSet};
-use crate::reads::read::{Item, Look, Order, Outcome, execute};
-use crate::reads::room::{Allotment, Room};
+use crate::reads::read::{Item, Order, execute};
 use crate::reads::watch::until;
 use crate::request::Context;
 

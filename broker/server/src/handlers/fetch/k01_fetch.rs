@@ -4,7 +4,7 @@
 //! - The owners look only at partitions that have changed. The request waits on its connection's core, and reserves its
 //!   memory there before the owners read ([`super::gather`]).
 //! - Partitions share the client's size limit in turn. The first partition with data returns at least one batch.
-//! - Sessions (KIP-227) are in [`crate::reads::session`].
+//! - Sessions (KIP-227) are in [`crate::clients::fetch::session`].
 //!
 //! Version notes:
 //! - v7 sessions; v9 leader epochs (KIP-320); v11 rack, and reading from followers (KIP-392); v12 flexible, divergence
@@ -25,12 +25,11 @@ use thalweg_protocol::messages::FetchRequest;
 
 use super::gather::{Gathered, Limits, gather, unwatch};
 use super::response;
+use crate::clients::fetch::look::Outcome;
+use crate::clients::fetch::memory::Held;
+use crate::clients::fetch::partition_set::{Key, Outcomes, PARTITION_BYTES, PartitionSet, Wanted};
+use crate::clients::fetch::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Reader, Update, Viewpoint};
 use crate::handlers::topics;
-use crate::reads::closest::Reader;
-use crate::reads::memory::Held;
-use crate::reads::partition_set::{Key, Outcomes, PARTITION_BYTES, PartitionSet, Wanted};
-use crate::reads::read::Outcome;
-use crate::reads::session::{FINAL_EPOCH, INITIAL_EPOCH, Mode, Partitions, Update, Viewpoint};
 use crate::request::{Answer, Context, Loan, decode};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 4, max: 18 };

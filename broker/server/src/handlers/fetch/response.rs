@@ -7,10 +7,10 @@ use thalweg_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOff
 use thalweg_protocol::messages::{BrokerId, ProducerId, TopicName};
 use uuid::Uuid;
 
+use crate::clients::fetch::look::{Offsets, Outcome};
+use crate::clients::fetch::partition_set::{Key, Outcomes, PartitionSet};
+use crate::clients::fetch::session::Mode;
 use crate::handlers::topics;
-use crate::reads::partition_set::{Key, Outcomes, PartitionSet};
-use crate::reads::read::{Offsets, Outcome};
-use crate::reads::session::Mode;
 use crate::request::{Answer, Context};
 
 /// A response with only a top-level error.

@@ -16,9 +16,10 @@ use thalweg_replica::errors;
 use thalweg_replica::shards::share_partitions::Hosted;
 use thalweg_storage::log::{AbortedTransaction, Extent, LogRef, aborted_transactions, read_within};
 
+use crate::clients::fetch::watch::Watch;
 use crate::cores::Core;
 use crate::reads::read::begin_read_ahead;
-use crate::reads::watch::{Registered, Watch};
+use crate::reads::watch::Registered;
 
 /// Maximum reads of a partition when other members acquire the records first.
 const ATTEMPTS_MAX: usize = 3;

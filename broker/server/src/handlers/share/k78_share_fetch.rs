@@ -29,10 +29,10 @@ use thalweg_reactor::yield_now;
 
 use super::Acknowledged;
 use super::fetch::{Got, Item, Left, Order, acquire, wait};
+use crate::clients::fetch::memory::Held;
 use crate::clients::share_sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, TopicIndex};
 use crate::handlers::fetch::k01_fetch::PAUSE_INSTEAD_OF_WAIT;
 use crate::handlers::{coordinators, share};
-use crate::reads::memory::Held;
 use crate::reads::watch::{Waits, until};
 use crate::request::{Answer, Context, Loan, decode};
 

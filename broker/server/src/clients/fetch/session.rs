@@ -14,10 +14,10 @@ use std::time::{Duration, Instant};
 use thalweg_model::CoreId;
 use thalweg_model::security::Principal;
 use thalweg_model::state_memory::{Held, Kind, StateMemory};
+use thalweg_protocol::StrBytes;
 use thalweg_protocol::error::ErrorCode;
 use uuid::Uuid;
 
-use super::closest::Reader;
 use super::partition_set::{Key, PARTITION_BYTES, PartitionSet, Wanted};
 
 /// A session that was used within this time is not evicted for a new one (`FetchSession.EVICTION_MS`).
@@ -27,6 +27,19 @@ const EVICTION_AFTER: Duration = Duration::from_secs(120);
 pub const FINAL_EPOCH: i32 = -1;
 /// The epoch of a request that opens a session.
 pub const INITIAL_EPOCH: i32 = 0;
+
+/// The sender of a fetch.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct Reader {
+    /// True for consumers from v11 on. Older consumers and replicas read only from leaders.
+    pub takes_any_replica: bool,
+    /// The request claims to come from a replica.
+    pub is_replica: bool,
+    /// `client.rack`; empty for none.
+    pub rack: StrBytes,
+    /// The client's listener. The client can reach only brokers with a listener of the same name.
+    pub listener: Option<usize>,
+}
 
 /// Shared by a session and its current request.
 pub type Partitions = Rc<RefCell<PartitionSet>>;
@@ -174,7 +187,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::*;
-    use crate::reads::partition_set::tests::{key, wanted};
+    use crate::clients::fetch::partition_set::tests::{key, wanted};
 
     fn naming(partitions: &[i32]) -> Update {
         let (principal, address) = (Arc::new(Principal::anonymous()), Ipv4Addr::LOCALHOST.into());

@@ -21,7 +21,7 @@ use thalweg_replica::partition::Changes;
 use thalweg_storage::log::Extent;
 use uuid::Uuid;
 
-use super::read::{Look, Offsets, Outcome};
+use super::look::{Look, Offsets, Outcome};
 use super::room::{Allotment, Room, Unfit};
 
 /// The memory of one partition: its entry, and an allowance for the hash table, the lists and its watch.
@@ -236,7 +236,7 @@ pub(super) mod tests {
     use thalweg_raft_types::GroupId;
 
     use super::*;
-    use crate::reads::read::Records;
+    use crate::clients::fetch::look::Records;
 
     pub(crate) fn key(partition: i32) -> Key {
         Key { topic: TopicName::default(), topic_id: Uuid::from_u128(7), partition }
