@@ -132,7 +132,7 @@ fn append(
             };
             outcomes.push(Outcome { slot, result });
         }
-        Part { outcomes, group, timing: stopwatch.map(|stopwatch| stopwatch.stop(&core)) }
+        Part { outcomes, group, timing: stopwatch.map(|stopwatch| stopwatch.stop(&core.recorder)) }
     }
 }
 

@@ -4,8 +4,7 @@ use std::time::Instant;
 
 use thalweg_replica::partition::Completion;
 
-use crate::cores::Core;
-use crate::metrics::Spent;
+use crate::metrics::{Recorder, Spent};
 
 /// Appends in flight on their owner.
 pub(super) struct Stopwatch {
@@ -24,12 +23,12 @@ pub(crate) struct Timing {
 
 impl Stopwatch {
     /// After a timeout, the rest of the time goes to the stage that was still running.
-    pub(super) fn stop(self, core: &Core) -> Timing {
+    pub(super) fn stop(self, recorder: &Recorder) -> Timing {
         let done = self.committed.as_ref().unwrap_or(&self.durable).time().unwrap_or_else(Instant::now);
         let durable = self.durable.time().map_or(done, |durable| durable.min(done));
         let spent = Spent { device: durable - self.appended, replicated: done - durable, ..Spent::default() };
         if self.committed.is_some() {
-            core.recorder.commit_latency.borrow_mut().record_time(spent.total());
+            recorder.commit_latency.borrow_mut().record_time(spent.total());
         }
         Timing { spent, done }
     }

@@ -30,7 +30,7 @@ use super::{housekeeping, renewal, stop, tokens};
 use crate::cores::mesh::{Ends, Mesh, connect};
 use crate::cores::{Core, Shared};
 use crate::metrics::Recorder;
-use crate::replicas::{WatchedDrives, forgetting};
+use crate::replicas::{WatchedDrives, forgetting, watched_drives};
 use crate::startup_io::{explain_ring_error, run_alone};
 use crate::traces::{Tracer, start_exporter};
 use crate::{drives, scrape};
@@ -131,7 +131,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
     forgetting::start(&core, reach);
     core.run_mesh(receivers);
     core.run_background();
-    WatchedDrives::start(&core, backlogs);
+    watched_drives::start(&core, backlogs);
     if let Some((doors, guest)) = first {
         core.lead_the_way(doors).await;
         core.in_background(guest(core.clone()));

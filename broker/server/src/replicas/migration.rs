@@ -62,6 +62,35 @@ impl Migrations {
             self.ended.wait(self.ended.count()).await;
         }
     }
+
+    /// Pauses reconciliation, and Produce requests for the group. Returns `false` while the core reconciles.
+    pub(crate) fn try_hold(&self, group: GroupId, image: Arc<ClusterImage>) -> bool {
+        let Some(turn) = self.turn.try_take(1) else { return false };
+        self.hold.replace(Some(Hold { group, image }));
+        self.turn_taken.replace(Some(turn));
+        true
+    }
+
+    pub(crate) fn held_image(&self) -> Option<Arc<ClusterImage>> {
+        self.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image))
+    }
+
+    /// Ends the hold. A stopping node may have left the replica parked, so it must not reconcile again.
+    pub(crate) fn release(&self, is_stopping: bool) {
+        self.hold.take();
+        if !is_stopping {
+            self.turn_taken.take();
+        }
+        self.ended.raise();
+    }
+
+    /// This thread's use of its CPU since the last call.
+    pub(crate) fn take_busy_percent(&self) -> u64 {
+        let now = Instant::now();
+        let cpu = cpu_time();
+        let (began, cpu_before) = self.measured.replace((now, cpu));
+        ((cpu - cpu_before).div_duration_f64(now - began) * 100.0) as u64
+    }
 }
 
 fn cpu_time() -> Duration {
@@ -163,9 +192,7 @@ where
 // On each core.
 impl Core {
     fn take_load(&self) -> CoreLoad {
-        let now = (Instant::now(), cpu_time());
-        let (began, cpu_before) = self.replicas.migrations.measured.replace(now);
-        let busy_percent = ((now.1 - cpu_before).div_duration_f64(now.0 - began) * 100.0) as u64;
+        let busy_percent = self.replicas.migrations.take_busy_percent();
         let partitions = self.replicas.partitions.borrow();
         let mut movable: Vec<_> = partitions.iter().map(|(group, it)| (*group, it.borrow_mut().take_work())).collect();
         let work = movable.iter().map(|(_, work)| work).sum();
@@ -182,9 +209,10 @@ impl Core {
     /// if reconciliation is pending.
     async fn hold(self, Migration { group, from, .. }: Migration) -> Option<u64> {
         let (image, version) = (self.image(), self.view.settled_version.get());
-        let turn = self.replicas.migrations.turn.try_take(1).filter(|_| image.version == version)?;
-        self.replicas.migrations.hold.replace(Some(Hold { group, image }));
-        self.replicas.migrations.turn_taken.replace(Some(turn));
+        if image.version != version || !self.replicas.migrations.try_hold(group, image) {
+            return None;
+        }
+
         // An empty job acts as a barrier: the batches in flight arrive before it.
         self.on(from, async |_| ()).await.ok().map(|()| version)
     }
@@ -196,8 +224,7 @@ impl Core {
     }
 
     async fn resume_replica(self, group: GroupId) {
-        let image = self.replicas.migrations.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image));
-        if let Some(image) = image {
+        if let Some(image) = self.replicas.migrations.held_image() {
             migration::resume(&self, &image, group).await;
         }
     }
@@ -206,12 +233,7 @@ impl Core {
         self.store.end_migration(group, &owners);
         self.replicas.migrations.owners.replace(owners);
         self.replicas.early.borrow_mut().take(group);
-        self.replicas.migrations.hold.take();
-        // A stopping node may have left the replica parked, so it must not reconcile again.
-        if !self.shared.is_stopping() {
-            self.replicas.migrations.turn_taken.take();
-        }
-        self.replicas.migrations.ended.raise();
+        self.replicas.migrations.release(self.shared.is_stopping());
     }
 
     fn or_fail<T>(&self, result: Result<T, StorageError>) -> T {

@@ -17,7 +17,7 @@ mod sizes;
 mod state;
 mod throttle;
 mod turn;
-mod watched_drives;
+pub(crate) mod watched_drives;
 
 pub use self::moves::move_replica;
 pub use self::sizes::{FutureSize, LogSize};

@@ -57,6 +57,53 @@ struct Held {
     last: RaftIndex,
 }
 
+impl HeldAppends {
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.size_bytes.get()
+    }
+
+    pub(crate) fn contains(&self, group: GroupId) -> bool {
+        self.by_group.borrow().contains_key(&group)
+    }
+
+    /// Opens a group's queue. Its task keeps the first append, whose entries end at `last`.
+    pub(crate) fn begin(&self, group: GroupId, last: RaftIndex, first: &PeerMessage) {
+        self.size_bytes.update(|all| all + data_bytes(first));
+        self.by_group.borrow_mut().insert(group, Held { waiting: VecDeque::new(), bytes: 0, last });
+    }
+
+    /// Adds to an open queue. Drops retransmissions, and appends above the limit. Raft resends the latter.
+    pub(crate) fn push(&self, group: GroupId, last: RaftIndex, message: PeerMessage) {
+        let mut by_group = self.by_group.borrow_mut();
+        let Some(held) = by_group.get_mut(&group) else { return };
+
+        let bytes = data_bytes(&message);
+        if last > held.last && held.bytes + bytes <= HELD_APPENDS_MAX_BYTES {
+            self.size_bytes.update(|all| all + bytes);
+            held.bytes += bytes;
+            held.last = last;
+            held.waiting.push_back(message);
+        }
+    }
+
+    /// Takes the next append, which counts until it is delivered. Closes an empty queue.
+    pub(crate) fn pop(&self, group: GroupId) -> Option<PeerMessage> {
+        let mut by_group = self.by_group.borrow_mut();
+        let held = by_group.get_mut(&group)?;
+        let Some(next) = held.waiting.pop_front() else {
+            by_group.remove(&group);
+            return None;
+        };
+
+        held.bytes -= data_bytes(&next);
+        Some(next)
+    }
+
+    pub(crate) fn note_delivered(&self, message: &PeerMessage) {
+        self.size_bytes.update(|all| all - data_bytes(message));
+    }
+}
+
 fn data_bytes(message: &PeerMessage) -> usize {
     message.entries.iter().map(|entry| entry.data.len()).sum()
 }
@@ -98,19 +145,15 @@ impl Core {
     pub(super) fn hold_append(&self, group: GroupId, message: PeerMessage) -> Option<PeerMessage> {
         let last = message.entries.last().filter(|_| message.kind == PeerMessageKind::Append).map(|entry| entry.index);
         let Some(last) = last else { return Some(message) };
-        let all_bytes = &self.replicas.held_appends.size_bytes;
-        let has_room = || all_bytes.get() < self.store.limits().unflushed_bytes / HELD_SHARE;
-        if let Some(held) = self.replicas.held_appends.by_group.borrow_mut().get_mut(&group) {
-            let bytes = data_bytes(&message);
-            // Drop retransmissions, and appends above the limit. Raft resends the latter.
-            if last > held.last && held.bytes + bytes <= HELD_APPENDS_MAX_BYTES && has_room() {
-                all_bytes.update(|all| all + bytes);
-                held.bytes += bytes;
-                held.last = last;
-                held.waiting.push_back(message);
+        let held = &self.replicas.held_appends;
+        let has_room = || held.size_bytes() < self.store.limits().unflushed_bytes / HELD_SHARE;
+        if held.contains(group) {
+            if has_room() {
+                held.push(group, last, message);
             }
             return None;
         }
+
         // A follower that keeps up receives entries before they are committed.
         if last > message.commit {
             return Some(message);
@@ -122,9 +165,8 @@ impl Core {
         if wait.is_zero() {
             return Some(message);
         }
-        all_bytes.update(|all| all + data_bytes(&message));
-        let held = Held { waiting: VecDeque::new(), bytes: 0, last };
-        self.replicas.held_appends.by_group.borrow_mut().insert(group, held);
+
+        held.begin(group, last, &message);
         let core = self.clone();
         thalweg_reactor::spawn(async move { core.deliver_deferred(group, message, wait).await }).detach();
         None
@@ -136,23 +178,12 @@ impl Core {
             if self.shared.is_stopping() {
                 return;
             }
-            self.replicas.held_appends.size_bytes.update(|all| all - data_bytes(&message));
+            self.replicas.held_appends.note_delivered(&message);
             if let Err(error) = messages::receive(self, group, message) {
                 tracing::debug!(%group, %error, "Raft rejected a deferred append");
             }
-            let next = {
-                let mut by_group = self.replicas.held_appends.by_group.borrow_mut();
-                let next = by_group.get_mut(&group).and_then(|held| {
-                    let next = held.waiting.pop_front()?;
-                    held.bytes -= data_bytes(&next);
-                    Some(next)
-                });
-                if next.is_none() {
-                    by_group.remove(&group);
-                }
-                next
-            };
-            let Some(next) = next else { return };
+
+            let Some(next) = self.replicas.held_appends.pop(group) else { return };
             wait = self.follower_throttle(group, data_bytes(&next));
             message = next;
         }

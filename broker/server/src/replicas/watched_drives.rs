@@ -16,7 +16,7 @@ use thalweg_replica::errors::fatal;
 use thalweg_replica::replication::slow_drives::{self, Delay, DriveHost, DriveReport, DriveWatch, PeerDrives};
 use thalweg_storage::io::{Backlog, Canary};
 
-use crate::cores::Core;
+use crate::cores::{Core, Shared};
 use crate::metrics::{Metric, Series};
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
@@ -28,9 +28,9 @@ const LONE_STALL_MIN: Duration = Duration::from_secs(15);
 /// A stopping node waits this long for a drive's response.
 const STOP_WAIT_SECONDS_MAX: u32 = 20;
 
-struct Drive {
-    dir: PathBuf,
-    canary: Arc<Canary>,
+pub(crate) struct Drive {
+    pub(crate) dir: PathBuf,
+    pub(crate) canary: Arc<Canary>,
 }
 
 /// The data directories, and then `thalweg.wal.dir`. Shared by all cores.
@@ -59,13 +59,8 @@ impl WatchedDrives {
         config.log_dirs.iter().cloned().chain(wal).map(Backlog::new).collect()
     }
 
-    /// Starts a core's tasks.
-    pub(crate) fn start(core: &Core, backlogs: Vec<Rc<Backlog>>) {
-        core.in_background(slow_drives::run_hand_over(core.clone(), core.id, backlogs));
-        if core.id == CoreId::FIRST {
-            core.in_background(slow_drives::run_checks(core.clone()));
-            core.in_background(run_telling(core.clone()));
-        }
+    pub(crate) fn drive(&self, index: usize) -> Option<&Drive> {
+        self.drives.get(index)
     }
 
     pub(crate) fn answer(&self, node: NodeId, report: DriveReport) -> DriveReport {
@@ -141,21 +136,30 @@ impl Drive {
     }
 }
 
+/// Starts a core's tasks.
+pub(crate) fn start(core: &Core, backlogs: Vec<Rc<Backlog>>) {
+    core.in_background(slow_drives::run_hand_over(core.clone(), core.id, backlogs));
+    if core.id == CoreId::FIRST {
+        core.in_background(slow_drives::run_checks(core.clone()));
+        core.in_background(run_telling(Arc::clone(&core.shared)));
+    }
+}
+
 /// Keeps the health report and the log current.
-async fn run_telling(core: Core) {
+async fn run_telling(shared: Arc<Shared>) {
     let mut told = None;
     loop {
         sleep(TELL_INTERVAL).await;
-        let concern = core.shared.drives.concern();
+        let concern = shared.drives.concern();
         if concern == told {
             continue;
         }
         if let Some(concern) = &concern {
             tracing::warn!("{}", concern.message);
-            core.shared.concerns.raise(concern.clone());
+            shared.concerns.raise(concern.clone());
         } else {
             tracing::info!("the drives keep up again");
-            core.shared.concerns.clear(SUBJECT);
+            shared.concerns.clear(SUBJECT);
         }
         told = concern;
     }
@@ -167,7 +171,7 @@ impl DriveHost for Core {
     }
 
     async fn check_drive(&self, drive: usize) {
-        let Some(drive) = self.shared.drives.drives.get(drive) else { return };
+        let Some(drive) = self.shared.drives.drive(drive) else { return };
         // The store handles full and failed drives when it meets them.
         if let Err(error) = Arc::clone(&drive.canary).touch().await {
             tracing::debug!(dir = %drive.dir.display(), %error, "cannot time a drive");

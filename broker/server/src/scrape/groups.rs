@@ -12,6 +12,7 @@ use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_reactor::{join_all, yield_now};
 use thalweg_replica::collections::Grouped;
 
+use super::Sample;
 use crate::coordination::locate::all_shards;
 use crate::cores::Core;
 use crate::metrics::series::Label;
@@ -78,8 +79,10 @@ impl GroupsSample {
         }
         sample
     }
+}
 
-    pub(super) fn report(&self, series: &mut Series, detail: Detail) {
+impl Sample for GroupsSample {
+    fn report(&self, series: &mut Series, detail: Detail) {
         series.merge(&self.transactions);
         series.add(Metric::groups_lag_max_records, &[], 0);
         let backlogs = self.backlogs.iter().flatten().copied().collect();

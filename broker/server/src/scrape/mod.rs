@@ -15,12 +15,12 @@ mod source;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use thalweg_model::config::Config;
 use thalweg_model::config::monitoring::Detail;
 use thalweg_reactor::unblock;
 
 use self::groups::GroupsSample;
 pub(crate) use self::lag::backlogs_here;
-use self::per_core::CoreSample;
 use self::source::{Source, Taken};
 use crate::cores::{Core, Shared};
 use crate::metrics::schema::PREFIX;
@@ -72,15 +72,26 @@ impl Samples {
 #[derive(Default)]
 struct Sources {
     core: Source<CoreSample>,
-    groups: Source<GroupsSample>,
+    groups: Source<Box<dyn Sample>>,
+}
+
+struct CoreSample {
+    /// The settings, including dynamic ones.
+    config: Arc<Config>,
+    figures: Box<dyn Sample>,
+}
+
+/// Numbers that a core has copied. The thread that scrapes turns them into series.
+trait Sample: Send + Sync {
+    fn report(&self, series: &mut Series, detail: Detail);
 }
 
 /// Takes samples when a scrape requests them.
 pub(crate) async fn run_samples(core: Core) {
     let Some(sources) = core.shared.samples.by_core.get(core.id.0) else { return };
     futures::join!(
-        sources.core.serve(async || CoreSample::take(&core).await),
-        sources.groups.serve(async || GroupsSample::take(&core).await),
+        sources.core.serve(async || per_core::take(&core).await),
+        sources.groups.serve(async || Box::new(GroupsSample::take(&core).await) as Box<dyn Sample>),
     );
 }
 
@@ -130,7 +141,7 @@ fn gather(shared: &Shared, query: &Query, asked: Instant) -> Series {
 fn report_core(series: &mut Series, core: &[Label], taken: Option<&Taken<CoreSample>>, asked: Instant, detail: Detail) {
     series.add(Metric::core_unresponsive, core, taken.is_none_or(|taken| taken.at < asked));
     match taken {
-        Some(taken) => taken.sample.report(series, detail),
+        Some(taken) => taken.sample.figures.report(series, detail),
         // The core is still recovering its storage.
         None => {
             let by_core = Metric::ALL.iter().filter(|metric| metric.row().labels == ["core"]);

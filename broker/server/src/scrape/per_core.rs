@@ -11,6 +11,7 @@ use thalweg_reactor::yield_now;
 use thalweg_storage::store::Store;
 
 use super::replicas::ReplicasSample;
+use super::{CoreSample, Sample};
 use crate::cores::Core;
 use crate::metrics::series::Label;
 use crate::metrics::{Metric, Series};
@@ -18,31 +19,34 @@ use crate::metrics::{Metric, Series};
 /// The number of replicas or connections that a core samples before it yields to other tasks.
 pub(super) const ITEMS_PER_STEP: usize = 128;
 
-pub(super) struct CoreSample {
-    /// The settings, including dynamic ones.
-    pub(super) config: Arc<Config>,
+struct Figures {
+    config: Arc<Config>,
     core: [Label; 1],
     series: Series,
     replicas: ReplicasSample,
 }
 
-impl CoreSample {
-    pub(super) async fn take(core: &Core) -> Self {
-        let (mut series, id) = (Series::default(), [Label::Number(core.id.0 as i64)]);
-        core.recorder.report(&mut series);
-        report_load(&mut series, core, &id);
-        report_store(&mut series, &core.store, &id);
-        report_memory(&mut series, core, &id);
-        let is_first = core.id == CoreId::FIRST;
-        series.add(Metric::dead_drives, &id, if is_first { core.shared.config.lost_dirs.len() } else { 0 });
-        if is_first {
-            report_cluster(&mut series, core);
-        }
-        report_connections(&mut series, core).await;
-        Self { config: core.config(), core: id, series, replicas: ReplicasSample::take(core).await }
+pub(super) async fn take(core: &Core) -> CoreSample {
+    let (mut series, id) = (Series::default(), [Label::Number(core.id.0 as i64)]);
+    core.recorder.report(&mut series);
+    report_load(&mut series, core, &id);
+    report_store(&mut series, &core.store, &id);
+    report_memory(&mut series, core, &id);
+    let is_first = core.id == CoreId::FIRST;
+    series.add(Metric::dead_drives, &id, if is_first { core.shared.config.lost_dirs.len() } else { 0 });
+    if is_first {
+        report_cluster(&mut series, core);
     }
+    report_connections(&mut series, core).await;
 
-    pub(super) fn report(&self, series: &mut Series, detail: Detail) {
+    let config = core.config();
+    let replicas = ReplicasSample::take(core).await;
+    let figures = Box::new(Figures { config: Arc::clone(&config), core: id, series, replicas });
+    CoreSample { config, figures }
+}
+
+impl Sample for Figures {
+    fn report(&self, series: &mut Series, detail: Detail) {
         series.merge(&self.series);
         self.replicas.report(series, &self.core, &self.config, detail);
     }
