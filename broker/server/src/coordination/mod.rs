@@ -4,14 +4,11 @@ mod dead_letters;
 mod groups;
 pub mod locate;
 mod markers;
-mod producer_ids;
 mod shards;
 mod share;
 pub mod share_queries;
-mod state;
 pub mod transaction_routes;
 mod transactions;
 
 pub use self::shards::Kind;
 pub use self::share::ShareGroupSettings;
-pub(crate) use self::state::Coordination;

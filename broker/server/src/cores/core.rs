@@ -25,11 +25,11 @@ use thalweg_storage::store::Store;
 use super::Shared;
 use super::budgets::Budgets;
 use super::clients::Clients;
+use super::coordination::Coordination;
 use super::mesh::Mesh;
+use super::replicas::Replicas;
 use super::view::MetadataView;
-use crate::coordination::Coordination;
 use crate::metrics::Recorder;
-use crate::replicas::Replicas;
 use crate::traces::Tracer;
 
 /// A handle to the core of this thread. It is the host of the core's replicas.

@@ -3,13 +3,17 @@
 mod audit;
 mod budgets;
 mod clients;
+mod coordination;
 mod core;
 pub(crate) mod mesh;
+mod producer_ids;
 mod read_memory;
+pub(crate) mod replicas;
 mod services;
 mod shared;
 mod state_memory;
 mod view;
+pub(crate) mod watched_drives;
 
 pub use self::core::{Core, CoreState};
 pub(crate) use self::services::Services;

@@ -25,11 +25,12 @@ use thalweg_transport::tls;
 use uuid::Uuid;
 
 use super::Services;
+use super::replicas::throttle::Recovery;
+use super::watched_drives::WatchedDrives;
 use crate::audit::Audit;
 use crate::metrics::Metrics;
+use crate::metrics::samples::Samples;
 use crate::preflight::{self, Identity};
-use crate::replicas::{Recovery, WatchedDrives};
-use crate::scrape::Samples;
 use crate::security::sasl::{Kerberos, ProviderKeys};
 use crate::security::token_index::TokenIndex;
 use crate::service_manager::StartStatus;
@@ -69,7 +70,7 @@ pub struct Shared {
     pub encryption: BTreeMap<PathBuf, Encryption>,
     pub ignored_settings: Vec<Ignored>,
     /// The rate limits for lagging replicas.
-    pub recovery: Recovery,
+    pub(crate) recovery: Recovery,
     pub(crate) drives: WatchedDrives,
     /// The quota usage of clients.
     pub quotas: Accounts,

@@ -28,9 +28,10 @@ use thalweg_storage::store::{LostCores, RecoveredGroup, Store, cores_on_full_dri
 
 use super::{housekeeping, renewal, stop, tokens};
 use crate::cores::mesh::{Ends, Mesh, connect};
+use crate::cores::watched_drives::WatchedDrives;
 use crate::cores::{Core, Shared};
 use crate::metrics::Recorder;
-use crate::replicas::{WatchedDrives, forgetting, watched_drives};
+use crate::replicas::{forgetting, watched_drives};
 use crate::startup_io::{explain_ring_error, run_alone};
 use crate::traces::{Tracer, start_exporter};
 use crate::{drives, scrape};

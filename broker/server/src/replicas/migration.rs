@@ -1,16 +1,13 @@
 //! Drives [migrations](thalweg_replica::replication::migration) over the mesh. The first core decides, one replica at a
 //! time.
 
-use std::cell::{Cell, RefCell};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
-use rustix::time::{ClockId, clock_gettime};
 use thalweg_cluster::Stopping;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel};
+use thalweg_model::metadata::ClusterLevel;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Budget, Permit, Signal, sleep};
+use thalweg_reactor::sleep;
 use thalweg_replica::replication::migration::{self, Action, CoreLoad, Event, Migration, Migrator, may_relieve};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
@@ -20,82 +17,6 @@ use crate::cores::Core;
 
 /// The pause before the list of owners is committed again on a full drive.
 const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
-
-/// One core's part in migrations.
-pub(crate) struct Migrations {
-    pub(crate) owners: RefCell<Owners>,
-    /// Held while this core reconciles, or a replica migrates.
-    pub(super) turn: Budget,
-    turn_taken: RefCell<Option<Permit>>,
-    hold: RefCell<Option<Hold>>,
-    ended: Signal,
-    /// The time of the last load sample, and the thread's CPU time at that point.
-    measured: Cell<(Instant, Duration)>,
-}
-
-struct Hold {
-    group: GroupId,
-    /// The last reconciled image.
-    image: Arc<ClusterImage>,
-}
-
-impl Migrations {
-    pub(crate) fn new(owners: Owners) -> Self {
-        let measured = Cell::new((Instant::now(), cpu_time()));
-        Self {
-            owners: owners.into(),
-            turn: Budget::new(1),
-            turn_taken: None.into(),
-            hold: None.into(),
-            ended: Signal::default(),
-            measured,
-        }
-    }
-
-    /// The group that is migrating. Its Produce requests wait.
-    pub(crate) fn under_way(&self) -> Option<GroupId> {
-        self.hold.borrow().as_ref().map(|hold| hold.group)
-    }
-
-    pub(crate) async fn await_end(&self) {
-        if self.under_way().is_some() {
-            self.ended.wait(self.ended.count()).await;
-        }
-    }
-
-    /// Pauses reconciliation, and Produce requests for the group. Returns `false` while the core reconciles.
-    pub(crate) fn try_hold(&self, group: GroupId, image: Arc<ClusterImage>) -> bool {
-        let Some(turn) = self.turn.try_take(1) else { return false };
-        self.hold.replace(Some(Hold { group, image }));
-        self.turn_taken.replace(Some(turn));
-        true
-    }
-
-    pub(crate) fn held_image(&self) -> Option<Arc<ClusterImage>> {
-        self.hold.borrow().as_ref().map(|hold| Arc::clone(&hold.image))
-    }
-
-    /// Ends the hold. A stopping node may have left the replica parked, so it must not reconcile again.
-    pub(crate) fn release(&self, is_stopping: bool) {
-        self.hold.take();
-        if !is_stopping {
-            self.turn_taken.take();
-        }
-        self.ended.raise();
-    }
-
-    /// This thread's use of its CPU since the last call.
-    pub(crate) fn take_busy_percent(&self) -> u64 {
-        let now = Instant::now();
-        let cpu = cpu_time();
-        let (began, cpu_before) = self.measured.replace((now, cpu));
-        ((cpu - cpu_before).div_duration_f64(now - began) * 100.0) as u64
-    }
-}
-
-fn cpu_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
-}
 
 /// Drives the node's [`Migrator`], on the first core.
 pub(crate) async fn run_migrations(core: Core) {

@@ -1,8 +1,6 @@
 //! A core of the reactor as the host of its replicas. [`thalweg_replica::replication`] has their logic; this module
 //! connects it to the other cores, the peers, the drives and the coordinators.
 
-mod back_pressure;
-mod byte_rate;
 mod drive_failure;
 pub(crate) mod forgetting;
 mod hand_over;
@@ -14,13 +12,9 @@ mod placement;
 mod reconcile;
 mod returned;
 mod sizes;
-mod state;
 mod throttle;
 mod turn;
 pub(crate) mod watched_drives;
 
 pub use self::moves::move_replica;
 pub use self::sizes::{FutureSize, LogSize};
-pub(crate) use self::state::Replicas;
-pub use self::throttle::Recovery;
-pub(crate) use self::watched_drives::WatchedDrives;

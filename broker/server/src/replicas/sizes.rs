@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use thalweg_protocol::PartitionIndex;
 
-use super::Replicas;
+use crate::cores::replicas::Replicas;
 
 /// The size and data directory of a partition's log.
 #[derive(Clone, PartialEq, Eq, Debug)]

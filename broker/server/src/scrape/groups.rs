@@ -12,9 +12,9 @@ use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_reactor::{join_all, yield_now};
 use thalweg_replica::collections::Grouped;
 
-use super::Sample;
 use crate::coordination::locate::all_shards;
 use crate::cores::Core;
+use crate::metrics::samples::Sample;
 use crate::metrics::series::Label;
 use crate::metrics::{Metric, Series};
 

@@ -10,21 +10,20 @@ mod per_core;
 mod process;
 mod remote;
 mod replicas;
-mod source;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use thalweg_model::config::Config;
 use thalweg_model::config::monitoring::Detail;
 use thalweg_reactor::unblock;
 
 use self::groups::GroupsSample;
 pub(crate) use self::lag::backlogs_here;
-use self::source::{Source, Taken};
 use crate::cores::{Core, Shared};
+use crate::metrics::samples::{CoreSample, Sample, Sources};
 use crate::metrics::schema::PREFIX;
 use crate::metrics::series::Label;
+use crate::metrics::source::Taken;
 use crate::metrics::{Metric, Series};
 
 /// After this time a core counts as unresponsive.
@@ -54,36 +53,6 @@ impl Query {
             && !(self.omits_deprecated && row.successor.is_some())
             && (self.prefixes.is_empty() || self.prefixes.iter().any(|prefix| name.starts_with(prefix)))
     }
-}
-
-/// The cores' latest samples.
-pub(crate) struct Samples {
-    by_core: Vec<Sources>,
-    scraping: Arc<futures::lock::Mutex<()>>,
-}
-
-impl Samples {
-    pub(crate) fn new(cores: usize) -> Self {
-        Self { by_core: (0..cores).map(|_| Sources::default()).collect(), scraping: Arc::default() }
-    }
-}
-
-/// The samples of one core.
-#[derive(Default)]
-struct Sources {
-    core: Source<CoreSample>,
-    groups: Source<Box<dyn Sample>>,
-}
-
-struct CoreSample {
-    /// The settings, including dynamic ones.
-    config: Arc<Config>,
-    figures: Box<dyn Sample>,
-}
-
-/// Numbers that a core has copied. The thread that scrapes turns them into series.
-trait Sample: Send + Sync {
-    fn report(&self, series: &mut Series, detail: Detail);
 }
 
 /// Takes samples when a scrape requests them.

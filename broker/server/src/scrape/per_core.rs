@@ -11,8 +11,8 @@ use thalweg_reactor::yield_now;
 use thalweg_storage::store::Store;
 
 use super::replicas::ReplicasSample;
-use super::{CoreSample, Sample};
 use crate::cores::Core;
+use crate::metrics::samples::{CoreSample, Sample};
 use crate::metrics::series::Label;
 use crate::metrics::{Metric, Series};
 

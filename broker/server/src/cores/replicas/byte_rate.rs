@@ -11,7 +11,7 @@ const COST_MAX: Duration = Duration::from_secs(10);
 
 /// The time at which the next bytes may be sent.
 #[derive(Default)]
-pub(super) struct ByteRate {
+pub(crate) struct ByteRate {
     /// Nanoseconds of the callers' clock.
     free_at: AtomicU64,
 }
@@ -19,7 +19,7 @@ pub(super) struct ByteRate {
 impl ByteRate {
     /// Reserves `bytes`, and returns the delay before they may be sent. All callers must measure `now` from the same
     /// origin.
-    pub(super) fn take(&self, now: Duration, bytes: usize, bytes_per_second: f64) -> Duration {
+    pub(crate) fn take(&self, now: Duration, bytes: usize, bytes_per_second: f64) -> Duration {
         let seconds = bytes as f64 / bytes_per_second.max(1.0);
         let cost = nanoseconds(Duration::from_secs_f64(seconds.min(COST_MAX.as_secs_f64())));
         let now = nanoseconds(now);

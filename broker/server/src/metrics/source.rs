@@ -7,12 +7,12 @@ use futures::StreamExt as _;
 use futures::channel::mpsc;
 
 /// A sample, and the time at which the core began to take it.
-pub(super) struct Taken<T> {
-    pub(super) at: Instant,
-    pub(super) sample: T,
+pub(crate) struct Taken<T> {
+    pub(crate) at: Instant,
+    pub(crate) sample: T,
 }
 
-pub(super) struct Source<T> {
+pub(crate) struct Source<T> {
     state: Mutex<State<T>>,
     published: Condvar,
 }
@@ -31,7 +31,7 @@ impl<T> Default for Source<T> {
 
 impl<T> Source<T> {
     /// Takes a sample for each request. Runs on the core.
-    pub(super) async fn serve(&self, take: impl AsyncFn() -> T) {
+    pub(crate) async fn serve(&self, take: impl AsyncFn() -> T) {
         let (sender, mut requests) = mpsc::channel(0);
         self.lock().requests = Some(sender);
         while requests.next().await.is_some() {
@@ -42,7 +42,7 @@ impl<T> Source<T> {
     }
 
     /// Requests a sample, unless the latest one began at `since` or later.
-    pub(super) fn request(&self, since: Instant) {
+    pub(crate) fn request(&self, since: Instant) {
         let mut state = self.lock();
         if state.is_behind(since)
             && let Some(requests) = &mut state.requests
@@ -53,7 +53,7 @@ impl<T> Source<T> {
     }
 
     /// Blocks until the requested sample or the deadline comes. Returns the latest sample in either case.
-    pub(super) fn wait(&self, since: Instant, deadline: Instant) -> Option<Arc<Taken<T>>> {
+    pub(crate) fn wait(&self, since: Instant, deadline: Instant) -> Option<Arc<Taken<T>>> {
         let left = deadline.saturating_duration_since(Instant::now());
         let waited = self.published.wait_timeout_while(self.lock(), left, |state| state.is_behind(since));
         waited.unwrap_or_else(PoisonError::into_inner).0.latest.clone()

@@ -58,7 +58,7 @@ impl Admission {
     }
 
     /// Called when memory may have been freed.
-    pub(super) fn check(&self, store: &Store) {
+    pub(crate) fn check(&self, store: &Store) {
         if !self.is_idle() && store.has_room_for_producers() {
             self.room.raise();
         }

@@ -1,5 +1,10 @@
 //! A core's replicas, with the state that only the reactor's host needs.
 
+mod back_pressure;
+mod byte_rate;
+mod migration;
+pub(crate) mod throttle;
+
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::ops::Deref;
@@ -11,9 +16,9 @@ use thalweg_replica::replication::ReplicaSet;
 use thalweg_storage::store::Store;
 use thalweg_storage::types::WalSequence;
 
-use super::back_pressure::Admission;
-use super::migration::Migrations;
-use super::throttle::HeldAppends;
+use self::back_pressure::Admission;
+use self::migration::Migrations;
+use self::throttle::HeldAppends;
 
 /// Owned by one core.
 pub(crate) struct Replicas {
@@ -24,7 +29,7 @@ pub(crate) struct Replicas {
     /// Appends that throttled followers have deferred.
     pub(crate) held_appends: HeldAppends,
     /// This core is renewing the registration of a node that was marked absent.
-    pub(super) is_registering: Cell<bool>,
+    pub(crate) is_registering: Cell<bool>,
     pub(crate) migrations: Migrations,
 }
 
