@@ -20,8 +20,8 @@ use thalweg_replica::errors;
 
 use crate::append::own;
 use crate::audit::{Entry, Stream};
-use crate::cluster::creation::{self, NewTopic};
 use crate::cores::Core;
+use crate::creation::{self, NewTopic};
 use crate::refused::Refused;
 
 /// With one batch per interval, each stream writes at most about 5 MiB per second.

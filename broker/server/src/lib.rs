@@ -13,10 +13,12 @@
 //! | module | job |
 //! |---|---|
 //! | [`admin`], [`debug`], [`services`], `audit_topic` | users of the cores other than clients |
-//! | [`cores`] | a core's state, and the mesh |
-//! | [`append`], [`reads`], [`coordination`] | the work on a partition's core |
-//! | [`replicas`], [`cluster`] | a core as the host of the lower crates |
+//! | `host` | a core as the host of the lower crates |
 //! | `scrape` | samples the cores for the metrics |
+//! | [`coordination`], [`creation`] | the coordinators, and the creation of topics |
+//! | [`reads`], [`append`] | the work on a partition's core |
+//! | [`replicas`] | Raft's turns, migrations and throttles |
+//! | [`cores`] | a core's state, and the mesh |
 //!
 //! **Invariant:** the rest knows neither `Core` nor `Shared`.
 //!
@@ -34,13 +36,14 @@ pub mod append;
 pub mod audit;
 mod audit_topic;
 pub mod clients;
-pub mod cluster;
 pub mod coordination;
 pub mod cores;
+pub mod creation;
 pub mod debug;
 pub mod dispatch;
 pub mod drives;
 pub mod handlers;
+mod host;
 pub mod logging;
 pub mod metrics;
 pub mod net;

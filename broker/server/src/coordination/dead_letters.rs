@@ -21,8 +21,8 @@ use thalweg_replica::errors;
 use thalweg_replica::shards::share_partitions::Hosted;
 
 use crate::append::own;
-use crate::cluster::creation;
 use crate::cores::Core;
+use crate::creation;
 use crate::refused::Refused;
 
 /// The first level of `share.version` with dead-letter queues.

@@ -6,7 +6,9 @@ pub mod locate;
 mod markers;
 mod shards;
 mod share;
+mod share_peers;
 pub mod share_queries;
+mod transaction_peers;
 pub mod transaction_routes;
 mod transactions;
 

@@ -5,6 +5,8 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use futures::FutureExt;
+use thalweg_cluster::Stopping;
 use thalweg_cluster::balance::Balancer;
 use thalweg_cluster::controller::Controller;
 use thalweg_cluster::leadership::LeadershipWork;
@@ -12,12 +14,13 @@ use thalweg_cluster::peer::Peers;
 use thalweg_coordinator::Now;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_model::metadata::ClusterImage;
+use thalweg_model::limits::METADATA_SETTLE_TIME_MAX;
+use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::MultiRaft;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Task, spawn};
+use thalweg_reactor::{Task, spawn, within};
 use thalweg_replica::partition::{Partition, PartitionRef};
 use thalweg_replica::settings;
 use thalweg_storage::store::Store;
@@ -26,7 +29,7 @@ use super::Shared;
 use super::budgets::Budgets;
 use super::clients::Clients;
 use super::coordination::Coordination;
-use super::mesh::Mesh;
+use super::mesh::{Mesh, await_all};
 use super::replicas::Replicas;
 use super::view::MetadataView;
 use crate::metrics::Recorder;
@@ -135,6 +138,35 @@ impl Core {
     /// The newest image of the cluster that this core knows.
     pub fn image(&self) -> Arc<ClusterImage> {
         Arc::clone(&self.view.image.borrow())
+    }
+
+    /// Waits until every core has applied an image of at least this version.
+    pub async fn settle(&self, version: u64) -> Result<(), Stopping> {
+        let waits = self.cores().map(|target| {
+            self.on(target, move |core| async move {
+                let mut seen = core.view.settled.count();
+                while core.view.settled_version.get() < version {
+                    seen = core.view.settled.wait(seen).await;
+                }
+            })
+        });
+        await_all(waits.map(FutureExt::boxed_local).collect()).await
+    }
+
+    /// Like [`Self::settle`], for a version seen by another node or core. Returns `false` on a timeout or shutdown.
+    pub async fn catch_up(&self, version: u64) -> bool {
+        if self.view.settled_everywhere.get() < version {
+            match within(METADATA_SETTLE_TIME_MAX, self.settle(version)).await {
+                Some(Ok(())) => self.view.settled_everywhere.set(version.max(self.view.settled_everywhere.get())),
+                _ => return false,
+            }
+        }
+        true
+    }
+
+    /// Whether a replica of the partition belongs on this core.
+    pub(crate) fn hosts(&self, info: &PartitionInfo) -> bool {
+        self.owner(info.group) == self.id && info.replicas.contains(&self.shared.config.node_id.0)
     }
 
     pub fn partition(&self, group: GroupId) -> Option<PartitionRef> {

@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures::channel::oneshot;
-use futures::future::{Either, LocalBoxFuture};
+use futures::future::{Either, LocalBoxFuture, try_join_all};
 use rustc_hash::FxHashMap;
 use thalweg_cluster::Stopping;
 use thalweg_model::CoreId;
@@ -260,4 +260,9 @@ impl Core {
             }
         }
     }
+}
+
+/// Ends at the first core that has stopped.
+pub(crate) async fn await_all(jobs: Vec<LocalBoxFuture<'_, Result<(), Stopping>>>) -> Result<(), Stopping> {
+    try_join_all(jobs).await.map(drop)
 }

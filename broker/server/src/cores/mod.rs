@@ -17,5 +17,6 @@ pub(crate) mod watched_drives;
 
 pub use self::core::{Core, CoreState};
 pub(crate) use self::services::Services;
+pub(crate) use self::shared::STOP_LOOK_INTERVAL;
 pub use self::shared::{Admission, Shared};
 pub(crate) use self::state_memory::{PRODUCER_BYTES, SHARE_PARTITION_BYTES};

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use thalweg_cluster::clocks::NodeClock;
 use thalweg_cluster::controller::recovery::Generations;
@@ -35,6 +35,10 @@ use crate::security::sasl::{Kerberos, ProviderKeys};
 use crate::security::token_index::TokenIndex;
 use crate::service_manager::StartStatus;
 use crate::telemetry::Telemetry;
+
+/// The interval between checks for a shutdown request. Each check wakes an idle core, and the core serves until it
+/// notices the request.
+pub(crate) const STOP_LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Shared by all cores and the admin thread.
 pub struct Shared {

@@ -3,7 +3,7 @@
 use thalweg_cluster::balance::Placer;
 use thalweg_protocol::error::ErrorCode;
 
-use crate::cluster::creation;
+use crate::creation;
 use crate::request::Context;
 
 /// Creates a coordinator's topic if it is not there yet.

@@ -44,7 +44,11 @@ pub(super) const BROKER_LOGGERS: &[&str] = &[
 /// A module, and its logger. The first match counts.
 const LOGGERS_BY_MODULE: &[(&str, &str)] = &[
     ("thalweg_server::clients", "thalweg_broker::net"),
-    ("thalweg_server::cluster::clocks", "thalweg_broker::clocks::report"),
+    ("thalweg_server::creation", "thalweg_broker::cluster::creation"),
+    ("thalweg_server::host::clocks", "thalweg_broker::clocks::report"),
+    ("thalweg_server::host::reconcile", "thalweg_broker::replicas::reconcile"),
+    ("thalweg_server::host::registration", "thalweg_broker::cores::start"),
+    ("thalweg_server::host", "thalweg_broker::cluster"),
     ("thalweg_server::node::tokens", "thalweg_broker::security::tokens"),
     ("thalweg_server::node", "thalweg_broker::cores"),
     ("thalweg_server::reads", "thalweg_broker::handlers::fetch"),
@@ -92,6 +96,8 @@ mod tests {
             ("thalweg_server::net::listener", "thalweg_broker::net::listener"),
             ("thalweg_server::node::tokens", "thalweg_broker::security::tokens"),
             ("thalweg_server::audit_topic", "thalweg_broker::audit::topic"),
+            ("thalweg_server::host::reconcile", "thalweg_broker::replicas::reconcile"),
+            ("thalweg_server::host::registration", "thalweg_broker::cores::start"),
             ("thalweg_storage::wal", "thalweg_storage::wal"),
         ] {
             assert_eq!(logger_of(target), logger);

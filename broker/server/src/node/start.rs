@@ -9,27 +9,24 @@ use std::sync::atomic::Ordering;
 use futures::future::{LocalBoxFuture, select};
 use rustix::thread::{CpuSet, sched_getaffinity};
 use thalweg_cluster::balance;
-use thalweg_cluster::controller::{ControllerError, GROUP, LOG_TOPIC, propose, publish};
+use thalweg_cluster::controller::publish;
 use thalweg_cluster::leadership::{elections, leaders, maintenance, room};
 use thalweg_cluster::membership::{begin, levels, lost_majority, owed_votes, solitude};
 use thalweg_cluster::peer::{self, pulse};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
-use thalweg_model::metadata::{ClusterLevel, Command};
-use thalweg_protocol::PartitionIndex;
-use thalweg_reactor::{Thread, sleep, spawn, spawn_thread, within};
+use thalweg_reactor::{Thread, sleep, spawn, spawn_thread};
 use thalweg_replica::errors::fatal;
 use thalweg_replica::replication::{self, lifecycle};
 use thalweg_replica::settings;
 use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
-use thalweg_storage::log::LogDescriptor;
-use thalweg_storage::store::{LostCores, RecoveredGroup, Store, cores_on_full_drive};
+use thalweg_storage::store::{RecoveredGroup, Store, cores_on_full_drive};
 
-use super::{housekeeping, renewal, stop, tokens};
+use super::{housekeeping, renewal, tokens};
 use crate::cores::mesh::{Ends, Mesh, connect};
 use crate::cores::watched_drives::WatchedDrives;
-use crate::cores::{Core, Shared};
+use crate::cores::{Core, STOP_LOOK_INTERVAL, Shared};
+use crate::host::{clocks, registration};
 use crate::metrics::Recorder;
 use crate::replicas::{forgetting, watched_drives};
 use crate::startup_io::{explain_ring_error, run_alone};
@@ -207,29 +204,6 @@ impl Core {
         self.in_background(housekeeping::run_housekeeping(self.clone()));
     }
 
-    /// Creates the controller's Raft group if the node has none. Runs on the first core.
-    pub(crate) async fn open_controller(&self) {
-        let Some(cluster) = self.shared.identity() else { return };
-        if self.partition(GROUP).is_none() {
-            let index = PartitionIndex(0);
-            let descriptor = LogDescriptor {
-                topic_id: *uuid::Uuid::from_u128(1).as_bytes(),
-                topic: LOG_TOPIC.to_owned(),
-                partition: index,
-                dir: self.shared.place(LOG_TOPIC, index),
-                voters: cluster.first_members(self.shared.config.node_id).0,
-                created: self.wall_clock(),
-                votes_from: self.shared.generations.admission_of_new_log(self.shared.config.node_id),
-                ..LogDescriptor::default()
-            };
-            match lifecycle::create(self, GROUP, descriptor).await {
-                Ok(log) => lifecycle::open(self, log),
-                Err(_) if self.shared.is_stopping() => {}
-                Err(error) => fatal(&format!("no disk space for the controller's log: {error}")),
-            }
-        }
-    }
-
     /// The first core's part of the startup: the controller, the broker's registration and the listeners.
     async fn lead_the_way(&self, doors: Listeners) {
         if let Some(listener) = doors.nodes {
@@ -240,7 +214,7 @@ impl Core {
         begin::begin_cluster(self).await;
         publish::refresh_directory(self);
         self.in_background(pulse::run_pulses(self.clone()));
-        self.open_controller().await;
+        registration::open_controller(self).await;
         if self.shared.is_stopping() {
             return;
         }
@@ -253,7 +227,7 @@ impl Core {
             // An unregistered node's image may lack the replicas that were last created here.
             return;
         }
-        crate::cluster::clocks::start(self).await;
+        clocks::start(self).await;
         // Publish only after catching up. A partial image would make the cores delete replicas created later in the
         // log.
         self.in_background(publish::run_publisher(self.clone()));
@@ -288,62 +262,9 @@ impl Core {
         );
     }
 
-    /// Registers this broker with the controller, with retries, and waits until this node has applied the registration.
-    pub(crate) async fn register(&self) {
-        let config = &self.shared.config;
-        let register = Command::RegisterBroker {
-            node_id: config.node_id.0,
-            endpoints: settings::endpoints(config),
-            rack: config.broker_rack.clone(),
-            rpc: config.rpc_address(),
-            directory_id: self.shared.directory_id,
-        };
-        while !self.shared.is_stopping() {
-            match self.introduce(register.clone()).await {
-                Ok(version) => return self.await_metadata(version).await,
-                Err(error @ ControllerError::Rejected(_)) => {
-                    fatal(&format!("this broker cannot register with the controller: {error}"));
-                }
-                // The controller's leader may be changing.
-                Err(error) => {
-                    tracing::info!(%error, "waiting for a controller to register with");
-                    sleep(CONTROLLER_SEARCH_INTERVAL).await;
-                }
-            }
-        }
-    }
-
-    /// Sends the registration, preceded by a report of the cores lost with failed drives. Below
-    /// `ClusterLevel::FULL_NODES` there is no such report. All of the node's replicas then rejoin their Raft groups,
-    /// because its directory id has changed.
-    async fn introduce(&self, register: Command) -> Result<u64, ControllerError> {
-        let mut commands = vec![register];
-        if let Some(LostCores { of, lost, migrated }) = &self.shared.lost_cores {
-            let (_, version) = propose::commit_commands(self, vec![Command::nothing()]).await?;
-            self.await_metadata(version).await;
-            let image = self.controller.as_ref().map(|controller| controller.image()).unwrap_or_default();
-            let registered = image.brokers.get(&self.shared.config.node_id.0).map(|broker| broker.directory_id);
-            // The report vouches for all other cores, which is wrong after a loss that was never registered.
-            if image.level >= ClusterLevel::FULL_NODES && registered == self.shared.directory_before_lost_cores {
-                let (node_id, directory_id) = (self.shared.config.node_id.0, self.shared.directory_id);
-                let migrated = migrated.iter().map(|(group, core)| (group.0, *core)).collect();
-                commands
-                    .insert(0, Command::LoseCores { node_id, directory_id, cores: *of, lost: lost.clone(), migrated });
-            }
-        }
-        propose::commit_commands(self, commands).await.map(|(_, version)| version)
-    }
-
-    async fn await_metadata(&self, version: u64) {
-        let Some(controller) = &self.controller else { return };
-        while !self.shared.is_stopping()
-            && within(stop::LOOK_INTERVAL, controller.await_version(version)).await.is_none()
-        {}
-    }
-
     async fn serve_until_stopped(&self) {
         while !self.shared.is_leaving() {
-            sleep(stop::LOOK_INTERVAL).await;
+            sleep(STOP_LOOK_INTERVAL).await;
         }
         self.leave().await;
         select(pin!(self.stop()), pin!(self.shared.drives.exit_if_hanging())).await;

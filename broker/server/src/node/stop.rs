@@ -7,10 +7,6 @@ use thalweg_reactor::within;
 
 use crate::cores::Core;
 
-/// The interval between checks for a shutdown request. Each check wakes an idle core, and the core serves until it
-/// notices the request.
-pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-
 /// The interval at which a stopping core checks for requests in flight.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
 

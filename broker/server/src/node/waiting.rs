@@ -9,6 +9,7 @@ use futures::future::{Either, select};
 use thalweg_reactor::sleep;
 
 use crate::cores::Core;
+use crate::host::registration::register;
 use crate::net;
 
 /// Longer than an election, or a simultaneous start of several nodes.
@@ -18,7 +19,7 @@ impl Core {
     /// Registers this broker, without a time limit. Opens the listeners to operators after `PATIENCE`. Returns the
     /// listeners that are not accepting yet.
     pub(super) async fn register_with_patience(&self, doors: Vec<TcpListener>) -> Vec<TcpListener> {
-        match select(Box::pin(self.register()), Box::pin(sleep(PATIENCE))).await {
+        match select(Box::pin(register(self)), Box::pin(sleep(PATIENCE))).await {
             Either::Left(_) => doors,
             Either::Right((_, registering)) => {
                 self.open_to_operators(doors).await;

@@ -1,15 +1,13 @@
-//! A core of the reactor as the host of its replicas. [`thalweg_replica::replication`] has their logic; this module
-//! connects it to the other cores, the peers, the drives and the coordinators.
+//! Drives a core's replicas on the reactor. [`thalweg_replica::replication`] has their logic; this module connects it
+//! to the other cores, the peers and the drives.
 
 mod drive_failure;
 pub(crate) mod forgetting;
 mod hand_over;
-mod host;
 pub(crate) mod migration;
 mod moves;
 mod peers;
 mod placement;
-mod reconcile;
 mod returned;
 mod sizes;
 mod throttle;

@@ -19,7 +19,7 @@ const HELD_SHARE: usize = 2;
 
 impl Core {
     /// Waits until `bytes` may be sent to a lagging replica.
-    pub(super) async fn pace_giving(&self, group: GroupId, bytes: usize) {
+    pub(crate) async fn pace_giving(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
         let now = recovery.begun.elapsed();
         let mut wait = recovery.given.take(now, bytes, config.recovery_bytes_per_second);
@@ -30,7 +30,7 @@ impl Core {
     }
 
     /// Waits until `bytes` of a shipment may be requested.
-    pub(super) async fn pace_taking(&self, group: GroupId, bytes: usize) {
+    pub(crate) async fn pace_taking(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
         let wait = recovery.taken.take(recovery.begun.elapsed(), bytes, config.recovery_bytes_per_second);
         pause(wait.max(self.follower_throttle(group, bytes))).await;

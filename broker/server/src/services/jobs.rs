@@ -19,8 +19,8 @@ use thalweg_replica::shards::Hosted;
 use thalweg_service::Job;
 use thalweg_service::cluster::{Error, Members, Placing};
 
-use crate::cluster::creation;
 use crate::cores::Core;
+use crate::creation;
 
 /// Runs on the first core.
 pub(crate) async fn run_jobs(core: Core) {

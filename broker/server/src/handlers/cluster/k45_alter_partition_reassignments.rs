@@ -21,7 +21,7 @@ use thalweg_protocol::messages::alter_partition_reassignments_response::{
 use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, BrokerId};
 use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
 
-use crate::cluster::creation;
+use crate::creation;
 use crate::refused::Refused;
 use crate::request::Context;
 

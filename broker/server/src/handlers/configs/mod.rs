@@ -20,7 +20,7 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
 use crate::audit_topic::protect;
-use crate::cluster::creation;
+use crate::creation;
 use crate::logging::levels;
 use crate::refused::Refused;
 use crate::request::Context;

@@ -15,7 +15,7 @@ use thalweg_protocol::messages::streams_group_heartbeat_request::Topology;
 use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::cluster::creation;
+use crate::creation;
 use crate::handlers::{groups, streams};
 use crate::refused::Refused;
 use crate::request::Context;

@@ -16,8 +16,8 @@ use thalweg_model::metadata::features;
 use thalweg_protocol::error::ErrorCode;
 
 use super::topics::implicit;
-use crate::cluster::creation::{self, NewTopic};
 use crate::cores::Core;
+use crate::creation::{self, NewTopic};
 use crate::refused::Refused;
 use crate::request::Context;
 

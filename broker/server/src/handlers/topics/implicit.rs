@@ -9,7 +9,7 @@ use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
 
 use crate::audit::Entry;
-use crate::cluster::creation::{NewTopic, audit_entry, by_default, check_free, create};
+use crate::creation::{NewTopic, audit_entry, by_default, check_free, create};
 use crate::refused::Refused;
 use crate::request::Context;
 

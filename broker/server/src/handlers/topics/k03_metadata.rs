@@ -34,7 +34,7 @@ use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
 use super::implicit;
-use crate::cluster::creation;
+use crate::creation;
 use crate::handlers::topics;
 use crate::request::Context;
 use crate::request::acl::OPERATIONS_NOT_ASKED;

@@ -26,7 +26,7 @@ use thalweg_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, Topi
 use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
-use crate::cluster::creation::{self, NewTopic};
+use crate::creation::{self, NewTopic};
 use crate::refused::Refused;
 use crate::request::Context;
 

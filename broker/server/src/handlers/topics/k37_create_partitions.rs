@@ -16,7 +16,7 @@ use thalweg_protocol::messages::create_partitions_response::CreatePartitionsTopi
 use thalweg_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::cluster::creation;
+use crate::creation;
 use crate::refused::Refused;
 use crate::request::Context;
 

@@ -18,7 +18,7 @@ use thalweg_protocol::messages::describe_topic_partitions_response::{
 use thalweg_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use uuid::Uuid;
 
-use crate::cluster::creation;
+use crate::creation;
 use crate::handlers::topics;
 use crate::request::Context;
 

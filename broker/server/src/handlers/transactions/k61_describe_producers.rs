@@ -10,8 +10,8 @@ use thalweg_protocol::messages::{DescribeProducersRequest, DescribeProducersResp
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
 
-use crate::cluster::creation;
 use crate::cores::Core;
+use crate::creation;
 use crate::handlers::split::{Asked, ask_owners};
 use crate::request::Context;
 

@@ -12,7 +12,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 use thalweg_replica::collections::Grouped;
 
-use crate::coordination::transaction_routes;
+use super::transaction_routes;
 use crate::cores::Core;
 
 impl Core {
@@ -24,7 +24,7 @@ impl Core {
         }
     }
 
-    pub(super) async fn vouch(&self, vouching: Vouching) -> Vec<i16> {
+    pub(crate) async fn vouch(&self, vouching: Vouching) -> Vec<i16> {
         let Vouching { id, producer_id, producer_epoch, partitions, add, metadata_version } = vouching;
         let producer = Producer {
             id: thalweg_protocol::ProducerId(producer_id),
@@ -56,7 +56,7 @@ impl Core {
         }
     }
 
-    pub(super) async fn mark(&self, marking: Marking) -> Vec<i16> {
+    pub(crate) async fn mark(&self, marking: Marking) -> Vec<i16> {
         let Marking { marker, version, groups } = marking;
         let mut codes = vec![ErrorCode::NotLeaderOrFollower; groups.len()];
         let mut by_owner = Grouped::<CoreId, (usize, GroupId)>::default();

@@ -22,6 +22,7 @@ use thalweg_reactor::{Signal, unblock};
 use thalweg_replica::errors::fatal;
 use thalweg_storage::io::{Disk, direct_disk};
 
+use super::registration::{open_controller, register};
 use crate::audit::Entry;
 use crate::cores::Core;
 use crate::{logging, preflight};
@@ -114,12 +115,12 @@ impl MetadataHost for Core {
     }
 
     async fn reopen_controller(&self) {
-        self.open_controller().await;
+        open_controller(self).await;
         publish::load_controller(self).await;
         if self.shared.ready.load(Ordering::Acquire) {
             // The recovery may have lost this node's latest registration.
             let core = self.clone();
-            self.in_background(async move { core.register().await });
+            self.in_background(async move { register(&core).await });
         }
     }
 

@@ -14,7 +14,7 @@ use thalweg_protocol::{NodeId, StrBytes};
 use thalweg_reactor::{join_all, sleep};
 use uuid::Uuid;
 
-use crate::coordination::{locate, share_queries};
+use super::{locate, share_queries};
 use crate::cores::Core;
 
 /// Retries for a coordinator that is moving or loading, as in Kafka's `PersisterStateManager`.
@@ -127,7 +127,7 @@ impl Core {
         }
     }
 
-    pub(super) async fn answer_of_shares(&self, question: ShareQuestion) -> ShareReply {
+    pub(crate) async fn answer_of_shares(&self, question: ShareQuestion) -> ShareReply {
         let text = StrBytes::from_string;
         let answer = match question {
             ShareQuestion::State(name, ask) => self.share_state_here(&name.key(), ask).await.map(ShareReply::Kept),

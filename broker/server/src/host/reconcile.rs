@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use futures::future::{LocalBoxFuture, try_join_all};
-use thalweg_cluster::Stopping;
 use thalweg_cluster::leadership::leaders;
 use thalweg_model::CoreId;
-use thalweg_model::limits::{METADATA_SETTLE_TIME_MAX, REMOVAL_RETRY_INTERVAL};
-use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
-use thalweg_reactor::{sleep, within};
+use thalweg_reactor::sleep;
 use thalweg_replica::replication::{lifecycle, reconcile};
 use thalweg_replica::settings;
 
+use super::registration::register;
 use crate::cores::Core;
+use crate::cores::mesh::await_all;
 
 impl Core {
     /// Adopts a newer image. The replicas are reconciled in the background.
@@ -27,30 +27,6 @@ impl Core {
                 self.shared.services.adopt(image);
             }
         }
-    }
-
-    /// Waits until every core has applied an image of at least this version.
-    pub async fn settle(&self, version: u64) -> Result<(), Stopping> {
-        let waits = self.cores().map(|target| {
-            self.on(target, move |core| async move {
-                let mut seen = core.view.settled.count();
-                while core.view.settled_version.get() < version {
-                    seen = core.view.settled.wait(seen).await;
-                }
-            })
-        });
-        await_all(waits.map(FutureExt::boxed_local).collect()).await
-    }
-
-    /// Like [`Self::settle`], for a version seen by another node or core. Returns `false` on a timeout or shutdown.
-    pub async fn catch_up(&self, version: u64) -> bool {
-        if self.view.settled_everywhere.get() < version {
-            match within(METADATA_SETTLE_TIME_MAX, self.settle(version)).await {
-                Some(Ok(())) => self.view.settled_everywhere.set(version.max(self.view.settled_everywhere.get())),
-                _ => return false,
-            }
-        }
-        true
     }
 
     /// Reconciles whenever a new image is adopted.
@@ -109,7 +85,7 @@ impl Core {
             let core = self.clone();
             thalweg_reactor::spawn(async move {
                 // The registration waits for the controller, which is on the first core.
-                let _stopping = core.on(CoreId::FIRST, async |first| first.register().await).await;
+                let _stopping = core.on(CoreId::FIRST, async |first| register(&first).await).await;
                 core.replicas.is_registering.set(false);
             })
             .detach();
@@ -155,14 +131,4 @@ impl Core {
         self.take_group_settings();
         self.replicas.groups_where(|_| true).into_iter().for_each(|group| lifecycle::configure(self, image, group));
     }
-
-    /// Whether a replica of the partition belongs on this core.
-    pub(crate) fn hosts(&self, info: &PartitionInfo) -> bool {
-        self.owner(info.group) == self.id && info.replicas.contains(&self.shared.config.node_id.0)
-    }
-}
-
-/// Ends at the first core that has stopped.
-async fn await_all(jobs: Vec<LocalBoxFuture<'_, Result<(), Stopping>>>) -> Result<(), Stopping> {
-    try_join_all(jobs).await.map(drop)
 }
