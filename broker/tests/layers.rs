@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// From the bottom up. The modules of one row may use each other.
+/// From the bottom up. Each module uses only those before it.
 const SERVER: &[&str] = &[
     "logging",
     "telemetry",
@@ -61,13 +61,36 @@ fn the_servers_modules_form_layers() {
     assert_layers("server/src", SERVER, &[]);
 }
 
+/// Any module can add a method to `Core`, and its callers need no import.
+#[test]
+fn no_module_calls_a_method_that_a_higher_one_adds_to_core() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("server/src");
+    let mut calls_below = Vec::<(&str, String)>::new();
+    let mut methods_count = 0;
+
+    for module in SERVER {
+        let paths = entries(&folder).filter(|path| path.file_stem().unwrap() == *module);
+        let code: String = paths.map(|path| code_in(&path)).collect();
+
+        for method in blocks(&code, "impl Core {").flat_map(visible_methods) {
+            methods_count += 1;
+            for (lower, calls) in &calls_below {
+                let is_called = ["(", "::<"].iter().any(|next| calls.contains(&format!("core.{method}{next}")));
+                assert!(!is_called, "{lower} calls Core::{method} of {module}, which is above it");
+            }
+        }
+        calls_below.push((module, with_plain_calls(&code)));
+    }
+    assert!(methods_count > 0);
+}
+
 #[test]
 fn the_clusters_modules_form_layers() {
     assert_layers("cluster/src", CLUSTER, CLUSTER_COMMON);
 }
 
 fn assert_layers(folder: &str, layers: &[&str], common: &[&str]) {
-    let height_of = |module: &str| layers.iter().position(|row| row.split(' ').any(|name| name == module));
+    let height_of = |module: &str| layers.iter().position(|name| *name == module);
 
     for path in entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)) {
         let module = path.file_stem().unwrap().to_str().unwrap();
@@ -81,6 +104,25 @@ fn assert_layers(folder: &str, layers: &[&str], common: &[&str]) {
             assert!(height_of(used) <= height, "{folder}: {module} uses {used}, which is above it");
         }
     }
+}
+
+/// The bodies of the top-level blocks whose first line ends with `head`.
+fn blocks<'a>(code: &'a str, head: &'a str) -> impl Iterator<Item = &'a str> {
+    code.split(head).skip(1).filter_map(|rest| rest.split("\n}").next())
+}
+
+fn visible_methods(block: &str) -> impl Iterator<Item = &str> {
+    let heads = block.lines().filter(|line| line.starts_with("    pub"));
+    heads.filter_map(|head| head.split_once("fn ")?.1.split(['(', '<']).next())
+}
+
+/// Spells the usual calls on a core as `core.method(`. It misses a variable with another name.
+fn with_plain_calls(code: &str) -> String {
+    let mut text = code.to_owned();
+    text.extend(blocks(code, " Core {").map(|block| block.replace("self", "core").replace("Self::", "core.")));
+
+    text.retain(|letter| !letter.is_whitespace());
+    text.replace(".clone()", "").replace("Core::", "core.")
 }
 
 fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
@@ -101,7 +143,7 @@ fn code_in(path: &Path) -> String {
 
     let text = fs::read_to_string(path).unwrap();
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    code.lines().filter_map(|line| line.split("//").next()).collect()
+    code.lines().filter_map(|line| line.split("//").next()).flat_map(|line| [line, "\n"]).collect()
 }
 
 /// The first segment of the path that begins the text, or of each path in its braces.
