@@ -102,16 +102,18 @@ fn mentions(folder: &str, words: &[&str]) -> Vec<String> {
     found
 }
 
-/// The cells of the table under a heading of ARCHITECTURE.md.
-fn table<const COLUMNS: usize>(heading: &str) -> Vec<[String; COLUMNS]> {
-    let map = read("ARCHITECTURE.md");
-    let lines = map.lines().skip_while(|line| *line != heading).skip_while(|line| !line.starts_with("|-")).skip(1);
-    let cells =
-        |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().replace('`', "")).collect::<Vec<_>>();
-    let rows: Vec<_> =
-        lines.take_while(|line| line.starts_with('|')).map(|line| cells(line).try_into().unwrap()).collect();
-    assert!(!rows.is_empty(), "{heading} has no table");
-    rows
+/// The tests that a page's tables of invariants name.
+fn tests_of_invariants(page: &str) -> Vec<String> {
+    let mut tests = Vec::new();
+    for table in read(page).split("| invariant | test |\n|---|---|\n").skip(1) {
+        for row in table.lines().take_while(|line| line.starts_with('|')) {
+            let last_cell = row.rsplit('|').nth(1).unwrap();
+            tests.push(last_cell.trim().replace('`', ""));
+        }
+    }
+
+    assert!(!tests.is_empty(), "{page} has no table of invariants");
+    tests
 }
 
 fn source_folders() -> Vec<String> {
@@ -197,7 +199,7 @@ fn no_template_of_the_console_turns_escaping_off() {
 #[test]
 fn every_invariant_names_a_test() {
     let sources = all_sources();
-    for [_, test] in table("## Invariants") {
+    for test in ["ARCHITECTURE.md", "docs/development/invariants.md"].into_iter().flat_map(tests_of_invariants) {
         let head = format!("fn {test}()");
         assert!(sources.iter().any(|(_, text)| text.contains(&head)), "no test is called {test}");
     }
