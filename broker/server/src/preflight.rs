@@ -16,7 +16,7 @@ use thalweg_cluster::membership::identity::{ClusterIdentity, Founder};
 use thalweg_host::{CHECKS, Finding, Host, Limits, RingObstacle, Status};
 use thalweg_model::config::Config;
 use thalweg_storage::dirs::{LOCK_FILE, WalDirs};
-use thalweg_storage::io::{BLOCK_SIZE_BYTES, Canary};
+use thalweg_storage::io::Canary;
 use thalweg_storage::store::LostCores;
 use uuid::Uuid;
 
@@ -79,11 +79,12 @@ fn choose_backend(host: &Host, config: &Config) -> Result<(), String> {
     Ok(())
 }
 
-/// Tries a block, because a container or a stacked file system can hide the drive from the check `sector-size`.
-fn refuse_large_sectors(dir: &Path) -> Result<(), String> {
-    if Canary::new(dir.to_path_buf()).needs_larger_blocks() {
+/// Tries a write, because an old kernel or a stacked file system can hide the drive's sector size.
+fn refuse_unknown_alignment(dir: &Path) -> Result<(), String> {
+    if Canary::new(dir.to_path_buf()).has_unknown_alignment() {
         return Err(format!(
-            "{} takes no direct writes of {BLOCK_SIZE_BYTES} bytes; use a drive with sectors of 512 or 4096 bytes",
+            "{} rejects aligned direct writes; use sectors of at most 4 KiB, or of at most 64 KiB with XFS or ext4 \
+             on Linux 6.1 or later",
             dir.display()
         ));
     }
@@ -124,7 +125,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
         fs::create_dir_all(dir)
             .map_err(|error| format!("cannot create the data directory {}: {error}; check log.dirs", dir.display()))?;
         locks.push(lock(dir)?);
-        refuse_large_sectors(dir)?;
+        refuse_unknown_alignment(dir)?;
         let meta = Meta::read(dir)?;
         meta.iter().try_for_each(|meta| meta.check(dir, config))?;
         metas.push((dir.as_path(), meta));
@@ -138,7 +139,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     if let Some(dir) = &config.wal_dir
         && fs::create_dir_all(dir).is_ok()
     {
-        refuse_large_sectors(dir)?;
+        refuse_unknown_alignment(dir)?;
     }
     let first = first.or_else(|| Some(metas.first()?.1.directory_id()));
     let mut life = newest.unwrap_or(Life { number: 0, id: first.unwrap_or_default() });

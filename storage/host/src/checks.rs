@@ -64,7 +64,7 @@ pub static CHECKS: [Check; 16] = [
     check("mount", "Direct I/O needs ext4 or XFS, durability needs barriers, and discard stalls writes.", |host| {
         drives::each(host, drives::mount)
     }),
-    check("sector-size", "The broker writes blocks of 4 KiB, and no write may touch a neighbouring block.", |host| {
+    check("sector-size", "The broker reads and writes whole sectors, of up to 64 KiB.", |host| {
         drives::each(host, drives::sector_size)
     }),
     tunable("io-scheduler", "A scheduler queues and reorders writes that flash takes at once.", |host| {

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::Path;
 
 use serde_json::Value;
-use thalweg_reactor::ALIGNMENT_BYTES;
+use thalweg_reactor::{ALIGNMENT_BYTES, SECTOR_MAX_BYTES};
 
 use crate::{Device, Encryption, Finding, Host, PROBE_FILE_NAME};
 
@@ -39,16 +39,18 @@ pub(crate) fn mount(_: &Host, _: &Path, device: &Device) -> Finding {
     }
 }
 
-/// The page cache is no way around larger sectors: it would rewrite acknowledged blocks, which a power cut can tear.
 pub(crate) fn sector_size(host: &Host, _: &Path, device: &Device) -> Finding {
     let Some(name) = &device.name else { return Finding::unknown("the kernel names no drive") };
     let size = host.read(format!("sys/block/{name}/queue/logical_block_size"));
     match size.and_then(|text| text.parse::<usize>().ok()) {
         None => Finding::unknown(format!("{name} does not tell its sector size")),
-        Some(bytes) if bytes > ALIGNMENT_BYTES => Finding::failed(
-            format!("{name} has sectors of {bytes} bytes, but the broker writes blocks of {ALIGNMENT_BYTES}"),
-            "use a drive with sectors of 512 or 4096 bytes; `nvme id-ns -H` lists the formats of an NVMe drive",
+        Some(bytes) if bytes > SECTOR_MAX_BYTES => Finding::failed(
+            format!("{name} has sectors of {bytes} bytes, but the broker supports at most {SECTOR_MAX_BYTES}"),
+            "use a drive with smaller sectors; `nvme id-ns -H` lists the formats of an NVMe drive",
         ),
+        Some(bytes) if bytes > ALIGNMENT_BYTES => {
+            Finding::ok(format!("{bytes} bytes on {name}; appends rewrite a segment's last sector"))
+        }
         Some(bytes) => Finding::ok(format!("{bytes} bytes on {name}")),
     }
 }

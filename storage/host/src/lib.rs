@@ -24,7 +24,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
-pub use thalweg_reactor::{Backend, is_ring_refusal, try_rings};
+pub use thalweg_reactor::{Backend, is_ring_refusal, sector_bytes, try_rings};
 
 pub use self::checks::{CHECKS, Check};
 pub use self::device::{Device, PROBE_FILE_NAME};

@@ -4,7 +4,8 @@ use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::cell::RefCell;
 use std::ptr::NonNull;
 
-/// Alignment of addresses, positions and lengths for O_DIRECT, in bytes.
+/// Alignment of addresses, positions and lengths for O_DIRECT, in bytes. Positions and lengths may need
+/// [more](crate::sector_bytes).
 pub const ALIGNMENT_BYTES: usize = 4096;
 
 /// The largest allocation that is pooled.

@@ -5,11 +5,25 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
+use rustix::fs::{AtFlags, StatxFlags, statx};
+
 use crate::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
 use crate::call::DriveId;
 use crate::executor::Local;
 use crate::ops::{FileFd, OpenFile};
 use crate::unblock;
+
+/// The largest logical sector that Linux supports.
+pub const SECTOR_MAX_BYTES: usize = 64 << 10;
+
+/// The unit of positions and lengths for O_DIRECT on a regular file: a power of two from [`ALIGNMENT_BYTES`] to
+/// [`SECTOR_MAX_BYTES`]. It is the former if the kernel tells no such size, as before Linux 6.1. May block.
+pub fn sector_bytes(file: &fs::File) -> usize {
+    // The kernel zeroes a field that it does not fill.
+    let status = statx(file, c"", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN);
+    let told = status.map_or(0, |status| status.stx_dio_offset_align as usize);
+    if told.is_power_of_two() && told <= SECTOR_MAX_BYTES { told.max(ALIGNMENT_BYTES) } else { ALIGNMENT_BYTES }
+}
 
 /// An open file of this core; clones are the same file.
 #[derive(Clone)]

@@ -39,7 +39,7 @@ pub use self::backend::{Backend, BackendChoice, choose_backend, is_ring_refusal}
 pub use self::budget::{Budget, Permit};
 pub use self::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
 pub use self::executor::{Task, Thread, poll_before_sleep, run, spawn, spawn_thread, yield_now};
-pub use self::file::File;
+pub use self::file::{File, SECTOR_MAX_BYTES, sector_bytes};
 pub use self::histogram::Histogram;
 pub use self::join::{join_all, join_at_most, join_bounded};
 pub use self::load::{Load, load};

@@ -1,4 +1,4 @@
-//! A block that is written and read only to test and time its drive.
+//! A sector that is written and read only to test and time its drive.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,14 +7,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use rustix::fs::{OFlags, fcntl_setfl};
-use thalweg_reactor::unblock;
-
-use super::BLOCK_SIZE_BYTES;
-
-#[repr(align(4096))]
-struct Block([u8; BLOCK_SIZE_BYTES]);
-
-const _: () = assert!(align_of::<Block>() == BLOCK_SIZE_BYTES);
+use thalweg_reactor::{AlignedBuffer, sector_bytes, unblock};
 
 /// The file has no name, so it appears in no listing or backup, and ends with the process.
 pub struct Canary {
@@ -27,7 +20,7 @@ impl Canary {
         Arc::new(Self { dir, file: OnceLock::new() })
     }
 
-    /// Writes the block durably and reads it, on a worker thread.
+    /// Writes the sector durably and reads it, on a worker thread.
     ///
     /// # Errors
     /// When the drive fails or is full.
@@ -35,10 +28,10 @@ impl Canary {
         unblock(move || write_and_read(self.file()?)).await
     }
 
-    /// Whether the directory takes O_DIRECT, but only in larger units than a block. Blocks.
+    /// Whether the directory takes O_DIRECT, but not in the unit that storage would use. Blocks.
     ///
     /// Any other failure counts as no: full and dead drives have their own handling.
-    pub fn needs_larger_blocks(&self) -> bool {
+    pub fn has_unknown_alignment(&self) -> bool {
         let Ok(file) = self.file() else { return false };
         write_and_read(file).is_err_and(|error| error.raw_os_error() == Some(libc::EINVAL))
     }
@@ -69,8 +62,9 @@ impl Canary {
 }
 
 fn write_and_read(file: &File) -> io::Result<()> {
+    let mut sector = AlignedBuffer::for_writing(sector_bytes(file));
     // Some volumes skip the write of zeros.
-    let mut block = Box::new(Block([0xa5; BLOCK_SIZE_BYTES]));
-    file.write_all_at(&block.0, 0)?;
-    file.read_exact_at(&mut block.0, 0)
+    sector.as_mut_slice().fill(0xa5);
+    file.write_all_at(sector.as_slice(), 0)?;
+    file.read_exact_at(sector.as_mut_slice(), 0)
 }

@@ -15,12 +15,13 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use thalweg_protocol::TimestampMs;
-use thalweg_reactor::{AlignedBuffer, File, sleep, unblock};
+use thalweg_reactor::{AlignedBuffer, File, sector_bytes, sleep, unblock};
 
 use super::backlog::{Backlog, InFlight};
 use super::descriptors::{on_worker, with_retries};
 use super::meter::{DriveMeter, Operation};
-use super::{BLOCK_SIZE_BYTES, Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len};
+use super::sectors::in_blocks;
+use super::{Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len};
 
 /// The largest read in one submission; longer ones are several.
 const READ_SIZE_MAX_BYTES: usize = 4 << 20;
@@ -54,11 +55,12 @@ impl Disk for DirectDisk {
         async move {
             let backlog = Backlog::of(&self.backlogs, path).cloned();
             let (meter, path) = (Rc::clone(self.meter(path)), path.to_path_buf());
-            let file = on_worker(move || open(&path, mode).map(File::new)).await?;
+            let inspect = |file: fs::File| (sector_bytes(&file), File::new(file));
+            let (sector_bytes, file) = on_worker(move || open(&path, mode).map(inspect)).await?;
             // Durable writes delay acknowledgements, so they are submitted at once.
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
             let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
-            Ok(Rc::new(DirectFile { file, meter, backlog, write }) as Rc<dyn DiskFile>)
+            Ok(in_blocks(Rc::new(DirectFile { file, sector_bytes, meter, backlog, write }), mode))
         }
         .boxed_local()
     }
@@ -161,8 +163,10 @@ fn options(mode: OpenMode, flags: i32) -> fs::OpenOptions {
     options
 }
 
+/// Writes only whole sectors.
 struct DirectFile {
     file: File,
+    sector_bytes: usize,
     meter: Rc<DriveMeter>,
     backlog: Option<Rc<Backlog>>,
     /// The kind of this file's writes.
@@ -177,11 +181,15 @@ impl DirectFile {
     async fn write_metered(&self, position: u64, buffer: DmaBuffer) -> io::Result<()> {
         let _in_flight = self.in_flight();
         let (_timed, len) = (self.meter.begin(self.write), buffer.len());
-        write(&self.file, position, buffer).await.inspect(|()| self.meter.note_written(len))
+        write(&self.file, self.sector_bytes, position, buffer).await.inspect(|()| self.meter.note_written(len))
     }
 }
 
 impl DiskFile for DirectFile {
+    fn sector_bytes(&self) -> usize {
+        self.sector_bytes
+    }
+
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
         async move {
             let queue = &self.meter.queue;
@@ -214,7 +222,7 @@ impl DiskFile for DirectFile {
         async move {
             let _in_flight = self.in_flight();
             let _timed = self.meter.begin(Operation::Read);
-            read(&self.file, position, len).await.inspect(|bytes| self.meter.note_read(bytes.len()))
+            read(&self.file, self.sector_bytes, position, len).await.inspect(|bytes| self.meter.note_read(bytes.len()))
         }
         .boxed_local()
     }
@@ -250,16 +258,16 @@ impl DiskFile for DirectFile {
 }
 
 /// Continues after a short write, as on a drive that fills up. The write of the remainder then returns the error.
-async fn write(file: &File, position: u64, buffer: DmaBuffer) -> io::Result<()> {
-    assert!(position.is_multiple_of(BLOCK_SIZE_BYTES as u64), "write at {position}: not aligned");
-    assert!(buffer.len().is_multiple_of(BLOCK_SIZE_BYTES), "write of {} bytes: not aligned", buffer.len());
+async fn write(file: &File, sector_bytes: usize, position: u64, buffer: DmaBuffer) -> io::Result<()> {
+    assert!(position.is_multiple_of(sector_bytes as u64), "write at {position}: not aligned");
+    assert!(buffer.len().is_multiple_of(sector_bytes), "write of {} bytes: not aligned", buffer.len());
     let Inner::Aligned(mut buffer) = buffer.inner else { panic!("the buffer belongs to another disk") };
     let mut done = 0;
     while done < buffer.len() {
         let (written, returned) = file.write_at(position, buffer, done).await;
         buffer = returned;
         // The rest must be aligned again.
-        let progress = written? / BLOCK_SIZE_BYTES * BLOCK_SIZE_BYTES;
+        let progress = written? / sector_bytes * sector_bytes;
         if progress == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
@@ -269,12 +277,13 @@ async fn write(file: &File, position: u64, buffer: DmaBuffer) -> io::Result<()> 
 }
 
 /// Reads the whole blocks that cover the range. The data is copied only in the rare case that it takes several reads.
-async fn read(file: &File, position: u64, len: usize) -> io::Result<Bytes> {
-    let skip = (position % BLOCK_SIZE_BYTES as u64) as usize;
+/// On sectors larger than a block, the range must end with a sector.
+async fn read(file: &File, sector_bytes: usize, position: u64, len: usize) -> io::Result<Bytes> {
+    let skip = (position % sector_bytes as u64) as usize;
     let aligned = position - skip as u64;
     let wanted = skip + len;
     let first = file.read_at(aligned, wanted.min(READ_SIZE_MAX_BYTES)).await?;
-    if first.len() >= wanted || is_last(&first) {
+    if first.len() >= wanted || is_last(&first, sector_bytes) {
         let end = wanted.min(first.len());
         return Ok(Bytes::from_owner(first).slice(skip.min(end)..end));
     }
@@ -284,7 +293,7 @@ async fn read(file: &File, position: u64, len: usize) -> io::Result<Bytes> {
         let piece = file.read_at(aligned + read.len() as u64, size).await?;
         let take = piece.len().min(wanted - read.len());
         read.extend_from_slice(piece.as_slice().get(..take).unwrap_or_default());
-        if is_last(&piece) {
+        if is_last(&piece, sector_bytes) {
             break;
         }
     }
@@ -292,7 +301,7 @@ async fn read(file: &File, position: u64, len: usize) -> io::Result<Bytes> {
     Ok(read.freeze().slice(skip..))
 }
 
-/// Whether a read reached the end of the file: it is empty or ends within a block. Any other may just be short.
-fn is_last(piece: &AlignedBuffer) -> bool {
-    piece.is_empty() || !piece.len().is_multiple_of(BLOCK_SIZE_BYTES)
+/// Whether a read reached the end of the file: it is empty or ends within a sector. Any other may just be short.
+fn is_last(piece: &AlignedBuffer, sector_bytes: usize) -> bool {
+    piece.is_empty() || !piece.len().is_multiple_of(sector_bytes)
 }

@@ -24,6 +24,7 @@ mod direct;
 mod links;
 mod meter;
 mod queue;
+mod sectors;
 pub mod sim;
 
 pub use self::backlog::Backlog;
@@ -33,7 +34,7 @@ pub use self::links::{HostLinks, Links, Lock};
 pub use self::meter::{DriveMeter, DriveUsage};
 pub(crate) use thalweg_reactor::yield_now;
 
-/// Alignment of positions, lengths and memory for O_DIRECT, in bytes. Also the unit in which a write can be torn.
+/// Alignment of the positions and lengths of writes, on any drive. Also the unit in which a write can be torn.
 pub const BLOCK_SIZE_BYTES: usize = thalweg_reactor::ALIGNMENT_BYTES;
 
 /// How a file is opened.
@@ -122,8 +123,14 @@ pub enum PlantedBug {
 }
 
 /// An open file, read and written directly.
+///
+/// Concurrent writes to a file must use one handle, and no write may follow an abandoned one: they could share a sector.
 #[expect(clippy::len_without_is_empty, reason = "no caller asks whether a file is empty")]
 pub trait DiskFile {
+    /// The drive's unit of writing, in whole blocks. A write of a part of it has to read the rest first.
+    fn sector_bytes(&self) -> usize {
+        BLOCK_SIZE_BYTES
+    }
     /// Writes the whole buffer at an aligned position. Writes in flight may reach the drive in any order.
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>>;
     /// Writes `parts`, padded with zeros to whole blocks. They are copied only when the drive's queue admits the write,

@@ -18,7 +18,8 @@ use futures::future::LocalBoxFuture;
 use thalweg_protocol::TimestampMs;
 
 use self::medium::{InodeId, Medium};
-use super::{Disk, DiskFile, DiskSpace, DmaBuffer, OpenMode, PlantedBug};
+use super::sectors::in_blocks;
+use super::{BLOCK_SIZE_BYTES, Disk, DiskFile, DiskSpace, DmaBuffer, OpenMode, PlantedBug};
 use crate::time::after;
 
 mod brake;
@@ -88,6 +89,12 @@ impl SimDisk {
 
     pub fn disk(&self) -> Rc<dyn Disk> {
         Rc::new(self.clone())
+    }
+
+    /// Sets the sector size for files that are opened later, as if all were copied to another drive. A power cut still
+    /// tears a write at any block.
+    pub fn set_sector_bytes(&self, sector_bytes: usize) {
+        self.medium.borrow_mut().sector_bytes = sector_bytes;
     }
 
     pub fn set_faults(&self, faults: SimFaults) {
@@ -179,8 +186,9 @@ impl Disk for SimDisk {
             let inode = medium.open(path, mode.create_new)?;
             let (path, power_cuts) = (path.to_path_buf(), medium.power_cuts);
             let brake = Rc::clone(&self.brake);
-            let file = SimFile { brake, medium: Rc::clone(&self.medium), path, inode, power_cuts, mode };
-            Ok(Rc::new(file) as Rc<dyn DiskFile>)
+            let sector_bytes = medium.sector_bytes;
+            let file = SimFile { brake, medium: Rc::clone(&self.medium), path, inode, power_cuts, mode, sector_bytes };
+            Ok(in_blocks(Rc::new(file), mode))
         })
     }
 
@@ -268,9 +276,15 @@ struct SimFile {
     /// The disk's count of power cuts at the time of opening. Another power cut invalidates this handle.
     power_cuts: u64,
     mode: OpenMode,
+    sector_bytes: usize,
 }
 
 impl SimFile {
+    fn assert_whole_sectors(&self, position: u64, len: usize) {
+        assert!(position.is_multiple_of(self.sector_bytes as u64), "byte {position} is within a sector");
+        assert!(len.is_multiple_of(self.sector_bytes), "{len} bytes are not whole sectors");
+    }
+
     fn medium<T>(&self, action: impl FnOnce(&mut Medium) -> io::Result<T>) -> io::Result<T> {
         let mut medium = self.medium.borrow_mut();
         if medium.power_cuts != self.power_cuts {
@@ -281,9 +295,14 @@ impl SimFile {
 }
 
 impl DiskFile for SimFile {
+    fn sector_bytes(&self) -> usize {
+        self.sector_bytes
+    }
+
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {
         async move {
             assert!(self.mode.write || self.mode.create_new, "write into a file opened for reading");
+            self.assert_whole_sectors(position, buffer.len());
             let (write, delay) = self.medium(|medium| medium.begin_write(self.inode, position, buffer))?;
             polls(delay).await;
             self.brake.pass(&self.path, Access::Write).await;
@@ -296,6 +315,9 @@ impl DiskFile for SimFile {
 
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {
         async move {
+            if self.sector_bytes > BLOCK_SIZE_BYTES {
+                self.assert_whole_sectors(position, len);
+            }
             self.brake.pass(&self.path, Access::Read).await;
             self.medium(|medium| medium.read(self.inode, position, len))
         }

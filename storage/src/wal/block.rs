@@ -71,6 +71,25 @@ impl BlockHeader {
         *head = self.encode(crc);
     }
 
+    /// Fills the pages after this block with blocks without frames, and returns the number of the last block. They share
+    /// this block's write, so they confirm no more than it does.
+    pub(crate) fn seal_padding(&self, pages: &mut [u8]) -> u64 {
+        let mut last = *self;
+        for page in pages.chunks_mut(BLOCK_SIZE_BYTES) {
+            last = Self {
+                page: last.page + (last.size_bytes() / BLOCK_SIZE_BYTES) as u32,
+                block: last.block + 1,
+                first_sequence: self.last_sequence + 1,
+                frames: 0,
+                payload_len: 0,
+                ..*self
+            };
+            page.fill(0);
+            last.seal(page);
+        }
+        last.block
+    }
+
     fn encode(&self, crc: u32) -> [u8; HEADER_LEN] {
         let mut head = [0; HEADER_LEN];
         let mut at = 0;

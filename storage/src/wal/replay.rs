@@ -48,7 +48,7 @@ impl<'a> Replay<'a> {
     /// Takes the next block.
     pub(crate) fn block(&mut self, block: &Block, place: Place<'_>) -> Result<(), StorageError> {
         if block.header.frames == 0 {
-            return Ok(()); // a closing mark
+            return Ok(()); // a closing mark, or padding
         }
         let mut sequence = WalSequence(block.header.first_sequence);
         self.check_begin(sequence, place)?;

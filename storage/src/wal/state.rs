@@ -71,12 +71,14 @@ pub(crate) struct Sealed {
 
 struct InFlight {
     block: u64,
+    /// The last block of its padding, or `block`.
+    last_block: u64,
     complete: WalSequence,
     len: usize,
     done: bool,
 }
 
-/// A block to be written.
+/// A block to be written, with its padding.
 pub(crate) struct BlockWrite {
     pub(crate) block: u64,
     pub(crate) file: Rc<WalFile>,
@@ -194,8 +196,8 @@ impl State {
         }
         let wanted = size_bytes(self.gather.payload_len()).min(config.block_size_max_bytes) as u64;
         let len = self.place(wanted, config)? as usize;
-        let mut buffer = disk.allocate(len);
-        let payload = buffer.as_mut_slice().get_mut(HEADER_LEN..).unwrap_or_default();
+        let mut buffer = disk.allocate(self.padded_len(len, config));
+        let payload = buffer.as_mut_slice().get_mut(HEADER_LEN..len).unwrap_or_default();
         let taken = self.gather.take(payload);
         payload.get_mut(taken.payload_len..).unwrap_or_default().fill(0);
         if self.gather.is_empty() {
@@ -215,7 +217,7 @@ impl State {
         let last_sequence = self.gather.last_sequence();
         let first_sequence = last_sequence.next();
         let taken = Taken { payload_len: 0, frames: 0, first_sequence, last_sequence, complete: last_sequence };
-        let mut buffer = disk.allocate(page);
+        let mut buffer = disk.allocate(self.padded_len(page, config));
         buffer.as_mut_slice().fill(0);
         Some(self.block(taken, buffer))
     }
@@ -233,6 +235,13 @@ impl State {
         }
         let room = self.room(config);
         (room >= PAGE).then_some(wanted.min(room)) // Otherwise the writer waits for the filler.
+    }
+
+    /// Extends a write of `len` bytes to its sector's end, so that the next write shares no sector with it.
+    fn padded_len(&self, len: usize, config: &WalConfig) -> usize {
+        let sector_bytes = self.current.file.handle.sector_bytes() as u64;
+        let end = (self.current.position + len as u64).next_multiple_of(sector_bytes);
+        (end - self.current.position).min(self.room(config)) as usize
     }
 
     fn next_file(&mut self) -> Option<()> {
@@ -259,13 +268,22 @@ impl State {
             payload_len: taken.payload_len as u32,
         };
         header.seal(buffer.as_mut_slice());
-        assert!(header.size_bytes() == buffer.len(), "a block fills its buffer: recovery continues after it");
-        self.next_block += 1;
+        let (_, padding) = buffer.as_mut_slice().split_at_mut(header.size_bytes());
+        assert!(padding.len() < self.current.file.handle.sector_bytes(), "a block reaches its write's last sector");
+        let last_block = header.seal_padding(padding);
+
+        self.next_block = last_block + 1;
         self.marked_block = self.durable_block;
         self.current.position += buffer.len() as u64;
         self.current.last_sequence = self.current.last_sequence.max(taken.last_sequence);
         self.in_flight_bytes += buffer.len();
-        self.in_flight.push_back(InFlight { block, complete: taken.complete, len: buffer.len(), done: false });
+        self.in_flight.push_back(InFlight {
+            block,
+            last_block,
+            complete: taken.complete,
+            len: buffer.len(),
+            done: false,
+        });
         BlockWrite { block, file: Rc::clone(&self.current.file), position, buffer }
     }
 
@@ -278,7 +296,7 @@ impl State {
         while self.in_flight.front().is_some_and(|write| write.done) {
             let Some(first) = self.in_flight.pop_front() else { break };
             assert!(first.block == self.durable_block + 1, "blocks are acknowledged in order");
-            self.durable_block = first.block;
+            self.durable_block = first.last_block;
             self.durable = self.durable.max(first.complete);
             self.in_flight_bytes -= first.len;
         }

@@ -16,6 +16,7 @@ mod faults;
 mod golden;
 mod offline;
 mod recovery;
+mod sectors;
 mod writing;
 
 fn config() -> WalConfig {

@@ -1,9 +1,13 @@
 //! Data directories that take no direct writes of 4 KiB.
 
+use std::fs::{self, File};
+use std::path::PathBuf;
 use std::process::Command;
 
 use tempfile::TempDir;
-use thalweg_testkit::{Broker, Need, Options, Program, eventually, have, operate, scratch_dir, try_operate};
+use thalweg_testkit::{
+    Broker, Need, Options, Program, await_output, eventually, have, operate, scratch_dir, skip, try_operate,
+};
 
 use super::seccomp::{output_with_code, with_failing_call};
 
@@ -48,13 +52,96 @@ fn a_file_system_without_o_direct_serves_with_a_warning() {
     }
 }
 
-/// Only recent kernels mount a drive with 16 KiB sectors, so a filter supplies its error.
+/// XFS on a loop device. It is unmounted and detached when it is dropped.
+struct LargeSectors {
+    dir: TempDir,
+    device: String,
+}
+
+impl LargeSectors {
+    const NEEDS: &[Need] =
+        &[Need::Mounts, Need::Writable("/dev/loop-control"), Need::tool(&["mkfs.xfs", "-V"], "xfsprogs")];
+
+    /// `None` if the kernel has no loop devices with such sectors.
+    fn mount(sector_bytes: usize) -> Option<Self> {
+        let dir = scratch_dir();
+        let image = dir.path().join("image");
+        File::create(&image).unwrap().set_len(4 << 30).unwrap();
+
+        let mut losetup = Command::new("losetup");
+        losetup.args(["--find", "--show", "--sector-size"]).arg(sector_bytes.to_string()).arg(image);
+        let attached = losetup.output().unwrap();
+        if !attached.status.success() {
+            return None;
+        }
+        let drive = Self { dir, device: String::from_utf8(attached.stdout).unwrap().trim().to_owned() };
+
+        output_with_code(Command::new("mkfs.xfs").arg("-b").arg(format!("size={sector_bytes}")).arg(&drive.device), 0);
+        fs::create_dir(drive.path()).unwrap();
+        output_with_code(Command::new("mount").arg(&drive.device).arg(drive.path()), 0);
+        Some(drive)
+    }
+
+    fn path(&self) -> PathBuf {
+        self.dir.path().join("drive")
+    }
+}
+
+impl Drop for LargeSectors {
+    fn drop(&mut self) {
+        let _ = Command::new("umount").arg("-l").arg(self.path()).status();
+        let _ = Command::new("losetup").arg("--detach").arg(&self.device).status();
+    }
+}
+
+#[test]
+fn records_on_16_kib_sectors_survive_kill_9() {
+    if !have("large-sectors", LargeSectors::NEEDS) {
+        return;
+    }
+    let Some(drive) = LargeSectors::mount(16 << 10) else {
+        skip("large-sectors", "without a kernel that takes sectors of 16 KiB");
+        return;
+    };
+    output_with_code(Command::new(Program::CommandLine.path()).args(["host", "check"]).arg(drive.path()), 0);
+
+    for backend in ["auto", "epoll"] {
+        let options = Options::default()
+            .property("log.dirs", drive.path().join(backend).display())
+            .property("thalweg.wal.file.bytes", 4 << 20)
+            .property("thalweg.io.backend", backend);
+        let mut broker = Broker::start(options);
+        operate(broker.bootstrap(), "topic create letters");
+
+        let mut expected = String::new();
+        for letter in ["a", "b", "c"] {
+            // The last size is enough for a direct append.
+            for len in [10, 5000, 70_000] {
+                let value = letter.repeat(len);
+                operate(broker.bootstrap(), &format!("produce letters {value}"));
+                expected.push_str(&value);
+                expected.push('\n');
+            }
+
+            // The clean stop leaves a segment that ends within a sector.
+            if letter == "b" {
+                broker.stop();
+            } else {
+                broker.kill9();
+            }
+            broker.restart();
+            await_output(broker.bootstrap(), "consume letters -e", &expected);
+        }
+    }
+}
+
+/// A filter supplies the error of a drive whose sector size the kernel does not tell.
 #[test]
 fn a_drive_that_rejects_a_block_is_refused_at_the_start() {
     // This may build the program, which the filter would break.
     Program::Broker.path();
     with_failing_call(libc::SYS_pwrite64, libc::EINVAL, || {
         let error = Broker::try_start(Options::default()).err().unwrap().to_string();
-        assert!(error.contains("takes no direct writes of 4096 bytes"), "{error}");
+        assert!(error.contains("rejects aligned direct writes"), "{error}");
     });
 }

@@ -2,7 +2,7 @@
 # Before the first start, and on a host whose broker is down: measuring writes some GiB.
 
 - name: Look whether the file systems take direct writes
-  ansible.builtin.command: dd if=/dev/zero of={{ item }}/.direct bs=4096 count=1 oflag=direct
+  ansible.builtin.command: dd if=/dev/zero of={{ item }}/.direct bs=65536 count=1 oflag=direct
   args:
     creates: "{{ item }}/meta.properties"
   loop: "{{ thalweg_data_dirs }}"

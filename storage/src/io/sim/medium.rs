@@ -72,6 +72,7 @@ pub(super) struct InFlight {
 
 pub(super) struct Medium {
     pub(super) faults: SimFaults,
+    pub(super) sector_bytes: usize,
     pub(super) power_cuts: u64,
     pub(super) wall_clock: TimestampMs,
     pub(super) instant: Instant,
@@ -93,6 +94,7 @@ impl Medium {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             faults: SimFaults::default(),
+            sector_bytes: BLOCK_SIZE_BYTES,
             power_cuts: 0,
             wall_clock: TimestampMs(0),
             instant: Instant::now(),

@@ -169,12 +169,20 @@ async fn write_in_place(
 ) -> Result<(), StorageError> {
     let file = open_or_create(log, view).await?;
     let end = position + bytes.len() as u64;
-    let blocks = position - position % BLOCK..end.next_multiple_of(BLOCK).min(view.written);
+    // An unreadable sector can only be written whole.
+    let sector_bytes = file.sector_bytes() as u64;
+    let blocks = position - position % sector_bytes..end.next_multiple_of(sector_bytes).min(view.written);
     let mut content = BytesMut::new();
     content.put_slice(&read_beside(log, view, &file, blocks.start..position, extent).await?);
     content.put_slice(&bytes);
     content.put_slice(&read_beside(log, view, &file, end..blocks.end, extent).await?);
     let content = content.freeze();
+
+    // The journal's blocks cannot restore a larger sector. There the drive keeps the bytes beside a write (ADR 0053).
+    if sector_bytes > BLOCK {
+        return write_blocks(log, view, &file, blocks.start, content).await;
+    }
+
     let (shared, path, mut journal) = {
         let log = log.borrow();
         let head = log.segment_at(view.base_offset).map(|segment| log.journal_head(segment));
@@ -190,7 +198,7 @@ async fn write_in_place(
     shared.disk.remove_file(&path).await.map_err(StorageError::io("remove", &path))
 }
 
-/// Reads the bytes that share a block with a patch. Absent bytes, and unreadable ones within `extent`, become zeros.
+/// Reads the bytes that share a sector with a patch. Absent bytes, and unreadable ones within `extent`, become zeros.
 async fn read_beside(
     log: &LogRef,
     view: &SegmentView,

@@ -1,7 +1,8 @@
 //! The end of an append-only file: whole blocks are on disk, and the *fragment* after them is in memory.
 //!
 //! Segments and their indexes grow this way. A block is never overwritten while it holds the only copy of any data:
-//! checkpoints store the fragment until it is part of a whole block.
+//! checkpoints store the fragment until it is part of a whole block. Larger sectors are the exception
+//! (docs/adr/0053-large-sectors.md).
 
 use std::io;
 use std::rc::Rc;

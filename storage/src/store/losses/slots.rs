@@ -52,6 +52,12 @@ impl Slots {
 
         let file = opened.map_err(StorageError::io("open", path))?;
         file.await_earlier_writes().await.map_err(StorageError::io("take over", path))?;
+
+        // A write to a file that ends within a sector would change its length twice.
+        if file.sector_bytes() > BLOCK_SIZE_BYTES {
+            let len = (count * BLOCK_SIZE_BYTES).next_multiple_of(file.sector_bytes());
+            file.truncate(len as u64).await.map_err(StorageError::io("extend", path))?;
+        }
         Ok(Self { path: path.to_path_buf(), file })
     }
 

@@ -153,12 +153,13 @@ fn commit(running: &mut Running, model: &mut Model, random: &mut SimRandom, grou
     }
 }
 
-fn simulate(seed: u64) {
+fn simulate(seed: u64, sector_sizes: &[usize]) {
     let sim = SimDisk::new(seed);
     let mut random = SimRandom::new(seed ^ 0x5eed);
     let mut model = Model::default();
     let mut durable = WalSequence::ZERO;
     for round in 0..5 {
+        sim.set_sector_bytes(sector_sizes[round as usize % sector_sizes.len()]);
         sim.set_faults(SimFaults { write_delay_polls_max: random.below(4), ..SimFaults::default() });
         let mut running = Running::open(&sim);
         verify(&mut running, &mut model, durable);
@@ -185,6 +186,13 @@ fn simulate(seed: u64) {
 #[test]
 fn recovery_finds_every_durable_record() {
     for seed in 0..60 {
-        simulate(seed);
+        simulate(seed, &[BLOCK_SIZE_BYTES]);
+    }
+}
+
+#[test]
+fn recovery_finds_every_durable_record_on_large_sectors() {
+    for seed in 0..30 {
+        simulate(seed, &CHANGING_SECTORS);
     }
 }

@@ -12,7 +12,7 @@ use thalweg_protocol::{LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, T
 
 use super::*;
 use crate::io::sim::{SimDisk, SimFaults, SimRandom};
-use crate::io::yield_now;
+use crate::io::{BLOCK_SIZE_BYTES, yield_now};
 use crate::types::{EntryKind, Term};
 
 mod caching;
@@ -40,6 +40,9 @@ mod transactions;
 mod unreadable;
 
 const NOW: TimestampMs = TimestampMs(1_700_000_000_000);
+
+/// The sector sizes of successive starts, as if the files were copied from drive to drive.
+const CHANGING_SECTORS: [usize; 4] = [16 << 10, BLOCK_SIZE_BYTES, 64 << 10, 16 << 10];
 
 pub(super) fn config() -> StoreConfig {
     StoreConfig {

@@ -8,7 +8,8 @@ use crate::wal::inspect::{Finding, inspect, verify, wal_files};
 
 /// Writes records 1 to `count`, closes the log, and returns the replay after reopening it.
 fn write_and_reopen(dir: &Path, count: u64) -> Replayed {
-    let config = WalConfig { dir: dir.to_path_buf(), ..config() };
+    // These sizes leave room for the closing mark on any sectors.
+    let config = WalConfig { dir: dir.to_path_buf(), file_size_bytes: 68 << 10, files_max: 64, ..config() };
     run(async move {
         let wal = Wal::open(direct_disk(), config.clone(), WalSequence(0), &mut |_, _| {}).await.unwrap();
         let running = wal.clone();
@@ -58,7 +59,7 @@ fn verify_reports_missing_blocks() {
     let mut bytes = std::fs::read(&first).unwrap();
     let len = 72 + u32::from_le_bytes(bytes[12..16].try_into().unwrap()) as usize;
     let second = len.next_multiple_of(BLOCK_SIZE_BYTES);
-    bytes[second + 80] ^= 1;
+    bytes[second + 40] ^= 1;
     std::fs::write(&first, bytes).unwrap();
     let summary = verify(&path).unwrap();
     assert_eq!(summary.problems, ["blocks 2 to 2 were durable and are missing"]);

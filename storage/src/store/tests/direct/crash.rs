@@ -124,7 +124,7 @@ fn interrupt_start(sim: &SimDisk, config: StoreConfig, polls: u64) {
 }
 
 /// Returns the bytes of direct appends that recoveries read back.
-fn simulate(seed: u64) -> u64 {
+fn simulate(seed: u64, sector_sizes: &[usize]) -> u64 {
     let sim = SimDisk::new(seed);
     let mut model = Model {
         random: SimRandom::new(!seed),
@@ -135,7 +135,8 @@ fn simulate(seed: u64) -> u64 {
         durable: 0,
     };
     let mut recovered_bytes = 0;
-    for _ in 0..8 {
+    for sector_bytes in sector_sizes.iter().cycle().take(8) {
+        sim.set_sector_bytes(*sector_bytes);
         let write_delay_polls_max = model.random.below(12);
         sim.set_faults(SimFaults { write_delay_polls_max, one_at_a_time: true, ..SimFaults::default() });
         let replay_bytes = [1, 20_000, 60_000, usize::MAX][model.random.below(4) as usize];
@@ -167,7 +168,17 @@ fn simulate(seed: u64) -> u64 {
 
 #[test]
 fn recovery_finds_what_was_durable() {
-    let seeds = std::env::var("DIRECT_SEEDS").map_or(300, |count| count.parse().unwrap());
-    let recovered_bytes: u64 = (0..seeds).inspect(|seed| println!("seed {seed}")).map(simulate).sum();
+    simulate_seeds(300, &[BLOCK_SIZE_BYTES]);
+}
+
+#[test]
+fn recovery_finds_what_was_durable_on_large_sectors() {
+    simulate_seeds(60, &CHANGING_SECTORS);
+}
+
+fn simulate_seeds(usual_seeds: u64, sector_sizes: &[usize]) {
+    let seeds = std::env::var("DIRECT_SEEDS").map_or(usual_seeds, |count| count.parse().unwrap());
+    let recovered_bytes: u64 =
+        (0..seeds).inspect(|seed| println!("seed {seed}")).map(|seed| simulate(seed, sector_sizes)).sum();
     assert!(recovered_bytes > seeds * 50_000, "only {recovered_bytes} bytes were read back from segments");
 }
