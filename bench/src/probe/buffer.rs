@@ -1,7 +1,7 @@
 //! Aligned buffers for O_DIRECT.
 
-/// Alignment of memory, positions and lengths.
-pub(super) const BLOCK: usize = 4096;
+/// Alignment of memory.
+const BLOCK: usize = 4096;
 
 /// An aligned slice of a larger vector. The memory does not move with the buffer.
 pub(super) struct AlignedBuffer {

@@ -5,8 +5,6 @@ use thalweg_protocol::lean::LeanSort as _;
 use super::file::{Cell, Conclusions, Device, Durable, Extent, Measure, Micros};
 use super::verdict::{Cache, Flush, Medium, Observations, Pace, judge};
 
-const SMALL: u64 = 4096;
-
 /// A larger queue depth must raise the throughput by at least this factor.
 const GAIN_MIN: f64 = 1.1;
 /// The limit on a write's latency, as a multiple of a lone write's. At depth 1, a record waits for at most two writes:
@@ -43,11 +41,14 @@ pub(super) fn conclude(cells: &[Cell], device: &Device, others_pct: f64) -> Conc
 
 /// The cell of small writes over a pre-zeroed file.
 fn at(cells: &[Cell], durable: Durable, depth: u32) -> Option<&Cell> {
-    cells.iter().find(|cell| is_small_write(cell, durable) && cell.depth == depth)
+    small_writes(cells, durable).find(|cell| cell.depth == depth)
 }
 
-fn is_small_write(cell: &Cell, durable: Durable) -> bool {
-    cell.extent == Some(Extent::Prezeroed) && cell.durable == Some(durable) && cell.size_bytes == SMALL
+/// The writes of 4 KiB, or of one sector if that is larger.
+fn small_writes(cells: &[Cell], durable: Durable) -> impl Iterator<Item = &Cell> {
+    let writes = cells.iter().filter(|cell| cell.extent == Some(Extent::Prezeroed));
+    let smallest = writes.clone().map(|cell| cell.size_bytes).min();
+    writes.filter(move |cell| cell.durable == Some(durable) && Some(cell.size_bytes) == smallest)
 }
 
 fn of(cells: &[Cell], measure: Measure) -> Option<Micros> {
@@ -60,7 +61,7 @@ fn most<'a>(cells: impl Iterator<Item = &'a Cell>) -> Option<f64> {
 
 /// The largest depth up to which each step gained [`GAIN_MIN`] and stayed within [`SLOWER_MAX`].
 fn writes_in_flight(cells: &[Cell]) -> Option<u32> {
-    let mut small: Vec<&Cell> = cells.iter().filter(|cell| is_small_write(cell, Durable::ODsync)).collect();
+    let mut small: Vec<&Cell> = small_writes(cells, Durable::ODsync).collect();
     small.lean_sort_by_key(|cell| cell.depth);
     let alone = at(cells, Durable::ODsync, 1)?;
     let slowest_us = alone.us?.p50 * SLOWER_MAX;
@@ -88,7 +89,7 @@ mod tests {
             measure: Measure::Write,
             extent: Some(Extent::Prezeroed),
             durable: Some(Durable::ODsync),
-            size_bytes: SMALL,
+            size_bytes: 4096,
             depth,
             count: 1,
             seconds: 1.0,

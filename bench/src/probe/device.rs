@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::buffer::{AlignedBuffer, BLOCK};
+use super::buffer::AlignedBuffer;
 use super::stop::Stop;
 
 const PIECE: usize = 1 << 20;
@@ -29,7 +29,8 @@ impl ZeroedFile {
             .custom_flags(libc::O_DIRECT | libc::O_DSYNC)
             .open(&path)
             .with_context(|| format!("cannot create {} with O_DIRECT|O_DSYNC", path.display()))?;
-        let zeroed = Self { file, path, block: AlignedBuffer::new(BLOCK, 0xa5), position: 0 };
+        let block = AlignedBuffer::new(thalweg_host::sector_bytes(&file), 0xa5);
+        let zeroed = Self { file, path, block, position: 0 };
         let piece = AlignedBuffer::new(PIECE, 0);
         for position in (0..FILE_SIZE).step_by(PIECE) {
             stop.check()?;
@@ -39,10 +40,15 @@ impl ZeroedFile {
         Ok(zeroed)
     }
 
-    /// Writes the next 4 KiB durably. Wraps around at the end of the file.
+    /// 4 KiB, or one sector if that is larger.
+    pub(super) fn block_bytes(&self) -> u64 {
+        self.block.bytes().len() as u64
+    }
+
+    /// Writes the next block durably. Wraps around at the end of the file.
     pub(super) fn write_block(&mut self) -> Result<()> {
         self.file.write_all_at(self.block.bytes(), self.position).context("a durable write failed")?;
-        self.position = (self.position + BLOCK as u64) % FILE_SIZE;
+        self.position = (self.position + self.block_bytes()) % FILE_SIZE;
         Ok(())
     }
 }

@@ -15,6 +15,7 @@ const WHAT: &str = "floor: round trip with that write in between";
 
 /// The round trip with a write is measured as one operation, because percentiles do not add up.
 pub(super) struct Floor {
+    write_bytes: u64,
     write: Summary,
     round_trip: (Summary, Duration),
     both: (Summary, Duration),
@@ -24,6 +25,7 @@ impl Floor {
     /// Measures the given numbers of writes and round trips, each for at most `time`.
     pub(super) fn measure(dir: &Path, writes: u64, trips: u64, time: Duration, stop: &Stop) -> Result<Self> {
         let mut file = device::ZeroedFile::create(dir, stop)?;
+        let write_bytes = file.block_bytes();
         let (write, _) = timed(writes, time, stop, || file.write_block())?;
         let mut echo = loopback::Echo::start(|| Ok(()))?;
         let (round_trip, trips_took) = timed(trips, time, stop, || echo.round_trip())?;
@@ -34,6 +36,7 @@ impl Floor {
         echo.stop()?;
         let (both, both_took) = both?;
         Ok(Self {
+            write_bytes,
             write: write.summary("device: durable 4 KiB write"),
             round_trip: (round_trip.summary("loopback: round trip of 150 B and 60 B"), trips_took),
             both: (both.summary(WHAT), both_took),
@@ -47,7 +50,10 @@ impl Floor {
     /// The cells of both round trips. The device's cells already have the write alone.
     pub(super) fn cells(self) -> [Cell; 2] {
         let trip_bytes = (loopback::REQUEST_LEN + loopback::RESPONSE_LEN) as u64;
-        [cell(Measure::LoopbackRoundTrip, trip_bytes, self.round_trip), cell(Measure::Floor, 4096, self.both)]
+        [
+            cell(Measure::LoopbackRoundTrip, trip_bytes, self.round_trip),
+            cell(Measure::Floor, self.write_bytes, self.both),
+        ]
     }
 }
 

@@ -99,7 +99,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     let bench =
         Bench { dir: &args.dir, filled: &filled, time: selection.cell_time(), fresh_bytes: FRESH_BYTES, stop: &stop };
     let mut cells = Vec::new();
-    for spec in selection.cells() {
+    for spec in selection.cells_on(filled.sector_bytes()?) {
         cells.push(bench.cell(spec)?);
     }
     let file_bytes = filled.len;

@@ -43,7 +43,19 @@ impl Selection {
         }
     }
 
-    pub(super) fn cells(self) -> Vec<Spec> {
+    /// The cells for a drive that takes nothing smaller than `sector_bytes`.
+    pub(super) fn cells_on(self, sector_bytes: u32) -> Vec<Spec> {
+        let mut cells = Vec::new();
+        for cell in self.cells() {
+            let cell = Spec { size: cell.size.max(sector_bytes), ..cell };
+            if !cells.contains(&cell) {
+                cells.push(cell);
+            }
+        }
+        cells
+    }
+
+    fn cells(self) -> Vec<Spec> {
         match self {
             Self::Quick => quick(),
             Self::Default => default(),
@@ -118,6 +130,15 @@ fn full() -> Vec<Spec> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_cell_is_smaller_than_a_sector() {
+        assert_eq!(Selection::Default.cells_on(4 * KIB), Selection::Default.cells());
+
+        let cells = Selection::Default.cells_on(16 * KIB);
+        assert!(cells.iter().all(|cell| cell.size >= 16 * KIB));
+        assert_eq!(cells.iter().filter(|cell| **cell == log(16 * KIB, 1)).count(), 1);
+    }
 
     #[test]
     fn selections_keep_their_durations_and_cover_the_conclusions() {

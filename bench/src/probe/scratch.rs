@@ -73,6 +73,10 @@ impl Scratch {
         Ok(scratch)
     }
 
+    pub(super) fn sector_bytes(&self) -> Result<u32> {
+        Ok(u32::try_from(thalweg_host::sector_bytes(&self.plain))?)
+    }
+
     pub(super) fn opened_for(&self, durable: Durable) -> &File {
         if durable == Durable::ODsync { &self.synced } else { &self.plain }
     }
