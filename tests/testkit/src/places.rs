@@ -37,10 +37,10 @@ impl Program {
 }
 
 /// A package's programs come with its tests. `cargo build` would resolve other features than `cargo test`, and build
-/// them again.
+/// them again. So would a selection without the broker, which alone links some crates that macros use too.
 fn build_test(test: &str) {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| env!("CARGO").into()));
-    cargo.args(["test", "--quiet", "--test", test, "--no-run"]);
+    cargo.args(["test", "--quiet", "--test", test, "--test", "layers", "--no-run"]);
     if let Some(profile) = profile_dir().file_name().filter(|name| *name != "debug") {
         cargo.arg("--profile").arg(profile);
     }
