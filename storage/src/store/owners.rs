@@ -166,6 +166,8 @@ impl Owners {
 
 #[cfg(test)]
 mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
     use futures::executor::block_on;
 
     use super::*;
