@@ -49,7 +49,7 @@ impl Inode {
     }
 
     fn sync(&mut self) {
-        self.durable.resize(self.content.len(), 0);
+        set_len(&mut self.durable, self.content.len());
         let dirty = self.dirty.start.min(self.content.len())..self.dirty.end.min(self.content.len());
         if let (Some(to), Some(from)) = (self.durable.get_mut(dirty.clone()), self.content.get(dirty)) {
             to.copy_from_slice(from);
@@ -366,7 +366,7 @@ impl Medium {
         }
         let (inode, len) = (self.inode(inode)?, len as usize);
         inode.mark_dirty(len.min(inode.content.len())..len.max(inode.content.len()));
-        inode.content.resize(len, 0);
+        set_len(&mut inode.content, len);
         Ok(())
     }
 
@@ -459,11 +459,17 @@ fn sectors(position: usize, len: usize) -> std::ops::Range<usize> {
     position / BLOCK_SIZE_BYTES..(position + len).div_ceil(BLOCK_SIZE_BYTES)
 }
 
+/// As `Vec::resize` with zeros, which writes byte by byte in the profile of the tests.
+fn set_len(file: &mut Vec<u8>, len: usize) {
+    file.truncate(len);
+    file.extend_from_slice(&vec![0; len - file.len()]);
+}
+
 /// Writes `bytes` at `position`, growing the file with zeros.
 fn put(file: &mut Vec<u8>, position: usize, bytes: &[u8]) {
     let end = position + bytes.len();
     if file.len() < end {
-        file.resize(end, 0);
+        set_len(file, end);
     }
     if let Some(target) = file.get_mut(position..end) {
         target.copy_from_slice(bytes);
