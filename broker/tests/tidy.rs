@@ -400,3 +400,18 @@ fn programs_share_the_builds_of_their_dependencies() {
         assert!(differing.is_empty(), "{package} builds these again; ask for their other features: {differing:#?}");
     }
 }
+
+/// It would link the dependency's unoptimised copies of generic functions (docs/adr/0009-release-profile.md).
+#[test]
+fn no_crate_at_level_s_has_an_unoptimised_dependency() {
+    let manifest = read("Cargo.toml");
+    let small: Vec<_> = manifest.lines().filter_map(|line| line.split_once(r#" = { opt-level = "s""#)).collect();
+    assert!(!small.is_empty());
+
+    let packages: String = small.iter().flat_map(|(name, _)| [" --package ", name]).collect();
+    for dependency in cargo(&format!("tree --edges normal,no-proc-macro --prefix none{packages}")) {
+        let name = dependency.split(' ').next().unwrap();
+        let is_unoptimised = manifest.contains(&format!("\n{name}.opt-level = 0"));
+        assert!(!is_unoptimised || name.ends_with("-sys"), "{name} needs another opt-level than 0");
+    }
+}
