@@ -27,6 +27,7 @@ mod join;
 mod load;
 mod ops;
 mod outgoing;
+mod pool;
 pub mod queue;
 mod ring;
 mod signal;
@@ -34,6 +35,7 @@ mod slots;
 mod socket;
 mod timer;
 mod wake;
+mod workers;
 
 pub use self::backend::{Backend, BackendChoice, choose_backend, is_ring_refusal};
 pub use self::budget::{Budget, Permit};
@@ -48,10 +50,4 @@ pub use self::ring::{RING_LOCKED_BYTES, try_rings};
 pub use self::signal::Signal;
 pub use self::socket::{Listener, Stream};
 pub use self::timer::{sleep, within};
-
-/// Runs blocking work on a worker thread, and returns its result to the caller's core.
-pub async fn unblock<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    // Boxed, so that the task is compiled once for each type of result.
-    let work: Box<dyn FnOnce() -> T + Send> = Box::new(work);
-    blocking::unblock(work).await
-}
+pub use self::workers::unblock;

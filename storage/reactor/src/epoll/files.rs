@@ -12,9 +12,9 @@ use crossbeam_queue::SegQueue;
 use rustc_hash::FxHashMap;
 use rustix::io::Errno;
 
-use super::pool::Pool;
 use super::{completion, system_call};
 use crate::call::{Completion, DriveId, FileCall, OpKey};
+use crate::pool::Pool;
 use crate::wake::Inbox;
 
 /// A drive's queue depth for each of reads, writes and syncs.

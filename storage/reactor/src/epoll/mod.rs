@@ -8,7 +8,6 @@
 mod alarm;
 mod attempt;
 mod files;
-mod pool;
 mod sockets;
 
 use std::io;

@@ -1,20 +1,19 @@
 //! A queue of blocking jobs, with threads that start on demand and end when they are idle.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use rustix::process::getpid;
 use rustix::thread::{sched_getaffinity, sched_setaffinity};
 
-/// A thread ends after this time without a job, unless it is its pool's last.
-const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
-/// A job is one system call. The rest is room for signal handlers.
-const STACK_BYTES: usize = 256 << 10;
+/// A thread ends after this time without a job, unless it is its pool's last. Under a limit on threads, another pool
+/// may wait for its place.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Shared by all cores. Its lock is never held during a job.
-pub(super) struct Pool<Job> {
+pub(crate) struct Pool<Job> {
     thread_name: &'static str,
     threads_max: usize,
     run: fn(Job),
@@ -29,14 +28,14 @@ struct State<Job> {
 }
 
 impl<Job: Send> Pool<Job> {
-    pub(super) fn new(thread_name: &'static str, threads_max: usize, run: fn(Job)) -> Self {
+    pub(crate) const fn new(thread_name: &'static str, threads_max: usize, run: fn(Job)) -> Self {
         let state = State { jobs: VecDeque::new(), threads: 0, idle: Vec::new() };
         Self { thread_name, threads_max, run, state: Mutex::new(state) }
     }
 
     /// Queues a job. Returns whether the pool has a thread. If not, the job waits for [`Self::ensure_thread`].
     #[must_use]
-    pub(super) fn push(&'static self, job: Job) -> bool {
+    pub(crate) fn push(&'static self, job: Job) -> bool {
         let mut state = self.lock();
         state.jobs.push_back(job);
 
@@ -52,7 +51,7 @@ impl<Job: Send> Pool<Job> {
     }
 
     /// Tries to start the first thread. Returns whether the pool has one.
-    pub(super) fn ensure_thread(&'static self) -> bool {
+    pub(crate) fn ensure_thread(&'static self) -> bool {
         let mut state = self.lock();
         if state.threads == 0 {
             self.try_start_thread(&mut state);
@@ -61,7 +60,7 @@ impl<Job: Send> Pool<Job> {
     }
 
     /// Takes back a job that no thread has begun.
-    pub(super) fn withdraw(&self, is_wanted: impl Fn(&Job) -> bool) -> Option<Job> {
+    pub(crate) fn withdraw(&self, is_wanted: impl Fn(&Job) -> bool) -> Option<Job> {
         let mut state = self.lock();
         let index = state.jobs.iter().position(is_wanted)?;
         state.jobs.remove(index)
@@ -69,9 +68,14 @@ impl<Job: Send> Pool<Job> {
 
     /// A limit on threads says nothing about a drive, so it delays jobs and fails none.
     fn try_start_thread(&'static self, state: &mut State<Job>) {
-        let builder = thread::Builder::new().name(self.thread_name.to_owned()).stack_size(STACK_BYTES);
-        if builder.spawn(|| self.work()).is_ok() {
-            state.threads += 1;
+        static WARNING: Once = Once::new();
+
+        let builder = thread::Builder::new().name(self.thread_name.to_owned());
+        match builder.spawn(|| self.work()) {
+            Ok(_) => state.threads += 1,
+            Err(error) => WARNING.call_once(|| {
+                tracing::warn!(%error, "cannot start a thread, so I/O waits: raise `ulimit -u`, TasksMax= or the container's limit on processes");
+            }),
         }
     }
 
@@ -99,8 +103,13 @@ impl<Job: Send> Pool<Job> {
             }
 
             state.idle.push(this_thread.clone());
+            let is_last = state.threads == 1;
             drop(state);
-            thread::park_timeout(IDLE_TIME_MAX);
+            if is_last {
+                thread::park()
+            } else {
+                thread::park_timeout(IDLE_TIME_MAX)
+            }
 
             state = self.lock();
             state.idle.retain(|thread| thread.id() != this_thread.id());
