@@ -36,7 +36,11 @@ impl WalDrive {
         let dir = std::path::absolute(&self.dir)?;
         let existing = dir.ancestors().find(|parent| parent.exists()).unwrap_or(&dir);
         let stat = rustix::fs::statvfs(existing)?;
-        Ok(WalSpace { free_bytes: stat.f_bavail * stat.f_frsize, held_bytes: self.held_bytes()? })
+
+        // A file system that tells no size, such as ramfs, counts as large enough.
+        let free_bytes =
+            if stat.f_blocks == 0 { self.bytes_with(self.files_max) } else { stat.f_bavail * stat.f_frsize };
+        Ok(WalSpace { free_bytes, held_bytes: self.held_bytes()? })
     }
 
     /// Other nodes may share the directory, so only the logs that this one links to count.

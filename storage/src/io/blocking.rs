@@ -72,7 +72,14 @@ pub(super) fn temporary_name(path: &Path) -> io::Result<PathBuf> {
     Ok(path.with_file_name(name))
 }
 
+/// More than any drive has, and safe to add up.
+const UNLIMITED_BYTES: u64 = 1 << 56;
+
 pub(super) fn space(path: &Path) -> io::Result<DiskSpace> {
     let stat = rustix::fs::statvfs(path)?;
+    // ramfs and some FUSE file systems tell no size. A failed write still shows that they are full.
+    if stat.f_blocks == 0 {
+        return Ok(DiskSpace { free_bytes: UNLIMITED_BYTES, total_bytes: UNLIMITED_BYTES });
+    }
     Ok(DiskSpace { free_bytes: stat.f_bavail * stat.f_frsize, total_bytes: stat.f_blocks * stat.f_frsize })
 }

@@ -39,12 +39,14 @@ fn a_file_system_without_o_direct_serves_with_a_warning() {
     for backend in ["auto", "epoll"] {
         let options = Options::default()
             .property("log.dirs", ramfs.0.path().join(backend).display())
+            .property("thalweg.wal.dir", ramfs.0.path().join("wal").display())
             .property("thalweg.wal.file.bytes", 4 << 20)
             .property("thalweg.io.backend", backend);
         let mut broker = Broker::start(options);
         broker.await_log("this file system has no O_DIRECT");
         operate(broker.bootstrap(), "topic create greetings");
         operate(broker.bootstrap(), "produce greetings hello");
+        assert!(!broker.log().contains("is full"), "{}", broker.log_tail());
 
         broker.kill9();
         broker.restart();
