@@ -97,7 +97,9 @@ pub(crate) fn io_uring(host: &Host) -> Finding {
             "remove the cause, or set thalweg.io.backend=epoll",
         ),
         None if policy == Policy::OneGroup => restricted(host, true),
-        None => Finding::ok("allowed; the broker uses io_uring"),
+        None => {
+            Finding::ok("allowed for this process; the broker uses io_uring unless its container or unit denies it")
+        }
     }
 }
 
@@ -116,7 +118,9 @@ fn restricted(host: &Host, has_ring: bool) -> Finding {
         return restricted_for_unknown_user(group);
     };
     if is_allowed {
-        return Finding::ok(format!("allowed for {owner}; the broker uses io_uring"));
+        return Finding::ok(format!(
+            "allowed for {owner}; the broker uses io_uring unless its container or unit denies it"
+        ));
     }
 
     let cause = match group {
