@@ -66,7 +66,8 @@ fn next_task(shared: &Shared) -> Task {
     if !state.disk_full && unfinished(&state.current.file) {
         return Task::Zero(Rc::clone(&state.current.file));
     }
-    if let Some(file) = state.recycled.pop() {
+    // Oldest first, so that a crash leaves no gap between the blocks.
+    if let Some(file) = state.recycled.pop_front() {
         if state.files_total > shared.config.files_max {
             return Task::Delete(file);
         }
@@ -109,7 +110,7 @@ async fn offer(shared: &Shared, file: Rc<WalFile>, named: Result<(), StorageErro
     let mut state = shared.state.borrow_mut();
     match &named {
         Ok(()) => state.spares.push_back(file),
-        Err(_) => state.recycled.push(file),
+        Err(_) => state.recycled.push_front(file),
     }
     named
 }

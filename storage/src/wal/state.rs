@@ -48,7 +48,7 @@ pub(crate) struct State {
     /// Files that can follow the current one, by rising number.
     pub(crate) spares: VecDeque<Rc<WalFile>>,
     /// Trimmed files that wait to be renamed.
-    pub(crate) recycled: Vec<Rc<WalFile>>,
+    pub(crate) recycled: VecDeque<Rc<WalFile>>,
     pub(crate) next_file_number: u64,
     pub(crate) files_total: usize,
 }
@@ -130,7 +130,7 @@ impl State {
                 last_sequence,
             },
             spares,
-            recycled: Vec::new(),
+            recycled: VecDeque::new(),
             next_file_number,
             files_total,
         }
