@@ -59,13 +59,14 @@ struct Gathering<'a> {
     limits: &'a Limits,
     partitions: &'a RefCell<PartitionSet>,
     gathered: Gathered,
+    has_waited: bool,
 }
 
 type ByOwner = BTreeMap<CoreId, Vec<Item>>;
 
 /// Returns when there is enough data or an error, or at the deadline.
 pub(super) async fn gather(context: &Context, limits: &Limits, partitions: &RefCell<PartitionSet>) -> Gathered {
-    let mut gathering = Gathering { context, limits, partitions, gathered: Gathered::default() };
+    let mut gathering = Gathering { context, limits, partitions, gathered: Gathered::default(), has_waited: false };
     let changes = Arc::clone(partitions.borrow().changes());
     let mut is_late = limits.size_min_bytes == 0 || partitions.borrow().count() == 0;
     loop {
@@ -78,6 +79,7 @@ pub(super) async fn gather(context: &Context, limits: &Limits, partitions: &RefC
             return gathering.gathered;
         }
         is_late = context.timeline.waiting(until(&context.core, limits.deadline, changes.wait())).await.is_none();
+        gathering.has_waited = true;
     }
 }
 
@@ -121,6 +123,11 @@ impl Gathering<'_> {
                 Ok(group) => {
                     let items = by_owner.entry(self.context.core.owner(group)).or_default();
                     items.push(Item { slot, group, wanted, allotment });
+                }
+                // Kafka resolves an id only when the request arrives.
+                Err(ErrorCode::UnknownTopicId) if self.has_waited => {
+                    partitions
+                        .note(Look::failed(slot, ErrorCode::UnknownTopicOrPartition), &mut self.gathered.outcomes);
                 }
                 Err(code) => partitions.note(Look::failed(slot, code), &mut self.gathered.outcomes),
             }
