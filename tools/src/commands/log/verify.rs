@@ -126,7 +126,13 @@ impl Segment<'_> {
         }
         let (offset, expected) = (batch.header.base_offset.0, self.next_offset);
         if offset < expected {
-            self.problem(batch.position, format!("offset {offset}, expected at least {expected}"));
+            let overlaps_previous_file = batch.position == 0 && offset >= self.file.base_offset;
+            let doubt = if overlaps_previous_file {
+                "; an unfinished compaction also leaves this, so verify again after a clean stop"
+            } else {
+                ""
+            };
+            self.problem(batch.position, format!("offset {offset}, expected at least {expected}{doubt}"));
         }
         self.next_offset = expected.max(batch.header.next_offset().0);
     }
