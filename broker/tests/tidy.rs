@@ -392,12 +392,15 @@ fn overflows_and_debug_assertions_panic_in_tests() {
 
 #[test]
 fn programs_share_the_builds_of_their_dependencies() {
-    let tree = "tree --edges normal,build --prefix none --format {p}:{f}";
-    let together = cargo(tree);
-    for package in ["thalweg-broker", "thalweg-tools", "thalweg-bench"] {
-        let alone = cargo(&format!("{tree} --package {package}"));
-        let differing: Vec<_> = alone.difference(&together).collect();
-        assert!(differing.is_empty(), "{package} builds these again; ask for their other features: {differing:#?}");
+    // The first list cannot tell a program's copy of a crate from a build script's.
+    for edges in ["normal,build", "normal,no-proc-macro"] {
+        let tree = format!("tree --edges {edges} --prefix none --format {{p}}:{{f}}");
+        let together = cargo(&tree);
+        for package in ["thalweg-broker", "thalweg-tools", "thalweg-bench"] {
+            let alone = cargo(&format!("{tree} --package {package}"));
+            let differing: Vec<_> = alone.difference(&together).collect();
+            assert!(differing.is_empty(), "{package} builds these again; ask for their other features: {differing:#?}");
+        }
     }
 }
 
