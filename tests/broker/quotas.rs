@@ -1,6 +1,6 @@
-//! Clients with quotas, against a real broker with two cores: who is over his quota is held to it, and nobody else notices.
+//! Quotas on a real broker with two cores. A client over its quota is throttled, and others are unaffected.
 //!
-//! Times have a lower bound that follows from the quota, and an upper one that only a broker which forgets somebody reaches.
+//! The lower bounds on times follow from the quota. The upper bounds catch a client that is never resumed.
 
 use std::time::{Duration, Instant};
 

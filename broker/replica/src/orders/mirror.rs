@@ -1,4 +1,4 @@
-//! What a link asks of a mirror's leader on its own node. [`crate::replication::mirror`] carries it out.
+//! A link's requests to a mirror's leader on its own node. [`crate::replication::mirror`] carries them out.
 
 use bytes::Bytes;
 use thalweg_protocol::link::{End, Stage};
