@@ -98,9 +98,12 @@ install_tools() {
 # Benchmarks are built for their lints.
 build() { cargo test --workspace --tests --bench '*' --no-run; }
 
+# What `some_tests` builds. A caller may shadow it.
+selection=(--workspace)
+
 # some_tests ARGUMENT…: fails if libtest's arguments select no test, as they would after a rename.
 some_tests() {
   local log=$logs/tests-$BASHPID
-  cargo test --workspace --no-fail-fast -- "$@" | tee "$log" | grep --invert-match --extended-regexp '^$|^running 0|^test result: ok. 0 passed'
+  cargo test "${selection[@]}" --no-fail-fast -- "$@" | tee "$log" | grep --invert-match --extended-regexp '^$|^running 0|^test result: ok. 0 passed'
   grep --quiet '^test result: ok. [1-9]' "$log" || die "no test matches $*"
 }
