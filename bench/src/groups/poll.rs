@@ -29,6 +29,8 @@ struct Line {
     connection: Connection,
     /// Requests without a response.
     in_flight: usize,
+    /// Requests that wait for the renewal of a SASL session, which in turn waits for those in flight.
+    held: Vec<Bytes>,
     peer: String,
     input: BytesMut,
     output: BytesMut,
@@ -54,8 +56,15 @@ impl Poll {
         connection.socket().set_nonblocking(true)?;
         let data = EventData::new_u64(self.lines.len() as u64);
         epoll::add(&self.epoll, connection.socket(), data, EventFlags::IN).context("epoll")?;
-        let (input, output) = (BytesMut::new(), BytesMut::new());
-        self.lines.push(Line { connection, in_flight: 0, peer: peer.to_owned(), input, output, wants_room: false });
+        self.lines.push(Line {
+            connection,
+            in_flight: 0,
+            held: Vec::new(),
+            peer: peer.to_owned(),
+            input: BytesMut::new(),
+            output: BytesMut::new(),
+            wants_room: false,
+        });
         Ok(())
     }
 
@@ -68,7 +77,11 @@ impl Poll {
         let Some(found) = self.lines.get_mut(line) else { bail!("there is no connection {line}") };
         if found.in_flight == 0 {
             found.connection.renew_polled_session()?;
+        } else if found.connection.is_session_ending() {
+            found.held.push(Bytes::copy_from_slice(frame));
+            return Ok(());
         }
+
         found.in_flight += 1;
         found.output.extend_from_slice(frame);
         self.flush(line)
@@ -136,6 +149,12 @@ impl Poll {
         // Responses that arrived before the close come first. The next poll sees the close again.
         if ended && arrived.len() == before {
             bail!("{} closed a member's connection", found.peer);
+        }
+
+        if found.in_flight == 0 {
+            for frame in std::mem::take(&mut found.held) {
+                self.send(line, &frame)?;
+            }
         }
         Ok(())
     }
