@@ -30,6 +30,8 @@ const PARTITIONS: u64 = 6;
 const FAR_ROUND_TRIP: Duration = Duration::from_millis(50);
 /// Records of 1 KiB per second.
 const RATE: u64 = 5_000;
+/// A shorter run can end before its first record has been copied.
+const LAG_SECONDS_MIN: u64 = 3;
 const POLL: Duration = Duration::from_millis(20);
 const COPY_LIMIT: Duration = Duration::from_secs(600);
 
@@ -134,7 +136,8 @@ fn lag(session: &mut Session<'_>, source: &Source, topic: &str) -> Result<Metric
     session.settle()?;
     let start_at_ms = Duration::from_secs_f64(now_s() + 2.0).as_millis().try_into()?;
     let writes = source.writes(session, "link", topic, plain(1024, Some(RATE)));
-    let writes = Scenario { run: std::process::id(), start_at_ms, ..writes };
+    let duration_s = writes.duration_s.max(LAG_SECONDS_MIN);
+    let writes = Scenario { run: std::process::id(), start_at_ms, duration_s, ..writes };
     let _producer = source.start_load(session, &writes)?;
     let bootstrap = session.deployment.broker.bootstrap.clone();
     let done = load::run(session, &Scenario { bootstrap, produce: None, tail: Some(one_consumer()), ..writes })?;
