@@ -38,6 +38,30 @@ fn a_lack_of_locked_memory_is_explained() {
 }
 
 #[test]
+fn a_node_on_epoll_serves_when_it_can_start_no_further_thread() {
+    let Ok(group) = ControlGroup::create(("pids.max", "1"), ("pids.max", "1")) else {
+        return skip("control-groups", "without the right to make control groups");
+    };
+    let mut broker = Broker::start(with_small_logs().property("thalweg.io.backend", "epoll"));
+    let write_to = |topic: &str| {
+        let mut bench = Command::new(Program::Bench.path());
+        bench.args("run --partitions 32 --size 70000 --rate 100 --warmup 0 --duration 1".split(' '));
+        let output = bench.args(["--topic", topic, "--bootstrap", broker.bootstrap()]).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    // Each pool gets its first thread.
+    write_to("before");
+
+    std::fs::write(group.members_file(), broker.pid().to_string()).unwrap();
+    let has_met_the_limit = (0..20).any(|round| {
+        write_to(&format!("after-{round}"));
+        broker.log().contains("cannot start a thread")
+    });
+    assert!(has_met_the_limit);
+    broker.stop();
+}
+
+#[test]
 fn the_default_budgets_hold_under_a_limit_on_memory() {
     let limit = &(512_u32 << 20).to_string();
     let Ok(group) = ControlGroup::create(("memory.limit_in_bytes", limit), ("memory.max", limit)) else {

@@ -120,6 +120,27 @@ fn files_are_recycled_and_never_more_than_allowed() {
     assert_eq!(replayed.iter().map(|(sequence, _)| sequence.0).collect::<Vec<_>>(), [296, 297, 298, 299, 300]);
 }
 
+/// In another order, a crash between two renames would leave a gap between the blocks.
+#[test]
+fn the_oldest_file_is_recycled_first() {
+    let mut pool = LocalPool::new();
+    let disk = SimDisk::new(1);
+    let (wal, _) = start(&mut pool, &disk, config(), 0).unwrap();
+    let contents = |pool: &mut LocalPool| -> Vec<Vec<u8>> {
+        pool.run_until_stalled();
+        (0..20).filter_map(|number| disk.content(&file::file_path(&config().dir, number))).collect()
+    };
+
+    for number in 1..=40 {
+        write(&mut pool, &wal, &record(number, 3000));
+    }
+    let mut expected = contents(&mut pool);
+    expected.rotate_left(2);
+
+    wal.trim(wal.durable());
+    assert!(contents(&mut pool) == expected);
+}
+
 #[test]
 fn a_full_log_gathers_records_and_resumes_after_a_trim() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
