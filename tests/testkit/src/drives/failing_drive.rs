@@ -63,6 +63,11 @@ impl FailingDrive {
             assert!(Instant::now() < until, "{} is in use", self.mounted.display());
             thread::sleep(Duration::from_millis(20));
         }
+
+        // Another test's mount namespace may keep the failed file system alive. A copy of the image gets its own.
+        let copy = self.image.with_extension("copy");
+        run("cp", &[Path::new("--sparse=always"), &self.image, &copy]);
+        fs::rename(copy, &self.image).unwrap();
         self.attach();
     }
 }
