@@ -126,6 +126,10 @@ limits! {
     SegmentsPerEntry,
     /// The objects that one request deletes.
     Deletions,
+    /// The entries of one page of a partition's list.
+    PageEntries,
+    /// The remote segments that a list has outside its pages.
+    TailSegments,
 }
 
 impl Limit {

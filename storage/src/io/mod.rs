@@ -23,6 +23,7 @@ pub mod descriptors;
 mod direct;
 mod links;
 mod meter;
+mod planted;
 mod queue;
 mod sectors;
 pub mod sim;
@@ -32,6 +33,7 @@ pub use self::canary::Canary;
 pub use self::direct::{direct_disk, metered_disk};
 pub use self::links::{HostLinks, Links, Lock};
 pub use self::meter::{DriveMeter, DriveUsage};
+pub use self::planted::PlantedBug;
 pub(crate) use thalweg_reactor::yield_now;
 
 /// Alignment of the positions and lengths of writes, on any drive. Also the unit in which a write can be torn.
@@ -99,27 +101,6 @@ impl dyn Disk + '_ {
     pub const fn has_planted(&self, _bug: PlantedBug) -> bool {
         false
     }
-}
-
-/// A safeguard that the simulation switches off, to prove that it would notice the defect.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum PlantedBug {
-    /// Reads accept any rising offset and any epoch in a batch's header.
-    UncheckedHeaders,
-    /// Any plausible index is used.
-    UncheckedIndexes,
-    /// A core writes to whatever write-ahead log its link names.
-    TrustedLinks,
-    /// A replica's stored path is used, even outside `log.dirs`.
-    TrustedPaths,
-    /// The sender of a shipment does not check its batches.
-    UncheckedShipments,
-    /// Recovery leaves the term below that of the last entry.
-    EntriesWithoutTerms,
-    /// Recovery takes every reference for confirmed, so a torn direct append is damage.
-    ConfirmedReferences,
-    /// A leader proposes the log start that retention found at an earlier time.
-    RememberedCutoffs,
 }
 
 /// An open file, read and written directly.
