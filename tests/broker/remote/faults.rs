@@ -54,6 +54,8 @@ fn a_slow_or_lying_store_delays_only_its_own_partitions() {
         fill(&site, topic, 0..60);
         await_local_start(&site, topic, 35);
     }
+    // After a crash, segments that have left the log since the last checkpoint are read from the drive again.
+    node.stop();
     node.restart();
     let mut request = records::fetch("first");
     request.topics.extend(["second", "local"].map(|topic| records::fetch(topic).topics.remove(0)));
@@ -64,7 +66,8 @@ fn a_slow_or_lying_store_delays_only_its_own_partitions() {
         [0, 1, 2].map(|at| (part(at).error_code, part(at).records.as_ref().map_or(0, |it| it.len())))
     };
     store.set_fault(StoreFault::Away);
-    assert!(matches!(fetch(1 << 20), [(0, 0), (0, 0), (0, 1..)]));
+    let answers = fetch(1 << 20);
+    assert!(matches!(answers, [(0, 0), (0, 0), (0, 1..)]), "{answers:?}");
     store.set_fault(StoreFault::ChangesReads);
     eventually(|| Some(fetch(1 << 20)).filter(|it| matches!(it, [(56, 0), _, (0, 1..)])).ok_or("no error".to_owned()));
     site.says("remote status", "differ from their checksum");
