@@ -1,10 +1,17 @@
 //! The remote store, with real clusters. Numbers such as "situation 11" refer to docs/adr/0042-remote-store.md.
 
 mod backups;
+mod buckets;
+mod collection;
+mod cuts;
 mod faults;
 mod kafka;
+mod mistakes;
+mod pages;
+mod recovery;
 mod restores;
 mod tiers;
+mod uploads;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -35,6 +42,7 @@ fn options() -> Options {
     crate::links::options().settings(&[
         "remote.log.storage.system.enable=true",
         "thalweg.remote.upload.interval.ms=500",
+        "thalweg.remote.cut.retention.ms=0",
         "remote.log.manager.task.interval.ms=500",
         "log.retention.check.interval.ms=500",
         "log.segment.delete.delay.ms=0",

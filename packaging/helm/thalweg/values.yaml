@@ -87,11 +87,11 @@ registry:
   enabled: false
 
 remote:
-  # s3://BUCKET/PREFIX turns the remote store on.
+  # s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX turns the remote store on.
   url: ""
   endpoint: ""
   region: ""
-  # A Secret with the entry `credentials`, in the format of AWS's file.
+  # A Secret with the entry `credentials`: AWS's file, a Google service account's key, or an Azure connection string.
   credentialsSecret: ""
   # A Secret with the entry `keys`, to encrypt the objects.
   keySecret: ""

@@ -52,7 +52,7 @@ argument_specs:
         description: Name of the listener whose TLS and users the console shares
       thalweg_remote_url:
         type: str
-        description: The remote store, as s3://BUCKET/PREFIX or file:///DIR
+        description: The remote store, as a URL with s3://, gs://, az:// or file://
       thalweg_encryption:
         type: str
         choices: [none, fscrypt, luks]

@@ -1,5 +1,7 @@
 //! The errors of the remote store.
 
+use std::time::Duration;
+
 use thalweg_protocol::ErrorCode;
 use thalweg_replica::orders::OrderError;
 use thalweg_service::hooks::Refused;
@@ -15,6 +17,11 @@ pub enum Error {
     /// A later attempt may succeed.
     #[error("{0}")]
     Unavailable(String),
+    #[error("the store has not answered: a {operation} has made no progress for {idle:?}")]
+    Stalled { operation: &'static str, idle: Duration },
+    /// The store refuses the credentials, or they lack a right. An operator can mend that while the node runs.
+    #[error("{0}")]
+    Denied(String),
     /// A partition's leader or segments have changed, which needs no report.
     #[error("a partition is changing its leader or its segments")]
     Moved,
@@ -25,16 +32,25 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether a later attempt may succeed.
+    pub const fn is_passing(&self) -> bool {
+        match self {
+            Self::Invalid(_) | Self::Missing(_) | Self::Unreadable { .. } => false,
+            Self::Unavailable(_) | Self::Stalled { .. } | Self::Denied(_) | Self::Moved => true,
+        }
+    }
+
     /// The code for an operator's client.
     pub const fn code(&self) -> ErrorCode {
-        match self {
-            Self::Invalid(_) | Self::Missing(_) | Self::Unreadable { .. } => ErrorCode::InvalidRequest,
-            Self::Unavailable(_) | Self::Moved => ErrorCode::BrokerNotAvailable,
-        }
+        if self.is_passing() { ErrorCode::BrokerNotAvailable } else { ErrorCode::InvalidRequest }
     }
 
     pub(crate) fn unreadable<P: ToString, E: ToString>(path: &P) -> impl Fn(E) -> Self + use<'_, P, E> {
         move |problem| Self::Unreadable { path: path.to_string(), problem: problem.to_string() }
+    }
+
+    pub(crate) fn stopping() -> Self {
+        Self::Unavailable("this node is shutting down".to_owned())
     }
 
     pub(crate) fn unexpected_reply() -> Self {
@@ -52,7 +68,9 @@ impl From<Error> for RemoteError {
     fn from(error: Error) -> Self {
         match error {
             Error::Missing(_) | Error::Unreadable { .. } => Self::Unreadable(error.to_string()),
-            Error::Invalid(_) | Error::Unavailable(_) | Error::Moved => Self::Unavailable(error.to_string()),
+            Error::Invalid(_) | Error::Unavailable(_) | Error::Stalled { .. } | Error::Denied(_) | Error::Moved => {
+                Self::Unavailable(error.to_string())
+            }
         }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! | module | runs on | job |
 //! |---|---|---|
-//! | `bucket` | every node | the store's layout, and its requests with their limits |
+//! | `layout`, `bucket` | every node | the store's names, and its requests |
+//! | `transfer` | every node | the requests' time limits, rates and concurrency |
 //! | `reader`, `depth`, `parts` | every node | read blocks for the cores, and ahead of them |
 //! | `upload` | each partition's leader | uploads and records segments; saves a partition up to a cut |
 //! | `lead` | the controller's leader | takes cuts, collects unused objects, and runs operators' jobs |
@@ -16,18 +17,24 @@
 mod bucket;
 mod depth;
 mod error;
+mod layout;
 mod lead;
 mod limits;
 mod node;
+mod pages;
 mod parts;
 mod point;
 mod reader;
+mod recovery;
 mod service;
 mod site;
+mod surroundings;
+mod transfer;
 mod upload;
 
 pub use self::error::{Error, Result};
 pub use self::node::Node;
 pub use self::parts::Parts;
 pub use self::service::start;
-pub use self::site::{Listing, Site, Store};
+pub use self::site::{Listing, PageToken, Site, Store, Stored};
+pub use self::transfer::Progress;

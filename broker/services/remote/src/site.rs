@@ -6,13 +6,14 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use thalweg_protocol::TimestampMs;
 use thalweg_protocol::remote::{NodeRequest, StoreReply};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::remote::{Done, Inventory, Order, Standing};
 use thalweg_service::cluster::Cluster;
 use thalweg_storage::object::Keys;
 
-use crate::{Parts, Result};
+use crate::{Parts, Progress, Result};
 
 /// Implemented by the service in `thalwegd`, and by the simulation. It derefs to the cluster.
 pub trait Site: Clone + Deref<Target: Cluster> + 'static {
@@ -31,23 +32,44 @@ pub trait Site: Clone + Deref<Target: Cluster> + 'static {
 
 /// An object store. A write that has returned is seen by later reads and listings. No order of a listing and no
 /// conditional write is needed.
+///
+/// A request is dropped once it has reported no [`Progress`] for `thalweg.remote.timeout.ms`.
 pub trait Store {
-    async fn put(&self, path: &str, pieces: Vec<Bytes>) -> Result<()>;
+    async fn put(&self, path: &str, pieces: Vec<Bytes>, progress: &Progress) -> Result<()>;
     /// Fails with [`crate::Error::Missing`] if there is no such object.
-    async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes>;
+    async fn get(&self, path: &str, range: Option<Range<u64>>, progress: &Progress) -> Result<Bytes>;
     /// Fills the parts with one request.
-    async fn get_parts(&self, path: &str, mut parts: Parts) -> Result<Parts> {
-        parts.fill(&self.get(path, Some(parts.range())).await?);
+    async fn get_parts(&self, path: &str, mut parts: Parts, progress: &Progress) -> Result<Parts> {
+        parts.fill(&self.get(path, Some(parts.range()), progress).await?);
         Ok(parts)
     }
-    async fn list(&self, folder: &str) -> Result<Listing>;
+    /// Fails as [`Self::get`] does.
+    async fn head(&self, path: &str) -> Result<Stored>;
+    /// One page. The pages together show every object that exists from the first request to the last.
+    async fn list(&self, folder: &str, from: Option<PageToken>) -> Result<Listing>;
     /// A missing object is no error.
-    async fn delete(&self, paths: Vec<String>) -> Result<()>;
+    async fn delete(&self, paths: Vec<String>, progress: &Progress) -> Result<()>;
 }
 
-/// The names directly within a folder.
+/// Names directly within a folder.
 #[derive(Default)]
 pub struct Listing {
-    pub objects: Vec<String>,
+    pub objects: Vec<Stored>,
     pub folders: Vec<String>,
+    /// `None` on the last page. An earlier page may be empty.
+    pub next: Option<PageToken>,
 }
+
+/// An object, as the store describes it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Stored {
+    /// The last part of its path.
+    pub name: String,
+    pub size_bytes: u64,
+    /// By the store's clock.
+    pub modified: TimestampMs,
+}
+
+/// The place at which a listing continues. Only the store can read it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PageToken(pub String);

@@ -9,7 +9,7 @@ use thalweg_service::tasks::unless;
 use crate::node::Shared;
 use crate::{Error, Result, Site};
 
-const FOLDER: &str = "checks";
+pub(crate) const FOLDER: &str = "checks";
 const OBJECT_BYTES: usize = 2 << 20;
 /// Less than the time for which a node waits for its peer.
 const TIME_MAX: std::time::Duration = std::time::Duration::from_secs(8);
@@ -75,7 +75,7 @@ pub(crate) async fn probe<S: Site>(shared: &Shared<S>, other: &str) -> Probe {
         passes("range", range == content.slice(1000..3000), "the store returns the wrong range of an object")?;
         passes(
             "list",
-            bucket.list(FOLDER).await?.objects.contains(&name),
+            bucket.list(FOLDER).await?.objects.iter().any(|stored| stored.name == name),
             "a listing lacks an object that was written",
         )?;
         bucket.delete([&path]).await?;

@@ -1,7 +1,13 @@
 //! The remote store of a node in `thalwegd`. Its tasks run on the thread `remote`, and its requests on `remote-io`.
 
-mod ranges;
+mod backend;
+mod credentials;
+mod directory;
+mod failure;
+mod http;
+mod profiles;
 mod site;
+mod source;
 mod store;
 
 use std::rc::Rc;
@@ -12,7 +18,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, join3};
 use thalweg_protocol::remote::{StoreReply, StoreRequest};
-use thalweg_raft_types::remote::RemoteSegment;
+use thalweg_raft_types::remote::{PageRef, RemoteSegment, SegmentList};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::StoreFigures;
 use thalweg_service::hooks::{Refused, StoreHook};
@@ -23,7 +29,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
 use self::site::{Local, read_keys};
-use self::store::Objects;
+use self::source::Stores;
 use crate::{Error, Node, Result};
 
 /// The client id, and the name in the audit log.
@@ -41,6 +47,7 @@ const FIGURES_INTERVAL: Duration = Duration::from_secs(1);
 enum Message {
     Block(Box<WantedBlock>, Reply<Result<Option<Bytes>>>),
     Aborted(RemoteSegment, Reply<Result<Vec<AbortedTransaction>>>),
+    Page(PageRef, Reply<Result<Arc<SegmentList>>>),
     Request(StoreRequest, Reply<Result<StoreReply>>),
 }
 
@@ -77,7 +84,7 @@ impl Remote {
         let io = io.on_thread_start(be_nice).enable_io().enable_time().build().map_err(no_thread)?;
         let settings = broker.host().config().remote.clone();
         let connections = broker.host().config().file_shares().store;
-        let store = Objects::open(&settings, connections, io.handle().clone())?;
+        let store = Stores::open(&settings, connections, io.handle().clone()).map_err(|error| error.to_string())?;
         let keys = read_keys(&settings)?;
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build().map_err(no_thread)?;
@@ -100,7 +107,7 @@ impl Remote {
         let (reply, replied) = oneshot::channel();
         // The reply is then dropped.
         let _ = self.messages.send(message(reply));
-        replied.map(|reply| reply.unwrap_or_else(|_| Err(stopping()))).boxed_local()
+        replied.map(|reply| reply.unwrap_or_else(|_| Err(Error::stopping()))).boxed_local()
     }
 }
 
@@ -123,13 +130,13 @@ impl RemoteReader for Remote {
         self.send(|reply| Message::Block(Box::new(wanted), reply)).map(|read| Ok(read?)).boxed_local()
     }
 
+    fn page(&self, page: PageRef) -> LocalBoxFuture<'static, Result<Arc<SegmentList>, RemoteError>> {
+        self.send(|reply| Message::Page(page, reply)).map(|read| Ok(read?)).boxed_local()
+    }
+
     fn aborted(&self, segment: RemoteSegment) -> LocalBoxFuture<'static, Result<Vec<AbortedTransaction>, RemoteError>> {
         self.send(|reply| Message::Aborted(segment, reply)).map(|read| Ok(read?)).boxed_local()
     }
-}
-
-fn stopping() -> Error {
-    Error::Unavailable("this node is shutting down".to_owned())
 }
 
 async fn run(site: Local, mut messages: mpsc::UnboundedReceiver<Message>, figures: &Mutex<StoreFigures>) {
@@ -144,6 +151,7 @@ async fn run(site: Local, mut messages: mpsc::UnboundedReceiver<Message>, figure
                 Message::Aborted(segment, reply) => {
                     spawn_local(async move { drop(reply.send(node.aborted(segment).await)) })
                 }
+                Message::Page(page, reply) => spawn_local(async move { drop(reply.send(node.page(&page).await)) }),
                 // An operator's request waits for those between nodes, so those are never refused.
                 Message::Request(request, reply)
                     if Rc::strong_count(&in_progress) > REQUESTS_IN_PROGRESS_MAX
@@ -171,8 +179,14 @@ async fn run(site: Local, mut messages: mpsc::UnboundedReceiver<Message>, figure
             node.tell("keys and credentials", site.renew().err());
             let ((upload_memory_bytes, read_memory_bytes), counters) = (node.used_bytes(), node.counters());
             let (status, unsaved_for) = (node.status(None), node.unsaved_for());
-            *figures.lock().unwrap_or_else(PoisonError::into_inner) =
-                StoreFigures { status, unsaved_for, counters, upload_memory_bytes, read_memory_bytes };
+            *figures.lock().unwrap_or_else(PoisonError::into_inner) = StoreFigures {
+                status,
+                unsaved_for,
+                counters,
+                gauges: node.gauges(),
+                upload_memory_bytes,
+                read_memory_bytes,
+            };
             site.sleep(FIGURES_INTERVAL).await;
         }
     };

@@ -19,7 +19,7 @@ use thalweg_service::{Broker, Job};
 use thalweg_storage::object::Keys;
 
 use super::NAME;
-use super::store::Objects;
+use super::source::Stores;
 use crate::{Error, Result, Site};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,7 +32,7 @@ struct State {
     broker: Broker,
     peers: Client,
 
-    store: Objects,
+    store: Stores,
     keys: RefCell<Arc<Keys>>,
 }
 
@@ -51,7 +51,7 @@ impl Deref for Local {
 }
 
 impl Local {
-    pub(super) fn new(broker: Broker, store: Objects, keys: Keys) -> Self {
+    pub(super) fn new(broker: Broker, store: Stores, keys: Keys) -> Self {
         let cluster = LocalCluster::new(NAME, broker.clone());
         let (peers, keys) = (broker.own_client(NAME, PEER_TIMEOUT), RefCell::new(Arc::new(keys)));
         Self(Rc::new(State { cluster, broker, peers, store, keys }))
@@ -64,14 +64,14 @@ impl Local {
     /// Reads the files of keys and credentials again. After a failure the earlier ones stay in use.
     pub(super) fn renew(&self) -> Result<(), String> {
         let keys = read_keys(&self.settings().remote).map(|keys| drop(self.0.keys.replace(Arc::new(keys))));
-        self.0.store.renew().and(keys)
+        self.0.store.renew().map_err(|error| error.to_string()).and(keys)
     }
 }
 
 impl Site for Local {
-    type Store = Objects;
+    type Store = Stores;
 
-    fn store(&self) -> &Objects {
+    fn store(&self) -> &Stores {
         &self.0.store
     }
 

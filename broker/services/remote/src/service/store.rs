@@ -1,249 +1,288 @@
-//! `object_store` as a [`Store`]: S3, or a directory. Its requests run on a runtime of their own.
+//! `object_store` as a [`Store`]. Its requests run on a runtime of their own.
 
+use std::cell::{Cell, RefCell};
 use std::ops::Range;
-use std::path::Path as FilePath;
-use std::sync::{Arc, PoisonError, RwLock};
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, stream};
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
-use object_store::local::LocalFileSystem;
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
-use object_store::prefix::PrefixStore;
 use object_store::{
-    Certificate, ClientOptions, GetOptions, GetResultPayload, ObjectStore, ObjectStoreExt as _, PutPayload, RetryConfig,
+    Attribute, GetOptions, GetResult, GetResultPayload, ObjectMeta, ObjectStore, PutOptions, PutPayload,
 };
 use thalweg_model::config::{RemoteSettings, StoreUrl};
+use thalweg_protocol::TimestampMs;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
-use crate::{Error, Listing, Parts, Result, Store};
+use super::backend::{Backend, Lister};
+use super::credentials::Access;
+use super::directory::Directory;
+use super::failure::{SetupError, interpret, may_refuse_checksums};
+use super::http::Upload;
+use crate::lead::check;
+use crate::transfer::is_object;
+use crate::{Error, Listing, PageToken, Parts, Progress, Result, Store, Stored};
 
-/// The tasks repeat what fails after that.
-const RETRIES_MAX: usize = 2;
-const ERROR_CHARACTERS_MAX: usize = 400;
+const NAMES_PER_PAGE: usize = 1000;
+/// A feature that the store has lacked is tried again after this time.
+const LACK_TIME: Duration = Duration::from_secs(600);
 
-/// An access key's id, its secret, and the token of a session.
-type Credentials = (String, String, Option<String>);
+type Answer<T> = object_store::Result<T>;
 
+/// Belongs to the thread `remote`.
 pub(super) struct Objects {
     settings: RemoteSettings,
-    current: RwLock<(Option<Credentials>, Arc<dyn ObjectStore>)>,
+    access: RefCell<Access>,
+    backend: RefCell<Backend>,
+    checksums: Feature,
+    bulk_deletion: Feature,
     runtime: Handle,
     /// Each request in flight has a connection or a file.
     requests: Arc<Semaphore>,
 }
 
-fn read(path: &FilePath, setting: &str) -> Result<String, String> {
-    std::fs::read_to_string(path).map_err(|error| format!("cannot read {setting} {}: {error}", path.display()))
-}
-
-/// Reads the first profile of a file in the format of AWS's `credentials`.
-fn parse_credentials(text: &str) -> Option<Credentials> {
-    let lines =
-        text.lines().map(str::trim).skip_while(|line| !line.contains('=')).take_while(|line| !line.starts_with('['));
-    let pairs: Vec<_> = lines.filter_map(|line| line.split_once('=')).collect();
-    let get = |name: &str| {
-        pairs.iter().find(|(key, _)| key.trim().eq_ignore_ascii_case(name)).map(|it| it.1.trim().to_owned())
-    };
-    Some((get("aws_access_key_id")?, get("aws_secret_access_key")?, get("aws_session_token")))
-}
-
-/// `None` leaves them to the cloud. Without that setting, `object_store` must never be left without credentials,
-/// because it would ask a metadata service.
-fn credentials(settings: &RemoteSettings) -> Result<Option<Credentials>, String> {
-    if !matches!(settings.url, Some(StoreUrl::S3 { .. })) {
-        return Ok(None);
-    }
-    if let Some((id, secret)) = &settings.access_key {
-        return Ok(Some((id.clone(), secret.reveal().to_owned(), None)));
-    }
-    if let Some(path) = &settings.credentials_file {
-        let lacks = || format!("{} lacks aws_access_key_id or aws_secret_access_key", path.display());
-        return parse_credentials(&read(path, "thalweg.remote.credentials.file")?).map(Some).ok_or_else(lacks);
-    }
-    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    match variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY")) {
-        Some((id, secret)) => Ok(Some((id, secret, variable("AWS_SESSION_TOKEN")))),
-        None if settings.may_ask_cloud => Ok(None),
-        None => Err("the remote store has no credentials: set thalweg.remote.access.key.id and \
-                     thalweg.remote.secret.access.key, thalweg.remote.credentials.file, AWS_ACCESS_KEY_ID and \
-                     AWS_SECRET_ACCESS_KEY, or thalweg.remote.credentials.source=cloud"
-            .to_owned()),
-    }
-}
-
-fn open(settings: &RemoteSettings, credentials: Option<Credentials>) -> Result<Arc<dyn ObjectStore>, String> {
-    let (bucket, prefix) = match &settings.url {
-        Some(StoreUrl::S3 { bucket, prefix }) => (bucket, prefix),
-        Some(StoreUrl::Directory(dir)) => {
-            let failed =
-                |error: &dyn std::fmt::Display| format!("cannot use {} as the remote store: {error}", dir.display());
-            std::fs::create_dir_all(dir).map_err(|error| failed(&error))?;
-            return Ok(Arc::new(
-                LocalFileSystem::new_with_prefix(dir).map_err(|error| failed(&error))?.with_fsync(true),
-            ));
-        }
-        None => return Err("thalweg.remote.url is not set".to_owned()),
-    };
-    // `reqwest` takes the process's provider. Another thread may have installed it.
-    #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake (docs/adr/0022)")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let is_plain = settings.endpoint.as_ref().is_some_and(|url| url.starts_with("http://"));
-    let mut options = ClientOptions::new().with_allow_http(is_plain).with_timeout_disabled();
-    if let Some(path) = &settings.ca_file {
-        let roots = Certificate::from_pem_bundle(read(path, "thalweg.remote.ca.file")?.as_bytes()).unwrap_or_default();
-        if roots.is_empty() {
-            return Err(format!("thalweg.remote.ca.file {} has no certificate", path.display()));
-        }
-        options =
-            roots.into_iter().fold(options.with_no_system_certificates(true), ClientOptions::with_root_certificate);
-    } else if is_plain {
-        // A host without authorities can then use the store.
-        options = options.with_no_system_certificates(true);
-    }
-    let mut builder = match credentials {
-        Some((id, secret, token)) => {
-            let builder = AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret);
-            token.into_iter().fold(builder, AmazonS3Builder::with_token)
-        }
-        None => AmazonS3Builder::from_env(),
-    };
-    builder = match &settings.endpoint {
-        Some(url) => builder.with_config(AmazonS3ConfigKey::Endpoint, url.trim_end_matches('/')),
-        None => builder.with_virtual_hosted_style_request(!bucket.contains('.')),
-    };
-    let retry =
-        RetryConfig { max_retries: RETRIES_MAX, retry_timeout: Duration::from_secs(10), ..RetryConfig::default() };
-    let builder = builder.with_bucket_name(bucket).with_region(&settings.region).with_retry(retry);
-    let store = builder
-        .with_client_options(options)
-        .with_http_connector(super::ranges::Connector)
-        .build()
-        .map_err(|error| format!("cannot use the remote store: {error}"))?;
-    Ok(Arc::new(PrefixStore::new(store, prefix.as_str())))
+/// A part of S3 that some servers lack.
+#[derive(Default)]
+struct Feature {
+    lacked_at: Cell<Option<Instant>>,
 }
 
 impl Objects {
-    pub(super) fn open(settings: &RemoteSettings, connections: usize, runtime: Handle) -> Result<Self, String> {
-        let credentials = credentials(settings)?;
-        let current = RwLock::new((credentials.clone(), open(settings, credentials)?));
-        Ok(Self { settings: settings.clone(), current, runtime, requests: Arc::new(Semaphore::new(connections)) })
+    pub(super) fn open(settings: &RemoteSettings, connections: usize, runtime: Handle) -> Result<Self, SetupError> {
+        let access = Access::find(settings)?;
+        Ok(Self {
+            settings: settings.clone(),
+            backend: RefCell::new(Backend::open(settings, access.clone())?),
+            access: RefCell::new(access),
+            checksums: Feature::default(),
+            bulk_deletion: Feature::default(),
+            runtime,
+            requests: Arc::new(Semaphore::new(connections)),
+        })
     }
 
     /// Takes up credentials that have been replaced in their file.
-    pub(super) fn renew(&self) -> Result<(), String> {
-        let credentials = credentials(&self.settings)?;
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
-        if current.0 != credentials {
-            *current = (credentials.clone(), open(&self.settings, credentials)?);
+    pub(super) fn renew(&self) -> Result<(), SetupError> {
+        let access = Access::find(&self.settings)?;
+        if *self.access.borrow() != access {
+            self.backend.replace(Backend::open(&self.settings, access.clone())?);
+            self.access.replace(access);
             tracing::info!("the remote store's credentials have changed");
         }
         Ok(())
     }
 
+    fn client(&self) -> Arc<dyn ObjectStore> {
+        Arc::clone(&self.backend.borrow().client)
+    }
+
+    fn locate(&self, path: &str) -> Path {
+        match &self.settings.url {
+            Some(StoreUrl::S3 { prefix, .. } | StoreUrl::Google { prefix, .. } | StoreUrl::Azure { prefix, .. }) => {
+                Path::from(format!("{prefix}/{path}"))
+            }
+            Some(StoreUrl::Directory(_)) | None => Path::from(path),
+        }
+    }
+
     /// Dropping the result cancels the request.
-    async fn run<T: Send + 'static, F>(
-        &self,
-        path: &str,
-        request: impl FnOnce(Arc<dyn ObjectStore>, Path) -> F,
-    ) -> Result<T>
-    where
-        F: Future<Output = object_store::Result<T>> + Send + 'static,
-    {
-        let store = Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner).1);
-        let request = request(store, Path::from(path));
+    async fn run<T: Send + 'static>(&self, progress: &Progress, request: BoxFuture<'static, Answer<T>>) -> Answer<T> {
         let requests = Arc::clone(&self.requests);
+        let progress = progress.clone();
         let in_turn = async move {
+            progress.set_queued(true);
             let _turn = requests.acquire().await;
+            progress.set_queued(false);
             request.await
         };
         let (task, outcome) = in_turn.remote_handle();
         self.runtime.spawn(task.boxed());
-        outcome.await.map_err(|error| match error {
-            // S3 answers so for a missing bucket too.
-            object_store::Error::NotFound { source, .. } if !source.to_string().contains("NoSuchBucket") => {
-                Error::Missing(path.to_owned())
-            }
-            error => Error::Unavailable(describe(&error)),
-        })
+        outcome.await
     }
-}
 
-/// One line, with the innermost cause and the store's own words.
-fn describe(error: &object_store::Error) -> String {
-    let text = error.to_string();
-    let tag = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    let cause = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source()).last();
-    let words = match tag("Code") {
-        Some(code) => format!("the store answers {code}: {}", tag("Message").unwrap_or_default()),
-        None => format!("the store fails: {}", cause.map_or(text.clone(), ToString::to_string)),
-    };
-    words.chars().map(|it| if it.is_control() { ' ' } else { it }).take(ERROR_CHARACTERS_MAX).collect()
+    /// Repeats a request without the feature, after an error that its lack may explain.
+    async fn run_with_fallback(
+        &self,
+        feature: &Feature,
+        may_be_lack: fn(&object_store::Error) -> bool,
+        progress: &Progress,
+        request: &dyn Fn(Arc<dyn ObjectStore>) -> BoxFuture<'static, Answer<()>>,
+    ) -> Answer<()> {
+        let basic_client = self.backend.borrow().basic_client.clone();
+        let Some(basic_client) = basic_client else { return self.run(progress, request(self.client())).await };
+
+        let lacked_at = match feature.lacked_at.get() {
+            Some(time) if time.elapsed() < LACK_TIME => time,
+            _ => match self.run(progress, request(self.client())).await {
+                Err(error) if may_be_lack(&error) => Instant::now(),
+                outcome => return outcome,
+            },
+        };
+        let outcome = self.run(progress, request(basic_client)).await;
+        feature.lacked_at.set(outcome.is_ok().then_some(lacked_at));
+        outcome
+    }
+
+    fn response(&self, path: &str, options: GetOptions) -> BoxFuture<'static, Answer<GetResult>> {
+        let client = self.client();
+        let location = self.locate(path);
+        async move { client.get_opts(&location, options).await }.boxed()
+    }
+
+    async fn describe(&self, path: &str, options: GetOptions) -> Result<Stored> {
+        let response = self.response(path, options);
+        let request = async move {
+            let response = response.await?;
+            let stored = stored(&response.meta);
+            // A connection is used again only after its whole answer.
+            receive(response, &Progress::default(), &mut drop).await?;
+            Ok(stored)
+        };
+        self.run(&Progress::default(), request.boxed()).await.map_err(|error| interpret(path, &error))
+    }
 }
 
 impl Store for Objects {
-    async fn put(&self, path: &str, pieces: Vec<Bytes>) -> Result<()> {
-        self.run(path, |store, path| async move { store.put(&path, PutPayload::from_iter(pieces)).await.map(drop) })
-            .await
+    async fn put(&self, path: &str, pieces: Vec<Bytes>, progress: &Progress) -> Result<()> {
+        let payload = PutPayload::from_iter(pieces);
+        let mut options = PutOptions::default();
+        options.extensions.insert(Upload { payload: payload.clone(), progress: progress.clone() });
+        if matches!(self.settings.url, Some(StoreUrl::Directory(_))) {
+            progress.set_hidden_bytes(payload.content_length());
+        } else if let Some(class) = &self.settings.storage_class
+            && (is_object(path) || path.starts_with(check::FOLDER))
+        {
+            // The other files are small and short-lived, for which colder classes charge extra.
+            options.attributes.insert(Attribute::StorageClass, class.clone().into());
+        }
+
+        let request = |client| put_one(client, self.locate(path), payload.clone(), options.clone()).boxed();
+        let outcome = self.run_with_fallback(&self.checksums, may_refuse_checksums, progress, &request).await;
+        outcome.map_err(|error| interpret(path, &error))
     }
 
-    async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Bytes> {
-        let options = GetOptions::new().with_range(range);
-        self.run(path, |store, path| async move { store.get_opts(&path, options).await?.bytes().await }).await
+    async fn get(&self, path: &str, range: Option<Range<u64>>, progress: &Progress) -> Result<Bytes> {
+        let response = self.response(path, GetOptions::new().with_range(range));
+        let reports = progress.clone();
+        let request = async move {
+            let mut chunks = Vec::new();
+            receive(response.await?, &reports, &mut |chunk| chunks.push(chunk)).await?;
+            Ok(match chunks.as_slice() {
+                [whole] => whole.clone(),
+                chunks => Bytes::from(chunks.concat()),
+            })
+        };
+        self.run(progress, request.boxed()).await.map_err(|error| interpret(path, &error))
     }
 
-    async fn get_parts(&self, path: &str, mut parts: Parts) -> Result<Parts> {
-        let get = |store: Arc<dyn ObjectStore>, path: Path| async move {
-            let response = store.get_opts(&path, GetOptions::new().with_range(Some(parts.range()))).await?;
-            match response.payload {
-                GetResultPayload::Stream(mut chunks) => {
-                    while let Some(chunk) = chunks.next().await {
-                        parts.fill(&chunk?);
-                    }
-                }
-                // As a stream, a file would take a blocking call for each 8 KiB.
-                GetResultPayload::File(..) => parts.fill(&response.bytes().await?),
-            }
+    async fn get_parts(&self, path: &str, mut parts: Parts, progress: &Progress) -> Result<Parts> {
+        let response = self.response(path, GetOptions::new().with_range(Some(parts.range())));
+        let reports = progress.clone();
+        let request = async move {
+            receive(response.await?, &reports, &mut |chunk| parts.fill(&chunk)).await?;
             Ok(parts)
         };
-        self.run(path, get).await
+        self.run(progress, request.boxed()).await.map_err(|error| interpret(path, &error))
     }
 
-    async fn list(&self, folder: &str) -> Result<Listing> {
-        let list = |store: Arc<dyn ObjectStore>, folder: Path| async move {
-            let (listed, name) =
-                (store.list_with_delimiter(Some(&folder)).await?, |path: &Path| Some(path.filename()?.to_owned()));
-            let objects = listed.objects.iter().filter_map(|object| name(&object.location)).collect();
-            Ok(Listing { objects, folders: listed.common_prefixes.iter().filter_map(name).collect() })
-        };
-        self.run(folder, list).await
+    /// Reads the first byte. HEAD succeeds for an archived object, and cannot tell a missing object from a missing
+    /// bucket.
+    async fn head(&self, path: &str) -> Result<Stored> {
+        match self.describe(path, GetOptions::new().with_range(Some(0..1u64))).await {
+            // An empty object has no first byte.
+            Err(Error::Unreadable { .. }) => self.describe(path, GetOptions::new()).await,
+            outcome => outcome,
+        }
     }
 
-    async fn delete(&self, paths: Vec<String>) -> Result<()> {
-        let delete = |store: Arc<dyn ObjectStore>, _| async move {
-            let mut deleted = store.delete_stream(stream::iter(paths).map(|path| Ok(Path::from(path))).boxed());
-            while let Some(outcome) = deleted.next().await {
-                match outcome {
-                    Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                    Err(error) => return Err(error),
-                }
-            }
-            Ok(())
+    async fn list(&self, folder: &str, from: Option<PageToken>) -> Result<Listing> {
+        let request = match &self.backend.borrow().lister {
+            Lister::Bucket(client) => list_bucket(Arc::clone(client), self.locate(folder), from).boxed(),
+            Lister::Directory(directory) => list_directory(Arc::clone(directory), folder.to_owned(), from).boxed(),
         };
-        self.run("", delete).await
+        self.run(&Progress::default(), request).await.map_err(|error| interpret(folder, &error))
+    }
+
+    async fn delete(&self, paths: Vec<String>, progress: &Progress) -> Result<()> {
+        let locations: Vec<_> = paths.iter().map(|path| self.locate(path)).collect();
+        let request = |client| {
+            let is_bulk = self.backend.borrow().basic_client.as_ref().is_some_and(|basic| !Arc::ptr_eq(basic, &client));
+            delete_all(client, locations.clone(), is_bulk, progress.clone()).boxed()
+        };
+        // Servers refuse the bulk call in many ways, and a second deletion does no harm.
+        let outcome = self.run_with_fallback(&self.bulk_deletion, |_| true, progress, &request).await;
+        outcome.map_err(|error| interpret("", &error))
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn credentials_are_those_of_the_first_profile() {
-        let file = "[default]\naws_access_key_id = a\nAWS_SECRET_ACCESS_KEY=b=\n[other]\naws_session_token = c\n";
-        assert_eq!(parse_credentials(file), Some(("a".to_owned(), "b=".to_owned(), None)));
-        assert_eq!(parse_credentials("aws_access_key_id=a"), None);
+fn stored(meta: &ObjectMeta) -> Stored {
+    Stored {
+        name: meta.location.filename().unwrap_or_default().to_owned(),
+        size_bytes: meta.size,
+        modified: TimestampMs(meta.last_modified.timestamp_millis()),
     }
+}
+
+async fn put_one(client: Arc<dyn ObjectStore>, location: Path, payload: PutPayload, options: PutOptions) -> Answer<()> {
+    client.put_opts(&location, payload, options).await.map(drop)
+}
+
+async fn receive(response: GetResult, progress: &Progress, take: &mut (dyn FnMut(Bytes) + Send)) -> Answer<()> {
+    match response.payload {
+        GetResultPayload::Stream(mut chunks) => {
+            while let Some(chunk) = chunks.next().await.transpose()? {
+                progress.advance(chunk.len());
+                take(chunk);
+            }
+        }
+        GetResultPayload::File(..) if response.range.is_empty() => {}
+        // As a stream, a file would take a blocking call for each 8 KiB.
+        GetResultPayload::File(..) => {
+            progress.set_hidden_bytes(response.range.clone().count());
+            take(response.bytes().await?);
+        }
+    }
+    Ok(())
+}
+
+async fn list_bucket(client: Arc<dyn PaginatedListStore>, folder: Path, from: Option<PageToken>) -> Answer<Listing> {
+    let prefix = (folder != Path::default()).then(|| format!("{folder}/"));
+    let options = PaginatedListOptions {
+        delimiter: Some("/".into()),
+        max_keys: Some(NAMES_PER_PAGE),
+        page_token: from.map(|token| token.0),
+        ..PaginatedListOptions::default()
+    };
+    let page = client.list_paginated(prefix.as_deref(), options).await?;
+
+    // Consoles and copying tools make an empty object with the folder's own name.
+    let objects = page.result.objects.iter().filter(|meta| meta.location != folder);
+    Ok(Listing {
+        objects: objects.map(stored).collect(),
+        folders: page.result.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect(),
+        next: page.page_token.filter(|token| !token.is_empty()).map(PageToken),
+    })
+}
+
+async fn list_directory(directory: Arc<Directory>, folder: String, from: Option<PageToken>) -> Answer<Listing> {
+    let listed = tokio::task::spawn_blocking(move || directory.list(&folder, from.as_ref())).await?;
+    listed.map_err(|error| object_store::Error::Generic { store: "directory", source: error.into() })
+}
+
+async fn delete_all(client: Arc<dyn ObjectStore>, paths: Vec<Path>, is_bulk: bool, progress: Progress) -> Answer<()> {
+    let mut deleted = client.delete_stream(stream::iter(paths).map(Ok).boxed());
+    while let Some(outcome) = deleted.next().await {
+        match outcome {
+            Ok(_) => {}
+            // S3's bulk call reports a missing object as deleted. Its 404 means that the server lacks the call.
+            Err(object_store::Error::NotFound { .. }) if !is_bulk => {}
+            Err(error) => return Err(error),
+        }
+        progress.advance(1);
+    }
+    Ok(())
 }

@@ -1,0 +1,349 @@
+//! Finds a store's credentials and region in the settings, the environment and files.
+//!
+//! **Invariant:** credentials are left to `object_store` only with `thalweg.remote.credentials.source=cloud`, because
+//! it then asks a metadata service.
+
+use std::path::{Path, PathBuf};
+
+use thalweg_model::config::{RemoteSettings, StoreUrl};
+
+use super::failure::SetupError;
+use super::profiles::{Profile, Profiles};
+
+const FILE_SETTING: &str = "thalweg.remote.credentials.file";
+const DEFAULT_REGION: &str = "us-east-1";
+
+/// A store, and all that a client needs to be let in. Credentials that are `None` are left to the cloud.
+#[derive(Clone, PartialEq)]
+pub(super) enum Access {
+    Directory(PathBuf),
+    S3 { bucket: String, region: String, key: Option<AwsKey> },
+    Google { bucket: String, service_account: Option<String> },
+    Azure { container: String, account: Option<AzureAccount> },
+}
+
+#[derive(Clone, PartialEq)]
+pub(super) struct AwsKey {
+    pub(super) id: String,
+    pub(super) secret: String,
+    pub(super) session_token: Option<String>,
+}
+
+#[derive(Clone, PartialEq)]
+pub(super) struct AzureAccount {
+    pub(super) name: String,
+    pub(super) secret: AzureSecret,
+    pub(super) endpoint: Option<String>,
+}
+
+#[derive(Clone, PartialEq)]
+pub(super) enum AzureSecret {
+    Key(String),
+    Signature(String),
+}
+
+/// The places in which credentials can be.
+struct Sources<'a> {
+    settings: &'a RemoteSettings,
+    variables: &'a dyn Fn(&str) -> Option<String>,
+    files: &'a dyn Fn(&Path) -> std::io::Result<Vec<u8>>,
+}
+
+/// The chosen profile of AWS's files.
+struct Chosen {
+    name: String,
+    /// The file that should have its keys.
+    path: PathBuf,
+    values: Profile,
+}
+
+impl Access {
+    pub(super) fn find(settings: &RemoteSettings) -> Result<Self, SetupError> {
+        Sources { settings, variables: &|name| std::env::var(name).ok(), files: &|path| std::fs::read(path) }.access()
+    }
+}
+
+impl Sources<'_> {
+    fn access(&self) -> Result<Access, SetupError> {
+        Ok(match self.settings.url.clone().ok_or(SetupError::NoUrl)? {
+            StoreUrl::Directory(dir) => Access::Directory(dir),
+            StoreUrl::S3 { bucket, .. } => self.s3(bucket)?,
+            StoreUrl::Google { bucket, .. } => Access::Google { bucket, service_account: self.google()? },
+            StoreUrl::Azure { container, .. } => Access::Azure { container, account: self.azure()? },
+        })
+    }
+
+    /// The first of these variables that has a value.
+    fn variable(&self, names: &[&str]) -> Option<String> {
+        let values = names.iter().filter_map(|name| (self.variables)(name));
+        values.map(|value| value.trim().to_owned()).find(|value| !value.is_empty())
+    }
+
+    fn read(&self, path: &Path, named_by: &'static str) -> Result<String, SetupError> {
+        let unreadable = |cause| SetupError::Unreadable { named_by, path: path.to_owned(), cause };
+        Ok(decode(&(self.files)(path).map_err(unreadable)?))
+    }
+
+    fn leave_to_cloud<T>(&self, alternatives: &'static str) -> Result<Option<T>, SetupError> {
+        if self.settings.may_ask_cloud { Ok(None) } else { Err(SetupError::NoCredentials(alternatives)) }
+    }
+
+    fn s3(&self, bucket: String) -> Result<Access, SetupError> {
+        let profile = self.profile()?;
+        let key = self.aws_key(&profile)?;
+        let region = self.settings.region.clone().or_else(|| self.variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
+        let region = region.or_else(|| profile.values.get("region").cloned());
+        let region = region.unwrap_or_else(|| DEFAULT_REGION.to_owned());
+
+        // `object_store` panics at a value that no header or host name can hold.
+        check_name(&region, "region")?;
+        if let Some(AwsKey { id, session_token, .. }) = &key
+            && session_token.iter().chain([id]).any(|text| text.contains(char::is_control))
+        {
+            return Err(SetupError::Malformed("access key"));
+        }
+        Ok(Access::S3 { bucket, region, key })
+    }
+
+    /// The settings come first, and then the order of AWS's tools.
+    fn aws_key(&self, profile: &Chosen) -> Result<Option<AwsKey>, SetupError> {
+        let settings = self.settings;
+        if let Some((id, secret)) = &settings.access_key {
+            return Ok(Some(AwsKey { id: id.clone(), secret: secret.reveal().to_owned(), session_token: None }));
+        }
+        if settings.credentials_file.is_some() || settings.profile.is_some() {
+            return profile.key().map(Some);
+        }
+        if let Some(id) = self.variable(&["AWS_ACCESS_KEY_ID"])
+            && let Some(secret) = self.variable(&["AWS_SECRET_ACCESS_KEY"])
+        {
+            return Ok(Some(AwsKey { id, secret, session_token: self.variable(&["AWS_SESSION_TOKEN"]) }));
+        }
+
+        // A file that lies in a home directory must not displace a role that the operator has asked for.
+        let is_meant = profile.name != "default" || !profile.values.is_empty();
+        if is_meant && !settings.may_ask_cloud {
+            return profile.key().map(Some);
+        }
+        self.leave_to_cloud(
+            "thalweg.remote.access.key.id and thalweg.remote.secret.access.key, thalweg.remote.credentials.file, \
+             AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+        )
+    }
+
+    fn profile(&self) -> Result<Chosen, SetupError> {
+        let settings = self.settings;
+        let wanted = settings.profile.clone().or_else(|| self.variable(&["AWS_PROFILE", "AWS_DEFAULT_PROFILE"]));
+        let name = wanted.clone().unwrap_or_else(|| "default".to_owned());
+        if settings.access_key.is_some() {
+            return Ok(Chosen { name, path: PathBuf::new(), values: Profile::new() });
+        }
+
+        // AWS's tools take a shared file that they cannot read for an empty one.
+        let shared = |path: &Path| {
+            let text = decode(&(self.files)(path).unwrap_or_default());
+            Profiles::parse(&text).named(&name).cloned().unwrap_or_default()
+        };
+        let mut values = shared(&self.shared_path("AWS_CONFIG_FILE", "config"));
+
+        let Some(path) = settings.credentials_file.clone() else {
+            let path = self.shared_path("AWS_SHARED_CREDENTIALS_FILE", "credentials");
+            let credentials = shared(&path);
+            if credentials.contains_key("aws_access_key_id") {
+                // The parts of a key come from one file.
+                values.retain(|key, _| !key.starts_with("aws_"));
+            }
+            values.extend(credentials);
+            return Ok(Chosen { name, path, values });
+        };
+
+        let file = Profiles::parse(&self.read(&path, FILE_SETTING)?);
+        let fallback = if wanted.is_none() { file.only() } else { None };
+        values.retain(|key, _| key == "region");
+        values.extend(file.named(&name).or(fallback).cloned().unwrap_or_default());
+        Ok(Chosen { name, path, values })
+    }
+
+    fn shared_path(&self, variable: &str, file: &str) -> PathBuf {
+        let path = self.variable(&[variable]).unwrap_or_else(|| format!("~/.aws/{file}"));
+        match (path.strip_prefix("~/"), self.variable(&["HOME"])) {
+            (Some(rest), Some(home)) => Path::new(&home).join(rest),
+            _ => path.into(),
+        }
+    }
+
+    fn google(&self) -> Result<Option<String>, SetupError> {
+        const VARIABLE: &str = "GOOGLE_APPLICATION_CREDENTIALS";
+        if let Some(path) = &self.settings.credentials_file {
+            return self.read(path, FILE_SETTING).map(Some);
+        }
+        match self.variable(&[VARIABLE]) {
+            Some(path) if !self.settings.may_ask_cloud => self.read(Path::new(&path), VARIABLE).map(Some),
+            _ => self.leave_to_cloud("thalweg.remote.credentials.file, GOOGLE_APPLICATION_CREDENTIALS"),
+        }
+    }
+
+    fn azure(&self) -> Result<Option<AzureAccount>, SetupError> {
+        let account = if let Some((name, key)) = &self.settings.access_key {
+            AzureAccount { name: name.clone(), secret: AzureSecret::Key(key.reveal().to_owned()), endpoint: None }
+        } else if let Some(path) = &self.settings.credentials_file {
+            AzureAccount::parse(&self.read(path, FILE_SETTING)?).ok_or(SetupError::ConnectionString)?
+        } else if let Some(text) = self.variable(&["AZURE_STORAGE_CONNECTION_STRING"]) {
+            AzureAccount::parse(&text).ok_or(SetupError::ConnectionString)?
+        } else if let Some(name) = self.variable(&["AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT_NAME"])
+            && let Some(key) = self.variable(&["AZURE_STORAGE_KEY", "AZURE_STORAGE_ACCOUNT_KEY"])
+        {
+            AzureAccount { name, secret: AzureSecret::Key(key), endpoint: None }
+        } else {
+            return self.leave_to_cloud(
+                "thalweg.remote.access.key.id and thalweg.remote.secret.access.key to the account's name and key, \
+                 thalweg.remote.credentials.file, AZURE_STORAGE_CONNECTION_STRING",
+            );
+        };
+        check_name(&account.name, "account name")?;
+        Ok(Some(account))
+    }
+}
+
+impl Chosen {
+    fn key(&self) -> Result<AwsKey, SetupError> {
+        let get = |key: &str| self.values.get(key).cloned();
+        // Keys beside a role are those of another identity.
+        if let Some(id) = get("aws_access_key_id")
+            && let Some(secret) = get("aws_secret_access_key")
+            && get("role_arn").is_none()
+        {
+            let session_token = get("aws_session_token").or_else(|| get("aws_security_token"));
+            return Ok(AwsKey { id, secret, session_token });
+        }
+
+        let profile = self.name.clone();
+        let indirect = ["role_arn", "credential_process", "sso_session", "sso_start_url"];
+        match indirect.into_iter().find(|key| self.values.contains_key(*key)) {
+            Some(key) => Err(SetupError::IndirectProfile { profile, key }),
+            None => Err(SetupError::NoKeys { profile, path: self.path.clone() }),
+        }
+    }
+}
+
+impl AzureAccount {
+    /// Reads a connection string.
+    fn parse(text: &str) -> Option<Self> {
+        let get = |wanted: &str| {
+            let mut pairs = text.trim().trim_matches('"').split([';', '\n']).filter_map(|pair| pair.split_once('='));
+            let (_, value) = pairs.find(|(key, _)| key.trim().eq_ignore_ascii_case(wanted))?;
+            Some(value.trim().to_owned())
+        };
+        let secret = match get("AccountKey") {
+            Some(key) => AzureSecret::Key(key),
+            None => AzureSecret::Signature(get("SharedAccessSignature")?),
+        };
+
+        // The portal's string with a signature names the account only in its endpoints.
+        let endpoint = get("BlobEndpoint");
+        let in_host = endpoint.as_deref().and_then(|url| url.split("://").nth(1)?.split(['.', ':', '/']).next());
+        let name = get("AccountName").or_else(|| in_host.map(str::to_owned))?;
+        let endpoint = endpoint.or_else(|| Some(format!("https://{name}.blob.{}", get("EndpointSuffix")?)));
+        Some(Self { name, secret, endpoint })
+    }
+}
+
+fn check_name(name: &str, what: &'static str) -> Result<(), SetupError> {
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
+    if is_plain { Ok(()) } else { Err(SetupError::Malformed(what)) }
+}
+
+/// Editors on Windows begin a file with a byte order mark, and PowerShell writes UTF-16.
+fn decode(bytes: &[u8]) -> String {
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, _) = bytes.as_chunks();
+        String::from_utf16_lossy(&pairs.iter().copied().map(unit).collect::<Vec<_>>())
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        _ => String::from_utf8_lossy(bytes).replace('\u{feff}', ""),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_model::config::Config;
+
+    use super::*;
+
+    fn file(path: &Path) -> std::io::Result<Vec<u8>> {
+        let profile = |name, id| format!("[{name}]\naws_access_key_id={id}\naws_secret_access_key=s\n");
+        let text = match path.to_str().unwrap_or_default() {
+            "/home/.aws/credentials" => profile("admin", "ADMIN") + &profile("default", "HOME") + &profile("role", "R"),
+            "/home/.aws/config" => "[profile admin]\nregion=far\n[profile role]\nrole_arn=arn".to_owned(),
+            "/one" => format!("\u{feff}{}", profile("backup", "ONLY")),
+            "/two" => profile("a", "A") + &profile("b", "B"),
+            "/key" => "DefaultEndpointsProtocol=https;AccountName=shop;AccountKey=a==;EndpointSuffix=test\n".to_owned(),
+            "/sas" => "BlobEndpoint=https://shop.test/;SharedAccessSignature=sv=1&sig=a".to_owned(),
+            _ => return Err(std::io::ErrorKind::NotFound.into()),
+        };
+        Ok(text.into_bytes())
+    }
+
+    /// Describes the access that these settings and variables give. No client is built.
+    fn found(settings: &str, variables: &str) -> String {
+        let mut properties = vec!["log.dirs=/data".to_owned(), "thalweg.remote.url=s3://bucket".to_owned()];
+        properties.extend(settings.split_whitespace().map(|setting| format!("thalweg.remote.{setting}")));
+        let Ok(loaded) = Config::load(None, &properties) else { return "wrong setting".to_owned() };
+        let variables = |name: &str| {
+            let mut pairs = variables.split_whitespace();
+            pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
+        };
+
+        let sources = Sources { settings: &loaded.config.remote, variables: &variables, files: &file };
+        match sources.access() {
+            Ok(Access::S3 { region, key: Some(key), .. }) => format!("{} in {region}", key.id),
+            Ok(Access::Azure { account: Some(account), .. }) => {
+                format!("{} at {}", account.name, account.endpoint.unwrap_or_default())
+            }
+            Ok(_) => "no key".to_owned(),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    #[test]
+    fn credentials_and_regions_are_taken_in_their_order() {
+        let with_key = "HOME=/home AWS_ACCESS_KEY_ID=VARIABLE AWS_SECRET_ACCESS_KEY=s";
+        for (settings, variables, expected) in [
+            ("", "HOME=/home", "HOME in us-east-1"),
+            ("", "HOME=/home AWS_PROFILE=admin", "ADMIN in far"),
+            ("", "HOME=/home AWS_PROFILE=admin AWS_DEFAULT_REGION=old", "ADMIN in old"),
+            ("", "HOME=/home AWS_REGION=near AWS_DEFAULT_REGION=old", "HOME in near"),
+            ("region=us-east-1", "HOME=/home AWS_REGION=near", "HOME in us-east-1"),
+            ("", "AWS_SHARED_CREDENTIALS_FILE=/two AWS_PROFILE=b", "B in"),
+            ("", with_key, "VARIABLE in"),
+            ("credentials.profile=admin", with_key, "ADMIN in far"),
+            ("credentials.file=/one", with_key, "ONLY in"),
+            ("access.key.id=SET secret.access.key=s credentials.file=/none", with_key, "SET in"),
+            ("credentials.source=cloud", "HOME=/home", "no key"),
+            ("url=az://c credentials.file=/key", "", "shop at https://shop.blob.test"),
+            ("url=az://c credentials.file=/sas", "", "shop at https://shop.test/"),
+        ] {
+            let found = found(settings, variables);
+            assert!(found.starts_with(expected), "{settings} {variables}: {found}");
+        }
+    }
+
+    #[test]
+    fn a_node_never_guesses_an_identity() {
+        for (settings, variables, expected) in [
+            ("", "", "has no credentials"),
+            ("url=gs://b", "HOME=/home", "has no credentials"),
+            ("url=az://c", "AZURE_STORAGE_ACCOUNT=shop", "has no credentials"),
+            ("credentials.file=/two", "HOME=/home", "`default` in /two is missing"),
+            ("credentials.file=/one", "AWS_PROFILE=other", "`other` in /one is missing"),
+            ("credentials.file=/none", "HOME=/home", "cannot read"),
+            ("", "HOME=/home AWS_PROFILE=role", "has role_arn"),
+            ("", "HOME=/home AWS_REGION=a/b", "region is malformed"),
+        ] {
+            let found = found(settings, variables);
+            assert!(found.contains(expected), "{settings} {variables}: {found}");
+        }
+    }
+}

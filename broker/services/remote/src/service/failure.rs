@@ -1,0 +1,104 @@
+//! The errors of opening a store, and the meaning of `object_store`'s errors.
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+
+use crate::Error;
+
+const ERROR_CHARACTERS_MAX: usize = 400;
+
+/// A wrong setting, variable or file. No message has a secret.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SetupError {
+    #[error("thalweg.remote.url is not set")]
+    NoUrl,
+    #[error("cannot read {named_by} {}: {cause}", path.display())]
+    Unreadable { named_by: &'static str, path: PathBuf, cause: std::io::Error },
+    #[error("cannot use {} as the remote store: {cause}", path.display())]
+    Directory { path: PathBuf, cause: std::io::Error },
+    #[error("thalweg.remote.ca.file {} has no certificate", .0.display())]
+    NoCertificate(PathBuf),
+    #[error("the remote store has no credentials: set {0}, or thalweg.remote.credentials.source=cloud")]
+    NoCredentials(&'static str),
+    #[error(
+        "the profile `{profile}` in {} is missing, or lacks aws_access_key_id or aws_secret_access_key: complete it, \
+         or name another in thalweg.remote.credentials.profile",
+        path.display()
+    )]
+    NoKeys { profile: String, path: PathBuf },
+    #[error(
+        "the profile `{profile}` has {key}, which a node cannot follow: name a profile with keys in \
+         thalweg.remote.credentials.profile, or set thalweg.remote.credentials.source=cloud"
+    )]
+    IndirectProfile { profile: String, key: &'static str },
+    #[error("the remote store's connection string needs AccountName, and AccountKey or SharedAccessSignature")]
+    ConnectionString,
+    #[error("the remote store's {0} is malformed: look for spaces and other stray characters")]
+    Malformed(&'static str),
+    #[error("cannot use the remote store: {0}")]
+    Library(#[from] object_store::Error),
+}
+
+/// The text of an element in the store's answer.
+fn element<'a>(answer: &'a str, name: &str) -> Option<&'a str> {
+    let (_, rest) = answer.split_once(&format!("<{name}>"))?;
+    rest.split('<').next()
+}
+
+/// Whether the store may accept the upload without its checksum. A wrong checksum has other codes.
+pub(super) fn may_refuse_checksums(error: &object_store::Error) -> bool {
+    matches!(element(&error.to_string(), "Code"), Some("NotImplemented" | "InvalidArgument" | "InvalidRequest"))
+}
+
+/// The message is one line, with the store's own words or else the innermost cause.
+pub(super) fn interpret(path: &str, error: &object_store::Error) -> Error {
+    let mut cause: &(dyn std::error::Error + 'static) = error;
+    while let Some(source) = cause.source() {
+        cause = source;
+    }
+    let io_kind = cause.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
+
+    let text = error.to_string();
+    let code = element(&text, "Code");
+    let words = match code {
+        Some(code) => format!("the store answers {code}: {}", element(&text, "Message").unwrap_or_default()),
+        None => format!("the store fails: {cause}"),
+    };
+    let message = words.replace(char::is_control, " ").chars().take(ERROR_CHARACTERS_MAX).collect();
+
+    // The library does not export its error for a range after a file's end.
+    let is_too_short = code == Some("InvalidRange") || words.contains("Wanted range starting");
+    let is_read_only = matches!(io_kind, Some(ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem));
+    match error {
+        _ if matches!(code, Some("NoSuchBucket" | "ContainerNotFound")) => Error::Unavailable(message),
+        object_store::Error::NotFound { .. } => Error::Missing(path.to_owned()),
+        object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. } => {
+            Error::Denied(message)
+        }
+        _ if is_read_only || code == Some("AccessDenied") => Error::Denied(message),
+        _ if is_too_short => Error::Unreadable { path: path.to_owned(), problem: message },
+        _ => Error::Unavailable(message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_bucket_is_no_missing_object() {
+        let not_found = |code| {
+            let source = format!("<Error><Code>{code}</Code></Error>").into();
+            interpret("a", &object_store::Error::NotFound { path: String::new(), source })
+        };
+        assert!(matches!(not_found("NoSuchKey"), Error::Missing(_)));
+        assert!(matches!(not_found("NoSuchBucket"), Error::Unavailable(_)));
+        assert!(matches!(not_found("ContainerNotFound"), Error::Unavailable(_)));
+    }
+
+    #[test]
+    fn a_read_only_directory_denies() {
+        let source = std::io::Error::from(ErrorKind::ReadOnlyFilesystem).into();
+        assert!(matches!(interpret("a", &object_store::Error::Generic { store: "", source }), Error::Denied(_)));
+    }
+}

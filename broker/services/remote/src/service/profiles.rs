@@ -1,0 +1,84 @@
+//! The format of AWS's files `credentials` and `config`. Sans-IO.
+
+use std::collections::BTreeMap;
+
+/// Values by their keys in lower case.
+pub(super) type Profile = BTreeMap<String, String>;
+
+/// The sections that have values. Lines above the first heading form a section without a name.
+pub(super) struct Profiles(BTreeMap<String, Profile>);
+
+impl Profiles {
+    /// As in AWS's SDKs, repeated sections are merged, and a key's last value counts.
+    pub(super) fn parse(text: &str) -> Self {
+        let mut sections = BTreeMap::<String, Profile>::new();
+        let mut section = String::new();
+        // A key without a value, such as `s3 =`, owns the lines that are indented further.
+        let mut parent_indent = None;
+
+        for line in text.split(['\n', '\r']) {
+            let indent = line.len() - line.trim_start().len();
+            let line = without_comment(line).trim();
+            if let Some(heading) = line.strip_prefix('[') {
+                let words = heading.split(']').next().unwrap_or_default().split_whitespace();
+                section = words.collect::<Vec<_>>().join(" ").replace('"', "");
+                parent_indent = None;
+                continue;
+            }
+
+            let Some((key, value)) = line.split_once(['=', ':']) else { continue };
+            if parent_indent.is_some_and(|parent| indent > parent) {
+                continue;
+            }
+            let value = value.trim().trim_matches(['"', '\'']);
+            parent_indent = value.is_empty().then_some(indent);
+            if !value.is_empty() {
+                sections.entry(section.clone()).or_default().insert(key.trim().to_lowercase(), value.to_owned());
+            }
+        }
+        Self(sections)
+    }
+
+    /// `credentials` has the heading `[NAME]`, and `config` has `[profile NAME]`.
+    pub(super) fn named(&self, name: &str) -> Option<&Profile> {
+        self.0.get(name).or_else(|| self.0.get(&format!("profile {name}")))
+    }
+
+    /// The profile of a file that leaves no choice.
+    pub(super) fn only(&self) -> Option<&Profile> {
+        if self.0.len() == 1 { self.0.values().next() } else { None }
+    }
+}
+
+/// A comment begins a line, or follows a space. Elsewhere its sign may be part of a secret.
+fn without_comment(line: &str) -> &str {
+    for (position, _) in line.match_indices(['#', ';']) {
+        let (before, _) = line.split_at(position);
+        let begins_value = before.split_once(['=', ':']).is_some_and(|(_, value)| value.trim().is_empty());
+        if before.chars().next_back().is_none_or(char::is_whitespace) && !begins_value {
+            return before;
+        }
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_profile_is_found_as_people_write_it() {
+        for text in [
+            "[admin]\nkey = other\n[default]\nkey = #a;b=\n[last]\nkey = other",
+            "# owner=platform\n[default] ; ours\nkey = #a;b= # rotated in May\n;key = old",
+            "[ default ]\r\n\tKEY: #a;b=\r\n",
+            "[default]\rkey = \"#a;b=\"\r",
+            "[default]\nkey = old\n[default]\nkey=#a;b=",
+            "[profile  default]\nkey = #a;b=\ns3 =\n  key = nested",
+            "[default]\ns3 =\n  size = 1\nkey = #a;b=",
+        ] {
+            let expected = Profile::from([("key".to_owned(), "#a;b=".to_owned())]);
+            assert_eq!(Profiles::parse(text).named("default"), Some(&expected), "{text}");
+        }
+    }
+}
