@@ -81,7 +81,7 @@ pub use self::read::long::read_long;
 pub use self::read::timestamp::{TimestampedOffset, lookup_max_timestamp, lookup_timestamp};
 pub use self::read::{MemoryRead, ReadResult, read, read_within};
 pub use self::remote::read::{RemoteError, RemoteReader, WantedBlock, Warmth, warm_up};
-pub use self::remote::{RemoteList, Tiering};
+pub use self::remote::{ListShape, RemoteList, Tiering, find_remote_segment};
 pub(crate) use self::remote::{download, drop_uploaded, install_download};
 pub use self::repair::{RepairAnswer, RepairRequest, Repaired};
 pub(crate) use self::repair::{continue_in, damaged_ranges, read_for_repair, read_uploaded, repair, resume_writing};

@@ -16,13 +16,16 @@ use super::{LogPoint, LogRef, PartitionLog, Segment};
 use crate::error::StorageError;
 use crate::io::PlantedBug;
 use crate::time::Moment;
-use crate::types::Term;
+use crate::types::{EntryKind, Term};
 
 /// The limit on log start entries before the flushed index, which stay in memory and in every checkpoint. Each segment
 /// adds one to it, so that retention alone does not reach it.
 const LOG_START_ENTRIES_MAX: usize = 1024;
+/// The like limit on the entries about remote segments, and what each local segment adds to it.
+const REMOTE_ENTRIES_MAX_BYTES: usize = 256 << 10;
+const REMOTE_ENTRIES_PER_SEGMENT_BYTES: usize = 32 << 10;
 
-/// A local or remote segment, as retention sees it.
+/// A local segment, a remote one or a page of them, as retention sees it.
 struct Span {
     end: KafkaOffset,
     size_bytes: u64,
@@ -43,11 +46,11 @@ pub async fn enforce_retention(log: &LogRef, now: Moment) -> Result<Option<Kafka
         Err(error) if !error.is_disk_full() => return Err(error),
         _ => {}
     }
-    if log.borrow().must_seal_for_log_start_entries() {
+    if log.borrow().must_seal_for_held_entries() {
         roll(log).await?;
     }
     let mut log = log.borrow_mut();
-    log.limit_log_start_entries();
+    log.limit_held_entries();
     log.expired_end = log.find_expired_end(now);
     let expired = log.count_deletable(|segment| segment.content.next_offset <= log.expired_end);
     let below_start = log.count_deletable(|segment| log.is_below_start(segment));
@@ -107,11 +110,15 @@ impl PartitionLog {
     fn spans(&self, now: Moment) -> Vec<Span> {
         // Backups of 0.3.0 can date a segment before its last write, so the next segment's date counts too.
         let first_local = self.segments.front().map_or_else(|| self.last_flush_date(now), |first| first.created);
-        let next_dates = self.remote_only().skip(1).map(|next| next.created).chain([first_local]);
-        let remote = self.remote_only().zip(next_dates).map(|(segment, next_date)| {
-            let last_write = if segment.size_bytes == 0 { segment.created } else { segment.created.max(next_date) };
-            let newest = if segment.max_timestamp.0 >= 0 { segment.max_timestamp } else { last_write };
-            Span { end: segment.next_offset, size_bytes: u64::from(segment.size_bytes), newest }
+        let next_dates = self.remote_only().skip(1).map(|next| next.created()).chain([first_local]);
+        let remote = self.remote_only().zip(next_dates).map(|(extent, next_date)| {
+            let mut newest = extent.max_timestamp();
+            if extent.has_undated() {
+                let created = extent.created_max();
+                let last_write = if extent.size_bytes() == 0 { created } else { created.max(next_date) };
+                newest = newest.max(last_write);
+            }
+            Span { end: extent.next_offset(), size_bytes: self.retained_bytes(&extent), newest }
         });
 
         let local = self.segments.iter().map(|segment| Span {
@@ -143,26 +150,40 @@ impl PartitionLog {
         TimestampMs(now.date.0 - idle.as_millis() as i64)
     }
 
-    /// Whether a retention check would free segments or log start entries.
+    /// Whether a retention check would free segments or held entries.
     pub(super) fn has_garbage(&self) -> bool {
         let is_deleted = |first: &Segment| self.is_below_start(first);
-        self.segments.front().is_some_and(is_deleted) || self.has_too_many_log_start_entries()
+        self.segments.front().is_some_and(is_deleted) || self.has_too_many_held_entries()
+    }
+
+    fn has_too_many_held_entries(&self) -> bool {
+        (self.has_too_many_log_start_entries() || self.has_too_many_remote_entries()) && !self.is_being_shipped()
+    }
+
+    /// Only a list with pages is sure to fit the snapshot that takes the place of its entries.
+    fn has_too_many_remote_entries(&self) -> bool {
+        if !self.remote.segments().has_pages() {
+            return false;
+        }
+        let changes = self.offset_map.entries().filter(|held| held.entry.kind == EntryKind::Remote);
+        let size_bytes: usize = changes.map(|held| held.entry.data.len()).sum();
+        size_bytes > REMOTE_ENTRIES_MAX_BYTES + self.segments.len() * REMOTE_ENTRIES_PER_SEGMENT_BYTES
     }
 
     fn has_too_many_log_start_entries(&self) -> bool {
         let starts = self.offset_map.entries().filter(|held| held.entry.log_start().is_some());
         let count = starts.count().saturating_sub(self.segments.len());
-        count > Limit::LogStartEntries.for_demand(count, LOG_START_ENTRIES_MAX) && !self.is_being_shipped()
+        count > Limit::LogStartEntries.for_demand(count, LOG_START_ENTRIES_MAX)
     }
 
-    fn must_seal_for_log_start_entries(&self) -> bool {
+    fn must_seal_for_held_entries(&self) -> bool {
         let is_active = self.segments.back().is_some_and(|last| last.active.is_some());
-        is_active && self.has_too_many_log_start_entries() && self.may_seal() && !self.shared.is_disk_full()
+        is_active && self.has_too_many_held_entries() && self.may_seal() && !self.shared.is_disk_full()
     }
 
     /// Drops the Raft entries of all sealed segments. A replica that lacks them gets the segments as a shipment.
-    fn limit_log_start_entries(&mut self) {
-        if self.has_too_many_log_start_entries() {
+    fn limit_held_entries(&mut self) {
+        if self.has_too_many_held_entries() {
             let active = self.segments.back().filter(|last| last.active.is_some());
             let end = active.map(|active| (active.base_index.previous(), active.base_offset));
             let (index, next_offset) = end.unwrap_or((self.flushed.index, self.flushed.next_offset));

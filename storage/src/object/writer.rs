@@ -7,7 +7,7 @@ use bytes::Bytes;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, PartitionIndex, TimestampMs};
 use thalweg_raft_types::Limit;
-use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
+use thalweg_raft_types::remote::{ObjectId, PageRef, RemoteSegment, SegmentList, Span};
 
 use super::{BLOCK_BYTES, Block, Cipher, Index, Keys, Trailer};
 use crate::log::AbortedTransaction;
@@ -121,6 +121,13 @@ impl ObjectWriter {
             index: span,
             key: self.cipher.fingerprint(),
         }
+    }
+
+    /// Makes the object a page with these extents.
+    pub fn write_page(&mut self, extents: &SegmentList) -> PageRef {
+        assert_eq!(self.size_bytes(), 0, "a page is an object of its own");
+        let span = self.seal(PageRef::encode_content(extents));
+        PageRef::new(self.id, span, self.cipher.fingerprint(), extents)
     }
 
     /// The object's bytes. The last piece is its trailer.

@@ -11,9 +11,9 @@ use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, NodeId, TimestampMs};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{join_all, yield_now};
+use thalweg_reactor::{join_all, within, yield_now};
 use thalweg_replica::collections::Grouped;
-use thalweg_storage::log::{LogRef, read};
+use thalweg_storage::log::{LogRef, find_remote_segment, read};
 
 use super::per_core::ITEMS_PER_STEP;
 use crate::cores::Core;
@@ -23,6 +23,9 @@ const POSITIONS_PER_QUESTION: usize = 1024;
 
 /// A core reads timestamps for one question for this time. The other positions get a lag without an age.
 const READ_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// A scrape waits this long for a page of a list of remote segments. A later scrape finds it in the cache.
+const PAGE_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// The search for the first record gives up after this many batches without one, such as transaction markers.
 const SKIPPED_BATCHES_MAX: usize = 16;
@@ -104,9 +107,10 @@ async fn timestamp_at(
 /// The timestamp of the first batch with records. A consumer that stands before a final marker has read everything.
 async fn read_timestamp(log: &LogRef, mut from: KafkaOffset, end: KafkaOffset) -> Option<TimestampMs> {
     for _ in 0..SKIPPED_BATCHES_MAX {
-        // A scrape does not wait for the store. The segment's newest record is at most as old as the wanted one.
-        if let Some(segment) = log.borrow().remote_segment_for(from) {
-            return Some(segment.max_timestamp);
+        // A scrape reads no remote records. The segment's newest record is at most as old as the wanted one.
+        if log.borrow().remote_segment_for(from).is_some() {
+            let found = within(PAGE_TIME_MAX, find_remote_segment(log, from)).await?;
+            return found.ok()?.map(|segment| segment.max_timestamp);
         }
         let header = BatchHeader::parse(read(log, from, end, 1).await.ok()?.batches.first()?).ok()?;
         if header.records_count > 0 && !header.attributes.is_control() {

@@ -2,7 +2,7 @@
 //!
 //! A block is kept only until a core has taken it, because the cores cache what they read. Indexes stay.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,6 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::bucket::Bucket;
 use crate::depth::{blocks_per_request, next_depth};
 use crate::limits::{AHEAD_TIME_MAX, Sizes};
+use crate::pages::Cache;
 use crate::{Error, Result, Site};
 
 /// An index counts as this large while it loads.
@@ -45,19 +46,6 @@ struct Pending {
     began: Instant,
 }
 
-struct CachedIndex {
-    load: Load<Index>,
-    used: u64,
-    size_bytes: usize,
-}
-
-#[derive(Default)]
-struct Indexes {
-    cached: BTreeMap<Key, CachedIndex>,
-    by_use: BTreeMap<u64, Key>,
-    size_bytes: usize,
-}
-
 pub(crate) struct Reader<S> {
     site: S,
     bucket: Rc<Bucket<S>>,
@@ -65,32 +53,10 @@ pub(crate) struct Reader<S> {
     /// In KiB.
     memory: Arc<Semaphore>,
     blocks: RefCell<BTreeMap<Key, Pending>>,
-    indexes: RefCell<Indexes>,
+    indexes: RefCell<Cache<Key, Load<Index>>>,
     index_loads: Semaphore,
-    uses: Cell<u64>,
     /// For each partition that is read sequentially: the blocks to be ahead by, and the time of the last read.
     streams: RefCell<BTreeMap<GroupId, (usize, Instant)>>,
-}
-
-impl Indexes {
-    fn remove(&mut self, key: Key) -> Option<CachedIndex> {
-        let cached = self.cached.remove(&key)?;
-        self.by_use.remove(&cached.used);
-        self.size_bytes -= cached.size_bytes;
-        Some(cached)
-    }
-
-    /// Drops the least recently used ones above the limit.
-    fn insert(&mut self, key: Key, cached: CachedIndex, limit_bytes: usize) {
-        while self.size_bytes + cached.size_bytes > limit_bytes
-            && let Some((_, oldest)) = self.by_use.pop_first()
-        {
-            self.remove(oldest);
-        }
-        self.size_bytes += cached.size_bytes;
-        self.by_use.insert(cached.used, key);
-        self.cached.insert(key, cached);
-    }
 }
 
 impl<S: Site> Reader<S> {
@@ -101,15 +67,15 @@ impl<S: Site> Reader<S> {
             sizes,
             memory: Arc::new(Semaphore::new(sizes.blocks_bytes >> 10)),
             blocks: RefCell::default(),
-            indexes: RefCell::default(),
+            // The pages have the other half.
+            indexes: RefCell::new(Cache::new(sizes.indexes_bytes / 2)),
             index_loads: Semaphore::new(INDEX_LOADS_MAX),
-            uses: Cell::default(),
             streams: RefCell::default(),
         }
     }
 
     pub(crate) fn used_bytes(&self) -> usize {
-        (((self.sizes.blocks_bytes >> 10) - self.memory.available_permits()) << 10) + self.indexes.borrow().size_bytes
+        (((self.sizes.blocks_bytes >> 10) - self.memory.available_permits()) << 10) + self.indexes.borrow().size_bytes()
     }
 
     /// Frees the blocks of readers that have left.
@@ -127,9 +93,9 @@ impl<S: Site> Reader<S> {
     }
 
     pub(crate) fn index(self: &Rc<Self>, segment: RemoteSegment) -> Load<Index> {
-        let (key, used) = ((segment.object, segment.index.position), self.uses.replace(self.uses.get() + 1));
+        let key = (segment.object, segment.index.position);
         let mut indexes = self.indexes.borrow_mut();
-        let known = indexes.remove(key).map(|cached| cached.load).filter(|load| !matches!(load.peek(), Some(Err(_))));
+        let known = indexes.get(key).filter(|load| !matches!(load.peek(), Some(Err(_))));
         let load = known.unwrap_or_else(|| {
             let reader = Rc::clone(self);
             self.start(async move {
@@ -139,7 +105,7 @@ impl<S: Site> Reader<S> {
         });
         // Decoded, an index is about as large as stored.
         let size_bytes = INDEX_BYTES_MIN + segment.index.len as usize;
-        indexes.insert(key, CachedIndex { load: load.clone(), used, size_bytes }, self.sizes.indexes_bytes);
+        indexes.insert(key, load.clone(), size_bytes);
         load
     }
 

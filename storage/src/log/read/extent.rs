@@ -58,8 +58,9 @@ impl PartitionLog {
 
     fn extent_on_disk(&self, wanted: Range<KafkaOffset>, size_max_bytes: usize) -> Extent {
         let (from, windows) = (wanted.start, &self.shared.windows);
-        if let Some(segment) = self.remote_segment_for(from) {
-            let (offsets, bytes) = (segment.base_offset..segment.next_offset, segment.size_bytes as usize);
+        if let Some(remote) = self.remote_segment_for(from) {
+            let offsets = remote.base_offset()..remote.next_offset();
+            let bytes = remote.size_bytes() as usize;
             let window_bytes = bytes.clamp(1, crate::object::BLOCK_BYTES);
             return Extent {
                 window_bytes,

@@ -19,7 +19,6 @@ use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_raft_types::Limit;
-use thalweg_raft_types::remote::RemoteSegment;
 
 use self::cache::{Window, read_memory_bytes};
 use self::piece::SegmentView;
@@ -102,10 +101,9 @@ impl PartitionLog {
         if from >= self.next_offset() { MemoryRead::Hit(Vec::new()) } else { MemoryRead::Miss }
     }
 
-    /// The remote segment that a read from `from` needs.
-    fn remote_for_read(&self, from: KafkaOffset, up_to: KafkaOffset) -> Option<RemoteSegment> {
-        let segment = self.remote_segment_for(from)?;
-        ((self.log_start..up_to).contains(&from) && !self.tail.covers(from)).then_some(*segment)
+    /// Whether a read from `from` needs a remote segment.
+    fn is_remote_read(&self, from: KafkaOffset, up_to: KafkaOffset) -> bool {
+        self.remote_segment_for(from).is_some() && (self.log_start..up_to).contains(&from) && !self.tail.covers(from)
     }
 
     /// The segment that holds `offset`, or the first one after it.
@@ -175,11 +173,11 @@ pub async fn read_within(
     let key = (log.borrow().group, from);
     loop {
         let wanted = Wanted { group: key.0, from, up_to, size_max_bytes };
-        let remote = log.borrow().remote_for_read(from, up_to);
-        if let Some(segment) = remote {
-            match read_remote(log, segment, wanted, memory_bytes).await {
-                Ok(Some(found)) => return Ok(found),
-                Ok(None) => from = segment.next_offset,
+        if log.borrow().is_remote_read(from, up_to) {
+            // The box keeps the future of a local read small.
+            match Box::pin(read_remote(log, wanted, memory_bytes)).await {
+                Ok(RemoteRead::Found(found)) => return Ok(found),
+                Ok(RemoteRead::ContinueAt(offset)) => from = offset,
                 Err(StorageError::SegmentReplaced { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -216,26 +214,32 @@ pub async fn read_within(
     }
 }
 
-/// Returns `None` if the rest of the segment is a gap.
-async fn read_remote(
-    log: &LogRef,
-    segment: RemoteSegment,
-    wanted: Wanted,
-    memory_bytes: usize,
-) -> Result<Option<ReadResult>, StorageError> {
-    log.borrow_mut().note_remote_read(wanted.from);
-    let shared = std::rc::Rc::clone(&log.borrow().shared);
-    let window = match shared.windows.covering(wanted.group, wanted.from) {
-        Some(window) => Some(window),
-        None => super::remote::read::load_window(log, segment, wanted.from).await?,
-    };
-    Ok(window.map(|window| {
+enum RemoteRead {
+    Found(ReadResult),
+    /// The rest of the segment is a gap, or the log has changed.
+    ContinueAt(KafkaOffset),
+}
+
+async fn read_remote(log: &LogRef, wanted: Wanted, memory_bytes: usize) -> Result<RemoteRead, StorageError> {
+    let answer = |window: Window| {
         let first_bytes = carve(&window, Wanted { size_max_bytes: 0, ..wanted }).len();
         if first_bytes <= memory_bytes {
-            return ReadResult::of_window(&window, wanted);
+            return RemoteRead::Found(ReadResult::of_window(&window, wanted));
         }
-        ReadResult { oversized_bytes: Some(first_bytes), ..ReadResult::default() }
-    }))
+        RemoteRead::Found(ReadResult { oversized_bytes: Some(first_bytes), ..ReadResult::default() })
+    };
+
+    log.borrow_mut().note_remote_read(wanted.from);
+    if let Some(window) = log.borrow().shared.windows.covering(wanted.group, wanted.from) {
+        return Ok(answer(window));
+    }
+
+    let segment = match super::find_remote_segment(log, wanted.from).await? {
+        Some(segment) if log.borrow().is_remote_read(wanted.from, wanted.up_to) => segment,
+        _ => return Ok(RemoteRead::ContinueAt(wanted.from)),
+    };
+    let window = super::remote::read::load_window(log, segment, wanted.from).await?;
+    Ok(window.map_or(RemoteRead::ContinueAt(segment.next_offset), answer))
 }
 
 /// Returns `None` when no batch of the segment reaches the wanted offset.

@@ -235,7 +235,7 @@ impl PartitionLog {
         let in_segments = readable.map(|segment| segment.content.max_timestamp).max();
         let in_memory = self.served_batches().filter(|(header, _)| header.next_offset() > self.log_start);
         let in_memory = in_memory.map(|(header, _)| header.max_timestamp).max();
-        let in_store = self.remote_only().map(|segment| segment.max_timestamp).max();
+        let in_store = self.remote_only().map(|extent| extent.max_timestamp()).max();
         in_segments.max(in_memory).max(in_store).unwrap_or(TimestampMs::NONE)
     }
 

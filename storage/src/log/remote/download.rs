@@ -8,6 +8,7 @@ use thalweg_protocol::records::batches;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::remote::RemoteSegment;
 
+use super::find_remote_segment;
 use super::read::block;
 use crate::error::StorageError;
 use crate::log::compact::output::Output;
@@ -29,22 +30,34 @@ impl PartitionLog {
         self.config.compact_enabled && self.remote_only().next().is_some()
     }
 
-    fn next_download(&self) -> Option<RemoteSegment> {
-        let (end, is_free) = (self.first_local_offset(), self.swaps().merged.is_empty() && !self.is_rewinding());
-        // A segment's index reaches no further.
-        let from = KafkaOffset(end.0 - i64::from(i32::MAX));
-        let last = self.remote.from(KafkaOffset(end.0 - 1)).next()?.within(from, end)?;
-        (is_free && last.next_offset == end && self.must_download()).then_some(last)
+    /// Whether the log would take a downloaded segment that ends at `end`.
+    fn takes_download(&self, end: KafkaOffset) -> bool {
+        let is_free = self.swaps().merged.is_empty() && !self.is_rewinding() && !self.disk_state.removed;
+        is_free && end == self.first_local_offset() && end <= self.remote.end() && self.must_download()
     }
+}
+
+/// The remote segment before the local start.
+async fn next_download(log: &LogRef) -> Result<Option<RemoteSegment>, StorageError> {
+    let end = log.borrow().first_local_offset();
+    if !log.borrow().takes_download(end) {
+        return Ok(None);
+    }
+
+    // A segment's index reaches no further.
+    let from = KafkaOffset(end.0 - i64::from(i32::MAX));
+    let last = find_remote_segment(log, KafkaOffset(end.0 - 1)).await?;
+    Ok(last.and_then(|segment| segment.within(from, end)))
 }
 
 /// `None` if there is nothing to download now.
 pub(crate) async fn download(log: &LogRef) -> Result<Option<Download>, StorageError> {
+    let Some(source) = next_download(log).await? else { return Ok(None) };
     let gate = log.borrow().writing.clone();
     let guard = gate.pass().await;
-    let Some(source) = log.borrow().next_download().filter(|_| !log.borrow().disk_state.removed) else {
+    if !log.borrow().takes_download(source.next_offset) {
         return Ok(None);
-    };
+    }
     tidy_directory(log).await?;
     drop(guard);
     let mut aborted = Vec::new();
@@ -86,8 +99,8 @@ pub(crate) async fn install_download(log: &LogRef, Download { segment, dir }: Do
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     let mut log = log.borrow_mut();
-    let is_next = log.next_download().is_some_and(|it| it.next_offset == segment.content.next_offset);
-    let fits = is_next && log.descriptor.dir == dir && log.disk_state.tidy && !log.disk_state.removed;
+    let is_next = log.takes_download(segment.content.next_offset);
+    let fits = is_next && log.descriptor.dir == dir && log.disk_state.tidy;
     if fits {
         log.segments.push_front(segment);
         log.disk_state.incomplete = true;

@@ -1,14 +1,11 @@
 //! The replicated list of a partition's remote segments. Sans-IO.
 
-use std::collections::VecDeque;
-
 use bytes::{Buf as _, BufMut as _};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
-use thalweg_raft_types::remote::{RemoteChange, RemoteSegment, put_epochs, take_epochs};
+use thalweg_raft_types::remote::{RemoteChange, SegmentList, put_epochs, take_epochs};
 
 use crate::types::RaftIndex;
 
-const END: KafkaOffset = KafkaOffset(i64::MAX);
 const IS_RESTORED: u8 = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -23,9 +20,7 @@ pub enum Tiering {
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RemoteList {
-    /// Each begins where the one before it ends.
-    segments: VecDeque<RemoteSegment>,
-    size_bytes: u64,
+    segments: SegmentList,
     pub tiering: Tiering,
     pub is_restored: bool,
     /// The last entry that the list includes.
@@ -35,6 +30,21 @@ pub struct RemoteList {
 }
 
 impl RemoteList {
+    /// The list of a partition that a recovery continues from the store.
+    pub fn recovered(
+        segments: SegmentList,
+        tiering: Tiering,
+        epochs: Vec<(LeaderEpoch, KafkaOffset)>,
+        applied: RaftIndex,
+    ) -> Self {
+        Self { segments, tiering, is_restored: true, applied, epochs }
+    }
+
+    /// The last entry that the list includes.
+    pub fn applied(&self) -> RaftIndex {
+        self.applied
+    }
+
     pub fn is_empty(&self) -> bool {
         self.segments.is_empty()
     }
@@ -49,75 +59,42 @@ impl RemoteList {
         self.is_restored || self.tiering != Tiering::Never
     }
 
-    pub fn segments(&self) -> &VecDeque<RemoteSegment> {
+    pub fn segments(&self) -> &SegmentList {
         &self.segments
     }
 
     pub fn size_bytes(&self) -> u64 {
-        self.size_bytes
+        self.segments.size_bytes()
     }
 
     /// The offset after the last segment, or 0.
     pub fn end(&self) -> KafkaOffset {
-        self.segments.back().map_or(KafkaOffset::ZERO, |last| last.next_offset)
-    }
-
-    /// The segments that end after `offset`.
-    pub fn from(&self, offset: KafkaOffset) -> impl Iterator<Item = &RemoteSegment> + use<'_> {
-        self.segments.range(self.segments.partition_point(|segment| segment.next_offset <= offset)..)
+        self.segments.end()
     }
 
     /// Every change applies to every list, so replicas cannot disagree about one.
     pub(super) fn apply(&mut self, index: RaftIndex, change: RemoteChange) {
         self.applied = index;
         match change {
-            RemoteChange::Add(added) => self.add(added),
-            RemoteChange::Truncate(offset) => self.truncate(offset),
+            RemoteChange::Add(added) => self.segments.splice(added.into()),
+            RemoteChange::Splice(added) => self.segments.splice(added),
+            RemoteChange::Truncate(offset) => self.segments.truncate(offset),
             RemoteChange::Tiering(true) => self.tiering = Tiering::On,
             RemoteChange::Tiering(false) => self.tiering = Tiering::Ended,
             RemoteChange::Restored { epochs, .. } => (self.is_restored, self.epochs) = (true, epochs),
         }
     }
 
-    fn add(&mut self, added: Vec<RemoteSegment>) {
-        let Some((from, up_to)) = added.first().zip(added.last()).map(|(a, z)| (a.base_offset, z.next_offset)) else {
-            return;
-        };
-        if self.segments.front().is_some_and(|first| up_to < first.base_offset) {
-            return;
-        }
-        let later: Vec<_> = self.from(up_to).filter_map(|segment| segment.within(up_to, END)).collect();
-        // A leader leaves a hole only before the log start.
-        self.truncate(if from > self.end() { KafkaOffset::ZERO } else { from });
-        added.into_iter().chain(later).for_each(|segment| self.push(segment));
-    }
-
-    fn push(&mut self, segment: RemoteSegment) {
-        self.size_bytes += u64::from(segment.size_bytes);
-        self.segments.push_back(segment);
-    }
-
-    fn truncate(&mut self, offset: KafkaOffset) {
-        while let Some(last) = self.segments.back().copied().filter(|last| last.next_offset > offset) {
-            self.segments.pop_back();
-            self.size_bytes -= u64::from(last.size_bytes);
-            last.within(KafkaOffset::ZERO, offset).into_iter().for_each(|rest| self.push(rest));
-        }
-    }
-
     /// Follows a log that now ends at `offset`, with its last stable offset.
     pub(in crate::log) fn rewind(&mut self, offset: KafkaOffset, stable: KafkaOffset) {
-        self.truncate(offset);
+        self.segments.truncate(offset);
         self.epochs.retain(|(_, first)| *first < offset);
-        for segment in self.segments.iter_mut().rev().take_while(|segment| segment.next_offset > stable) {
-            segment.stable_offset = segment.stable_offset.min(stable);
-        }
+        self.segments.cap_stable_offsets(stable);
     }
 
     /// Follows a committed log start.
     pub(in crate::log) fn forget_before(&mut self, offset: KafkaOffset) {
-        let count = self.segments.partition_point(|segment| segment.next_offset <= offset);
-        self.size_bytes -= self.segments.drain(..count).map(|segment| u64::from(segment.size_bytes)).sum::<u64>();
+        self.segments.forget_before(offset);
         self.epochs.drain(..self.epochs.partition_point(|(_, first)| *first <= offset).saturating_sub(1));
     }
 
@@ -126,7 +103,7 @@ impl RemoteList {
         out.put_u64_le(self.applied.0);
         out.put_u8(self.tiering as u8 | if self.is_restored { IS_RESTORED } else { 0 });
         put_epochs(&self.epochs, &mut out);
-        RemoteSegment::put_list(self.segments.iter(), &mut out);
+        self.segments.put(&mut out);
         out
     }
 
@@ -134,15 +111,17 @@ impl RemoteList {
     pub fn decode(data: &mut &[u8]) -> Option<Self> {
         let (applied, flags) = (RaftIndex(data.try_get_u64_le().ok()?), data.try_get_u8().ok()?);
         let tiering = *[Tiering::Never, Tiering::On, Tiering::Ended].get(usize::from(flags & !IS_RESTORED))?;
-        let (epochs, segments) = (take_epochs(data)?, RemoteSegment::take_list(data)?);
-        let size_bytes = segments.iter().map(|segment| u64::from(segment.size_bytes)).sum();
+        let epochs = take_epochs(data)?;
+        let segments = SegmentList::take(data)?;
         let is_restored = flags & IS_RESTORED != 0;
-        Some(Self { segments: segments.into(), size_bytes, tiering, is_restored, applied, epochs })
+        Some(Self { segments, tiering, is_restored, applied, epochs })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use thalweg_raft_types::remote::RemoteSegment;
+
     use super::*;
 
     /// Each offset has ten bytes.
@@ -151,7 +130,8 @@ mod tests {
         let segment = RemoteSegment { base_offset, next_offset, size_bytes, ..RemoteSegment::default() };
         list.apply(list.applied.next(), RemoteChange::Add(vec![segment]));
         assert_eq!(RemoteList::decode(&mut list.encode().as_slice()).as_ref(), Some(&*list));
-        (list.segments.iter().map(|it| (it.base_offset.0, it.next_offset.0)).collect(), list.size_bytes)
+        let ranges = list.segments.walk().map(|extent| (extent.base_offset().0, extent.next_offset().0));
+        (ranges.collect(), list.size_bytes())
     }
 
     /// Situations 10 and 13.

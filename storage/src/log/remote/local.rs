@@ -39,11 +39,11 @@ impl PartitionLog {
     /// too, so a read from the store needs no local index.
     pub(crate) fn droppable_segments(&self, now: Moment) -> usize {
         let segments = self.remote.segments();
-        let Some((first, last)) = segments.front().zip(segments.back()) else { return 0 };
-        if self.remote.tiering != Tiering::On || first.base_offset > self.log_start || self.is_rewinding() {
+        let Some(last) = segments.last() else { return 0 };
+        if self.remote.tiering != Tiering::On || segments.start() > self.log_start || self.is_rewinding() {
             return 0;
         }
-        let end = last.stable_offset.min(self.find_locally_expired_end(now));
+        let end = last.stable_offset().min(self.find_locally_expired_end(now));
         self.segments.partition_point(|segment| segment.content.next_offset <= end)
     }
 

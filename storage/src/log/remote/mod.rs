@@ -7,20 +7,24 @@
 //! - **Invariant:** only committed entries change the list.
 
 mod download;
+mod find;
 mod list;
 mod local;
 pub(super) mod read;
+mod shape;
 mod upload;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Instant;
 
 use thalweg_protocol::KafkaOffset;
-use thalweg_raft_types::remote::{RemoteChange, RemoteSegment};
+use thalweg_raft_types::remote::{Extent, RemoteChange};
 
 pub(crate) use self::download::{download, install_download};
+pub use self::find::find_remote_segment;
 pub use self::list::{RemoteList, Tiering};
 pub(crate) use self::local::drop_uploaded;
+pub use self::shape::ListShape;
 use super::PartitionLog;
 use crate::types::RaftIndex;
 
@@ -50,17 +54,35 @@ impl PartitionLog {
         if self.remote.is_empty() { self.log_start } else { self.first_local_offset().max(self.log_start) }
     }
 
-    /// The remote segments that hold readable offsets before the local start, oldest first.
-    pub(super) fn remote_only(&self) -> impl Iterator<Item = RemoteSegment> {
+    /// The extents that hold readable offsets before the local start, oldest first. The last is cut there.
+    pub(super) fn remote_only(&self) -> impl Iterator<Item = Extent> {
         let end = self.first_local_offset();
-        let before = self.remote.from(self.log_start).map_while(move |it| it.within(KafkaOffset::ZERO, end));
-        before.filter(|segment| segment.next_offset > self.log_start)
+        let readable = self.remote.segments().after(self.log_start);
+        let before = readable.map_while(move |extent| extent.within(KafkaOffset::ZERO, end));
+        before.filter(|extent| extent.next_offset() > self.log_start)
     }
 
-    /// The remote segment that holds `offset`, or the first one after it, if the drive lacks that offset.
-    pub fn remote_segment_for(&self, offset: KafkaOffset) -> Option<&RemoteSegment> {
+    /// The size by which retention counts one of [`Self::remote_only`]. A page's share by offsets could be far too
+    /// high, and earlier records would then be deleted too soon.
+    pub(super) fn retained_bytes(&self, extent: &Extent) -> u64 {
+        if !extent.is_clipped() {
+            return extent.size_bytes();
+        }
+
+        match self.remote.segments().after(extent.base_offset()).next() {
+            Some(whole) if !whole.is_clipped() && !self.config.compact_enabled => {
+                let later_bytes = self.bytes_from(whole.next_offset());
+                let local_bytes = self.bytes_from(KafkaOffset::ZERO).saturating_sub(later_bytes);
+                whole.size_bytes().saturating_sub(local_bytes)
+            }
+            _ => 0,
+        }
+    }
+
+    /// The remote segment or page that holds `offset`, or the first one after it, if the drive lacks that offset.
+    pub fn remote_segment_for(&self, offset: KafkaOffset) -> Option<&Extent> {
         let local = self.first_local_offset();
-        self.remote.from(offset).next().filter(|segment| offset.max(segment.base_offset) < local)
+        self.remote.segments().after(offset).next().filter(|extent| offset.max(extent.base_offset()) < local)
     }
 
     pub(super) fn commit_remote(&mut self, index: RaftIndex, change: RemoteChange) {
@@ -72,9 +94,12 @@ impl PartitionLog {
             self.log_start = log_start.min(self.high_watermark);
             self.replicated_start = self.log_start;
         }
+
+        // Retention passes a page only whole, so it may get further once the page is divided.
+        let changes_pages = matches!(change, RemoteChange::Splice(_));
         self.remote.apply(index, change);
         self.remote.forget_before(self.replicated_start);
-        if self.remote.tiering == Tiering::On {
+        if self.remote.tiering == Tiering::On || changes_pages {
             self.shared.want_retention(self.group);
         }
     }

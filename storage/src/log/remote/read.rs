@@ -1,15 +1,17 @@
 //! Reads before the local start: batches, aborted transactions and timestamps.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
-use thalweg_raft_types::Limit;
-use thalweg_raft_types::remote::RemoteSegment;
+use thalweg_raft_types::remote::{Extent, PageRef, RemoteSegment, SegmentList};
 
+use super::find::{Search, find_remote_segment, following};
 use crate::error::StorageError;
 use crate::log::read::cache::Window;
 use crate::log::read::timestamp::{TimestampedOffset, first_record, newest_from};
@@ -18,8 +20,6 @@ use crate::types::GroupId;
 
 /// Stands for the base offset of a local segment in the windows of remote ones.
 pub(in crate::log) const NO_SEGMENT: KafkaOffset = KafkaOffset(-1);
-/// The most segments that a read-ahead reaches into.
-const FOLLOWING_MAX: usize = 16;
 /// The most offsets of one log that are warmed up at once.
 const WARMING_MAX: usize = 128;
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -29,6 +29,8 @@ pub trait RemoteReader {
     /// The batches of the wanted block, which may include unwanted ones. `None` if the segment has no such block.
     fn block(&self, wanted: WantedBlock) -> LocalBoxFuture<'static, Result<Option<Bytes>, RemoteError>>;
     fn aborted(&self, segment: RemoteSegment) -> LocalBoxFuture<'static, Result<Vec<AbortedTransaction>, RemoteError>>;
+    /// The extents that the reference names.
+    fn page(&self, page: PageRef) -> LocalBoxFuture<'static, Result<Arc<SegmentList>, RemoteError>>;
 }
 
 /// The segment's first block that ends after `from`, and has a timestamp of `at` or later.
@@ -52,22 +54,23 @@ pub enum RemoteError {
 }
 
 impl PartitionLog {
-    fn remote_reader(&self) -> Result<Rc<dyn RemoteReader>, StorageError> {
+    pub(super) fn remote_reader(&self) -> Result<Rc<dyn RemoteReader>, StorageError> {
         let none = || RemoteError::Unavailable("this node has no thalweg.remote.url".to_owned()).into();
         self.shared.remote.borrow().clone().ok_or_else(none)
     }
+}
 
-    /// Fails if the list no longer has this segment, so that the reader starts over.
-    fn check_listed(&self, segment: &RemoteSegment) -> Result<(), StorageError> {
-        if self.disk_state.removed {
-            return Err(StorageError::LogReplaced { dir: self.descriptor.dir.clone() });
-        }
-        let listed = self.remote.from(segment.base_offset).next();
-        match listed.is_some_and(|it| it.object == segment.object && it.next_offset >= segment.next_offset) {
-            true => Ok(()),
-            false => Err(replaced(segment)),
-        }
+/// Fails if the list no longer has this segment, so that the reader starts over.
+async fn check_listed(log: &LogRef, segment: &RemoteSegment) -> Result<(), StorageError> {
+    log.borrow().check_not_replaced()?;
+    match find_remote_segment(log, segment.base_offset).await? {
+        Some(listed) if is_same_part(&listed, segment) && listed.next_offset >= segment.next_offset => Ok(()),
+        _ => Err(replaced(segment)),
     }
+}
+
+fn is_same_part(one: &RemoteSegment, other: &RemoteSegment) -> bool {
+    one.object == other.object && one.index == other.index
 }
 
 fn replaced(segment: &RemoteSegment) -> StorageError {
@@ -86,17 +89,13 @@ pub(in crate::log) async fn block(
     if from >= segment.next_offset {
         return Ok(None);
     }
-    let reading = {
-        let log = log.borrow();
-        let local = log.first_local_offset();
-        let following = log.remote.from(segment.next_offset).take_while(|it| it.base_offset < local);
-        let following =
-            following.enumerate().take_while(|(taken, _)| !Limit::SegmentsAhead.is_reached(*taken, FOLLOWING_MAX));
-        let following = is_sequential.then(|| following.map(|(_, segment)| *segment).collect());
-        log.remote_reader()?.block(WantedBlock { group: log.group, segment, from, at, following })
-    };
+
+    let group = log.borrow().group;
+    let following = if is_sequential { Some(following(log, &segment).await?) } else { None };
+    let reading = log.borrow().remote_reader()?.block(WantedBlock { group, segment, from, at, following });
     let read = reading.await;
-    log.borrow().check_listed(&segment)?;
+    check_listed(log, &segment).await?;
+
     let Some(bytes) = read? else { return Ok(None) };
     let (mut start, mut end, mut next_offset) = (0, 0, from);
     while let Ok(header) = BatchHeader::parse(bytes.get(end..).unwrap_or_default())
@@ -183,22 +182,49 @@ pub(in crate::log) async fn aborted(
     from: KafkaOffset,
     up_to: KafkaOffset,
 ) -> Result<(Vec<AbortedTransaction>, bool), StorageError> {
-    let (mut with_aborts, mut is_complete) = (Vec::new(), false);
-    for segment in log.borrow().remote.from(from) {
-        with_aborts.extend((segment.aborts_from < up_to.min(segment.next_offset)).then_some(*segment));
-        is_complete = segment.stable_offset >= up_to;
-        if is_complete {
-            break;
-        }
-    }
+    let has_aborts = |extent: &Extent| extent.aborts_from() < up_to.min(extent.next_offset());
+    let is_last = |extent: &Extent| extent.stable_offset() >= up_to;
+    let is_wanted = |extent: &Extent| has_aborts(extent) || is_last(extent);
+
     let mut found = Vec::new();
-    for segment in with_aborts {
-        let reading = log.borrow().remote_reader()?.aborted(segment);
-        let (markers, all) = (segment.base_offset.max(from)..segment.next_offset, reading.await);
-        log.borrow().check_listed(&segment)?;
-        found.extend(all?.into_iter().filter(|it| markers.contains(&it.last_offset) && it.first_offset < up_to));
+    let mut next = from;
+    loop {
+        let search = Search { from: next, is_wanted: &is_wanted, enters: &has_aborts };
+        let Some(extent) = search.run(log).await? else { return Ok((found, false)) };
+
+        if let Extent::Segment(segment) = &extent
+            && has_aborts(&extent)
+        {
+            let reading = log.borrow().remote_reader()?.aborted(*segment);
+            let all = reading.await;
+            check_listed(log, segment).await?;
+
+            let markers = segment.base_offset.max(next)..segment.next_offset;
+            found.extend(all?.into_iter().filter(|it| markers.contains(&it.last_offset) && it.first_offset < up_to));
+        }
+
+        if is_last(&extent) {
+            return Ok((found, true));
+        }
+        next = extent.next_offset();
     }
-    Ok((found, is_complete))
+}
+
+/// The first segment with readable offsets between `from` and the local start, and a timestamp of `at` or later.
+async fn first_as_new_as(
+    log: &LogRef,
+    from: KafkaOffset,
+    at: TimestampMs,
+) -> Result<Option<RemoteSegment>, StorageError> {
+    let from = from.max(log.borrow().log_start);
+    let end = log.borrow().first_local_offset();
+    if from >= end {
+        return Ok(None);
+    }
+
+    let is_wanted = |extent: &Extent| extent.base_offset() < end && extent.max_timestamp() >= at;
+    let found = Search { from, is_wanted: &is_wanted, enters: &|_| true }.run(log).await?;
+    Ok(found.and_then(|extent| extent.as_segment()?.within(KafkaOffset::ZERO, end)))
 }
 
 fn unreadable(segment: &RemoteSegment) -> impl FnOnce(String) -> StorageError {
@@ -212,8 +238,7 @@ pub(in crate::log) async fn lookup_timestamp(
 ) -> Result<Option<TimestampedOffset>, StorageError> {
     let mut from = log.borrow().log_start;
     loop {
-        let next = log.borrow().remote_only().find(|it| it.next_offset > from && it.max_timestamp >= at);
-        let Some(segment) = next else { return Ok(None) };
+        let Some(segment) = first_as_new_as(log, from, at).await? else { return Ok(None) };
         let Some((bytes, next)) = block(log, segment, from, at, false).await? else {
             from = segment.next_offset;
             continue;
@@ -231,9 +256,21 @@ pub(in crate::log) async fn lookup_timestamp(
 /// The maximum of `newest` and the timestamps of the readable records before the local start.
 pub(in crate::log) async fn newest(log: &LogRef, mut newest: TimestampMs) -> Result<TimestampMs, StorageError> {
     let log_start = log.borrow().log_start;
-    let mut segments: Vec<_> = log.borrow().remote_only().filter(|it| it.max_timestamp > newest).collect();
-    segments.sort_by_key(|segment| std::cmp::Reverse(segment.max_timestamp));
-    for segment in segments {
+    let local_start = log.borrow().first_local_offset();
+    let mut waiting: Vec<_> = log.borrow().remote_only().collect();
+    waiting.lean_sort_by_key(Extent::max_timestamp);
+
+    while let Some(extent) = waiting.pop_if(|extent| extent.max_timestamp() > newest) {
+        let segment = match extent {
+            Extent::Segment(segment) => segment,
+            Extent::Page(page) => {
+                let reading = log.borrow().remote_reader()?.page(*page);
+                waiting.extend(reading.await?.slice(log_start, local_start).walk());
+                waiting.lean_sort_by_key(Extent::max_timestamp);
+                continue;
+            }
+        };
+
         let mut from = log_start;
         while segment.max_timestamp > newest
             && let Some((bytes, next)) = block(log, segment, from, TimestampMs(newest.0 + 1), false).await?

@@ -42,6 +42,11 @@ impl PartitionLog {
         self.transient.is_held_until = Some(after(self.shared.instant(), HOLD_MS));
     }
 
+    /// Ends [`Self::hold_compaction`] early.
+    pub fn release_compaction(&mut self) {
+        self.transient.is_held_until = None;
+    }
+
     /// The open transactions at the commit index, with their first offsets.
     pub fn open_transactions(&self) -> Vec<(thalweg_protocol::ProducerId, KafkaOffset)> {
         self.transactions.open()

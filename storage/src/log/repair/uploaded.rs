@@ -7,8 +7,8 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use super::message::{RepairAnswer, RepairRequest};
 use crate::error::StorageError;
 use crate::log::LogRef;
-use crate::log::remote::Tiering;
 use crate::log::remote::read::block;
+use crate::log::remote::{Tiering, find_remote_segment};
 
 /// Reads the first batches of the range. The answer ends at any trace of compaction, because an object does not tell
 /// which tombstones were purged.
@@ -19,7 +19,7 @@ pub(crate) async fn read_uploaded(log: &LogRef, request: RepairRequest) -> Resul
     }
 
     let from = request.from.max(log.borrow().log_start);
-    let Some(segment) = log.borrow().remote.from(from).next().copied() else { return Ok(nothing) };
+    let Some(segment) = find_remote_segment(log, from).await? else { return Ok(nothing) };
     let Some((bytes, _)) = block(log, segment, from, TimestampMs::NONE, false).await? else { return Ok(nothing) };
 
     let mut up_to = from;

@@ -1,10 +1,16 @@
 //! A partition's segments in the remote store, and the entries that change their list. Formats:
 //! `docs/formats/remote.md`.
 
+mod list;
+mod page;
+
 use std::fmt;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, TimestampMs};
+
+pub use self::list::{SegmentList, Walk};
+pub use self::page::{Extent, PageId, PageRef};
 
 /// Names an object. A name is used for one upload only, so no write replaces another.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
@@ -52,6 +58,8 @@ pub enum RemoteChange {
     Tiering(bool),
     /// A restored partition has its whole list, and serves from this log start.
     Restored { log_start: KafkaOffset, epochs: Vec<(LeaderEpoch, KafkaOffset)> },
+    /// Like [`Self::Add`], with pages. It needs cluster level 6.
+    Splice(SegmentList),
 }
 
 impl ObjectId {
@@ -168,8 +176,18 @@ const ADD: u8 = 1;
 const TRUNCATE: u8 = 2;
 const TIERING: u8 = 3;
 const RESTORED: u8 = 4;
+const SPLICE: u8 = 5;
 
 impl RemoteChange {
+    /// The extents that it gives the list.
+    pub fn into_added(self) -> Option<SegmentList> {
+        match self {
+            Self::Add(segments) => Some(segments.into()),
+            Self::Splice(list) => Some(list),
+            Self::Truncate(_) | Self::Tiering(_) | Self::Restored { .. } => None,
+        }
+    }
+
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         match self {
@@ -187,6 +205,10 @@ impl RemoteChange {
                 out.put_i64_le(log_start.0);
                 put_epochs(epochs, &mut out);
             }
+            Self::Splice(list) => {
+                out.put_u8(SPLICE);
+                list.put(&mut out);
+            }
         }
         out.into()
     }
@@ -198,6 +220,7 @@ impl RemoteChange {
             TRUNCATE => Self::Truncate(take_offset(data)?),
             TIERING => Self::Tiering(data.try_get_u8().ok().filter(|flag| *flag <= 1)? == 1),
             RESTORED => Self::Restored { log_start: take_offset(data)?, epochs: take_epochs(data)? },
+            SPLICE => Self::Splice(SegmentList::take(data)?),
             _ => return None,
         };
         data.is_empty().then_some(change)
