@@ -1,6 +1,7 @@
 //! The admin API's requests for the remote store: its state, backups and restores.
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -15,11 +16,25 @@ pub enum StoreRequest {
     Backups {
         cluster: Option<String>,
     },
+    /// The kept cuts of this cluster, or of the one with this id or folder.
+    Cuts {
+        cluster: Option<String>,
+    },
+    /// What the store has of these partitions, for the preview of a recovery.
+    Stored {
+        partitions: Vec<(String, i32)>,
+    },
     /// Every node tries the store out.
     Check,
-    /// Answered with the job's number. The controller's leader runs one job at a time.
+    /// Answered with the job's number. The controller's leader runs the jobs.
     Start(Job),
     Poll {
+        job: u64,
+    },
+    /// The jobs that are running.
+    Jobs,
+    /// Answered with an empty report.
+    Cancel {
         job: u64,
     },
     /// Only the cluster's nodes send it.
@@ -57,14 +72,32 @@ pub enum Job {
     },
     /// Gives up this cluster's folder, and starts another.
     Reset,
+    /// Declares that no other copy of this cluster uses its folder.
+    Claim,
 }
 
-/// A backup, or the newest cut.
+/// A backup, or the newest cut that fits.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Source {
     /// An id or a folder.
     pub cluster: Option<String>,
     pub backup: Option<String>,
+    /// Later cuts do not count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_ms: Option<i64>,
+    /// Tells topics apart that have had the same name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic_id: Option<Uuid>,
+    /// A cut fits although the store lacks some of its objects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accepts_loss: bool,
+}
+
+impl Source {
+    /// Whether it has fields that nodes below cluster level 6 ignore.
+    pub const fn needs_level_6(&self) -> bool {
+        self.at_ms.is_some() || self.topic_id.is_some() || self.accepts_loss
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -80,7 +113,13 @@ pub enum NodeRequest {
         round: u64,
         ends: Vec<SavedEnd>,
     },
-    /// A piece of that catalog.
+    /// Makes a catalog of the node's whole lists, and uploads nothing.
+    Census {
+        round: u64,
+    },
+    /// Starts a comparison of the node's lists with the store.
+    Audit,
+    /// A piece of the round's catalog.
     Catalog {
         round: u64,
         position: usize,
@@ -105,6 +144,9 @@ pub enum StoreReply {
     Status(StoreStatus),
     Clusters(Vec<Folder>),
     Backups(Vec<Backup>),
+    Cuts(Vec<ListedCut>),
+    Stored(Vec<crate::admin::StoredPartition>),
+    Jobs(Vec<ListedJob>),
     Started(u64),
     /// The job, or the catalog, is not finished.
     Running(String),
@@ -142,7 +184,11 @@ pub struct NodeStatus {
     /// The restored partitions that serve, and those that do not yet.
     pub restored: usize,
     pub restoring: usize,
-    /// Only the controller's leader knows it.
+    /// The objects that nothing names. Only the controller's leader counts them.
+    #[serde(default)]
+    pub unnamed_objects: u64,
+    #[serde(default)]
+    pub unnamed_bytes: u64,
     pub cut_age_ms: Option<u64>,
     pub problems: Vec<String>,
     pub partitions: Vec<PartitionStatus>,
@@ -154,6 +200,9 @@ pub struct PartitionStatus {
     pub local_start: i64,
     pub remote_end: i64,
     pub local_bytes: u64,
+    /// Of the records after `remote_end`.
+    #[serde(default)]
+    pub waiting_bytes: u64,
     pub remote_bytes: u64,
 }
 
@@ -170,6 +219,22 @@ pub struct Folder {
 pub struct Backup {
     pub name: String,
     pub taken_ms: i64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ListedCut {
+    pub taken_ms: i64,
+    pub topics: usize,
+    pub stale_partitions: usize,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ListedJob {
+    pub job: u64,
+    /// The command that starts such a job.
+    pub command: String,
+    pub age_ms: u64,
+    pub progress: String,
 }
 
 /// The outcome of a job.

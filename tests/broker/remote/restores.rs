@@ -89,7 +89,7 @@ fn settings_users_schemas_and_tables_return_while_the_old_cluster_goes_on() {
     old.run("quota set --user alice --produce 123kB");
     old.run("config set broker default log.cleaner.delete.retention.ms=1");
     old.run(&format!("topic create orders {TIERED} -c retention.ms=-1"));
-    old.run("topic create odd -c remote.storage.enable=true -c local.retention.ms=500000000");
+    old.run("topic create odd -c remote.storage.enable=true -c retention.ms=300000000");
     old.run("topic create scratch -c thalweg.backup.enable=false");
     old.run(
         "topic create table -c cleanup.policy=compact -c internal.segment.bytes=20000 -c min.cleanable.dirty.ratio=0",
@@ -108,7 +108,7 @@ fn settings_users_schemas_and_tables_return_while_the_old_cluster_goes_on() {
     await_cut(&old);
     let expected = table(&old);
 
-    let (mut node, site) = one_with(options().property("log.retention.ms", 400_000_000));
+    let (mut node, site) = one_with(options().property("log.local.retention.ms", 400_000_000));
     let said = site.run("cluster restore");
     assert!(said.contains("topic `odd`: ") && said.contains("is left out"), "{said}");
     for (line, text) in

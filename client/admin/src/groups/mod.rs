@@ -5,7 +5,7 @@ pub mod committed;
 pub mod lag;
 pub mod members;
 pub mod reset;
-mod share_offsets;
+pub mod share_offsets;
 mod target;
 
 use thalweg_client::coordinator::Key;

@@ -20,7 +20,7 @@ use super::reset::Change;
 use crate::Result;
 
 /// In partitions that nobody has read yet, the group has no offset.
-pub(super) async fn fetch(brokers: &mut impl Brokers, group: &str) -> Result<Offsets> {
+pub async fn fetch(brokers: &mut impl Brokers, group: &str) -> Result<Offsets> {
     let wanted = DescribeShareGroupOffsetsRequestGroup::default().with_group_id(GroupId(text(group))).with_topics(None);
     let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![wanted]);
     let code_of =
@@ -46,7 +46,7 @@ pub(super) async fn fetch(brokers: &mut impl Brokers, group: &str) -> Result<Off
 }
 
 /// Sets a share group's start offsets.
-pub(super) async fn alter(brokers: &mut impl Brokers, group: &str, changes: &[Change]) -> Result<()> {
+pub async fn alter(brokers: &mut impl Brokers, group: &str, changes: &[Change]) -> Result<()> {
     let mut topics: BTreeMap<&str, Vec<AlterShareGroupOffsetsRequestPartition>> = BTreeMap::new();
     for change in changes {
         let partition = AlterShareGroupOffsetsRequestPartition::default().with_partition_index(change.partition);

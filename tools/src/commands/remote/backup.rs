@@ -51,12 +51,12 @@ pub(crate) struct Verify {
 
 pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
     match command {
-        Command::Create(Named { name }) => {
-            run_job(global, Job::CreateBackup { name: name.clone() }, |it| about(it, "created"))
-        }
+        Command::Create(Named { name }) => run_job(global, Job::CreateBackup { name: name.clone() }, |it| {
+            about(it, if it.faults.is_empty() { "created" } else { "created, WITH FAULTS," })
+        }),
         Command::List(Of { cluster }) => list(global, cluster.clone()),
         Command::Verify(Verify { name, of, quick }) => {
-            let source = Source { cluster: of.cluster.clone(), backup: name.clone() };
+            let source = Source { cluster: of.cluster.clone(), backup: name.clone(), ..Source::default() };
             let text = |it: &Report| about(it, if it.faults.is_empty() { "verified" } else { "FOUND FAULTS IN" });
             run_job(global, Job::Verify { source, reads_records: !quick }, text)
         }
@@ -81,6 +81,18 @@ pub(super) fn about(report: &Report, verb: &str) -> String {
         format_ms(*taken_ms),
         counts.join(", ")
     )) + "\n"
+}
+
+pub(super) fn cuts(global: &Global, of: &Of) -> Result<(), Failure> {
+    let request = StoreRequest::Cuts { cluster: of.cluster.clone() };
+    let StoreReply::Cuts(cuts) = ask(&mut connect(global)?, request)? else { return Err(unexpected()) };
+    global.output().emit(&cuts, |cuts| {
+        let mut table = Table::new(["taken", "topics", "stale partitions"]);
+        for cut in cuts {
+            table.row([format_ms(cut.taken_ms), cut.topics.to_string(), cut.stale_partitions.to_string()]);
+        }
+        if cuts.is_empty() { "there are no cuts\n".to_owned() } else { table.render() }
+    })
 }
 
 fn list(global: &Global, cluster: Option<String>) -> Result<(), Failure> {

@@ -1,30 +1,29 @@
 //! `thalweg remote`: the object store, and the requests that backups and restores share.
 
 pub(crate) mod backup;
+mod jobs;
 pub(crate) mod restore;
+mod retention;
 mod status;
 
 use std::thread;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use serde::Serialize;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::remote::{Job, Report, StoreReply, StoreRequest, StoreStatus};
 use thalweg_text::escape::printable;
 use thalweg_text::time::format_ms;
 
-use super::config::{Change, Resource, alter};
 use super::link::{connect, lines, unexpected};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::output::{Table, count, or_dash};
+use crate::output::{Table, or_dash};
 use crate::progress;
 use crate::repeat::Repeat;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const PAUSED: &str = "thalweg.retention.paused";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -34,33 +33,29 @@ pub(crate) enum Command {
     Check,
     /// List the clusters that have data in the store
     Clusters,
+    /// List the cuts that a restore can go back to
+    Cuts(backup::Of),
+    /// List the running backups, verifications and restores
+    Jobs,
+    /// Stop one of those jobs
+    Cancel(jobs::Cancel),
     /// Let the old records of restored topics expire
-    ResumeRetention(Topics),
+    ResumeRetention(retention::Arguments),
     /// Delete a lost cluster's cuts and backups, and its objects that no restored cluster needs
     Forget(Forget),
     /// Start over in a store that has lost this cluster's objects
     Reset,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Topics {
-    /// [default: all topics whose retention is paused]
-    #[arg(value_name = "TOPIC")]
-    topics: Vec<String>,
+    /// Declare that no other copy of this cluster uses its folder
+    Claim,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Forget {
     /// The cluster's id or folder, as `thalweg remote clusters` shows them
     cluster: String,
-    /// Even if it has written a cut in the last 10 minutes
+    /// Even if it has given a sign of life in the last 10 minutes
     #[arg(long)]
     force: bool,
-}
-
-#[derive(Serialize)]
-struct Resumed {
-    topics: Vec<String>,
 }
 
 pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
@@ -68,11 +63,15 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Status(repeat) => status::run(global, *repeat),
         Command::Check => status::check(global),
         Command::Clusters => clusters(global),
-        Command::ResumeRetention(Topics { topics }) => resume_retention(global, topics),
+        Command::Cuts(of) => backup::cuts(global, of),
+        Command::Jobs => jobs::list(global),
+        Command::Cancel(arguments) => jobs::cancel(global, arguments),
+        Command::ResumeRetention(arguments) => retention::resume(global, arguments),
         Command::Forget(Forget { cluster, force }) => {
             let job = Job::Forget { cluster: cluster.clone(), is_forced: *force };
             run_job(global, job, |_| "deleted that cluster's cuts and backups\n".to_owned())
         }
+        Command::Claim => run_job(global, Job::Claim, |_| String::new()),
         Command::Reset => run_job(global, Job::Reset, |_| String::new()),
     }
 }
@@ -126,14 +125,4 @@ fn clusters(global: &Global) -> Result<(), Failure> {
         }
         table.render()
     })
-}
-
-fn resume_retention(global: &Global, named: &[String]) -> Result<(), Failure> {
-    let mut cluster = Cluster::connect(global)?;
-    let topics = if named.is_empty() { status_of(&mut cluster, None)?.paused } else { named.to_vec() };
-    for topic in &topics {
-        alter(&mut cluster, &Resource::Topic(topic.clone()), &[Change::unset(PAUSED)], false)?;
-    }
-    let text = |it: &Resumed| format!("retention applies again to {}\n", count(it.topics.len() as u64, "topic"));
-    global.output().emit(&Resumed { topics }, text)
 }

@@ -1,22 +1,31 @@
 //! `thalweg cluster restore` and `thalweg topic restore`
 
 use clap::Args;
+use thalweg_protocol::parse_uuid;
 use thalweg_protocol::remote::{Job, Report, Source};
+use thalweg_text::time;
+use uuid::Uuid;
 
 use super::backup::about;
-use super::run_job;
+use super::{jobs, run_job};
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::{Table, bytes};
 
 #[derive(Debug, Args)]
 pub(crate) struct From {
-    /// The backup to restore [default: the newest cut]
+    /// The backup to restore [default: the newest whole cut]
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
+    /// Take no cut after this time, such as 2026-11-20T07:00 (UTC), 2026-11-20T09:00+02:00 or -2h
+    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true, conflicts_with = "backup")]
+    at: Option<i64>,
     /// The id or the folder of the cluster that has written it
     #[arg(long)]
     cluster: Option<String>,
+    /// Take a cut although the store lacks some of its records
+    #[arg(long)]
+    accept_loss: bool,
     /// Show what would be restored, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -26,6 +35,9 @@ pub(crate) struct From {
 pub(crate) struct Topic {
     /// The topic's name in the cut
     topic: String,
+    /// The topic's id, if several topics have had the name
+    #[arg(long, value_parser = parse_id, allow_hyphen_values = true)]
+    id: Option<Uuid>,
     /// Restore it under this name
     #[arg(long = "as", value_name = "NAME")]
     name: Option<String>,
@@ -33,9 +45,30 @@ pub(crate) struct Topic {
     from: From,
 }
 
+fn parse_time(text: &str) -> Result<i64, &'static str> {
+    let text = text.strip_prefix('@').unwrap_or(text);
+    time::parse(text, time::now_ms()).ok_or("expected a time such as 2026-11-20T07:00, -2h or 1795158000000")
+}
+
+fn parse_id(text: &str) -> Result<Uuid, &'static str> {
+    parse_uuid(text).map(Uuid::from_bytes).ok_or("expected the 22 characters of a topic's id")
+}
+
 impl From {
-    fn source(&self) -> Source {
-        Source { cluster: self.cluster.clone(), backup: self.backup.clone() }
+    fn source(&self, global: &Global, topic_id: Option<Uuid>) -> Result<Source, Failure> {
+        let source = Source {
+            cluster: self.cluster.clone(),
+            backup: self.backup.clone(),
+            at_ms: self.at,
+            topic_id,
+            accepts_loss: self.accept_loss,
+        };
+        // Release 0.3.0 would ignore these options, and restore another cut. It refuses this request.
+        if source.needs_level_6() {
+            let hint = "--at, --id and --accept-loss need release 0.4.0 on all nodes";
+            jobs::running(global).map_err(|failure| failure.or_hint(hint))?;
+        }
+        Ok(source)
     }
 
     fn text(&self, report: &Report) -> String {
@@ -49,17 +82,22 @@ impl From {
                 bytes(topic.size_bytes),
             ]);
         }
-        let paused = "no restored record expires until `thalweg remote resume-retention`\n";
+        let paused =
+            "no restored record expires until `thalweg remote resume-retention`; its --dry-run shows which would\n";
         let (verb, paused) = if self.dry_run { ("would restore", "") } else { ("restored", paused) };
         [&table.render(), "\n", &about(report, verb), paused].concat()
     }
 }
 
 pub(crate) fn cluster(global: &Global, from: &From) -> Result<(), Failure> {
-    run_job(global, Job::RestoreCluster { source: from.source(), is_dry: from.dry_run }, |it| from.text(it))
+    run_job(global, Job::RestoreCluster { source: from.source(global, None)?, is_dry: from.dry_run }, |it| {
+        from.text(it)
+    })
 }
 
-pub(crate) fn topic(global: &Global, Topic { topic, name, from }: &Topic) -> Result<(), Failure> {
+pub(crate) fn topic(global: &Global, Topic { topic, id, name, from }: &Topic) -> Result<(), Failure> {
     let (name, topic) = (name.as_ref().unwrap_or(topic).clone(), topic.clone());
-    run_job(global, Job::RestoreTopic { source: from.source(), topic, name, is_dry: from.dry_run }, |it| from.text(it))
+    run_job(global, Job::RestoreTopic { source: from.source(global, *id)?, topic, name, is_dry: from.dry_run }, |it| {
+        from.text(it)
+    })
 }

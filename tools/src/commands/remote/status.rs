@@ -41,7 +41,19 @@ fn text_of(status: &StoreStatus) -> String {
         problems.push(format!("retention is paused for {topics}; `thalweg remote resume-retention` resumes it"));
     }
     let head = format!("store       {} ({folder})\nnewest cut  {cut} ({interval})\n\n", printable(&status.url));
-    [head, table.render(), lines("! ", &problems)].concat()
+    [head, table.render(), unnamed(status), lines("! ", &problems)].concat()
+}
+
+fn unnamed(status: &StoreStatus) -> String {
+    let objects = status.nodes.iter().map(|node| node.unnamed_objects).sum();
+    if objects == 0 {
+        return String::new();
+    }
+    let size = bytes(status.nodes.iter().map(|node| node.unnamed_bytes).sum());
+    format!(
+        "named by nothing, and kept for thalweg.remote.unnamed.retention.ms: {} ({size})\n",
+        count(objects, "object")
+    )
 }
 
 pub(super) fn check(global: &Global) -> Result<(), Failure> {

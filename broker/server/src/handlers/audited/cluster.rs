@@ -21,8 +21,9 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
     Some(match request {
         AdminRequest::SetNodeState { node, state } => Entry::node("node.set_state", *node).with("state", state.name()),
         AdminRequest::Rebalance => Entry::new("cluster.rebalance", "cluster", ResourceType::CLUSTER_NAME),
-        AdminRequest::Keep { topic, partition, node } => {
-            Entry::topic("partition.recover", topic).with("partitions", partition).with("node", node)
+        AdminRequest::Keep { topic, partition, node, without_store } => {
+            let entry = Entry::topic("partition.recover", topic).with("partitions", partition).with("node", node);
+            if *without_store { entry.with("without_store", true) } else { entry }
         }
         AdminRequest::Release { topic, partitions } => {
             Entry::topic("partition.release", topic).with("count", partitions.len())
@@ -74,13 +75,23 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
 }
 
 fn store_entry(request: &StoreRequest) -> Option<Entry> {
-    let StoreRequest::Start(job) = request else { return None };
     let cluster = |action| Entry::new(action, "cluster", ResourceType::CLUSTER_NAME);
+    let job = match request {
+        StoreRequest::Start(job) => job,
+        StoreRequest::Cancel { job } => return Some(cluster("backup.cancel_job").with("job", job)),
+        _ => return None,
+    };
     let from = |entry: Entry, source: &Source| {
-        let named = [("cluster", &source.cluster), ("backup", &source.backup)];
+        let named = [
+            ("cluster", source.cluster.clone()),
+            ("backup", source.backup.clone()),
+            ("at_ms", source.at_ms.map(|at_ms| at_ms.to_string())),
+            ("topic_id", source.topic_id.map(|id| thalweg_protocol::uuid_text(id.as_bytes()))),
+            ("accepts_loss", source.accepts_loss.then(|| true.to_string())),
+        ];
         named
             .into_iter()
-            .filter_map(|(key, value)| Some((key, value.as_ref()?)))
+            .filter_map(|(key, value)| Some((key, value?)))
             .fold(entry, |it, (key, value)| it.with(key, value))
     };
     Some(match job {
@@ -92,6 +103,7 @@ fn store_entry(request: &StoreRequest) -> Option<Entry> {
         }
         Job::Forget { cluster, .. } => Entry::new("backup.forget_cluster", "cluster", cluster),
         Job::Reset => cluster("backup.reset_store"),
+        Job::Claim => cluster("backup.claim_folder"),
         Job::Verify { .. } | Job::RestoreCluster { .. } | Job::RestoreTopic { .. } => return None,
     })
 }

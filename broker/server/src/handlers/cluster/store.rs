@@ -3,7 +3,7 @@
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::remote::{StoreReply, StoreRequest};
+use thalweg_protocol::remote::{Job, StoreReply, StoreRequest};
 
 use crate::handlers::changes::await_level;
 use crate::refused::Refused;
@@ -12,9 +12,30 @@ use crate::request::Context;
 /// The right on the cluster that a request needs.
 pub(crate) const fn operation(request: &StoreRequest) -> Operation {
     match request {
-        StoreRequest::Status { .. } | StoreRequest::Clusters | StoreRequest::Backups { .. } => Operation::Describe,
+        StoreRequest::Status { .. }
+        | StoreRequest::Clusters
+        | StoreRequest::Backups { .. }
+        | StoreRequest::Cuts { .. }
+        | StoreRequest::Stored { .. }
+        | StoreRequest::Jobs => Operation::Describe,
         StoreRequest::Node(_) => Operation::ClusterAction,
-        StoreRequest::Check | StoreRequest::Start(_) | StoreRequest::Poll { .. } => Operation::Alter,
+        StoreRequest::Check | StoreRequest::Start(_) | StoreRequest::Poll { .. } | StoreRequest::Cancel { .. } => {
+            Operation::Alter
+        }
+    }
+}
+
+/// The level at which every node understands a request that is passed on.
+const fn needed_level(request: &StoreRequest) -> Option<ClusterLevel> {
+    match request {
+        StoreRequest::Jobs | StoreRequest::Cancel { .. } | StoreRequest::Start(Job::Claim) => {
+            Some(ClusterLevel::IDENTITIES)
+        }
+        StoreRequest::Start(
+            Job::Verify { source, .. } | Job::RestoreCluster { source, .. } | Job::RestoreTopic { source, .. },
+        ) if source.needs_level_6() => Some(ClusterLevel::IDENTITIES),
+        StoreRequest::Start(_) | StoreRequest::Check => Some(ClusterLevel::INCARNATIONS),
+        _ => None,
     }
 }
 
@@ -27,12 +48,15 @@ pub(crate) async fn answer(context: &Context, request: StoreRequest) -> Result<S
         if matches!(request, StoreRequest::Status { .. }) {
             return Ok(StoreReply::Status(Default::default()));
         }
+        if matches!(request, StoreRequest::Stored { .. }) && core.image().remote.owner.is_none() {
+            return Ok(StoreReply::Stored(Vec::new()));
+        }
         let hint = "set remote.log.storage.system.enable=true and thalweg.remote.url on all nodes";
         let message = format!("node {} has no remote store: {hint}", core.shared.config.node_id);
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
     };
-    if matches!(request, StoreRequest::Start(_) | StoreRequest::Check) {
-        await_level(core, ClusterLevel::INCARNATIONS).await?;
+    if let Some(level) = needed_level(&request) {
+        await_level(core, level).await?;
     }
     store.ask(request).await.map_err(|refused| Refused::new(refused.code, refused.message))
 }

@@ -44,9 +44,14 @@ fn notices(status: &StoreStatus) -> Vec<Notice> {
         problems.map(|(node, text)| Notice::new(Tone::Warn, &format!("Node {node} has a problem")).says(text));
     let paused = (!status.paused.is_empty()).then(|| {
         Notice::new(Tone::Warn, &format!("Retention is paused for {}", format::count(status.paused.len(), "topic")))
-            .says("`thalweg remote resume-retention` lets their old records expire.")
+            .says("`thalweg remote resume-retention` lets their old records expire. Its `--dry-run` shows which.")
     });
-    problems.chain(paused).collect()
+    let unnamed_objects: u64 = status.nodes.iter().map(|node| node.unnamed_objects).sum();
+    let unnamed = (unnamed_objects > 0).then(|| {
+        Notice::new(Tone::Warn, &format!("The store has {} that nothing names", format::count(unnamed_objects as usize, "object")))
+            .says("Interrupted uploads and recoveries leave such objects. They go after `thalweg.remote.unnamed.retention.ms`.")
+    });
+    problems.chain(paused).chain(unnamed).collect()
 }
 
 async fn backups(visit: &Visit) -> Result<Html> {

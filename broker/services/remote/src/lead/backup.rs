@@ -1,22 +1,23 @@
 //! Backups. A backup is a copy of a cut's file, which keeps the cut's objects from being collected.
 
-use futures::{StreamExt as _, stream};
-use thalweg_protocol::records::batches;
+use std::time::Duration;
+
 use thalweg_protocol::remote::{Report, Source};
-use thalweg_raft_types::Limit;
-use thalweg_raft_types::remote::RemoteSegment;
 use thalweg_service::cluster::Cluster as _;
 
-use super::collect::Collector;
+use super::restore::inspect::{Depth, Inspector};
+use super::restore::omissions;
+use super::round::BACKUP_PATIENCE;
 use super::{Lead, folders};
 use crate::bucket::{File, Kind};
-use crate::limits::{BACKUPS_MAX, BLOCKS_PER_REQUEST_MIN, CONCURRENCY};
+use crate::limits::BACKUPS_MAX;
 use crate::point::Point;
 use crate::{Error, Result, Site};
 
 const SCHEDULED: &str = "scheduled-";
 const NAME_BYTES_MAX: usize = 64;
-const FAULTS_MAX: usize = 20;
+/// A backup that lacks objects is taken again after each of these pauses, in which the leaders upload what they have.
+const MENDING_PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
 
 fn check_name(name: &str) -> Result<()> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
@@ -29,9 +30,31 @@ fn check_name(name: &str) -> Result<()> {
 }
 
 impl<S: Site> Lead<S> {
+    /// A backup with faults is kept, because the rest of it may be all that an operator can get.
     pub(super) async fn create_backup(&self, name: String) -> Result<Report> {
         check_name(&name)?;
-        let mut collector = self.take_turn().await?;
+        let mut pauses = MENDING_PAUSES.into_iter();
+        loop {
+            let (file, point) = self.take_backup(&name).await?;
+            let mut faults = Inspector::new(self, Depth::Presence).faults_of(&point).await?;
+            if !faults.is_empty()
+                && let Some(pause) = pauses.next()
+            {
+                self.show("uploading missing objects again");
+                self.patiently(async || self.delete_backups(std::slice::from_ref(&file)).await).await?;
+                self.shared.request_audits().await;
+                self.shared.site.sleep(pause).await;
+                continue;
+            }
+
+            faults.extend(point.stale_remarks());
+            let remarks = omissions::of_records(&point, &self.shared.site.settings());
+            return Ok(Report { cut: Some(point.summary(Some(name))), remarks, faults, ..Report::default() });
+        }
+    }
+
+    async fn take_backup(&self, name: &str) -> Result<(File, Point)> {
+        let _exclusive = self.take_turn().await?;
         let backups = self.shared.bucket.files(self.shared.owner()?, Kind::Backups).await?;
         if backups.iter().any(|file| file.label == name) {
             return Err(Error::Invalid(format!("the backup `{name}` exists; delete it, or choose another name")));
@@ -41,15 +64,16 @@ impl<S: Site> Lead<S> {
                 "the cluster has {BACKUPS_MAX} backups, which is the limit; delete some"
             )));
         }
+
         let attempt = async || {
-            let (cut, point) = self.round(&mut collector, true).await?.ok_or(Error::Moved)?;
-            self.keep(&cut, &point, name.clone()).await.map(|()| point)
+            let (cut, point) = self.take_cut(self.begin().await?, BACKUP_PATIENCE).await?;
+            self.jobs.forbid_cancelling();
+            Ok((self.keep(&cut, &point, name.to_owned()).await?, point))
         };
-        let point = self.patiently(attempt).await?;
-        Ok(Report { cut: Some(point.summary(Some(name))), ..Report::default() })
+        self.patiently(attempt).await
     }
 
-    async fn keep(&self, cut: &File, point: &Point, label: String) -> Result<()> {
+    async fn keep(&self, cut: &File, point: &Point, label: String) -> Result<File> {
         let backup = File { kind: Kind::Backups, label, ..cut.clone() };
         let written = async {
             self.shared.write_point(&backup, point).await?;
@@ -59,7 +83,7 @@ impl<S: Site> Lead<S> {
         if outcome.is_err() {
             self.shared.bucket.delete([&backup]).await?;
         }
-        outcome
+        outcome.map(|()| backup)
     }
 
     /// A collector deletes a file before it reads the pins. If the file is still there, it sees a pin written before.
@@ -69,72 +93,48 @@ impl<S: Site> Lead<S> {
     }
 
     /// The name for a scheduled backup, if one is due.
-    pub(super) fn scheduled_backup(&self, collector: &Collector) -> Option<String> {
-        let (site, backups) = (&self.shared.site, collector.backups.as_ref()?);
-        let (interval, now_ms) = (site.settings().remote.backup_interval?, site.date_ms().unsigned_abs());
+    pub(super) async fn scheduled_backup(&self) -> Result<Option<String>> {
+        let site = &self.shared.site;
+        let Some(interval) = site.settings().remote.backup_interval else { return Ok(None) };
+        let backups = self.shared.bucket.files(self.shared.owner()?, Kind::Backups).await?;
+        let now_ms = site.date_ms().unsigned_abs();
+
         // The name has the backup's date. Rounds never decrease, so they stay in the future after a clock was ahead.
         let last_ms = backups.iter().rev().find_map(|file| file.label.strip_prefix(SCHEDULED)?.parse::<u64>().ok());
         let is_due = last_ms.is_none_or(|last_ms| u128::from(now_ms.abs_diff(last_ms)) >= interval.as_millis());
-        is_due.then(|| format!("{SCHEDULED}{now_ms}"))
+        Ok(is_due.then(|| format!("{SCHEDULED}{now_ms}")))
     }
 
-    pub(super) async fn keep_scheduled(
-        &self,
-        collector: &mut Collector,
-        cut: &File,
-        point: &Point,
-        name: String,
-    ) -> Result<()> {
+    pub(super) async fn keep_scheduled(&self, cut: &File, point: &Point, name: String) -> Result<()> {
         self.keep(cut, point, name).await?;
-        let mut scheduled = self.shared.bucket.files(cut.owner, Kind::Backups).await?;
-        collector.backups = Some(scheduled.clone());
-        scheduled.retain(|file| file.label.starts_with(SCHEDULED));
+
+        let mut expired = self.shared.bucket.files(cut.owner, Kind::Backups).await?;
+        expired.retain(|file| file.label.starts_with(SCHEDULED));
         let kept = self.shared.site.settings().remote.backups_kept.min(BACKUPS_MAX);
-        self.shared.bucket.delete(scheduled.iter().rev().skip(kept)).await
+        expired.truncate(expired.len().saturating_sub(kept));
+        self.delete_backups(&expired).await
     }
 
     pub(super) async fn delete_backup(&self, name: &str) -> Result<Report> {
-        let source = Source { cluster: None, backup: Some(name.to_owned()) };
-        self.shared.bucket.delete(folders::candidates(&self.shared, &source, true).await?).await?;
+        let source = Source { backup: Some(name.to_owned()), ..Source::default() };
+        self.delete_backups(&folders::candidates(&self.shared, &source, true).await?).await?;
         Ok(Report::default())
     }
 
     pub(super) async fn verify(&self, source: &Source, reads_records: bool) -> Result<Report> {
         let file = folders::candidates(&self.shared, source, true).await?.swap_remove(0);
         let point = self.shared.read_point(&file).await?;
-        let segments = point.topics.iter().flat_map(|topic| {
-            let partitions = topic.partitions.iter().enumerate();
-            partitions.flat_map(move |(index, it)| it.segments.iter().map(move |segment| (&topic.name, index, segment)))
-        });
-        let checks = stream::iter(segments).map(async |(topic, index, segment)| {
-            let checked = self.patiently(async || self.verify_segment(segment, reads_records).await).await;
-            checked.map_err(|error| {
-                format!("{topic}-{index}, offsets {} to {}: {error}", segment.base_offset, segment.next_offset)
-            })
-        });
-        let mut checks = checks.buffer_unordered(Limit::StoreRequests.of(CONCURRENCY)).enumerate();
-        let mut faults = Vec::new();
-        let count = point.segments().count();
-        while let Some((done, checked)) = checks.next().await.filter(|_| faults.len() < FAULTS_MAX) {
-            self.show(format!("{} of {count} segments are checked", done + 1));
-            faults.extend(checked.err());
+        let depth = if reads_records { Depth::Records } else { Depth::Indexes };
+        let faults = Inspector::new(self, depth).faults_of(&point).await?;
+        if !faults.is_empty() {
+            let replaced = "the cut was replaced during the check; create a backup, and verify that";
+            self.check_kept(&file).await.map_err(|_| Error::Invalid(replaced.to_owned()))?;
+            self.shared.request_audits().await;
         }
-        if !faults.is_empty() && self.check_kept(&file).await.is_err() {
-            return Err(Error::Invalid(
-                "the cut was replaced during the check; create a backup, and verify that".to_owned(),
-            ));
-        }
-        let backup = Some(file.label).filter(|name| !name.is_empty());
-        Ok(Report { cut: Some(point.summary(backup)), faults, ..Report::default() })
-    }
 
-    async fn verify_segment(&self, segment: &RemoteSegment, reads_records: bool) -> Result<()> {
-        let spans: Vec<_> = self.shared.bucket.index(segment).await?.blocks.iter().map(|block| block.span).collect();
-        for run in spans.chunks(BLOCKS_PER_REQUEST_MIN).filter(|_| reads_records) {
-            for block in self.shared.bucket.open(segment, run).await? {
-                batches(&block).try_for_each(|batch| batch?.check_crc()).map_err(Error::unreadable(&segment.object))?;
-            }
-        }
-        Ok(())
+        let mut remarks = point.stale_remarks();
+        remarks.extend(omissions::of_records(&point, &self.shared.site.settings()));
+        let backup = (file.kind == Kind::Backups).then_some(file.label);
+        Ok(Report { cut: Some(point.summary(backup)), remarks, faults, ..Report::default() })
     }
 }

@@ -1,41 +1,32 @@
 //! Turns a cut into the seed of a restore: settings that this cluster accepts, and no open transactions. Sans-IO.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use thalweg_model::config::alter::{self, BrokerTarget};
-use thalweg_model::config::{Config, Overrides};
+use thalweg_model::config::{BrokerLayers, Config, Overrides, TopicConfig};
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange};
 use thalweg_model::security::secrets::{SecretKeys, key_of};
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
+use thalweg_protocol::link::GroupOffset;
 use thalweg_protocol::records::{BatchHeader, Marker, control, stamp};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_storage::log::AbortedTransaction;
 use thalweg_storage::object::{ObjectWriter, Part};
 
-use crate::point::{Point, SavedPartition};
+use super::inherit::keep_defaults;
+use crate::point::{Point, SavedPartition, SavedTopic};
+use crate::surroundings::topic_defaults;
 
 const PAUSED: &str = "thalweg.retention.paused";
 
 /// Drops what this cluster would refuse, and says so. A topic's records matter more than one of its settings.
 pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config) -> Vec<String> {
-    let mut remarks = Vec::new();
-    for topic in &mut point.topics {
-        // Throttles name the old cluster's nodes.
-        topic.configs.retain(|key, _| !key.ends_with(".throttled.replicas"));
-        let check = |entries: &[_]| alter::new_topic(entries, &config.layers).map(drop).map_err(|it| it.to_string());
-        remarks.extend(keep_valid(&mut topic.configs, check).map(|it| format!("topic `{}`: {it}", topic.name)));
-        let has_records = topic.partitions.iter().any(|partition| partition.start < partition.end);
-        if has_records && config.topic_config(&topic.configs).cleanup_policy.delete {
-            topic.configs.insert(PAUSED.to_owned(), "true".to_owned());
-        }
-        if topic.replication_factor > image.brokers.len() {
-            let (had, nodes) = (topic.replication_factor, image.brokers.len());
-            remarks.push(format!("topic `{}`: the replication factor is {nodes} instead of {had}", topic.name));
-            topic.replication_factor = nodes;
-        }
-    }
-    remarks.extend(drop_unreadable(&mut point.records, &config.secret_keys));
+    let mut remarks: Vec<_> = drop_unreadable(&mut point.records, &config.secret_keys).collect();
+
+    // The layers as they are after the restore.
+    let mut layers = config.layers.clone();
     for record in &mut point.records {
         if let ImageRecord::BrokerConfigs { configs, .. } = record {
             let check = |entries: &[_]| {
@@ -44,19 +35,65 @@ pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config) ->
                     .map_err(|it| it.to_string())
             };
             remarks.extend(keep_valid(configs, check).map(|it| format!("brokers' defaults: {it}")));
+            Arc::make_mut(&mut layers.dynamic_default).extend(configs.clone());
         }
     }
-    // A group may have committed an offset while the cut was taken.
-    let ends: BTreeMap<_, _> = point.topics.iter().map(|topic| (&topic.name, &topic.partitions)).lean_collect();
-    for topics in point.groups.values_mut() {
-        topics.retain(|name, _| ends.contains_key(name));
-        for (name, offsets) in topics {
-            let end = |index: i32| Some(ends.get(name)?.get(usize::try_from(index).ok()?)?.end);
-            offsets.retain(|index, at| end(*index).map(|end| at.offset = at.offset.min(end)).is_some());
-        }
+
+    if let Some(surroundings) = &point.surroundings {
+        let mut configs: Vec<_> = point.topics.iter_mut().map(|topic| &mut topic.configs).collect();
+        remarks.extend(keep_defaults(&mut configs, &surroundings.topic_defaults, &topic_defaults(&layers)));
     }
-    point.groups.retain(|_, topics| !topics.is_empty());
+    for topic in &mut point.topics {
+        let changes = adapt_topic(topic, image.brokers.len(), &layers);
+        remarks.extend(changes.iter().map(|change| format!("topic `{}`: {change}", topic.name)));
+    }
+    fit_groups(point);
     remarks
+}
+
+fn adapt_topic(topic: &mut SavedTopic, node_count: usize, layers: &BrokerLayers) -> Vec<String> {
+    // Throttles name the old cluster's nodes.
+    topic.configs.retain(|key, _| !key.ends_with(".throttled.replicas"));
+    let check = |entries: &[_]| alter::new_topic(entries, layers).map(drop).map_err(|error| error.to_string());
+    let mut changes: Vec<_> = keep_valid(&mut topic.configs, check).collect();
+
+    let has_records = topic.partitions.iter().any(|partition| partition.start < partition.end);
+    if has_records && TopicConfig::resolve_leniently(&topic.configs, layers).cleanup_policy.delete {
+        topic.configs.insert(PAUSED.to_owned(), "true".to_owned());
+    }
+    if topic.replication_factor > node_count {
+        changes.push(format!("the replication factor is {node_count} instead of {}", topic.replication_factor));
+        topic.replication_factor = node_count;
+    }
+    changes
+}
+
+/// Keeps the groups' offsets within the restored partitions.
+fn fit_groups(point: &mut Point) {
+    let by_name: BTreeMap<_, _> = point.topics.iter().map(|topic| (&topic.name, topic)).lean_collect();
+    point.groups.retain(|_, topics| {
+        topics.retain(|name, offsets| by_name.get(name).is_some_and(|topic| fit_offsets(offsets, topic)));
+        !topics.is_empty()
+    });
+
+    let Some(surroundings) = &mut point.surroundings else { return };
+    let by_id: BTreeMap<_, _> = point.topics.iter().filter_map(|topic| Some((topic.id?, topic))).lean_collect();
+    surroundings.share_groups.retain(|_, topics| {
+        topics.retain(|id, offsets| by_id.get(id).is_some_and(|topic| fit_offsets(offsets, topic)));
+        !topics.is_empty()
+    });
+}
+
+/// Returns whether an offset is left.
+fn fit_offsets(offsets: &mut BTreeMap<i32, GroupOffset>, topic: &SavedTopic) -> bool {
+    offsets.retain(|index, committed| {
+        let Some(partition) = usize::try_from(*index).ok().and_then(|index| topic.partitions.get(index)) else {
+            return false;
+        };
+        committed.offset = committed.offset.min(partition.end);
+        true
+    });
+    !offsets.is_empty()
 }
 
 /// Drops the users and passwords whose key this cluster lacks. They would replace usable ones.
@@ -130,7 +167,7 @@ pub(super) fn abort_open(saved: &mut SavedPartition, index: usize, writer: &mut 
     }
     let Some((_, oldest)) = open.first() else { return };
     // A transaction may have been committed after the cut, and before a segment's upload.
-    saved.segments.iter_mut().for_each(|it| it.stable_offset = it.stable_offset.min(KafkaOffset(*oldest)));
+    saved.segments.cap_stable_offsets(KafkaOffset(*oldest));
     let (topic_id, partition) = ([0; 16], PartitionIndex(index as i32));
     let part = Part { topic_id, partition, offsets: base..end, aborted, stable_offset: end, created: now };
     saved.segments.push(writer.end_part(part));

@@ -1,0 +1,167 @@
+//! Carries out a restore whose seed the metadata names. Every step can be repeated.
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_model::metadata::{ClusterImage, Command, ImageRecord, Origin, RemoteCommand};
+use thalweg_protocol::lean::LeanSort as _;
+use thalweg_protocol::remote::Report;
+use thalweg_service::cluster::{self, Cluster as _, Placing, TopicOffsets};
+
+use crate::bucket::{File, Kind};
+use crate::lead::Lead;
+use crate::limits::{CONCURRENCY, POLL_INTERVAL};
+use crate::point::{Point, SavedTopic};
+use crate::{Error, Result, Site};
+
+pub(super) const SCHEMAS_TOPIC: &str = "_schemas";
+const COMMANDS_PER_SUBMISSION_MAX: usize = 256;
+
+impl<S: Site> Lead<S> {
+    /// The report has a fault for each topic that is left out, and a remark for each such group.
+    pub(in crate::lead) async fn finish_restore(&self, seed: u64) -> Result<Report> {
+        let site = &self.shared.site;
+        if site.image().remote.restoring != Some(seed) {
+            return Ok(Report::default());
+        }
+
+        self.show("creating the topics");
+        let mut point = self.shared.read_point(&File::new(self.shared.owner()?, Kind::Seeds, seed)).await?;
+        let mut commands = vec![Command::SetFeatures { levels: std::mem::take(&mut point.features) }];
+        commands.extend(std::mem::take(&mut point.records).into_iter().filter_map(command_of));
+        self.submit_all(commands).await?;
+        let faults = self.create_topics(seed, &point).await?;
+
+        self.show("committing the groups' offsets");
+        let image = site.image();
+        point.topics.retain(|topic| is_restored(&image, &topic.name, seed));
+        point.groups.values_mut().for_each(|topics| topics.retain(|name, _| is_restored(&image, name, seed)));
+        let mut remarks = self.restore_groups(&point).await?;
+        remarks.extend(self.restore_share_groups(&point).await?);
+
+        site.submit(vec![RemoteCommand::EndRestore { seed }.into()]).await?;
+        for remark in faults.iter().chain(&remarks) {
+            tracing::warn!(remark, "a restore has left something out");
+        }
+        Ok(Report { remarks, faults, ..Report::default() })
+    }
+
+    async fn create_topics(&self, seed: u64, point: &Point) -> Result<Vec<String>> {
+        let site = &self.shared.site;
+        let image = site.image();
+        let mut commands = Vec::new();
+        let mut missing: Vec<_> = point.topics.iter().filter(|topic| !is_restored(&image, &topic.name, seed)).collect();
+        if let Some(vacant) = image.topic(SCHEMAS_TOPIC).filter(|_| missing.iter().any(|it| it.name == SCHEMAS_TOPIC))
+            && site.is_empty(SCHEMAS_TOPIC).await?
+        {
+            // The registry creates its topic whenever it is missing, so both commands go together.
+            commands.push(Command::DeleteTopic { id: vacant.id });
+        }
+        missing.lean_sort_by_key(|topic| topic.name != SCHEMAS_TOPIC);
+
+        let mut faults = Vec::new();
+        let replaces = !commands.is_empty();
+        let wanted = missing.iter().map(|it| Placing { is_new: !replaces || it.name != SCHEMAS_TOPIC, ..placing(it) });
+        for (topic, placed) in missing.iter().zip(site.place(wanted.collect()).await?) {
+            match placed {
+                Ok(assignments) => {
+                    let (name, configs, origin) = (topic.name.clone(), topic.configs.clone(), origin(seed, topic));
+                    commands.push(
+                        RemoteCommand::CreateTopic { name, id: site.unique_id(), assignments, configs, origin }.into(),
+                    );
+                }
+                Err(why) => faults.push(format!("topic `{}` is not restored: {why}", topic.name)),
+            }
+        }
+        self.submit_all(commands).await?;
+        Ok(faults)
+    }
+
+    async fn restore_groups(&self, point: &Point) -> Result<Vec<String>> {
+        let groups = point.groups.iter().filter(|(_, topics)| !topics.is_empty());
+        let commits = stream::iter(groups).map(async |(group, topics)| {
+            let is_done = self.shared.site.commit(group, topics).await?;
+            Ok::<_, Error>((!is_done).then(|| format!("group `{group}` has members, so it keeps its own offsets")))
+        });
+        let remarks: Vec<_> = commits.buffer_unordered(CONCURRENCY).try_collect().await?;
+        Ok(remarks.into_iter().flatten().collect())
+    }
+
+    async fn restore_share_groups(&self, point: &Point) -> Result<Vec<String>> {
+        let mut remarks = Vec::new();
+        for (group, topics) in point.surroundings.iter().flat_map(|surroundings| &surroundings.share_groups) {
+            let mut offsets = TopicOffsets::new();
+            for topic in &point.topics {
+                if let Some(starts) = topic.id.and_then(|id| topics.get(&id)) {
+                    offsets.insert(topic.name.clone(), starts.clone());
+                }
+            }
+
+            match self.shared.site.set_share_offsets(group, &offsets).await {
+                Err(cluster::Error::Invalid(why)) => {
+                    let hint = "stop its members, and use `thalweg group reset`";
+                    remarks.push(format!("share group `{group}` may skip the restored records; {hint}: {why}"));
+                }
+                outcome => outcome?,
+            }
+        }
+        Ok(remarks)
+    }
+
+    async fn submit_all(&self, commands: Vec<Command>) -> Result<()> {
+        for some in commands.chunks(COMMANDS_PER_SUBMISSION_MAX) {
+            self.shared.site.submit(some.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if no further partition begins to serve for a while.
+    pub(super) async fn await_serving(&self) -> Result<()> {
+        let (site, mut most, mut at) = (&self.shared.site, 0, self.shared.site.now());
+        loop {
+            let image = site.image();
+            let count: usize =
+                image.topics.values().filter_map(|topic| topic.origin.as_ref()).map(|it| it.ends.len()).sum();
+            let nodes = self.shared.statuses(None).await;
+            let serving: usize = nodes.iter().map(|node| node.restored).sum();
+            if serving >= count {
+                return Ok(());
+            }
+            let progress = format!("{serving} of {count} restored partitions serve");
+            if serving > most {
+                (most, at) = (serving, site.now());
+            } else if site.now() - at > crate::limits::RETRY_MAX {
+                return Err(Error::Unavailable(format!("{progress}; `thalweg remote status` shows the rest")));
+            }
+            self.show(progress);
+            site.sleep(5 * POLL_INTERVAL).await;
+        }
+    }
+}
+
+fn is_restored(image: &ClusterImage, name: &str, seed: u64) -> bool {
+    image.topic(name).and_then(|topic| topic.origin.as_ref()).is_some_and(|origin| origin.seed == seed)
+}
+
+pub(super) fn placing(topic: &SavedTopic) -> Placing {
+    let (partitions, replication_factor) = (topic.partitions.len(), topic.replication_factor);
+    Placing { topic: topic.name.clone(), is_new: true, partitions, replication_factor }
+}
+
+fn origin(seed: u64, topic: &SavedTopic) -> Origin {
+    let epochs = topic.partitions.iter().flat_map(|partition| &partition.epochs).map(|(epoch, _)| *epoch);
+    Origin {
+        seed,
+        ends: topic.partitions.iter().map(|partition| partition.end).collect(),
+        epoch: epochs.max().unwrap_or(0),
+    }
+}
+
+fn command_of(record: ImageRecord) -> Option<Command> {
+    let unset = Vec::new();
+    Some(match record {
+        ImageRecord::BrokerConfigs { node_id, configs } => Command::SetBrokerConfigs { node_id, set: configs, unset },
+        ImageRecord::GroupConfigs { group, configs } => Command::SetGroupConfigs { group, set: configs, unset },
+        ImageRecord::ClientMetrics { name, configs } => Command::SetClientMetrics { name, set: configs, unset },
+        ImageRecord::Security { change } => Command::ChangeSecurity { change },
+        _ => return None,
+    })
+}

@@ -1,0 +1,129 @@
+//! Restores a cluster or a topic (ADR 0058). The job finds a whole cut and writes it as a *seed*. The metadata names
+//! the seed until the restore is finished, so any later leader can finish it.
+//!
+//! | module | job |
+//! |---|---|
+//! | `wanted`, `search`, `inspect` | find the newest cut that fits the request, and whose objects are there |
+//! | `prepare`, `inherit`, `omissions` | adapt it to this cluster, and name what it lacks |
+//! | `finish` | creates the topics and groups; each partition's leader then takes its list from the seed |
+
+mod finish;
+mod inherit;
+pub(super) mod inspect;
+pub(super) mod omissions;
+mod prepare;
+mod search;
+mod wanted;
+
+use thalweg_model::metadata::{OWN_PRODUCER_IDS, RemoteCommand};
+use thalweg_protocol::TimestampMs;
+use thalweg_protocol::remote::Report;
+use thalweg_replica::orders::remote::may_be_uploaded;
+use thalweg_service::cluster::Cluster as _;
+use thalweg_storage::object::ObjectWriter;
+
+use self::finish::{SCHEMAS_TOPIC, placing};
+pub(crate) use self::search::list_cuts;
+use self::search::{Found, Search};
+pub(super) use self::wanted::{Scope, Wanted};
+use super::{Lead, Turn};
+use crate::bucket::{File, Kind};
+use crate::point::{Format, Point};
+use crate::{Error, Result, Site};
+
+const READ_ONLY_SOURCE: &str = "the source is read-only, and the restored topics read their old records from it; \
+    an old cluster that still runs keeps those objects only if it has cluster level 6 and this cluster's store";
+
+impl<S: Site> Lead<S> {
+    pub(super) async fn restore(&self, wanted: Wanted, is_dry: bool) -> Result<Report> {
+        // A search can take minutes, so cuts and other jobs go on meanwhile.
+        let mut search = Search::new(self, &wanted);
+        self.patiently(async || search.check_unique().await).await?;
+        let found = self.patiently(async || search.newest_whole().await).await?;
+        if is_dry {
+            return self.patiently(async || self.plan_restore(&mut found.clone(), &wanted).await).await;
+        }
+
+        self.show("waiting for its turn");
+        let _exclusive = self.take_turn().await?;
+        let mut found_before = Some(found);
+        let attempt = async || {
+            let turn = self.begin().await?;
+            let mut found = match found_before.take() {
+                Some(found) => found,
+                None => search.newest_whole().await?,
+            };
+            let mut report = self.plan_restore(&mut found, &wanted).await?;
+            if !self.hold(turn, &found.point).await? {
+                report.remarks.push(READ_ONLY_SOURCE.to_owned());
+            }
+            self.check_kept(&found.file).await?;
+            self.commit_seed(turn, found).await?;
+            Ok((turn.round, report))
+        };
+        let (seed, mut report) = self.patiently(attempt).await?;
+
+        let finished = self.patiently(async || self.finish_restore(seed).await).await?;
+        report.remarks.extend(finished.remarks);
+        if !finished.faults.is_empty() {
+            let hint = "use `thalweg topic restore` with `--as NAME`";
+            return Err(Error::Invalid(format!(
+                "the restore is incomplete; {hint}: {:.2000}",
+                finished.faults.join(" ")
+            )));
+        }
+        self.patiently(async || self.await_serving().await).await?;
+        Ok(report)
+    }
+
+    /// Adapts the cut to this cluster, and describes the restore. It changes nothing outside.
+    async fn plan_restore(&self, found: &mut Found, wanted: &Wanted) -> Result<Report> {
+        let site = &self.shared.site;
+        let mut remarks = found.remarks.clone();
+        remarks.extend(prepare::adapt(&mut found.point, &site.image(), &site.settings()));
+        remarks.extend(omissions::of(&found.point, wanted.is_cluster(), &site.settings()));
+        self.check_room(&found.point, wanted.is_cluster()).await?;
+
+        let backup = (found.file.kind == Kind::Backups).then(|| found.file.label.clone());
+        Ok(Report { cut: Some(found.point.summary(backup)), remarks, ..Report::default() })
+    }
+
+    async fn check_room(&self, point: &Point, is_cluster: bool) -> Result<()> {
+        let (site, image) = (&self.shared.site, self.shared.site.image());
+        for topic in image.topics.values().filter(|topic| is_cluster && may_be_uploaded(topic)) {
+            if *topic.name != *SCHEMAS_TOPIC || !site.is_empty(&topic.name).await? {
+                let hint = "restore into an empty cluster, or use `thalweg topic restore`";
+                return Err(Error::Invalid(format!("this cluster has a topic `{}`; {hint}", topic.name)));
+            }
+        }
+        let wanted = point.topics.iter().filter(|topic| !is_cluster || topic.name != SCHEMAS_TOPIC).map(placing);
+        let refusal = site.place(wanted.collect()).await?.into_iter().find_map(Result::err);
+        refusal.map_or(Ok(()), |why| {
+            Err(Error::Invalid(format!("{why} `--as NAME` restores a topic under another name.")))
+        })
+    }
+
+    /// Writes the seed, and begins the restore in the metadata.
+    async fn commit_seed(&self, turn: Turn, found: Found) -> Result<()> {
+        let Found { file, mut point, .. } = found;
+        let shared = &self.shared;
+        let site = &shared.site;
+        if point.topics.iter().flat_map(|topic| &topic.partitions).any(|saved| !saved.open.is_empty()) {
+            let mut markers = ObjectWriter::new(shared.new_object(turn.owner), &site.keys());
+            for (index, saved) in point.topics.iter_mut().flat_map(|topic| topic.partitions.iter_mut().enumerate()) {
+                prepare::abort_open(saved, index, &mut markers, TimestampMs(point.taken_ms));
+            }
+            shared.bucket.put_object(markers).await?;
+        }
+        point.format = Format::at(site.image().level);
+        shared.write_point(&File::new(turn.owner, Kind::Seeds, turn.round), &point).await?;
+
+        // The old cluster's producers may still be running, with their ids.
+        let random = site.unique_id().as_u64_pair().1 % (OWN_PRODUCER_IDS.end - OWN_PRODUCER_IDS.start).unsigned_abs();
+        let producer_ids = (file.owner != turn.owner).then_some(OWN_PRODUCER_IDS.start + random.cast_signed());
+        let restore = || vec![RemoteCommand::Restore { token: turn.token, producer_ids }.into()];
+        self.jobs.forbid_cancelling();
+        // The command may have been applied although its answer was lost.
+        self.patiently(async || Ok(site.submit(restore()).await?)).await
+    }
+}

@@ -1,0 +1,62 @@
+//! Names what a restore does not bring back. Sans-IO.
+
+use thalweg_model::config::Config;
+
+use crate::point::{Point, SavedTopic};
+
+/// A remark names this many topics or links.
+const NAMES_MAX: usize = 20;
+
+pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String> {
+    let mut remarks = point.stale_remarks();
+    remarks.extend(of_records(point, config));
+    if point.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| !partition.open.is_empty()) {
+        remarks.push("the transactions that were open at the cut are aborted".to_owned());
+    }
+    if is_cluster {
+        let never_saved = "transactional ids, producers' sequences, delegation tokens, links, the audit log and the nodes' own settings";
+        remarks.push(format!("left out: {never_saved}"));
+    }
+
+    let Some(surroundings) = &point.surroundings else {
+        let unknown =
+            "share groups' offsets, and the settings that topics inherited from their nodes, such as retention";
+        remarks.push(format!("left out, because the cut is from cluster level 5: {unknown}"));
+        return remarks;
+    };
+    let groups = surroundings.share_groups.keys().collect();
+    remarks.extend(naming("share groups that get all records from their start offsets again", groups));
+    if surroundings.has_stale_share_groups {
+        remarks.push("some share groups were unavailable at the cut; they have earlier offsets, or none".to_owned());
+    }
+    if is_cluster {
+        remarks.extend(naming("links that must be created again", surroundings.links.iter().collect()));
+    }
+    remarks
+}
+
+/// The topics whose settings keep records out of the cut.
+pub(in crate::lead) fn of_records(point: &Point, config: &Config) -> Vec<String> {
+    let names_of = |fits: &dyn Fn(&SavedTopic) -> bool| {
+        point.topics.iter().filter(|topic| fits(topic)).map(|topic| &topic.name).collect()
+    };
+    let unsaved = names_of(&|topic| {
+        let config = config.topic_config(&topic.configs);
+        !config.backup_enable && !config.remote_storage_enable
+    });
+    let partial = names_of(&|topic| topic.is_partial);
+
+    let mut remarks = Vec::new();
+    remarks.extend(naming("topics without their records, because of thalweg.backup.enable=false", unsaved));
+    remarks.extend(naming("topics with only the records that tiering had uploaded", partial));
+    remarks
+}
+
+fn naming(subject: &str, names: Vec<&String>) -> Option<String> {
+    let shown: Vec<_> = names.iter().take(NAMES_MAX).map(|name| format!("`{name}`")).collect();
+    match names.len() {
+        0 => None,
+        1..=NAMES_MAX => Some(format!("{subject}: {}", shown.join(", "))),
+        count => Some(format!("{subject}: {} and {} more", shown.join(", "), count - NAMES_MAX)),
+    }
+}

@@ -1,0 +1,160 @@
+//! Searches the store for the newest whole cut that fits a restore. It only reads.
+
+use thalweg_model::metadata::ClusterLevel;
+use thalweg_protocol::remote::ListedCut;
+use thalweg_service::cluster::Cluster as _;
+use thalweg_storage::io::PlantedBug;
+use thalweg_text::time::format_ms;
+
+use super::inspect::{Depth, Inspector};
+use super::wanted::{Namesakes, Refusal, Wanted};
+use crate::bucket::{File, Kind};
+use crate::lead::{Lead, folders};
+use crate::node::Shared;
+use crate::point::Point;
+use crate::{Error, Result, Site};
+
+/// The problem of a file whose key is missing names this setting.
+const KEY_SETTING: &str = "thalweg.remote.key.file";
+
+pub(super) struct Search<'a, S> {
+    lead: &'a Lead<S>,
+    wanted: &'a Wanted,
+    inspector: Inspector<'a, S>,
+}
+
+#[derive(Clone)]
+pub(super) struct Found {
+    pub(super) file: File,
+    /// The wanted part of the cut.
+    pub(super) point: Point,
+    pub(super) remarks: Vec<String>,
+}
+
+impl<'a, S: Site> Search<'a, S> {
+    pub(super) fn new(lead: &'a Lead<S>, wanted: &'a Wanted) -> Self {
+        Self { lead, wanted, inspector: Inspector::new(lead, Depth::Presence) }
+    }
+
+    async fn candidates(&self) -> Result<Vec<File>> {
+        self.lead.show("reading the cuts");
+        folders::candidates(&self.lead.shared, &self.wanted.source, !self.wanted.is_cluster()).await
+    }
+
+    /// Fails if the request could mean several topics.
+    pub(super) async fn check_unique(&self) -> Result<()> {
+        let Some(name) = self.wanted.bare_name() else { return Ok(()) };
+        let mut namesakes = Namesakes::new(name);
+        for file in self.candidates().await? {
+            if let Some(point) = read_if_usable(&self.lead.shared, &file).await? {
+                namesakes.note(&point);
+            }
+        }
+        Ok(namesakes.check_unique()?)
+    }
+
+    pub(super) async fn newest_whole(&mut self) -> Result<Found> {
+        let lead = self.lead;
+        let mut wanted = self.wanted.clone();
+        // One for each cut that is passed over.
+        let mut flaws = Vec::new();
+        for file in self.candidates().await? {
+            let point = match lead.patiently(async || lead.shared.read_point(&file).await).await {
+                Ok(point) => point,
+                // Cuts are thinned out during the search.
+                Err(Error::Missing(_)) if lead.check_kept(&file).await.is_err() => return Err(Error::Moved),
+                // The operator can supply a key, and would lose records with an earlier cut.
+                Err(error) if error.is_passing() || error.to_string().contains(KEY_SETTING) => return Err(error),
+                Err(error) => {
+                    flaws.push(error.to_string());
+                    continue;
+                }
+            };
+            let Some(point) = wanted.part_of(point) else { continue };
+            wanted.stay_with(&point);
+            if !flaws.is_empty() && !has_records(&point) {
+                continue;
+            }
+            self.check_readable_here(&point)?;
+
+            let mut faults = self.inspector.faults_of(&point).await?;
+            if PlantedBug::UncheckedRestores.is_planted() {
+                faults.clear();
+            }
+            match faults.first() {
+                Some(fault) if !wanted.source.accepts_loss => {
+                    lead.check_kept(&file).await?;
+                    flaws.push(format!("the cut of {} lacks {fault}", format_ms(point.taken_ms)));
+                }
+                _ => return Ok(Found { remarks: self.remarks(&file, &flaws, &faults), file, point }),
+            }
+        }
+
+        let newest_flaw = flaws.into_iter().next();
+        Err(newest_flaw.map_or_else(|| wanted.nothing_fits(), |flaw| Refusal::NothingWhole { flaw }).into())
+    }
+
+    fn check_readable_here(&self, point: &Point) -> Result<(), Refusal> {
+        let site = &self.lead.shared.site;
+        let own_keys: Vec<_> = site.keys().fingerprints().collect();
+        for saved in point.topics.iter().flat_map(|topic| &topic.partitions) {
+            if saved.segments.has_pages() && site.image().level < ClusterLevel::IDENTITIES {
+                return Err(Refusal::LacksLevel);
+            }
+            let lacking = saved.segments.keys().into_iter().find(|key| !own_keys.contains(key));
+            if let Some(key) = lacking
+                && !self.wanted.source.accepts_loss
+            {
+                return Err(Refusal::LacksKey(key));
+            }
+        }
+        Ok(())
+    }
+
+    fn remarks(&self, file: &File, flaws: &[String], accepted_faults: &[String]) -> Vec<String> {
+        let mut remarks = Vec::new();
+        if let Some(flaw) = flaws.first() {
+            remarks.push(format!("this is the newest whole cut; later ones are passed over ({}): {flaw}", flaws.len()));
+        }
+        if !self.wanted.is_cluster() && self.wanted.source.backup.is_none() && file.kind == Kind::Backups {
+            remarks.push(format!("the newest copy of the topic is in the backup `{}`", file.label));
+        }
+        if !accepted_faults.is_empty() {
+            remarks.extend(accepted_faults.iter().map(|fault| format!("lost: {fault}")));
+            remarks.push(
+                "a fetch of lost offsets fails; move consumers past them, or use `thalweg topic trim`".to_owned(),
+            );
+        }
+        remarks
+    }
+}
+
+fn has_records(point: &Point) -> bool {
+    point.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.start < partition.end)
+}
+
+async fn read_if_usable<S: Site>(shared: &Shared<S>, file: &File) -> Result<Option<Point>> {
+    match shared.read_point(file).await {
+        Err(error) if error.is_passing() => Err(error),
+        read => Ok(read.ok()),
+    }
+}
+
+/// The cuts that this node can read, oldest first.
+pub(crate) async fn list_cuts<S: Site>(shared: &Shared<S>, cluster: Option<String>) -> Result<Vec<ListedCut>> {
+    let owner = match cluster {
+        Some(cluster) => folders::find(shared, Some(&cluster)).await?,
+        None => shared.owner()?,
+    };
+    let mut cuts = Vec::new();
+    for file in shared.bucket.files(owner, Kind::Cuts).await? {
+        if let Some(point) = read_if_usable(shared, &file).await? {
+            cuts.push(ListedCut {
+                taken_ms: point.taken_ms,
+                topics: point.topics.len(),
+                stale_partitions: point.stale_count(),
+            });
+        }
+    }
+    Ok(cuts)
+}

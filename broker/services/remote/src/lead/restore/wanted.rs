@@ -1,0 +1,183 @@
+//! Decides which cuts fit an operator's request, and which part of them. Sans-IO.
+
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::remote::Source;
+use thalweg_protocol::uuid_text;
+use thalweg_text::time::format_ms;
+use uuid::Uuid;
+
+use crate::Error;
+use crate::point::Point;
+
+/// A refusal offers this many topics of one name.
+const NAMESAKES_MAX: usize = 10;
+
+#[derive(Clone)]
+pub(in crate::lead) struct Wanted {
+    pub(in crate::lead) source: Source,
+    pub(in crate::lead) scope: Scope,
+}
+
+#[derive(Clone)]
+pub(in crate::lead) enum Scope {
+    Cluster,
+    Topic { saved_name: String, restored_name: String },
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Refusal {
+    #[error(
+        "no cut and no backup that was searched {condition}; `thalweg remote cuts` and `thalweg backup list` list them"
+    )]
+    NothingFits { condition: String },
+    #[error("several topics have had the name `{name}`; choose one with --id or --at: {choices}")]
+    Namesakes { name: String, choices: String },
+    #[error("nothing whole is there to restore: {flaw}; wait for the objects, or take the rest with --accept-loss")]
+    NothingWhole { flaw: String },
+    #[error("the cut needs the key {0:08x}, which thalweg.remote.key.file lacks")]
+    LacksKey(u32),
+    #[error("the cut needs cluster level 6; finish the upgrade of all nodes first")]
+    LacksLevel,
+}
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        Self::Invalid(refusal.to_string())
+    }
+}
+
+impl Wanted {
+    pub(super) const fn is_cluster(&self) -> bool {
+        matches!(self.scope, Scope::Cluster)
+    }
+
+    /// The topic's name, if nothing else identifies the topic.
+    pub(super) fn bare_name(&self) -> Option<&str> {
+        match (&self.scope, &self.source) {
+            (Scope::Topic { saved_name, .. }, Source { backup: None, at_ms: None, topic_id: None, .. }) => {
+                Some(saved_name)
+            }
+            _ => None,
+        }
+    }
+
+    /// The wanted part of a cut, with this cluster's names. `None` if the cut does not fit.
+    pub(super) fn part_of(&self, mut point: Point) -> Option<Point> {
+        if self.source.at_ms.is_some_and(|at_ms| point.taken_ms > at_ms) {
+            return None;
+        }
+        let Scope::Topic { saved_name, restored_name } = &self.scope else { return Some(point) };
+
+        let wanted_id = self.source.topic_id;
+        point.topics.retain(|topic| topic.name == *saved_name && (wanted_id.is_none() || topic.id == wanted_id));
+        point.topics.first_mut()?.name.clone_from(restored_name);
+        for topics in point.groups.values_mut() {
+            *topics =
+                topics.remove(saved_name).map(|offsets| (restored_name.clone(), offsets)).into_iter().lean_collect();
+        }
+        point.records.clear();
+        point.features.clear();
+        Some(point)
+    }
+
+    /// Keeps the search on this part's topic, so that a namesake never stands in for a damaged one.
+    pub(super) fn stay_with(&mut self, part: &Point) {
+        if !self.is_cluster() {
+            self.source.topic_id = part.topics.first().and_then(|topic| topic.id);
+        }
+    }
+
+    pub(super) fn nothing_fits(&self) -> Refusal {
+        let mut conditions = Vec::new();
+        if let Scope::Topic { saved_name, .. } = &self.scope {
+            let with_id = if self.source.topic_id.is_some() { " with that id" } else { "" };
+            conditions.push(format!("has a topic `{saved_name:.250}`{with_id}"));
+        }
+        if let Some(at_ms) = self.source.at_ms {
+            conditions.push(format!("is from {} or earlier", format_ms(at_ms)));
+        }
+        Refusal::NothingFits { condition: conditions.join(" and ") }
+    }
+}
+
+/// The topics that have had one name.
+pub(super) struct Namesakes<'a> {
+    name: &'a str,
+    found: Vec<Namesake>,
+}
+
+/// A topic in the newest cut that has it.
+struct Namesake {
+    id: Uuid,
+    taken_ms: i64,
+    offsets: i64,
+}
+
+impl<'a> Namesakes<'a> {
+    pub(super) const fn new(name: &'a str) -> Self {
+        Self { name, found: Vec::new() }
+    }
+
+    /// Takes the cuts newest first. Those of cluster level 5 have no ids.
+    pub(super) fn note(&mut self, point: &Point) {
+        let Some(topic) = point.topics.iter().find(|topic| topic.name == self.name) else { return };
+        let Some(id) = topic.id else { return };
+        if self.found.len() < NAMESAKES_MAX && self.found.iter().all(|known| known.id != id) {
+            let offsets = topic.partitions.iter().map(|partition| partition.end - partition.start).sum();
+            self.found.push(Namesake { id, taken_ms: point.taken_ms, offsets });
+        }
+    }
+
+    pub(super) fn check_unique(&self) -> Result<(), Refusal> {
+        if self.found.len() <= 1 {
+            return Ok(());
+        }
+        let choice = |Namesake { id, taken_ms, offsets }: &Namesake| {
+            format!(
+                "--id {} (offsets: {offsets}, last in the cut of {})",
+                uuid_text(id.as_bytes()),
+                format_ms(*taken_ms)
+            )
+        };
+        let choices: Vec<_> = self.found.iter().map(choice).collect();
+        Err(Refusal::Namesakes { name: self.name.to_owned(), choices: choices.join(", ") })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use super::*;
+
+    fn cut(taken_ms: i64, id: u128) -> Point {
+        let id = Uuid::from_u128(id);
+        let topic = format!(r#"{{"name":"orders","id":"{id}","configs":{{}},"replication_factor":1,"partitions":[]}}"#);
+        Point { taken_ms, topics: vec![serde_json::from_str(&topic).unwrap()], ..Point::default() }
+    }
+
+    #[test]
+    fn a_search_keeps_to_its_time_and_then_to_its_topic() {
+        let scope = Scope::Topic { saved_name: "orders".to_owned(), restored_name: "rescued".to_owned() };
+        let mut wanted = Wanted { source: Source { at_ms: Some(30), ..Source::default() }, scope };
+        assert!(wanted.part_of(cut(31, 2)).is_none());
+
+        let part = wanted.part_of(cut(30, 2)).unwrap();
+        assert_eq!(part.topics.first().unwrap().name, "rescued");
+
+        wanted.stay_with(&part);
+        assert!(wanted.part_of(cut(20, 2)).is_some());
+        assert!(wanted.part_of(cut(10, 1)).is_none());
+    }
+
+    #[test]
+    fn a_name_with_two_ids_is_refused() {
+        let mut namesakes = Namesakes::new("orders");
+        namesakes.note(&cut(30, 2));
+        namesakes.note(&cut(20, 2));
+        assert!(namesakes.check_unique().is_ok());
+
+        namesakes.note(&cut(10, 1));
+        assert!(matches!(namesakes.check_unique(), Err(Refusal::Namesakes { .. })));
+    }
+}

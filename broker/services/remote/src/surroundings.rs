@@ -1,0 +1,141 @@
+//! The state that applications rely on beside topics and committed offsets: share groups and inherited settings.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use thalweg_model::config::tables::TOPIC_SYNONYMS;
+use thalweg_model::config::{BrokerLayers, Overrides};
+use thalweg_model::metadata::ClusterImage;
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::GroupOffset;
+use thalweg_service::cluster::{Cluster, TopicOffsets};
+use thalweg_service::tasks::unless;
+use uuid::Uuid;
+
+use crate::limits::CONCURRENCY;
+
+const SHARE_STATE_TOPIC: &str = "__share_group_state";
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// A cut waits this long for the share groups.
+const READ_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// A share group's start offsets, by topic id and partition. Names would pass them on to a namesake.
+type ShareStarts = BTreeMap<Uuid, BTreeMap<i32, GroupOffset>>;
+
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub(crate) struct Surroundings {
+    /// The topic settings that the node which took the cut gives to a topic without its own.
+    pub(crate) topic_defaults: Overrides,
+    pub(crate) share_groups: BTreeMap<String, ShareStarts>,
+    /// Some share groups could not be read. They have the offsets of the cut before, or none.
+    pub(crate) has_stale_share_groups: bool,
+    /// The names of the links, which a restore leaves out.
+    pub(crate) links: Vec<String>,
+}
+
+impl Surroundings {
+    /// Must be read before the cut. A start offset that is too early repeats records, and a late one would skip them.
+    pub(crate) async fn read(cluster: &impl Cluster, previous: Option<&Self>) -> Self {
+        let image = cluster.image();
+        let mut surroundings = Self {
+            topic_defaults: topic_defaults(&cluster.settings().layers),
+            links: image.links.keys().map(ToString::to_string).collect(),
+            ..Self::default()
+        };
+        if image.topic(SHARE_STATE_TOPIC).is_none() {
+            return surroundings;
+        }
+
+        let is_complete = unless(cluster.sleep(READ_TIME_MAX), surroundings.read_share_groups(cluster, &image)).await;
+        if is_complete != Some(true) {
+            surroundings.has_stale_share_groups = true;
+            if let Some(previous) = previous {
+                surroundings.fill_gaps_from(previous, |topic| image.topic_by_id(topic).is_some());
+            }
+        }
+        surroundings
+    }
+
+    /// Returns whether it has read all of them.
+    async fn read_share_groups(&mut self, cluster: &impl Cluster, image: &ClusterImage) -> bool {
+        let up = cluster.members().await.up;
+        let leaders = coordinators(image);
+        let mut is_complete = leaders.iter().all(|leader| leader.is_some_and(|node| up.contains(&node)));
+
+        let mut groups = Vec::new();
+        for node in up {
+            match cluster.share_groups(node).await {
+                Ok(listed) => groups.extend(listed),
+                Err(_) => is_complete = false,
+            }
+        }
+
+        let reads = stream::iter(&groups).map(async |group| (group, cluster.share_offsets(group).await));
+        let mut reads = reads.buffer_unordered(CONCURRENCY);
+        while let Some((group, offsets)) = reads.next().await {
+            match offsets {
+                Ok(offsets) => drop(self.share_groups.insert(group.clone(), by_id(image, offsets))),
+                Err(_) => is_complete = false,
+            }
+        }
+
+        // A group that has moved between two nodes may be in the answer of neither.
+        is_complete && leaders == coordinators(&cluster.image())
+    }
+
+    fn fill_gaps_from(&mut self, previous: &Self, topic_exists: impl Fn(Uuid) -> bool) {
+        for (group, topics) in &previous.share_groups {
+            for (topic, starts) in topics.iter().filter(|(topic, _)| topic_exists(**topic)) {
+                let known = self.share_groups.entry(group.clone()).or_default().entry(*topic).or_default();
+                for (partition, start) in starts {
+                    known.entry(*partition).or_insert_with(|| start.clone());
+                }
+            }
+        }
+    }
+}
+
+pub(crate) fn topic_defaults(layers: &BrokerLayers) -> Overrides {
+    let mut defaults = Overrides::new();
+    for (key, synonyms) in TOPIC_SYNONYMS {
+        if let Some((_, value)) = layers.topic_default(synonyms) {
+            defaults.insert((*key).to_owned(), value);
+        }
+    }
+    defaults
+}
+
+/// The leader of each partition that holds share groups or their state.
+fn coordinators(image: &ClusterImage) -> Vec<Option<i32>> {
+    let topics = [OFFSETS_TOPIC, SHARE_STATE_TOPIC].into_iter().filter_map(|name| image.topic(name));
+    let partitions = topics.flat_map(|topic| &topic.partitions);
+    partitions.map(|partition| Some(partition.leadership.leader().node?.0)).collect()
+}
+
+fn by_id(image: &ClusterImage, offsets: TopicOffsets) -> ShareStarts {
+    offsets.into_iter().filter_map(|(name, starts)| Some((image.topic(&name)?.id, starts))).lean_collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_starts(offsets: &[i64]) -> Surroundings {
+        let starts =
+            offsets.iter().map(|offset| GroupOffset { offset: *offset, metadata: String::new(), has_epoch: false });
+        let topics = [(Uuid::nil(), (0..).zip(starts).collect())].into();
+        Surroundings { share_groups: [("workers".to_owned(), topics)].into(), ..Surroundings::default() }
+    }
+
+    #[test]
+    fn only_unread_offsets_of_existing_topics_come_from_the_cut_before() {
+        let mut read = with_starts(&[9]);
+        read.fill_gaps_from(&with_starts(&[3, 4]), |_| false);
+        assert_eq!(read.share_groups, with_starts(&[9]).share_groups);
+
+        read.fill_gaps_from(&with_starts(&[3, 4]), |_| true);
+        assert_eq!(read.share_groups, with_starts(&[9, 4]).share_groups);
+    }
+}

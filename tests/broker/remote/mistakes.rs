@@ -1,0 +1,150 @@
+//! The choice of a restore's cut, what a restore brings back, and jobs beside each other.
+
+use serde_json::Value;
+use thalweg_testkit::requests::share_member::{self, Ack, Member};
+use thalweg_testkit::scratch_dir;
+
+use super::*;
+
+const CUTS_FOR_A_DAY: &str = "thalweg.remote.cut.retention.ms=86400000";
+
+fn json(site: &Site, line: &str) -> Value {
+    serde_json::from_str(&site.run(&format!("{line} --json"))).unwrap()
+}
+
+fn id_of(site: &Site, topic: &str) -> String {
+    json(site, &format!("topic describe {topic}"))["topics"][0]["id"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn a_deleted_topic_is_told_from_its_successor() {
+    let dir = scratch_dir();
+    let (_node, site) = one_with(in_dir(dir.path()).settings(&[CUTS_FOR_A_DAY]));
+    site.run("topic create orders");
+    site.write("orders", &numbers(0..10));
+    let deleted_id = id_of(&site, "orders");
+    await_cut(&site);
+    site.run("topic delete orders");
+    let deleted_ms = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    await_cut(&site);
+    site.run("topic create orders");
+    site.write("orders", &numbers(10..11));
+    (0..3).for_each(|_| await_cut(&site));
+
+    site.refuses("topic restore orders --as rescued", &format!("--id {deleted_id} (offsets: 10,"));
+    site.refuses("topic restore orders --as rescued --at -2h", "or earlier");
+    site.run(&format!("topic restore orders --as by-id --id {deleted_id}"));
+    site.run(&format!("topic restore orders --as by-time --at {deleted_ms}"));
+    assert_eq!(site.read("by-id", 0), numbers(0..10));
+    assert_eq!(site.read("by-time", 0), numbers(0..10));
+    assert!(u128::from(json(&site, "remote cuts")[0]["taken_ms"].as_u64().unwrap()) < deleted_ms);
+}
+
+#[test]
+fn a_lagging_replica_of_the_store_gives_its_newest_whole_cut_and_is_only_read() {
+    let replica = scratch_dir();
+    let (mut old_node, old) = one_with(in_dir(replica.path()).settings(&[NO_CUTS]));
+    old.run("topic create orders");
+    old.write("orders", &numbers(0..3));
+    old.run("backup create replicated");
+    let replicated = stored(replica.path(), "objects");
+    old.write("orders", &numbers(3..6));
+    old.run("backup create on-its-way");
+    old_node.kill9();
+    for object in stored(replica.path(), "objects").iter().filter(|object| !replicated.contains(object)) {
+        std::fs::remove_file(object).unwrap();
+    }
+    let files = || std::process::Command::new("find").arg(replica.path()).arg("-ls").output().unwrap().stdout;
+    let files_before = files();
+
+    let own = scratch_dir();
+    let source_url = format!("file://{}", replica.path().display());
+    let (mut node, site) = one_with(in_dir(own.path()).property("thalweg.remote.source.url", source_url));
+    site.refuses("cluster restore --backup on-its-way", "orders-0, offsets 3 to 6: the store has no object");
+    site.says("cluster restore --accept-loss --dry-run", "lost: orders-0, offsets 3 to 6");
+    let said = site.run("cluster restore");
+    assert!(said.contains("the newest whole cut") && said.contains("the source is read-only"), "{said}");
+
+    site.write("orders", &numbers(3..4));
+    node.restart();
+    assert_eq!(site.read("orders", 0), numbers(0..4));
+    site.says("backup create afterwards", "created");
+    await_cut(&site);
+    becomes(Value::Array(Vec::new()), || json(&site, "remote status")["nodes"][0]["problems"].clone());
+    assert!(files() == files_before, "the source has changed");
+}
+
+/// Connects a member of the share group `workers`, and returns the first offset that it gets of `tasks`.
+fn first_task(site: &Site) -> (Member, i64) {
+    let topic = uuid::Uuid::from_bytes(thalweg_protocol::parse_uuid(&id_of(site, "tasks")).unwrap());
+    share_member::create_group(&site.bootstrap, "workers", "tasks");
+    eventually(|| {
+        let mut member = Member::connect(&site.bootstrap, "workers", 1, (topic, 0)).unwrap();
+        let fetched = member.fetch(100, 500, &[]).map_err(|lost| format!("{lost:?}"))?;
+        Ok((member, fetched.delivered.first().ok_or("no record")?.offset))
+    })
+}
+
+#[test]
+fn share_groups_and_inherited_retention_return() {
+    const ACCEPT: i8 = 1;
+    let dir = scratch_dir();
+    let options = || in_dir(dir.path()).settings(&[NO_CUTS, "share.coordinator.state.topic.num.partitions=2"]);
+    let (mut old_node, old) = one_with(options().property("log.retention.hours", -1));
+    old.run("topic create tasks");
+    old.run("topic create scratch -c thalweg.backup.enable=false");
+    fill(&old, "tasks", 0..10);
+    let (mut member, _) = first_task(&old);
+    member.acknowledge(&[Ack { partition: 0, first: 0, last: 3, types: vec![ACCEPT] }]).unwrap();
+    old.says("backup create last", "created");
+    old_node.kill9();
+
+    let (_node, site) = one_with(options());
+    let plan = site.run("cluster restore --dry-run");
+    for remark in
+        ["the default of retention.ms was -1", "`workers`", "=false: `scratch`", "left out: transactional ids"]
+    {
+        assert!(plan.contains(remark), "{plan}");
+    }
+    site.run("cluster restore");
+    assert_eq!(first_task(&site).1, 4);
+
+    // The records are from 1970.
+    site.says("remote resume-retention --dry-run", "up to 0 offsets by age");
+    site.run("topic alter tasks --set retention.ms=1000 --set retention.bytes=1000");
+    let preview = &json(&site, "remote resume-retention --dry-run")[0];
+    assert_eq!(preview["expired_offsets"], 10);
+    assert!((8000..10_000).contains(&preview["excess_bytes"].as_u64().unwrap()), "{preview}");
+    site.says("remote status", "retention is paused for 1 topic");
+}
+
+#[test]
+fn a_verification_blocks_no_restore_and_can_be_cancelled() {
+    let dir = scratch_dir();
+    let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    site.run("topic create orders");
+    site.write("orders", &numbers(0..3));
+    site.run("backup create early");
+    let early_objects = stored(dir.path(), "objects");
+    site.run("topic create slow");
+    site.write("slow", &numbers(0..3));
+    site.run("backup create late");
+    site.run("topic delete slow");
+    // A link to itself fails every read in a way that may pass, so the verification keeps trying.
+    for object in stored(dir.path(), "objects").iter().filter(|object| !early_objects.contains(object)) {
+        std::fs::remove_file(object).unwrap();
+        std::os::unix::fs::symlink(object, object).unwrap();
+    }
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| site.refuses("backup verify late", "the job was cancelled"));
+        site.says("remote jobs", "backup verify");
+        site.run("topic restore orders --backup early --as copy");
+
+        let cancel = format!("remote cancel {}", json(&site, "remote jobs")[0]["job"]);
+        site.run(&cancel);
+        site.refuses(&cancel, "no job");
+    });
+    assert_eq!(site.read("copy", 0), numbers(0..3));
+    site.says("audit", "backup.cancel_job");
+}
