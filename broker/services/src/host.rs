@@ -31,6 +31,9 @@ pub trait Host: Send + Sync {
     /// Unix time. If this node's clock is wrong, it is that of the other nodes.
     fn date_ms(&self) -> i64;
 
+    /// The date, unless the nodes' clocks disagree.
+    fn agreed_date_ms(&self) -> Option<i64>;
+
     /// Whether the node has begun to serve. Before that, the image is incomplete.
     fn is_ready(&self) -> bool;
 

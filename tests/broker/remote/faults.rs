@@ -38,6 +38,8 @@ fn nothing_leaves_the_drive_while_uploads_fail_and_no_orphan_stays() {
     assert!(node.metric("thalweg_remote_failed_requests_total{operation=\"put\"}") > 0);
     // A leader lists the store when it begins.
     node.restart();
+    becomes(true, || node.metric("thalweg_remote_unnamed_objects") > 0);
+    site.run("config set broker default thalweg.remote.unnamed.retention.ms=0");
     becomes(true, || stored(&store.root(), "objects").len() as u64 == node.metric("thalweg_remote_segments"));
     assert_eq!(site.read("orders", 0), values(0..300));
 }
@@ -84,7 +86,11 @@ fn a_slow_or_lying_store_delays_only_its_own_partitions() {
 #[test]
 fn wrong_settings_are_refused_or_found_by_the_check() {
     let Some(store) = ObjectStore::start(Server::Minio) else { return };
-    let (dir, without) = (scratch_dir(), options().after_shell("unset AWS_ACCESS_KEY_ID"));
+    let dir = scratch_dir();
+    let without = options()
+        .after_shell("unset AWS_ACCESS_KEY_ID AWS_PROFILE")
+        .env("AWS_SHARED_CREDENTIALS_FILE", "/dev/null")
+        .env("AWS_CONFIG_FILE", "/dev/null");
     std::fs::write(dir.path().join("keys"), "short").unwrap();
     for (options, reason) in [
         (without.clone(), "must name the remote store"),

@@ -29,7 +29,7 @@ pub use level::{ClusterLevel, KnownLevels};
 pub use links::{Fence, Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, SealedLogin};
 pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
-pub use remote::{Origin, RemoteCommand, RemoteImage};
+pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::lean::LeanCollect as _;

@@ -8,6 +8,9 @@ use uuid::Uuid;
 
 use super::{ClusterImage, Command, OWN_PRODUCER_IDS, Rejection};
 
+/// The store may carry out the write of a sign long after later ones.
+const SIGNS_REMEMBERED: usize = 64;
+
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RemoteImage {
@@ -21,6 +24,54 @@ pub struct RemoteImage {
     pub token: Uuid,
     /// The seed of an unfinished restore.
     pub restoring: Option<u64>,
+    /// The newest cut. Absent below cluster level 6, like the following fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut: Option<CutNote>,
+    #[serde(default, skip_serializing_if = "SignsOfLife::is_empty")]
+    pub signs: SignsOfLife,
+    /// Another copy of the cluster may have written the cuts and backups up to this round.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claimed_round: Option<u64>,
+}
+
+/// Lets every node report on the newest cut, also without the store's settings.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CutNote {
+    pub taken_ms: i64,
+    /// `None` if only backups take cuts.
+    pub interval_ms: Option<u64>,
+    pub stale_partitions: usize,
+    /// The date of its stalest part.
+    pub oldest_ms: i64,
+}
+
+/// The signs of life that this cluster may have written to the store.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignsOfLife {
+    /// Counts the signs that it wrote while it knew of no other copy of itself.
+    pub number: u64,
+    /// Those of the latest signs, oldest first.
+    pub tokens: Vec<Uuid>,
+}
+
+impl SignsOfLife {
+    fn is_empty(&self) -> bool {
+        self.tokens.is_empty()
+    }
+
+    fn add(&mut self, token: Uuid, number: u64) {
+        if self.tokens.contains(&token) {
+            return;
+        }
+
+        self.number = self.number.max(number);
+        self.tokens.push(token);
+        if self.tokens.len() > SIGNS_REMEMBERED {
+            self.tokens.remove(0);
+        }
+    }
 }
 
 /// Where a restored topic's earlier records are.
@@ -63,6 +114,20 @@ pub enum RemoteCommand {
     EndRestore {
         seed: u64,
     },
+    /// Ignored unless the token is current. Requires cluster level 6, like the following commands.
+    NoteCut {
+        token: Uuid,
+        cut: Option<CutNote>,
+    },
+    /// Announces a sign of life.
+    Sign {
+        token: Uuid,
+        number: u64,
+    },
+    /// Takes the folder over from another copy of the cluster, whose files reach up to this round.
+    Claim {
+        round: u64,
+    },
 }
 
 impl From<RemoteCommand> for Command {
@@ -79,6 +144,7 @@ impl ClusterImage {
             RemoteCommand::Adopt { owner, replaces } if remote.owner == replaces => {
                 remote.lost.extend(remote.owner.replace(owner));
                 (remote.token, remote.restoring) = (Uuid::nil(), None);
+                remote.cut = None;
             }
             RemoteCommand::Begin { token, now_ms } if token != remote.token => {
                 (remote.token, remote.round) = (token, now_ms.max(remote.round + 1));
@@ -96,7 +162,14 @@ impl ClusterImage {
                 self.change_topic(id, |topic| topic.origin = Some(Arc::new(origin)))?;
             }
             RemoteCommand::EndRestore { seed } => remote.restoring = remote.restoring.filter(|it| *it != seed),
-            RemoteCommand::Adopt { .. } | RemoteCommand::Begin { .. } => {}
+            RemoteCommand::NoteCut { token, cut } if token == remote.token => remote.cut = cut,
+            RemoteCommand::Sign { token, number } => remote.signs.add(token, number),
+            RemoteCommand::Claim { round } => {
+                remote.round = remote.round.max(round);
+                remote.claimed_round = Some(remote.round);
+                remote.token = Uuid::nil();
+            }
+            RemoteCommand::Adopt { .. } | RemoteCommand::Begin { .. } | RemoteCommand::NoteCut { .. } => {}
         }
         Ok(())
     }

@@ -44,6 +44,10 @@ impl Host for Shared {
         self.clock.date().0
     }
 
+    fn agreed_date_ms(&self) -> Option<i64> {
+        self.clock.now().agreed_date().map(|date| date.0)
+    }
+
     fn is_ready(&self) -> bool {
         self.ready.load(Ordering::Acquire)
     }

@@ -5,11 +5,12 @@ use thalweg_protocol::remote::{Backup, Folder, Report, Source};
 use thalweg_service::cluster::Cluster as _;
 
 use super::Lead;
-use crate::bucket::{File, Kind, folder_name, forgotten_path, mark_path};
+use super::collect::holds::sweep_forgotten;
+use crate::layout::{File, Kind, folder_name, forgotten_path, mark_path};
 use crate::node::Shared;
 use crate::{Error, Result, Site};
 
-/// A cluster with a cut of this age or less counts as running.
+/// A cluster with a cut or a sign of life of this age or less counts as running.
 const ALIVE_MS: i64 = 10 * 60_000;
 
 pub(crate) async fn all<S: Site>(shared: &Shared<S>) -> Result<Vec<Folder>> {
@@ -66,7 +67,7 @@ pub(super) async fn date_of_newest<S: Site>(shared: &Shared<S>, files: &[File]) 
 }
 
 /// A file's round is its date, unless a clock was ahead: rounds never decrease. Only the content has the date then.
-async fn date_of<S: Site>(shared: &Shared<S>, file: &File) -> i64 {
+pub(super) async fn date_of<S: Site>(shared: &Shared<S>, file: &File) -> i64 {
     let round_ms = file.round.cast_signed();
     if round_ms <= shared.site.date_ms() {
         return round_ms;
@@ -97,45 +98,51 @@ pub(super) async fn candidates<S: Site>(shared: &Shared<S>, source: &Source, is_
 
 impl<S: Site> Lead<S> {
     pub(super) async fn forget(&self, cluster: &str, is_forced: bool) -> Result<Report> {
-        let (mut collector, bucket) = (self.take_turn().await?, &self.shared.bucket);
+        let exclusive = self.take_turn().await?;
+        let bucket = &self.shared.bucket;
         let owner = find(&self.shared, Some(cluster)).await?;
         if owner == self.shared.owner()? {
             return Err(Error::Invalid(format!("`{cluster}` is this cluster")));
         }
+
         let cuts = bucket.files(owner, Kind::Cuts).await?;
         let newest_cut_ms = date_of_newest(&self.shared, &cuts).await;
-        let age_ms = newest_cut_ms.map(|taken_ms| self.shared.site.date_ms() - taken_ms);
+        let signed_ms = bucket.files(owner, Kind::Signs).await?.last().map(|sign| sign.round.cast_signed());
+        let age_ms = newest_cut_ms.max(signed_ms).map(|date_ms| self.shared.site.date_ms() - date_ms);
         if let Some(age_ms) = age_ms.filter(|age| *age < ALIVE_MS && !is_forced) {
-            let problem = format!("that cluster wrote a cut {} s ago, and may be running", age_ms / 1000);
+            let problem = format!("that cluster wrote to the store {} s ago, and may be running", age_ms / 1000);
             return Err(Error::Invalid(format!("{problem}; if it is gone for good, repeat this with --force")));
         }
         // An earlier folder of this cluster has no hold for the objects that its partitions still list.
         if self.shared.site.image().remote.lost.contains(&owner) {
             return Err(Error::Invalid("that is an earlier folder of this cluster; delete it in the store".to_owned()));
         }
+
         bucket.put(&forgotten_path(owner), vec![self.shared.site.cluster_id().into()]).await?;
         bucket.delete(&cuts).await?;
-        for kind in [Kind::Backups, Kind::Seeds] {
+        crate::recovery::delete_all_heads(&self.shared, owner).await?;
+        for kind in [Kind::Backups, Kind::Seeds, Kind::Needs, Kind::Unnamed, Kind::Signs] {
             bucket.delete(bucket.files(owner, kind).await?).await?;
         }
         for other in bucket.owners().await? {
             let holds = bucket.files(other, Kind::Holds).await?;
             bucket.delete(holds.iter().filter(|hold| hold.label == folder_name(owner))).await?;
         }
-        let held = self.sweep_forgotten(owner).await?;
-        collector.forget_listing();
+
+        // The listing may take long, and cuts go on meanwhile.
+        drop(exclusive);
+        let held = sweep_forgotten(&self.shared, owner).await?;
         let remark =
             (held > 0).then(|| format!("{held} of its objects will stay for as long as restored topics use them"));
         Ok(Report { remarks: remark.into_iter().collect(), ..Report::default() })
     }
 
     pub(super) async fn reset(&self) -> Result<Report> {
-        let mut collector = self.take_turn().await?;
+        let _exclusive = self.take_turn().await?;
         let path = mark_path(self.shared.owner()?);
         if self.shared.bucket.get_text(&path).await?.is_some() {
             return Err(Error::Invalid(format!("the store has {path}, so it is the one that this cluster has used")));
         }
-        *collector = super::Collector::default();
         let folder = folder_name(self.adopt().await?);
         let remark = format!("the cluster uploads the records on its drives again, into the folder {folder}");
         Ok(Report { remarks: vec![remark], ..Report::default() })

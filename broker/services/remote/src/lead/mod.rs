@@ -1,49 +1,63 @@
-//! The work of the controller's leader: rounds at an interval, and operators' jobs between them.
+//! The work of the controller's leader: cuts, collections, signs of life and operators' jobs, side by side.
 //!
 //! A round or a job that relies on an object, or deletes one, begins with a command that gives it the cluster's
 //! *token*, and checks at its end that it still has it. So a deposed leader's work never overlaps its successor's.
 
 mod backup;
 pub(crate) mod check;
-mod collect;
+pub(crate) mod collect;
 pub(crate) mod folders;
-mod prepare;
-mod restore;
+mod jobs;
+pub(crate) mod restore;
 mod round;
+pub(crate) mod signs;
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use thalweg_model::metadata::{Command, RemoteCommand};
-use thalweg_protocol::remote::{Job, Report, StoreReply, StoreRequest};
+use futures::FutureExt as _;
+use thalweg_model::config::RemoteSettings;
+use thalweg_model::metadata::{ClusterImage, Command, RemoteCommand};
 use thalweg_service::cluster::Cluster as _;
-use thalweg_service::tasks::{Task, unless};
-use tokio::sync::{Mutex, Notify};
+use thalweg_service::tasks::unless;
+use tokio::sync::{Mutex, MutexGuard, Notify};
 use uuid::Uuid;
 
-use self::collect::Collector;
-use crate::bucket::{Kind, mark_path};
-use crate::limits::{JOB_PATIENCE, RETRY_MAX, RETRY_MIN, SCAN_INTERVAL};
+use self::collect::{Collector, DeletedBackups};
+use self::signs::Signer;
+use crate::layout::{File, Kind, mark_path};
+use crate::limits::{RETRY_MAX, RETRY_MIN, SCAN_INTERVAL};
 use crate::node::Shared;
+use crate::point::Point;
 use crate::{Error, Result, Site};
+
+/// The problems that only the controller's leader has.
+const SUBJECTS: [&str; 7] =
+    ["cuts", "stale partitions", "backups", "collections", "sweeps", "listings", "signs of life"];
+/// Well below the time after which `thalweg remote forget` takes a cluster for dead.
+const SIGN_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 pub(crate) struct Lead<S> {
     shared: Rc<Shared<S>>,
-    pub(crate) began: std::time::Instant,
-    /// Held during a round.
-    collector: Mutex<Collector>,
+    pub(crate) began: Instant,
+    /// Held during a turn.
+    turns: Mutex<()>,
     /// Ends a periodic round, because a job needs its turn.
     job_waits: Notify,
-    job: RefCell<Option<Running>>,
+    jobs: jobs::Jobs,
+    deleted_backups: DeletedBackups,
     /// The folder of the last attempt to adopt one. An interrupted attempt may have marked it in the store.
     candidate: Cell<Option<u64>>,
 }
 
-struct Running {
-    number: u64,
-    progress: String,
-    outcome: Option<Result<Report>>,
-    _task: Task,
+/// Paces one periodic task, and tells its failures.
+struct Routine {
+    subject: &'static str,
+    interval: fn(&RemoteSettings) -> Duration,
+    began: Instant,
+    retry_pause: Duration,
 }
 
 /// One holder's time with the token.
@@ -54,57 +68,117 @@ struct Turn {
     token: Uuid,
 }
 
+impl Routine {
+    const fn new(subject: &'static str, interval: fn(&RemoteSettings) -> Duration, began: Instant) -> Self {
+        Self { subject, interval, began, retry_pause: RETRY_MIN }
+    }
+
+    /// Waits until the next attempt is due.
+    async fn rest<S: Site>(&mut self, shared: &Shared<S>, outcome: Result<()>) {
+        let site = &shared.site;
+        let interval = || (self.interval)(&site.settings().remote).max(SCAN_INTERVAL);
+        if let Err(error) = outcome {
+            // A single failure is usual while leaders change.
+            if self.retry_pause > 2 * RETRY_MIN {
+                shared.tell(self.subject, Some(error.to_string()));
+            }
+            site.sleep(self.retry_pause).await;
+            self.retry_pause = (2 * self.retry_pause).min(RETRY_MAX).min(interval().max(4 * RETRY_MIN));
+        } else {
+            shared.tell(self.subject, None);
+            self.retry_pause = RETRY_MIN;
+            // The interval may be changed meanwhile.
+            while site.now() - self.began < interval() {
+                site.sleep(interval().saturating_sub(site.now() - self.began).min(SCAN_INTERVAL)).await;
+            }
+        }
+        self.began = site.now();
+    }
+}
+
 impl<S: Site> Lead<S> {
     pub(crate) fn new(shared: Rc<Shared<S>>) -> Self {
         Self {
             began: shared.site.now(),
             shared,
-            collector: Mutex::default(),
+            turns: Mutex::default(),
             job_waits: Notify::new(),
-            job: RefCell::default(),
+            jobs: jobs::Jobs::default(),
+            deleted_backups: DeletedBackups::default(),
             candidate: Cell::default(),
         }
     }
 
     pub(crate) fn resign(&self) {
-        self.job.take();
+        self.jobs.clear();
         self.shared.cut_ms.set(None);
-        ["cuts", "collections", "backups"].into_iter().for_each(|subject| self.shared.tell(subject, None));
+        SUBJECTS.into_iter().for_each(|subject| self.shared.tell(subject, None));
+
+        let mut gauges = self.shared.gauges.borrow_mut();
+        gauges.unnamed_objects = 0;
+        gauges.unnamed_bytes = 0;
     }
 
     pub(crate) async fn run(self: Rc<Self>) {
-        let (site, mut pause) = (&self.shared.site, RETRY_MIN);
+        futures::join!(
+            self.run_cuts().boxed_local(),
+            self.run_signs().boxed_local(),
+            self.run_collections().boxed_local()
+        );
+    }
+
+    async fn run_cuts(&self) {
+        let mut routine = Routine::new("cuts", round_interval, self.began);
         loop {
-            let (mut collector, began) = (self.collector.lock().await, site.now());
-            let outcome = unless(self.job_waits.notified(), self.work(&mut collector)).await;
-            drop(collector);
-            let interval = || {
-                let settings = &site.settings().remote;
-                settings.cut_interval.unwrap_or(settings.collection_interval).max(SCAN_INTERVAL)
-            };
-            match outcome {
-                Some(Err(error)) => {
-                    // A single failure is usual while leaders change.
-                    if pause > 2 * RETRY_MIN {
-                        self.shared.tell("cuts", Some(error.to_string()));
-                    }
-                    site.sleep(pause).await;
-                    pause = (2 * pause).min(RETRY_MAX).min(interval().max(4 * RETRY_MIN));
-                }
-                Some(Ok(())) => {
-                    self.shared.tell("cuts", None);
-                    pause = RETRY_MIN;
-                    // The interval may be changed meanwhile.
-                    while site.now() < began + interval() {
-                        site.sleep((began + interval() - site.now()).min(SCAN_INTERVAL)).await;
-                    }
-                }
-                None => {}
+            if let Some(outcome) = unless(self.job_waits.notified(), self.cut_if_due()).await {
+                routine.rest(&self.shared, outcome).await;
             }
         }
     }
 
-    async fn work(&self, collector: &mut Collector) -> Result<()> {
+    async fn run_signs(&self) {
+        let mut routine = Routine::new("signs of life", sign_interval, self.began);
+        let mut signer = Signer::default();
+        loop {
+            let outcome = signer.sign(&self.shared, self.await_folder().await).await;
+            routine.rest(&self.shared, outcome).await;
+        }
+    }
+
+    async fn run_collections(&self) {
+        let mut routine = Routine::new("collections", round_interval, self.began);
+        let mut collector = None;
+        loop {
+            let outcome = self.collect(&mut collector).await;
+            routine.rest(&self.shared, outcome).await;
+        }
+    }
+
+    async fn await_folder(&self) -> u64 {
+        loop {
+            if let Ok(owner) = self.shared.owner() {
+                return owner;
+            }
+            self.shared.site.sleep(SCAN_INTERVAL).await;
+        }
+    }
+
+    async fn collect(&self, kept: &mut Option<Collector>) -> Result<()> {
+        let owner = self.await_folder().await;
+        if self.shared.site.image().remote.restoring.is_some() {
+            return Ok(());
+        }
+
+        let collector = match kept.take() {
+            Some(collector) if collector.owner == owner => collector,
+            _ => Collector::load(&self.shared, owner).await?,
+        };
+        kept.insert(collector).pass(self).await
+    }
+
+    /// Also adopts a folder, and finishes an earlier leader's restore.
+    async fn cut_if_due(&self) -> Result<()> {
+        let _exclusive = self.turns.lock().await;
         let shared = &self.shared;
         let owner = match shared.owner() {
             Ok(owner) => owner,
@@ -117,15 +191,27 @@ impl<S: Site> Lead<S> {
         if let Some(seed) = shared.site.image().remote.restoring {
             self.finish_restore(seed).await?;
         }
-        let scheduled = self.scheduled_backup(collector);
-        let saves = shared.site.settings().remote.cut_interval.is_some() || scheduled.is_some();
-        if let Some((cut, point)) = self.round(collector, saves).await?
-            && let Some(name) = scheduled
-        {
-            shared.tell(
-                "backups",
-                self.keep_scheduled(collector, &cut, &point, name).await.err().map(|error| error.to_string()),
-            );
+
+        let scheduled = self.scheduled_backup().await?;
+        if shared.site.settings().remote.cut_interval.is_none() && scheduled.is_none() {
+            return self.note_end_of_cuts().await;
+        }
+
+        let turn = self.begin().await?;
+        let (cut, point) = self.take_cut(turn, round::CUT_PATIENCE).await?;
+        if let Some(name) = scheduled {
+            let kept = self.keep_scheduled(&cut, &point, name).await;
+            shared.tell("backups", kept.err().map(|error| error.to_string()));
+        }
+        Ok(())
+    }
+
+    /// Keeps the nodes from reporting an ageing cut once cuts are switched off.
+    async fn note_end_of_cuts(&self) -> Result<()> {
+        self.shared.tell("stale partitions", None);
+        if self.shared.site.image().remote.cut.is_some_and(|note| note.interval_ms.is_some()) {
+            let token = self.begin().await?.token;
+            self.shared.site.submit(vec![RemoteCommand::NoteCut { token, cut: None }.into()]).await?;
         }
         Ok(())
     }
@@ -157,81 +243,43 @@ impl<S: Site> Lead<S> {
 
     /// Fails if another turn has begun.
     async fn confirm(&self, turn: Turn) -> Result<()> {
-        self.shared.site.submit(vec![Command::nothing()]).await?;
-        (self.shared.site.image().remote.token == turn.token).then_some(()).ok_or_else(overtaken)
+        (current_image(&self.shared).await?.remote.token == turn.token).then_some(()).ok_or_else(overtaken)
     }
 
-    pub(crate) fn answer(self: Rc<Self>, request: StoreRequest) -> Result<StoreReply> {
-        let mut current = self.job.borrow_mut();
-        match (request, &*current) {
-            (StoreRequest::Start(_), Some(Running { outcome: None, progress, .. })) => {
-                Err(Error::Invalid(format!("another job is running ({progress}); try again after it")))
-            }
-            (StoreRequest::Start(job), _) => {
-                let (number, lead) = (self.shared.site.unique_id().as_u64_pair().1 as u32 as u64, Rc::clone(&self));
-                let task = Task::spawn(&*self.shared.site, async move {
-                    let outcome = lead.carry_out(job).await;
-                    if let Some(job) = lead.job.borrow_mut().as_mut() {
-                        job.outcome = Some(outcome);
-                    }
-                });
-                *current = Some(Running { number, progress: "starting".to_owned(), outcome: None, _task: task });
-                Ok(StoreReply::Started(number))
-            }
-            (StoreRequest::Poll { job }, Some(running)) if running.number == job => match &running.outcome {
-                Some(outcome) => outcome.clone().map(StoreReply::Report),
-                None => Ok(StoreReply::Running(running.progress.clone())),
-            },
-            _ => {
-                let hint = "a restore that had begun goes on, as `thalweg remote status` shows; repeat any other job";
-                Err(Error::Invalid(format!("the controller's leader has changed during the job: {hint}")))
-            }
-        }
-    }
-
-    fn show(&self, progress: impl Into<String>) {
-        if let Some(job) = self.job.borrow_mut().as_mut().filter(|job| job.outcome.is_none()) {
-            job.progress = progress.into();
-        }
-    }
-
-    async fn take_turn(&self) -> Result<tokio::sync::MutexGuard<'_, Collector>> {
-        let (collector, ()) = futures::join!(self.collector.lock(), async { self.job_waits.notify_waiters() });
+    async fn take_turn(&self) -> Result<MutexGuard<'_, ()>> {
+        let (exclusive, ()) = futures::join!(self.turns.lock(), async { self.job_waits.notify_waiters() });
         if self.shared.owner().is_err() {
             self.adopt().await?;
         }
-        Ok(collector)
+        Ok(exclusive)
     }
 
-    /// Repeats an attempt that fails for a passing reason.
-    async fn patiently<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-        let (site, mut failing_since) = (&self.shared.site, None);
-        loop {
-            match attempt().await {
-                Err(error @ (Error::Unavailable(_) | Error::Moved))
-                    if site.now() < *failing_since.get_or_insert(site.now()) + JOB_PATIENCE =>
-                {
-                    self.show(format!("trying again: {error}"));
-                    site.sleep(RETRY_MIN).await;
-                }
-                outcome => return outcome,
-            }
+    /// Also releases their objects.
+    async fn delete_backups(&self, backups: &[File]) -> Result<()> {
+        for backup in backups {
+            self.deleted_backups.delete(&self.shared, backup).await?;
         }
+        Ok(())
     }
 
-    async fn carry_out(&self, job: Job) -> Result<Report> {
-        match job {
-            Job::CreateBackup { name } => self.create_backup(name).await,
-            Job::DeleteBackup { name } => self.delete_backup(&name).await,
-            Job::Verify { source, reads_records } => self.verify(&source, reads_records).await,
-            Job::RestoreCluster { source, is_dry } => self.restore(&source, None, is_dry).await,
-            Job::RestoreTopic { source, topic, name, is_dry } => {
-                self.restore(&source, Some((&topic, &name)), is_dry).await
-            }
-            Job::Forget { cluster, is_forced } => self.forget(&cluster, is_forced).await,
-            Job::Reset => self.reset().await,
-        }
+    /// Returns false if a folder with objects of the cut is read-only.
+    async fn hold(&self, turn: Turn, point: &Point) -> Result<bool> {
+        collect::holds::hold(&self.shared, turn, point).await
     }
+}
+
+fn round_interval(settings: &RemoteSettings) -> Duration {
+    settings.cut_interval.unwrap_or(settings.collection_interval)
+}
+
+fn sign_interval(settings: &RemoteSettings) -> Duration {
+    round_interval(settings).min(SIGN_INTERVAL_MAX)
+}
+
+/// The metadata, with all that was committed before this call.
+async fn current_image<S: Site>(shared: &Shared<S>) -> Result<Arc<ClusterImage>> {
+    shared.site.submit(vec![Command::nothing()]).await?;
+    Ok(shared.site.image())
 }
 
 fn overtaken() -> Error {

@@ -1,0 +1,216 @@
+//! Signs of life, by which copies of one cluster notice each other (docs/adr/0056-collection.md).
+//!
+//! A sign's random token is committed to the metadata before its file is written. So a file with an unknown token is
+//! from another copy of the cluster, or from a time that this one has forgotten.
+
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, RemoteCommand};
+use thalweg_protocol::remote::Report;
+use thalweg_service::cluster::Cluster as _;
+use thalweg_storage::io::PlantedBug;
+use uuid::Uuid;
+
+use super::{Lead, current_image};
+use crate::layout::{File, Kind, folder_name};
+use crate::node::Shared;
+use crate::{Error, Result, Site};
+
+const ADVICE: &str = "stop any other copy, and run `thalweg remote claim` in the cluster that stays";
+
+/// The label of a sign's file.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Sign {
+    generation: u32,
+    number: u64,
+    token: Uuid,
+}
+
+/// The meaning of a foreign sign, in rising severity.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, thiserror::Error)]
+enum Rivalry {
+    #[error("another copy of this cluster has written a sign of life to the store, so nothing is deleted: {ADVICE}")]
+    Foreign,
+    /// This cluster's cuts would hide the better ones.
+    #[error(
+        "the store has a newer sign of life than this cluster, which may run on older copies of its drives, so it \
+         deletes nothing and takes no cuts: {ADVICE}"
+    )]
+    Newer,
+}
+
+/// The signs in a folder.
+#[derive(Default)]
+struct Signs {
+    own: Vec<File>,
+    foreign: Vec<File>,
+    rivalry: Option<Rivalry>,
+}
+
+#[derive(Default)]
+pub(super) struct Signer {
+    /// A token whose file may be missing. Retries use it again, because the metadata remembers only a few.
+    unwritten: Option<Uuid>,
+}
+
+impl From<Rivalry> for Error {
+    fn from(rivalry: Rivalry) -> Self {
+        Self::Invalid(rivalry.to_string())
+    }
+}
+
+impl Sign {
+    fn label(self) -> String {
+        format!("{}-{}-{}", self.generation, self.number, self.token.simple())
+    }
+
+    fn parse(label: &str) -> Option<Self> {
+        let mut fields = label.split('-');
+        Some(Self {
+            generation: fields.next()?.parse().ok()?,
+            number: fields.next()?.parse().ok()?,
+            token: fields.next()?.parse().ok()?,
+        })
+    }
+}
+
+/// `None` for a sign of this cluster.
+fn judge(label: &str, image: &ClusterImage) -> Option<Rivalry> {
+    let Some(sign) = Sign::parse(label) else { return Some(Rivalry::Foreign) };
+    let own = &image.remote.signs;
+    if own.tokens.contains(&sign.token) {
+        return None;
+    }
+
+    // A fresh copy can be one sign ahead of its original. A recovery of the metadata has given up later signs.
+    let is_newer = sign.number > own.number + 1 && sign.generation >= image.generation.number;
+    Some(if is_newer { Rivalry::Newer } else { Rivalry::Foreign })
+}
+
+async fn read<S: Site>(shared: &Shared<S>, owner: u64) -> Result<Signs> {
+    let files = shared.bucket.files(owner, Kind::Signs).await?;
+    let mut image = shared.site.image();
+    if files.iter().any(|file| judge(&file.label, &image).is_some()) {
+        // This node may just lag behind the controller.
+        image = current_image(shared).await?;
+    }
+
+    let mut signs = Signs::default();
+    for file in files {
+        match judge(&file.label, &image) {
+            None => signs.own.push(file),
+            Some(_) if PlantedBug::CollectedUnnamed.is_planted() => {}
+            rivalry => {
+                signs.foreign.push(file);
+                signs.rivalry = signs.rivalry.max(rivalry);
+            }
+        }
+    }
+    Ok(signs)
+}
+
+/// Fails if the folder has a foreign sign. Nothing in it may be deleted then.
+pub(crate) async fn check_alone<S: Site>(shared: &Shared<S>, owner: u64) -> Result<()> {
+    read(shared, owner).await?.rivalry.map_or(Ok(()), |rivalry| Err(rivalry.into()))
+}
+
+impl Signer {
+    pub(super) async fn sign<S: Site>(&mut self, shared: &Shared<S>, owner: u64) -> Result<()> {
+        let site = &shared.site;
+        if site.image().level < ClusterLevel::IDENTITIES {
+            return Ok(());
+        }
+        shared.bucket.check_mark(owner).await?;
+
+        // One stays, so the folder never lacks a sign.
+        let Signs { mut own, rivalry, .. } = read(shared, owner).await?;
+        let image = site.image();
+        let has_file = |token: &&Uuid| own.iter().any(|file| has_token(file, **token));
+        if let Some(newest) = image.remote.signs.tokens.iter().rfind(has_file)
+            && let Some(position) = own.iter().rposition(|file| has_token(file, *newest))
+        {
+            own.remove(position);
+        }
+        shared.bucket.delete(&own).await?;
+
+        // Rivals keep their numbers, so the older copy never catches up.
+        let number = image.remote.signs.number + u64::from(rivalry.is_none());
+        let token = *self.unwritten.get_or_insert_with(|| site.unique_id());
+        site.submit(vec![RemoteCommand::Sign { token, number }.into()]).await?;
+
+        let sign = Sign { generation: image.generation.number, number: site.image().remote.signs.number, token };
+        let file = File { label: sign.label(), ..File::new(owner, Kind::Signs, site.date_ms().unsigned_abs()) };
+        shared.bucket.put(&file, vec![format!("node {}", site.node()).into()]).await?;
+        self.unwritten = None;
+        Ok(())
+    }
+}
+
+fn has_token(file: &File, token: Uuid) -> bool {
+    Sign::parse(&file.label).is_some_and(|sign| sign.token == token)
+}
+
+impl<S: Site> Lead<S> {
+    /// Fails if the folder has a newer sign.
+    pub(super) async fn check_not_behind(&self) -> Result<()> {
+        match read(&self.shared, self.shared.owner()?).await?.rivalry {
+            Some(Rivalry::Newer) => Err(Rivalry::Newer.into()),
+            Some(Rivalry::Foreign) | None => Ok(()),
+        }
+    }
+
+    /// Removes the foreign signs. A copy that still runs writes another.
+    pub(super) async fn claim(&self) -> Result<Report> {
+        let _exclusive = self.take_turn().await?;
+        let shared = &self.shared;
+        let owner = shared.owner()?;
+        let folder = folder_name(owner);
+        let foreign = read(shared, owner).await?.foreign;
+        let Some(last) = foreign.last() else {
+            let remark = format!("the folder {folder} has no sign of life of another copy of this cluster");
+            return Ok(Report { remarks: vec![remark], ..Report::default() });
+        };
+        if shared.site.image().level < ClusterLevel::IDENTITIES {
+            return Err(Error::Invalid("a claim needs cluster level 6; finish the upgrade first".to_owned()));
+        }
+
+        let mut round = 0;
+        for kind in [Kind::Cuts, Kind::Backups] {
+            round = round.max(shared.bucket.files(owner, kind).await?.last().map_or(0, |file| file.round));
+        }
+        shared.site.submit(vec![RemoteCommand::Claim { round }.into()]).await?;
+        shared.bucket.delete(&foreign).await?;
+
+        let age_seconds = shared.site.date_ms().unsigned_abs().saturating_sub(last.round) / 1000;
+        let remarks = vec![
+            format!("this cluster has claimed the folder {folder}; the other copy's last sign was {age_seconds} s old"),
+            "the objects that only the other copy names are kept for thalweg.remote.unnamed.retention.ms".to_owned(),
+        ];
+        Ok(Report { remarks, ..Report::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sign_is_ours_only_if_the_metadata_has_its_token() {
+        let mut image = ClusterImage::default();
+        image.generation.number = 1;
+        image.remote.signs.number = 5;
+        image.remote.signs.tokens = [4, 5].map(Uuid::from_u128).into();
+
+        for (name, generation, number, token, expected) in [
+            ("the last one", 1, 5, 5, None),
+            ("one before a recovery", 0, 4, 4, None),
+            ("of an older copy", 1, 2, 9, Some(Rivalry::Foreign)),
+            ("of a fresh copy", 1, 6, 9, Some(Rivalry::Foreign)),
+            ("of the original", 1, 7, 9, Some(Rivalry::Newer)),
+            ("of the lost majority", 0, 7, 9, Some(Rivalry::Foreign)),
+            ("of a recovered copy", 2, 3, 9, Some(Rivalry::Foreign)),
+        ] {
+            let sign = Sign { generation, number, token: Uuid::from_u128(token) };
+            assert_eq!(judge(&sign.label(), &image), expected, "{name}");
+        }
+        assert_eq!(judge("of-a-later-release", &image), Some(Rivalry::Foreign));
+    }
+}
