@@ -33,7 +33,7 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/services/console", "admin client model protocol schema service text version"),
     ("broker/services/link", "admin client model protocol raft-types replica service"),
     ("broker/services/registry", "client model protocol schema service version"),
-    ("broker/services/remote", "client model protocol raft-types replica service storage"),
+    ("broker/services/remote", "client model protocol raft-types replica service storage text"),
     ("broker", "cluster console link model registry remote replica server service storage transport version"),
     ("tools", "admin client host protocol schema storage text version"),
     ("bench", "client host protocol version"),

@@ -77,6 +77,9 @@ pub enum AdminRequest {
         topic: String,
         partition: i32,
         node: i32,
+        /// Records that only the remote store has are lost too.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        without_store: bool,
     },
     /// The remaining replicas of the cluster's metadata.
     Metadata,
@@ -188,6 +191,19 @@ pub struct Leftover {
     pub topic: String,
     pub partition: i32,
     pub replicas: Vec<LeftReplica>,
+}
+
+/// The offsets that the remote store has of a partition.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StoredPartition {
+    pub topic: String,
+    pub partition: i32,
+    pub start_offset: i64,
+    pub end_offset: i64,
+    /// The leader epoch of the last record.
+    pub epoch: Option<i32>,
+    /// Whether a recovery takes these records. It does from cluster level 6 on.
+    pub is_recoverable: bool,
 }
 
 /// A node's part of a leaderless partition. Epoch and offset are those at the log's end, and absent without a log.

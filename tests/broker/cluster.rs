@@ -17,7 +17,7 @@ mod losses;
 mod members;
 mod metadata;
 pub mod min_in_sync;
-mod moves;
+pub mod moves;
 mod quorum;
 mod secret;
 mod share;

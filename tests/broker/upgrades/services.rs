@@ -1,6 +1,6 @@
 //! A release's schemas, remote store, backups and links go on after an upgrade.
 
-use thalweg_testkit::{Broker, eventually, scratch_dir};
+use thalweg_testkit::{Broker, Cluster, eventually, scratch_dir};
 
 use super::{Release, for_each_release, upgrade};
 
@@ -71,6 +71,42 @@ fn schemas_tiered_records_and_backups_open_whole() {
         let restored = Broker::start(current.options_with_services(store.path()));
         current.ok(&restored, "thalweg cluster restore --backup before");
         assert_eq!(read(&restored), before);
+    });
+}
+
+/// With two nodes upgraded, the cluster still writes what the release can restore.
+#[test]
+#[ignore = "long form: .ci/full upgrades"]
+fn backups_go_on_during_a_rolling_upgrade() {
+    for_each_release_with_services(|release| {
+        let store = scratch_dir();
+        let current = Release::current();
+        let options = || release.options_with_services(store.path()).cores(1);
+        let mut cluster = Cluster::start::<3>(options().property("default.replication.factor", 3));
+        release.ok(cluster.get(1), "thalweg topic create clicks -p 3 -c remote.storage.enable=true");
+
+        for node in 1..=3 {
+            cluster.node(node).stop();
+            upgrade(cluster.node(node));
+            eventually(|| thalweg_testkit::try_operate(&cluster.bootstrap(), "cluster health"));
+            for partition in 0..3 {
+                current
+                    .ok(cluster.get(node), &format!("echo {node}{partition} | thalweg produce clicks -p {partition}"));
+            }
+
+            let name = format!("upgraded-{node}");
+            current.ok(cluster.get(node), &format!("thalweg backup create {name} && thalweg backup verify {name}"));
+            if node == 2 {
+                let older = Broker::start(options().settings(&["thalweg.remote.upload.interval.ms=-1"]));
+                release.ok(&older, &format!("thalweg cluster restore --backup {name}"));
+            }
+        }
+
+        for node in 1..=3 {
+            current.ok(cluster.get(1), &format!("thalweg topic restore clicks --backup upgraded-{node} --as c{node}"));
+            let restored = current.ok(cluster.get(1), &format!("thalweg consume c{node} -e"));
+            assert_eq!(restored.lines().count(), 3 * node, "{restored}");
+        }
     });
 }
 

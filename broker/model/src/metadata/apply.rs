@@ -94,15 +94,21 @@ impl ClusterImage {
                     }
                 })
             }
-            Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term } => {
+            Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term, from_store } => {
                 let version = self.advance_to_incarnation_of(node_id);
                 let is_same_directory = self.directory_of(node_id) == directory_id;
                 self.change_partition(id, partition, |info| {
                     if info.assigned == assigned && is_same_directory {
                         info.recover(node_id, directory_id, Term(term), version);
+                        info.recovery.awaits_store = from_store;
                     }
                 })
             }
+            Command::ResumePartition { id, partition, incarnation } => self.change_partition(id, partition, |info| {
+                if info.recovery.incarnation.0 == incarnation {
+                    info.recovery.awaits_store = false;
+                }
+            }),
             Command::KeepReplica { id, partition, node_id, assigned } => {
                 let version = self.version;
                 self.change_partition(id, partition, |info| {

@@ -89,6 +89,15 @@ pub enum Command {
         assigned: u64,
         /// The highest term that any reachable node knows.
         term: u64,
+        /// The partition has no leader until [`Self::ResumePartition`]. Requires cluster level 6.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        from_store: bool,
+    },
+    /// Records that the kept replica of this incarnation has all that the remote store has. Requires cluster level 6.
+    ResumePartition {
+        id: Uuid,
+        partition: i32,
+        incarnation: u64,
     },
     /// Records that a node was down when partitions were about to be created. It creates no replicas of them until it
     /// has registered again. Requires cluster level 5.

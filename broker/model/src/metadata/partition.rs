@@ -41,6 +41,8 @@ pub struct Recovery {
     pub incarnation: Incarnation,
     /// The lowest term of the incarnation.
     pub term: Term,
+    /// The kept replica stays closed until its node has compared it with the remote store (ADR 0060).
+    pub awaits_store: bool,
 }
 
 /// The terms that a recovery skips. Clients follow the highest leader epoch that they have seen, and the lost replicas
@@ -128,7 +130,7 @@ impl PartitionInfo {
     pub(super) fn recover(&mut self, node: i32, home: Uuid, known_term: Term, version: u64) {
         let term = self.recovery.term.max(known_term).0;
         let term = Term(term + if term < SKIPPING_TERM_MAX { TERMS_SKIPPED } else { 1 });
-        self.recovery = Recovery { incarnation: Incarnation(version), term };
+        self.recovery = Recovery { incarnation: Incarnation(version), term, awaits_store: false };
         self.leadership = Arc::default();
         let unrestored = std::mem::take(&mut self.kept_of);
         self.reduce_to(node, Seat::founder(home), version);
@@ -288,10 +290,10 @@ mod tests {
     fn a_second_recovery_keeps_the_replicas_to_restore_and_skips_more_terms() {
         let mut info = partition(&[1, 2, 3]);
         info.recover(2, home(2), Term(7), 10);
-        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(10), term: Term(10_007) });
+        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(10), term: Term(10_007), awaits_store: false });
         assert_eq!(info.holders(), [2, 1, 3]);
         info.recover(3, home(3), Term(7), 11);
-        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(11), term: Term(20_007) });
+        assert_eq!(info.recovery, Recovery { incarnation: Incarnation(11), term: Term(20_007), awaits_store: false });
         assert_eq!(info.holders(), [3, 1, 2]);
         assert!(info.is_recovered_from(3, home(3)) && !info.is_recovered_from(2, home(2)));
     }

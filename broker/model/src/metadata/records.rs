@@ -121,6 +121,8 @@ pub struct PartitionRecord {
 struct RecoveryRecord {
     incarnation: u64,
     term: u64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    awaits_store: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -291,7 +293,9 @@ impl ClusterImage {
             // Another line of the metadata may have given the same group ids to another topic.
             let known = known.topic_by_id(topic.id).into_iter().flat_map(|known| &known.partitions);
             for (info, known) in topic.partitions.iter_mut().zip(known) {
-                if known.group == info.group && known.founders == info.founders && known.recovery == info.recovery {
+                let is_same_recovery = known.recovery.incarnation == info.recovery.incarnation
+                    && known.recovery.term == info.recovery.term;
+                if known.group == info.group && known.founders == info.founders && is_same_recovery {
                     info.leadership = Arc::clone(&known.leadership);
                 }
             }
@@ -332,8 +336,11 @@ impl PartitionRecord {
             founders: founders.clone(),
             assigned: *assigned,
             pinned: *is_pinned,
-            recovery: (*recovery != Recovery::default())
-                .then_some(RecoveryRecord { incarnation: recovery.incarnation.0, term: recovery.term.0 }),
+            recovery: (*recovery != Recovery::default()).then_some(RecoveryRecord {
+                incarnation: recovery.incarnation.0,
+                term: recovery.term.0,
+                awaits_store: recovery.awaits_store,
+            }),
         }
     }
 
@@ -350,9 +357,10 @@ impl PartitionRecord {
             founders: self.founders,
             assigned: self.assigned,
             is_pinned: self.pinned,
-            recovery: self.recovery.map_or_else(Recovery::default, |RecoveryRecord { incarnation, term }| Recovery {
-                incarnation: Incarnation(incarnation),
-                term: Term(term),
+            recovery: self.recovery.map_or_else(Recovery::default, |record| Recovery {
+                incarnation: Incarnation(record.incarnation),
+                term: Term(record.term),
+                awaits_store: record.awaits_store,
             }),
             leadership: Arc::default(),
         }

@@ -1,6 +1,7 @@
 //! The orders that a partition's leader takes from services on its own node.
 
 pub mod mirror;
+pub mod recovery;
 pub mod remote;
 
 use thalweg_protocol::link::Stop;

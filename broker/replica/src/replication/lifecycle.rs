@@ -66,12 +66,15 @@ pub fn open(host: &impl ReplicaHost, log: LogRef) {
     replicas.turn.raise();
 }
 
-/// Applies the topic's settings and replicas to an open replica.
+/// Applies the topic's settings and replicas to an open replica. One that waits for the remote store closes.
 pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
     let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) else { return };
     // A replica of an earlier incarnation must not write to the current one's view of its leader.
-    let current = image.partition_of_group(group).map(|info| info.recovery.incarnation).unwrap_or_default();
-    fence(host, group, current);
+    let current = image.partition_of_group(group).map(|info| info.recovery).unwrap_or_default();
+    fence(host, group, current.incarnation);
+    if current.awaits_store && host.replicas().get(group).is_some() {
+        close(host, group);
+    }
     if host.replicas().with(group, |partition| partition.attach(topic, &host.settings())).is_some() {
         super::ready::evict_if_throttled(host, group);
         members::note(host, group);

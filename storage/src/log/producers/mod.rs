@@ -105,7 +105,7 @@ impl ProducerState {
     }
 
     /// Like [`Self::record`], for a batch that a link has copied. Old records leave no producers behind for long.
-    pub(super) fn record_mirrored(
+    pub fn record_mirrored(
         &mut self,
         header: &BatchHeader,
         control: Option<Control>,

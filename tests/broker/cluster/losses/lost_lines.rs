@@ -62,7 +62,7 @@ fn a_replica_that_only_the_lost_nodes_recovered_stops_no_current_one() {
     cluster.node(4).kill9();
     let second = cluster.node(2);
     await_that("the partition is not recovered", second, || {
-        let recovery = AdminRequest::Keep { topic: TOPIC.to_owned(), partition: 0, node: 2 };
+        let recovery = AdminRequest::Keep { topic: TOPIC.to_owned(), partition: 0, node: 2, without_store: false };
         ask(second.bootstrap(), &recovery) == AdminReply::Done || second.log().contains("continues as the only voter")
     });
     send(&producer(second.bootstrap()), TOPIC, 0, LOST);

@@ -112,7 +112,7 @@ fn the_metadata_go_on_with_one_node_and_fresh_ones_vote_again() {
     assert_eq!(read(&left, ALONE, 0), ["a", "b", "c"]);
     create_topic(&left, "after", 1, 1);
     send(&producer(&left), "after", 0, "d");
-    let recovered = AdminRequest::Keep { topic: SHARED.to_owned(), partition: 0, node: 1 };
+    let recovered = AdminRequest::Keep { topic: SHARED.to_owned(), partition: 0, node: 1, without_store: false };
     assert_eq!(ask(&left, &recovered), AdminReply::Done);
     assert_eq!(read(&left, SHARED, 0), ["a", "b", "c"]);
 

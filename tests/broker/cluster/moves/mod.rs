@@ -2,7 +2,7 @@
 
 mod balance;
 mod log_dirs;
-pub(super) mod maintenance;
+pub mod maintenance;
 mod migration;
 pub(super) mod reassign;
 pub(super) mod recovery;

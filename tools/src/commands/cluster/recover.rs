@@ -3,7 +3,8 @@
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, LeftReplica, LeftState, Leftover};
+use thalweg_protocol::admin::{AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, StoredPartition};
+use thalweg_protocol::remote::{StoreReply, StoreRequest};
 
 use super::recover_metadata;
 use crate::cli::Global;
@@ -26,6 +27,9 @@ pub(crate) struct Arguments {
     /// Perform the recovery; the default is a dry run
     #[arg(long, requires = "keep")]
     execute: bool,
+    /// Give up the records that only the remote store has, instead of waiting for it
+    #[arg(long, requires = "keep", conflicts_with = "metadata")]
+    without_store: bool,
 }
 
 fn partition(text: &str) -> Result<(String, i32), String> {
@@ -39,6 +43,10 @@ struct Report {
     partitions: Vec<Leftover>,
     /// The node whose replica was kept.
     kept: Option<i32>,
+    /// The remote store's records of those partitions.
+    stored: Vec<StoredPartition>,
+    /// The reason why they are unknown.
+    store_problem: Option<String>,
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -56,6 +64,12 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
                 .hint("`thalweg cluster recover` lists the leaderless partitions"));
         }
     }
+
+    let (stored, store_problem) = match stored_of(&mut cluster, &partitions) {
+        Ok(stored) => (stored, None),
+        Err(failure) => (Vec::new(), Some(failure.to_string())),
+    };
+
     let mut kept = None;
     if let (Some(node), Some(wanted)) = (arguments.keep, partitions.first()) {
         let known = wanted.replicas.iter().find(|replica| replica.node == node);
@@ -65,11 +79,27 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
         if arguments.execute {
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
-            cluster.admin(&AdminRequest::Keep { topic, partition, node })?;
+            cluster.admin(&AdminRequest::Keep { topic, partition, node, without_store: arguments.without_store })?;
             kept = Some(node);
         }
     }
-    global.output().emit(&Report { partitions, kept }, |report| text_of(report, arguments))
+    global.output().emit(&Report { partitions, kept, stored, store_problem }, |report| text_of(report, arguments))
+}
+
+/// Empty if the cluster has no remote store.
+fn stored_of(cluster: &mut Cluster, leftovers: &[Leftover]) -> Result<Vec<StoredPartition>, Failure> {
+    if leftovers.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let partitions = leftovers.iter().map(|leftover| (leftover.topic.clone(), leftover.partition)).collect();
+    if let AdminReply::Store(reply) =
+        cluster.admin(&AdminRequest::Store(Box::new(StoreRequest::Stored { partitions })))?
+        && let StoreReply::Stored(stored) = *reply
+    {
+        return Ok(stored);
+    }
+    Err(Failure::new("the broker's reply does not fit the request"))
 }
 
 fn is_all_lost(partition: &Leftover) -> bool {
@@ -103,8 +133,18 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
         }
     }
     let has_no_replica = report.partitions.iter().all(is_all_lost);
+    let uses_store = !arguments.without_store && report.stored.iter().any(|stored| stored.is_recoverable);
+    let may_use_store = uses_store || !arguments.without_store && report.store_problem.is_some();
     let what = match (report.kept, arguments.keep) {
         (Some(node), _) => format!("node {node} went on alone; the other replicas copy its records when they return\n"),
+        (None, Some(node)) if may_use_store => format!(
+            "nothing was changed: --execute recovers from node {node} and the remote store; records that both lack \
+             are then lost permanently\n"
+        ),
+        (None, None) if has_no_replica && uses_store => {
+            "no replica is left. To continue from the remote store: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
+                .to_owned()
+        }
         (None, Some(node)) if has_no_replica => {
             format!("nothing was changed: --execute starts an empty partition on node {node}, from offset 0\n")
         }
@@ -122,5 +162,27 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
                 .to_owned()
         }
     };
-    table.render() + &what
+    table.render() + &store_text_of(report, arguments) + &what
+}
+
+fn store_text_of(report: &Report, arguments: &Arguments) -> String {
+    if let Some(problem) = &report.store_problem {
+        return format!("the records in the remote store are unknown: {problem}\n");
+    }
+
+    let mut text = String::new();
+    for stored in &report.stored {
+        let StoredPartition { topic, partition, start_offset, end_offset, .. } = stored;
+        let remark = if arguments.without_store {
+            "; --without-store gives up those that the kept replica lacks"
+        } else if !stored.is_recoverable {
+            "; this recovery cannot take them, so save them first with `thalweg topic restore TOPIC --as NAME`"
+        } else {
+            ""
+        };
+        text += &format!(
+            "the remote store has the records of {topic}:{partition} from offset {start_offset} up to {end_offset}{remark}\n"
+        );
+    }
+    text
 }

@@ -4,9 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Term};
+use thalweg_storage::io::PlantedBug;
+
+use crate::orders::remote::may_be_uploaded;
 
 /// What a node has of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -56,6 +60,36 @@ pub enum Refusal {
     Unconfirmed(String),
     #[error("the replica did not become leader; check its node's log")]
     NotElected,
+    #[error(
+        "the recovery has begun, and waits for the remote store; `thalweg remote status` shows any problem, and \
+         `thalweg cluster recover` with --without-store gives up the records that only the store has"
+    )]
+    AwaitsStore,
+}
+
+/// The places from which a recovered partition takes its records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Sources {
+    Replica,
+    ReplicaAndStore,
+}
+
+impl Sources {
+    /// Includes the store wherever it may have records of the partition.
+    pub fn of(image: &ClusterImage, settings: &Config, group: GroupId) -> Self {
+        let has_store = image.level >= ClusterLevel::IDENTITIES && image.remote.owner.is_some();
+        let Some(topic) = image.groups.get(&group).and_then(|(name, _)| image.topic(name)) else {
+            return Self::Replica;
+        };
+        if !has_store || !may_be_uploaded(topic) || PlantedBug::RecoveryWithoutStore.is_planted() {
+            return Self::Replica;
+        }
+
+        // A tiered topic has its last copies there, even if this node lacks the store's settings.
+        let config = settings.topic_config(&topic.configs);
+        let has_copies = settings.remote.is_enabled && (config.backup_enable || topic.origin.is_some());
+        if config.remote_storage_enable || has_copies { Self::ReplicaAndStore } else { Self::Replica }
+    }
 }
 
 /// The node to keep: `wanted`, or else the one with the most recent log. `holdings` has one entry for each holder.
@@ -101,6 +135,7 @@ pub(super) fn command(
     group: GroupId,
     node_id: i32,
     holdings: &[(i32, Holding)],
+    sources: Sources,
 ) -> Result<Command, Refusal> {
     let (name, index) = image.groups.get(&group).ok_or(Refusal::UnknownPartition)?;
     let (topic, info) = image.topic(name).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
@@ -109,7 +144,8 @@ pub(super) fn command(
         let directory_id = image.brokers.get(&node_id).ok_or(Refusal::NoReplicaOn(node_id))?.directory_id;
         let terms = logs(holdings).map(|(_, end)| end.current_term);
         let term = terms.fold(Term::from(info.leadership.epoch()).0, u64::max);
-        Ok(Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term })
+        let from_store = sources == Sources::ReplicaAndStore;
+        Ok(Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term, from_store })
     } else if image.level >= ClusterLevel::FULL_NODES {
         Ok(Command::KeepReplica { id, partition, node_id, assigned })
     } else {
@@ -150,7 +186,7 @@ impl UncleanElections {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{GROUP, cluster, info};
+    use super::super::tests::{GROUP, TOPIC, cluster, info};
     use super::*;
 
     fn log(incarnation: u64, term: u64, index: u64) -> Holding {
@@ -173,7 +209,7 @@ mod tests {
     #[test]
     fn a_replica_of_the_current_incarnation_is_preferred_once_it_has_caught_up_with_the_recovery() {
         let mut image = cluster(3);
-        assert!(command(&image, GROUP, 1, &[]).is_ok_and(|command| image.apply(command).is_ok()));
+        assert!(command(&image, GROUP, 1, &[], Sources::Replica).is_ok_and(|command| image.apply(command).is_ok()));
         let (incarnation, term) = (info(&image).recovery.incarnation.0, info(&image).recovery.term.0);
         let chosen = |fenced, current| choose(&image, info(&image), &[(2, fenced), (3, current)], None);
         assert_eq!(chosen(log(0, term + 1, 90), log(incarnation, term, 50)), Ok(3));
@@ -193,8 +229,24 @@ mod tests {
 
     #[test]
     fn the_command_names_the_highest_known_term() {
-        let command = command(&cluster(3), GROUP, 1, &[(1, log(0, 2, 9)), (2, log(0, 6, 1))]);
+        let command = command(&cluster(3), GROUP, 1, &[(1, log(0, 2, 9)), (2, log(0, 6, 1))], Sources::Replica);
         assert!(matches!(command, Ok(Command::RecoverPartition { node_id: 1, term: 7, .. })), "{command:?}");
+    }
+
+    #[test]
+    fn only_the_current_incarnation_ends_the_wait_for_the_store() {
+        let mut image = cluster(3);
+        let incarnations = [1, 2].map(|node| {
+            let command = command(&image, GROUP, node, &[], Sources::ReplicaAndStore);
+            assert!(command.is_ok_and(|command| image.apply(command).is_ok()));
+            info(&image).recovery.incarnation.0
+        });
+
+        let waits = incarnations.map(|incarnation| {
+            assert!(image.apply(Command::ResumePartition { id: TOPIC, partition: 0, incarnation }).is_ok());
+            info(&image).recovery.awaits_store
+        });
+        assert_eq!(waits, [true, false]);
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! Recovery from a lost majority: `cluster recover` and unclean elections. A partition continues from one surviving
-//! replica, and the records that this replica lacks are lost.
+//! replica, and the records that this replica and the remote store lack are lost.
 //!
 //! The controller's log starts an incarnation of the partition and names the survivor. Reconciliation then makes that
 //! replica the only voter, and fences the others. Its leader restores the replication factor.
@@ -7,6 +7,7 @@
 mod choice;
 pub mod forced;
 mod restore;
+pub(super) mod stored;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use thalweg_raft_types::{GroupId, Incarnation, Limit};
 use thalweg_reactor::join_all;
 
 use self::choice::UncleanElections;
-pub use self::choice::{Holding, LogEnd, Refusal};
+pub use self::choice::{Holding, LogEnd, Refusal, Sources};
 use self::restore::Restoration;
 use super::screening::Foreign;
 use super::{ReplicaHost, reconcile};
@@ -28,6 +29,9 @@ const RESTORE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The interval between checks for `unclean.leader.election.enable`.
 const UNCLEAN_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A caller waits this long for the comparison with the remote store, which then goes on without it.
+const STORE_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// What this core has of a group. A fenced replica counts.
 pub fn holding(host: &impl ReplicaHost, group: GroupId) -> Holding {
@@ -61,7 +65,7 @@ pub async fn survey(host: &impl ReplicaHost, image: &ClusterImage, info: &Partit
 
 /// Whether this node knows a leader of the partition that is not down.
 pub fn has_leader(host: &impl ReplicaHost, info: &PartitionInfo) -> bool {
-    info.leadership.leader().node.is_some_and(|node| !host.is_node_down(node))
+    !info.recovery.awaits_store && info.leadership.leader().node.is_some_and(|node| !host.is_node_down(node))
 }
 
 /// Continues a partition from the replica on `node`, or else from the most recent one. Returns once it has a leader.
@@ -74,20 +78,57 @@ pub async fn recover(
     node: Option<i32>,
     time_max: Duration,
 ) -> Result<(), Refusal> {
+    let sources = Sources::of(&host.metadata(), &host.settings(), group);
+    begin(host, group, node, sources).await?;
+    await_partition(host, group, STORE_TIME_MAX, &|info| !info.recovery.awaits_store)
+        .await
+        .ok_or(Refusal::AwaitsStore)?;
+    await_leader(host, group, time_max).await
+}
+
+/// Like [`recover`], and gives up the records that only the remote store has.
+///
+/// # Errors
+/// As [`recover`].
+pub async fn recover_without_store(
+    host: &impl ReplicaHost,
+    group: GroupId,
+    node: Option<i32>,
+    time_max: Duration,
+) -> Result<(), Refusal> {
+    begin(host, group, node, Sources::Replica).await?;
+    await_leader(host, group, time_max).await
+}
+
+async fn begin(host: &impl ReplicaHost, group: GroupId, node: Option<i32>, sources: Sources) -> Result<(), Refusal> {
     let image = host.metadata();
     let ((topic, index), info) =
         image.groups.get(&group).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
     let holdings = survey(host, &image, info).await;
     let node = choice::choose(&image, info, &holdings, node)?;
-    let command = choice::command(&image, group, node, &holdings)?;
+    let command = choice::command(&image, group, node, &holdings, sources)?;
     tracing::warn!(%topic, partition = index.0, node, replicas = ?info.replicas, "unclean election: keeping only this replica; records that it lacks are lost");
     host.submit(vec![command]).await.map_err(Refusal::Unconfirmed)?;
-    let elected = async {
-        while host.metadata().partition_of_group(group).is_some_and(|info| !has_leader(host, info)) {
+    Ok(())
+}
+
+async fn await_leader(host: &impl ReplicaHost, group: GroupId, time_max: Duration) -> Result<(), Refusal> {
+    await_partition(host, group, time_max, &|info| has_leader(host, info)).await.ok_or(Refusal::NotElected)
+}
+
+/// `None` unless the partition is ready, or deleted, in time.
+async fn await_partition(
+    host: &impl ReplicaHost,
+    group: GroupId,
+    time_max: Duration,
+    is_ready: &dyn Fn(&PartitionInfo) -> bool,
+) -> Option<()> {
+    let ready = async {
+        while host.metadata().partition_of_group(group).is_some_and(|info| !is_ready(info)) {
             host.sleep(ELECTIONS_SETTLE_INTERVAL).await;
         }
     };
-    host.within(time_max, elected).await.ok_or(Refusal::NotElected)
+    host.within(time_max, ready).await
 }
 
 /// The command that continues a partition from what this core has of it, which may be nothing.
@@ -96,7 +137,8 @@ pub(super) fn keep_here(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
         return None;
     }
     let me = host.replicas().node.0;
-    choice::command(image, group, me, &[(me, holding(host, group))]).ok()
+    let sources = Sources::of(image, &host.settings(), group);
+    choice::command(image, group, me, &[(me, holding(host, group))], sources).ok()
 }
 
 /// Runs the unclean elections while this core leads the controller's group.
@@ -106,10 +148,20 @@ pub async fn run_unclean_elections(host: impl ReplicaHost) {
         host.sleep(UNCLEAN_INTERVAL).await;
         let leaderless = host.replicas().serves(GroupId::CONTROLLER).then(|| eligible_for_unclean_election(&host));
         for group in elections.check(leaderless.unwrap_or_default()) {
-            if let Err(refusal) = recover(&host, group, None, ELECTION_TIME_MAX).await {
+            if let Err(refusal) = elect_uncleanly(&host, group).await {
                 tracing::warn!(%group, %refusal, "an unclean election failed");
             }
         }
+    }
+}
+
+async fn elect_uncleanly(host: &impl ReplicaHost, group: GroupId) -> Result<(), Refusal> {
+    let sources = Sources::of(&host.metadata(), &host.settings(), group);
+    begin(host, group, None, sources).await?;
+    match sources {
+        Sources::Replica => await_leader(host, group, ELECTION_TIME_MAX).await,
+        // A slow store must not delay the elections of other partitions.
+        Sources::ReplicaAndStore => Ok(()),
     }
 }
 

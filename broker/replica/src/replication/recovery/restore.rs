@@ -92,6 +92,7 @@ mod tests {
 
     use thalweg_model::metadata::Command;
 
+    use super::super::choice::{Sources, command};
     use super::super::tests::{GROUP, TOPIC, cluster, info};
     use super::*;
 
@@ -100,7 +101,7 @@ mod tests {
     /// Nodes 1 to 4, and a partition on nodes 1 to 3 that was recovered from node 2.
     fn recovered() -> ClusterImage {
         let mut image = cluster(4);
-        image.apply(super::super::choice::command(&image, GROUP, 2, &[]).unwrap()).unwrap();
+        image.apply(command(&image, GROUP, 2, &[], Sources::Replica).unwrap()).unwrap();
         image
     }
 

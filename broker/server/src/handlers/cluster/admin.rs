@@ -17,7 +17,7 @@ use thalweg_protocol::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEnc
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::join_all;
-use thalweg_replica::replication::recovery::{Refusal, recover};
+use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recover_without_store};
 
 use super::{audit_log, diagnostics, links, store};
 use crate::cores::Shared;
@@ -139,19 +139,21 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         }
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(last_resort::leftovers(core).await)),
         AdminRequest::Diagnostics(request) => diagnostics::handle(context, request).await.map(AdminReply::Diagnostics),
-        AdminRequest::Keep { topic, partition, node } => {
+        AdminRequest::Keep { topic, partition, node, without_store } => {
             await_level(core, ClusterLevel::FULL_NODES).await?;
             let image = core.image();
             let info = image.topic(&topic).and_then(|topic| topic.partition(PartitionIndex(partition)));
             let info =
                 info.ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, "there is no such partition"))?;
-            if core.peers.leader_of(info).node.is_some() {
+            if has_leader(core, info) {
                 return Err(Refused::new(ErrorCode::ElectionNotNeeded, "the partition already has a leader"));
             }
-            recover(core, info.group, Some(node), ELECTIONS_TIME_MAX)
-                .await
-                .map(|()| AdminReply::Done)
-                .map_err(Refused::from)
+            if without_store {
+                recover_without_store(core, info.group, Some(node), ELECTIONS_TIME_MAX).await?;
+            } else {
+                recover(core, info.group, Some(node), ELECTIONS_TIME_MAX).await?;
+            }
+            Ok(AdminReply::Done)
         }
         AdminRequest::Metadata => {
             let stopping = || Refused::new(ErrorCode::BrokerNotAvailable, "this node is shutting down");

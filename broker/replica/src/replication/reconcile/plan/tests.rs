@@ -88,7 +88,15 @@ impl Node {
 
     fn recover_from(&self, node_id: i32) -> Command {
         let assigned = self.info().assigned;
-        Command::RecoverPartition { id: TOPIC, partition: 0, node_id, directory_id: DIRECTORY, assigned, term: 1 }
+        Command::RecoverPartition {
+            id: TOPIC,
+            partition: 0,
+            node_id,
+            directory_id: DIRECTORY,
+            assigned,
+            term: 1,
+            from_store: false,
+        }
     }
 }
 

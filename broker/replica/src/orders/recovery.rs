@@ -1,0 +1,51 @@
+//! The orders by which a recovered partition continues from the remote store (ADR 0060).
+
+use thalweg_protocol::records::BatchHeader;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_raft_types::RaftIndex;
+use thalweg_raft_types::remote::SegmentList;
+
+/// Each gives the [`LogState`] after it. All but the first go to a kept replica, with the term of its recovery.
+#[derive(Debug)]
+pub enum Order {
+    LookAtLeader,
+    LookAtKept,
+    /// The log keeps its records, and takes the store's list and log start.
+    Relist(Box<LogState>),
+    /// An empty log after the store's records replaces the log.
+    Restart {
+        stored: Box<LogState>,
+        /// The first batch of each transaction that is open at their end.
+        open: Vec<BatchHeader>,
+    },
+}
+
+/// A partition's records, as a replica or the store has them.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct LogState {
+    pub start: KafkaOffset,
+    /// Only the list has the records before this offset.
+    pub local_start: KafkaOffset,
+    pub end: KafkaOffset,
+    /// Each leader epoch with its first offset.
+    pub epochs: Vec<(LeaderEpoch, KafkaOffset)>,
+    pub list: SegmentList,
+    /// The last entry that the list includes. It is zero without any, and in a cut.
+    pub list_index: RaftIndex,
+}
+
+impl LogState {
+    /// The epochs that begin before `offset`.
+    pub fn epochs_before(&self, offset: KafkaOffset) -> Vec<(LeaderEpoch, KafkaOffset)> {
+        self.epochs.iter().copied().filter(|(_, first)| *first < offset).collect()
+    }
+
+    /// The epoch of the record before `offset`, unless that is deleted.
+    pub fn epoch_before(&self, offset: KafkaOffset) -> Option<LeaderEpoch> {
+        self.epochs.iter().rfind(|(_, first)| *first < offset).map(|(epoch, _)| *epoch)
+    }
+
+    pub fn last_epoch(&self) -> Option<LeaderEpoch> {
+        self.epoch_before(self.end)
+    }
+}

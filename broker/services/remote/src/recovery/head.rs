@@ -1,0 +1,147 @@
+//! A *head* has a tiered partition's list, as its leader of one term had it last (`docs/formats/remote.md`). Sans-IO.
+
+use bytes::{Buf as _, BufMut as _, Bytes};
+use thalweg_protocol::{KafkaOffset, PartitionIndex, TimestampMs};
+use thalweg_raft_types::remote::{ObjectId, SegmentList, Span, put_epochs, take_epochs};
+use thalweg_raft_types::{RaftIndex, Term};
+use thalweg_replica::orders::recovery::LogState;
+use thalweg_storage::object::{Keys, ObjectError};
+use uuid::Uuid;
+
+use crate::Stored;
+use crate::bucket::folder_name;
+
+/// The version, and the magic.
+const SUFFIX: &[u8] = b"\x01\0THALWEGH";
+const TRAILER_LEN: usize = Span::LEN + 4 + ObjectId::LEN;
+const UNKNOWN_FORMAT: ObjectError = ObjectError::Damaged("it is truncated, or no head of this release");
+
+/// Unlike a name or a group id, it never stands for another partition.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct PartitionId {
+    pub(super) topic: Uuid,
+    pub(super) index: PartitionIndex,
+}
+
+/// A head in a listing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct ListedHead {
+    pub(super) partition: PartitionId,
+    pub(super) term: Term,
+    modified: TimestampMs,
+}
+
+pub(super) fn folder(owner: u64) -> String {
+    format!("{}/heads", folder_name(owner))
+}
+
+pub(super) fn path(owner: u64, partition: PartitionId, term: Term) -> String {
+    format!("{}/{}", folder(owner), name(partition, term))
+}
+
+fn name(partition: PartitionId, term: Term) -> String {
+    format!("{:032x}-{}-{}", partition.topic.as_u128(), partition.index.0, term.0)
+}
+
+impl ListedHead {
+    /// `None` for a file with another kind of name.
+    pub(super) fn parse(file: &Stored) -> Option<Self> {
+        let mut fields = file.name.split('-');
+        let topic = Uuid::from_u128(u128::from_str_radix(fields.next()?, 16).ok()?);
+        let partition = PartitionId { topic, index: PartitionIndex(fields.next()?.parse().ok()?) };
+        let term = Term(fields.next()?.parse().ok()?);
+        (name(partition, term) == file.name).then_some(Self { partition, term, modified: file.modified })
+    }
+
+    pub(super) fn path(&self, owner: u64) -> String {
+        path(owner, self.partition, self.term)
+    }
+
+    /// The term alone does not tell, because a lost line of the metadata may have had higher ones. Nor does the date,
+    /// because a deposed leader's write may arrive late.
+    pub(super) fn supersedes(&self, other: &Self) -> bool {
+        self.partition == other.partition && self.term > other.term && self.modified >= other.modified
+    }
+}
+
+/// The file's pieces. `salt` must be random.
+pub(super) fn seal(leader: &LogState, keys: &Keys, salt: ObjectId) -> Vec<Bytes> {
+    let mut content = Vec::new();
+    content.put_u64_le(leader.list_index.0);
+    content.put_i64_le(leader.start.0);
+    put_epochs(&leader.epochs_before(leader.list.end()), &mut content);
+    leader.list.put(&mut content);
+
+    let cipher = keys.for_writing(salt);
+    let (span, sealed) = cipher.seal(content, 0);
+    let mut trailer = Vec::new();
+    span.put(&mut trailer);
+    trailer.put_u32_le(cipher.fingerprint());
+    salt.put(&mut trailer);
+    trailer.put_slice(SUFFIX);
+    vec![sealed, trailer.into()]
+}
+
+/// The records that the store has, according to this file.
+pub(super) fn open(keys: &Keys, file: &[u8]) -> Result<LogState, ObjectError> {
+    let rest = file.strip_suffix(SUFFIX).ok_or(UNKNOWN_FORMAT)?;
+    let (sealed, mut trailer) = rest.split_at(rest.len().saturating_sub(TRAILER_LEN));
+    let span = Span::take(&mut trailer).ok_or(UNKNOWN_FORMAT)?;
+    let key = trailer.try_get_u32_le().map_err(|_| UNKNOWN_FORMAT)?;
+    let salt = ObjectId::take(&mut trailer).ok_or(UNKNOWN_FORMAT)?;
+
+    let content = keys.for_reading(salt, key)?.open(span, sealed)?;
+    decode(&content).ok_or(UNKNOWN_FORMAT)
+}
+
+fn decode(mut content: &[u8]) -> Option<LogState> {
+    let list_index = RaftIndex(content.try_get_u64_le().ok()?);
+    let start = KafkaOffset(content.try_get_i64_le().ok().filter(|start| *start >= 0)?);
+    let epochs = take_epochs(&mut content)?;
+    let list = SegmentList::take(&mut content)?;
+
+    let end = list.end().max(start);
+    Some(LogState { start, local_start: end, end, epochs, list, list_index })
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use super::super::decide::tests::head;
+    use super::*;
+
+    fn listed(suffix: &str, modified: i64) -> Option<ListedHead> {
+        let name = format!("{:032x}-{suffix}", 7);
+        ListedHead::parse(&Stored { name, size_bytes: 0, modified: TimestampMs(modified) })
+    }
+
+    #[test]
+    fn the_stored_bytes_stay_the_same() {
+        let file = seal(&head(3..9, 2, 5), &Keys::default(), ObjectId::default()).concat();
+        let fields = b"\x05\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0";
+        assert!(file.starts_with(fields) && file.ends_with(b"\x01\0THALWEGH"));
+        assert_eq!(file.len(), fields.len() + 92 + 50);
+    }
+
+    #[test]
+    fn a_head_opens_only_whole_and_with_its_key() {
+        let keys = Keys::parse(&"a".repeat(64)).unwrap();
+        let file = seal(&head(3..9, 2, 5), &keys, ObjectId::default()).concat();
+        assert_eq!(open(&keys, &file), Ok(head(3..9, 2, 5)));
+        assert!(matches!(open(&Keys::default(), &file), Err(ObjectError::UnknownKey(_))));
+
+        for at in 1..file.len() {
+            let (before, after) = file.split_at(at);
+            assert!(open(&keys, before).is_err() && open(&keys, after).is_err(), "{at}");
+        }
+    }
+
+    #[test]
+    fn only_a_later_write_in_a_higher_term_supersedes_a_head() {
+        let old = listed("0-5", 100).unwrap();
+        let others = [listed("0-6", 100), listed("0-6", 99), listed("0-4", 101), listed("1-6", 101)];
+        assert_eq!(others.map(|other| other.unwrap().supersedes(&old)), [true, false, false, false]);
+        assert_eq!(["0", "0-05", "0-5-copy"].map(|suffix| listed(suffix, 0)), [None; 3]);
+    }
+}

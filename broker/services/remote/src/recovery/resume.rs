@@ -1,0 +1,156 @@
+//! Works on this node's kept replicas that wait for the store. Every step can be repeated.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use futures::{StreamExt as _, stream};
+use thalweg_model::metadata::{ClusterImage, Command, Recovery, Topic};
+use thalweg_protocol::records::{BatchHeader, batches};
+use thalweg_protocol::{KafkaOffset, PartitionIndex};
+use thalweg_raft_types::{GroupId, RaftIndex};
+use thalweg_replica::orders::recovery::{LogState, Order};
+use thalweg_service::cluster::Cluster as _;
+
+use super::ask_replica;
+use super::decide::{Decision, decide};
+use super::search::Search;
+use crate::limits::{CONCURRENCY, RETRY_MAX, RETRY_MIN, SCAN_INTERVAL};
+use crate::node::Shared;
+use crate::{Error, Result, Site};
+
+const SUBJECT: &str = "recoveries";
+
+/// A partition whose kept replica is on this node.
+struct Waiting {
+    topic: Arc<Topic>,
+    index: PartitionIndex,
+    group: GroupId,
+    recovery: Recovery,
+}
+
+fn waiting_on(image: &ClusterImage, node: i32) -> Vec<Waiting> {
+    let mut waiting = Vec::new();
+    for topic in image.topics.values() {
+        for (info, index) in topic.partitions.iter().zip(0..).filter(|(info, _)| info.recovery.awaits_store) {
+            if info.seat(node).is_some_and(|seat| seat.votes_from == Some(RaftIndex::ZERO)) {
+                let index = PartitionIndex(index);
+                waiting.push(Waiting { topic: Arc::clone(topic), index, group: info.group, recovery: info.recovery });
+            }
+        }
+    }
+    waiting
+}
+
+pub(super) fn start_if_due<S: Site>(shared: &Rc<Shared<S>>) {
+    let is_resuming = &shared.recoveries.is_resuming;
+    if !is_resuming.get() && !waiting_on(&shared.site.image(), shared.site.node()).is_empty() {
+        is_resuming.set(true);
+        shared.site.spawn(run(Rc::clone(shared)));
+    }
+}
+
+async fn run<S: Site>(shared: Rc<Shared<S>>) {
+    let site = &shared.site;
+    let mut pause = RETRY_MIN;
+    loop {
+        let waiting = waiting_on(&site.image(), site.node());
+        if waiting.is_empty() {
+            break;
+        }
+
+        let problem = match Search::begin(&shared).await {
+            Ok(search) => resume_all(&shared, &search, &waiting).await,
+            Err(error) => Some(format!("{} recovered partitions wait for the store: {error}", waiting.len())),
+        };
+        let hint = "`thalweg cluster recover` with --without-store continues from the replica alone";
+        shared.tell(SUBJECT, problem.map(|problem| format!("{problem}; {hint}")));
+
+        // Another recovery does not wait for the pause of one that fails.
+        let retry_at = site.now() + pause;
+        let recoveries = |waiting: &[Waiting]| waiting.iter().map(|partition| partition.recovery).collect::<Vec<_>>();
+        while site.now() < retry_at && recoveries(&waiting) == recoveries(&waiting_on(&site.image(), site.node())) {
+            site.sleep(SCAN_INTERVAL).await;
+        }
+        pause = if site.now() < retry_at { RETRY_MIN } else { (2 * pause).min(RETRY_MAX) };
+    }
+
+    shared.tell(SUBJECT, None);
+    shared.recoveries.is_resuming.set(false);
+}
+
+/// Returns the problem of one partition that still waits.
+async fn resume_all<S: Site>(shared: &Shared<S>, search: &Search, waiting: &[Waiting]) -> Option<String> {
+    let attempt = async |partition: &Waiting| match resume(shared, search, partition).await {
+        Ok(()) | Err(Error::Moved) => None,
+        Err(error) => Some(format!("{}-{} waits for the store: {error}", partition.topic.name, partition.index)),
+    };
+    let problems: Vec<_> = stream::iter(waiting).map(attempt).buffer_unordered(CONCURRENCY).collect().await;
+    problems.into_iter().flatten().next()
+}
+
+async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting) -> Result<()> {
+    let Waiting { topic, index, group, recovery } = waiting;
+    let kept = ask_replica(shared, *group, recovery.term, Order::LookAtKept).await?;
+    let copies = search.copies(shared, topic, *index).await?;
+    let needs_list =
+        topic.origin.is_some() || shared.site.settings().topic_config(&topic.configs).remote_storage_enable;
+
+    let order = match decide(&kept, &copies, needs_list) {
+        Decision::Keep => None,
+        Decision::Relist(stored) => Some(Order::Relist(Box::new(stored))),
+        Decision::Restart(stored) => {
+            check_replacements(shared, &kept, &stored).await?;
+            let open = open_transactions(shared, &stored).await?;
+            Some(Order::Restart { stored: Box::new(stored), open })
+        }
+    };
+    if let Some(order) = order {
+        let end = ask_replica(shared, *group, recovery.term, order).await?.end;
+        tracing::warn!(topic = %topic.name, partition = index.0, replica_end = %kept.end, %end,
+            "a recovered partition continues from the remote store");
+    }
+
+    let command = Command::ResumePartition { id: topic.id, partition: index.0, incarnation: recovery.incarnation.0 };
+    Ok(shared.site.submit(vec![command]).await?)
+}
+
+/// Fails unless the store has an object for each record on the replica's drive, which may be the last copy.
+async fn check_replacements<S: Site>(shared: &Shared<S>, kept: &LogState, stored: &LogState) -> Result<()> {
+    let mut next = kept.local_start.max(stored.start);
+    while next < kept.end {
+        let segment = shared.pages.segment_at(&stored.list, next).await?.ok_or_else(|| no_segment(next))?;
+        shared.bucket.index(&segment).await?;
+        next = segment.next_offset;
+    }
+    Ok(())
+}
+
+/// The first batch of each transaction that has no marker in the store, unless it is known to be committed.
+async fn open_transactions<S: Site>(shared: &Shared<S>, stored: &LogState) -> Result<Vec<BatchHeader>> {
+    let mut open = BTreeMap::new();
+    let mut next = stored.list.last().map_or(stored.end, |last| last.stable_offset()).max(stored.start);
+    while next < stored.end {
+        let segment = shared.pages.segment_at(&stored.list, next).await?.ok_or_else(|| no_segment(next))?;
+        let index = shared.bucket.index(&segment).await?;
+
+        for block in index.blocks.iter().filter(|block| block.next_offset > next) {
+            let bytes = shared.bucket.open(&segment, &[block.span]).await?;
+            for batch in bytes.iter().flat_map(|bytes| batches(bytes)) {
+                let header = batch.map_err(Error::unreadable(&segment.object))?.header;
+                let is_listed = next < header.next_offset() && header.base_offset < segment.next_offset;
+                if is_listed && header.attributes.is_control() {
+                    open.remove(&header.producer_id);
+                } else if is_listed && header.attributes.is_transactional() {
+                    open.entry(header.producer_id).or_insert(header);
+                }
+            }
+        }
+        next = segment.next_offset;
+    }
+    Ok(open.into_values().collect())
+}
+
+fn no_segment(offset: KafkaOffset) -> Error {
+    Error::Invalid(format!("the store's list has no segment for offset {offset}"))
+}

@@ -1,0 +1,150 @@
+//! Finds the store's copies of a partition: in its heads, and in the newest cut.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_model::metadata::Topic;
+use thalweg_protocol::admin::StoredPartition;
+use thalweg_protocol::lean::LeanSort as _;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex};
+use thalweg_raft_types::RaftIndex;
+use thalweg_replica::orders::recovery::LogState;
+use thalweg_replica::replication::recovery::Sources;
+use thalweg_service::cluster::Cluster as _;
+use thalweg_service::tasks::unless;
+
+use super::head::{self, ListedHead, PartitionId};
+use super::{decide, heads};
+use crate::bucket::Kind;
+use crate::limits::CONCURRENCY;
+use crate::node::Shared;
+use crate::point::{Point, SavedPartition};
+use crate::{Error, Result, Site};
+
+/// The operator gets the replicas' part of a preview even if the store hangs.
+const PREVIEW_TIME_MAX: Duration = Duration::from_secs(8);
+/// An unreadable cut gives way to the one before it, up to this many files.
+const CUTS_TRIED_MAX: usize = 3;
+
+/// One look at the cluster's folder, which serves any number of partitions.
+pub(super) struct Search {
+    owner: u64,
+    heads: BTreeMap<PartitionId, Vec<ListedHead>>,
+    cut: Point,
+}
+
+impl Search {
+    pub(super) async fn begin<S: Site>(shared: &Shared<S>) -> Result<Self> {
+        // A wrong or unmounted store must not pass for one without records.
+        let owner = shared.owner()?;
+        shared.bucket.check_mark(owner).await?;
+        Ok(Self { owner, heads: heads::list(shared, owner).await?, cut: newest_cut(shared, owner).await? })
+    }
+
+    /// The current heads by falling term, and then the cut.
+    pub(super) async fn copies<S: Site>(
+        &self,
+        shared: &Shared<S>,
+        topic: &Topic,
+        index: PartitionIndex,
+    ) -> Result<Vec<LogState>> {
+        let mut listed = self.heads.get(&PartitionId { topic: topic.id, index }).cloned().unwrap_or_default();
+        listed.lean_sort_by_key(|head| head.term.0);
+
+        let mut copies = Vec::new();
+        for head in listed.iter().rev().filter(|head| !listed.iter().any(|other| other.supersedes(head))) {
+            let path = head.path(self.owner);
+            let file = shared.bucket.get(&path, None).await?;
+            copies.push(head::open(&shared.site.keys(), &file).map_err(Error::unreadable(&path))?);
+        }
+        copies.extend(self.in_cut(shared, topic, index).await?.map(state_of));
+        Ok(copies)
+    }
+
+    async fn in_cut<S: Site>(
+        &self,
+        shared: &Shared<S>,
+        topic: &Topic,
+        index: PartitionIndex,
+    ) -> Result<Option<&SavedPartition>> {
+        let Some(saved) = self.cut.topics.iter().find(|saved| saved.name == *topic.name) else { return Ok(None) };
+        let Some(partition) = saved.partitions.get(index.0 as usize) else { return Ok(None) };
+
+        let is_same_topic = match (saved.id, partition.segments.last().and_then(|last| last.as_segment())) {
+            (Some(id), _) => id == topic.id,
+            // A cut of cluster level 5 has no ids, but its objects do.
+            (None, Some(last)) => shared.bucket.index(last).await?.topic_id == *topic.id.as_bytes(),
+            (None, None) => false,
+        };
+        Ok(is_same_topic.then_some(partition))
+    }
+}
+
+/// A backup counts as a cut. The result is empty if the folder has neither.
+async fn newest_cut<S: Site>(shared: &Shared<S>, owner: u64) -> Result<Point> {
+    let mut files = shared.bucket.files(owner, Kind::Cuts).await?;
+    files.extend(shared.bucket.files(owner, Kind::Backups).await?);
+    files.lean_sort_by_key(|file| std::cmp::Reverse(file.round));
+
+    let mut outcome = Ok(Point::default());
+    for file in files.iter().take(CUTS_TRIED_MAX) {
+        outcome = shared.read_point(file).await;
+        if !matches!(outcome, Err(Error::Unreadable { .. })) {
+            break;
+        }
+    }
+    outcome
+}
+
+fn state_of(saved: &SavedPartition) -> LogState {
+    LogState {
+        start: KafkaOffset(saved.start),
+        local_start: KafkaOffset(saved.end),
+        end: KafkaOffset(saved.end),
+        epochs: saved.epochs.iter().map(|(epoch, first)| (LeaderEpoch(*epoch), KafkaOffset(*first))).collect(),
+        list: saved.segments.clone(),
+        list_index: RaftIndex::ZERO,
+    }
+}
+
+/// The store's offsets of these partitions, by topic name and index. Those without any are left out.
+pub(crate) async fn preview<S: Site>(
+    shared: &Shared<S>,
+    partitions: Vec<(String, i32)>,
+) -> Result<Vec<StoredPartition>> {
+    if shared.site.image().remote.owner.is_none() {
+        return Ok(Vec::new());
+    }
+
+    let searching = async {
+        let search = Search::begin(shared).await?;
+        let previews = stream::iter(partitions).map(|(name, index)| preview_of(shared, &search, name, index));
+        previews.buffered(CONCURRENCY).try_collect::<Vec<_>>().await
+    };
+    let late = || Error::Unavailable(format!("the search has taken more than {PREVIEW_TIME_MAX:?}"));
+    let found = unless(shared.site.sleep(PREVIEW_TIME_MAX), searching).await.ok_or_else(late)??;
+    Ok(found.into_iter().flatten().collect())
+}
+
+async fn preview_of<S: Site>(
+    shared: &Shared<S>,
+    search: &Search,
+    name: String,
+    index: i32,
+) -> Result<Option<StoredPartition>> {
+    let image = shared.site.image();
+    let Some(topic) = image.topic(&name) else { return Ok(None) };
+    let Some(info) = topic.partition(PartitionIndex(index)) else { return Ok(None) };
+
+    let copies = search.copies(shared, topic, PartitionIndex(index)).await?;
+    let latest = decide::latest(&copies).filter(|latest| latest.end > KafkaOffset::ZERO);
+    Ok(latest.map(|latest| StoredPartition {
+        topic: name,
+        partition: index,
+        start_offset: latest.start.0,
+        end_offset: latest.end.0,
+        epoch: latest.last_epoch().map(|epoch| epoch.0),
+        is_recoverable: Sources::of(&image, &shared.site.settings(), info.group) == Sources::ReplicaAndStore,
+    }))
+}

@@ -1,0 +1,172 @@
+//! A recovered partition continues from the store.
+
+use std::fs;
+
+use rdkafka::producer::Producer as _;
+use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_protocol::remote::{StoreReply, StoreRequest};
+use thalweg_testkit::scratch_dir;
+
+use super::*;
+use crate::cluster::moves::maintenance::ask;
+use crate::links::site::transact;
+
+const RECOVER: &str = "cluster recover archive:0 --keep 3";
+
+fn create_on(site: &Site, topic: &str, replicas: &str, settings: &str) {
+    site.run(&format!("topic create {topic} {settings} -c retention.ms=-1"));
+    eventually(|| site.try_run(&format!("reassign start --topic {topic} --replicas {replicas}")));
+    becomes(replicas.split(',').count(), || {
+        let metadata = site.producer(&[]).client().fetch_metadata(Some(topic), PATIENCE);
+        metadata.unwrap().topics()[0].partitions().first().map_or(0, |partition| partition.replicas().len())
+    });
+}
+
+/// Waits until the store could give the partition this end, and returns the end that it has.
+fn await_stored(site: &Site, topic: &str, least: i64) -> i64 {
+    let request = StoreRequest::Stored { partitions: vec![(topic.to_owned(), 0)] };
+    let request = AdminRequest::Store(Box::new(request));
+    let address = site.bootstrap.split(',').next().unwrap();
+    eventually(|| {
+        let reply = ask(address, &request);
+        if let AdminReply::Store(reply) = &reply
+            && let StoreReply::Stored(stored) = &**reply
+            && let Some(stored) = stored.iter().find(|stored| stored.end_offset >= least)
+        {
+            return Ok(stored.end_offset);
+        }
+        Err(format!("{reply:?}"))
+    })
+}
+
+/// A cluster whose tiered topic `archive` has lost its only replica. The store has its 100 records.
+fn with_lost_archive(store: &Path) -> (Cluster, Site) {
+    let (mut cluster, site) = three_with(in_dir(store));
+    create_on(&site, "archive", "3", TIERED);
+    fill(&site, "archive", 0..100);
+    await_local_start(&site, "archive", 60);
+    await_stored(&site, "archive", 100);
+
+    cluster.node(3).kill9();
+    fs::remove_dir_all(cluster.node(3).data_dir()).unwrap();
+    cluster.node(3).restart();
+    site.says(RECOVER, "the remote store has the records of archive:0 from offset 0 up to 100");
+    (cluster, site)
+}
+
+/// Restarts a single node without its checkpoints and write-ahead logs, and without these directories.
+fn accept_loss_of(node: &mut Broker, directories: &[&str]) {
+    node.stop();
+    for name in directories.iter().chain(&["thalweg"]) {
+        fs::remove_dir_all(node.data_dir().join(name)).unwrap();
+    }
+    assert!(node.command().arg("--accept-data-loss").output().unwrap().status.success());
+    node.restart();
+}
+
+#[test]
+fn a_partition_without_any_replica_continues_from_the_store() {
+    let store = scratch_dir();
+    let (mut cluster, site) = with_lost_archive(store.path());
+    if let Err(refusal) = site.try_run(&format!("{RECOVER} --execute")) {
+        assert!(refusal.contains("the recovery has begun"), "{refusal}");
+    }
+    fill(&site, "archive", 100..140);
+
+    // The records outlast the cuts from before the recovery, and a crash.
+    (0..3).for_each(|_| await_cut(&site));
+    cluster.node(3).kill9();
+    cluster.node(3).restart();
+    assert_eq!(site.read("archive", 0), values(0..140));
+}
+
+#[test]
+fn an_accepted_loss_continues_from_the_store_without_cuts() {
+    let store = scratch_dir();
+    let (mut node, site) = one_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    site.run(&format!("topic create unlisted gone {TIERED} -c retention.ms=-1"));
+    fill(&site, "unlisted", 0..100);
+    await_local_start(&site, "unlisted", 60);
+    // Only the active segment, of at most 22 records, is never uploaded.
+    await_stored(&site, "unlisted", 78);
+
+    // The marker of this transaction never reaches the store.
+    let producer = site.transactional("unfinished");
+    transact(&producer, &["gone"], "aborted", None).unwrap();
+    fill(&site, "gone", 0..100);
+    producer.abort_transaction(PATIENCE).unwrap();
+    let stored_count = await_stored(&site, "gone", 79) as usize - 1;
+
+    accept_loss_of(&mut node, &["gone-0"]);
+    assert_eq!(site.read("unlisted", 0), values(0..100));
+    let served = site.read("gone", 0);
+    assert_eq!(served, values(0..served.len().max(stored_count)));
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn an_unclean_election_takes_what_its_replica_lacks_from_the_store() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&["unclean.leader.election.enable=true"]));
+    let topics = [("tiered", TIERED), ("plain", ""), ("table", "-c cleanup.policy=compact")];
+    // The table's keys differ, so that compaction keeps all of its records.
+    let write =
+        |topic, range| if topic == "table" { site.write(topic, &values(range)) } else { fill(&site, topic, range) };
+    for (topic, settings) in topics {
+        site.run(&format!("topic create {topic} {settings} -c retention.ms=-1"));
+        write(topic, 0..40);
+    }
+    eventually(|| site.try_run("cluster health"));
+
+    cluster.node(3).stop();
+    for (topic, _) in topics {
+        write(topic, 40..100);
+        await_stored(&site, topic, 100);
+    }
+    for lost in [1, 2] {
+        cluster.node(lost).kill9();
+    }
+
+    cluster.node(3).spawn();
+    let kept = Site::at(cluster.node(3).bootstrap());
+    eventually(|| kept.try_run("cluster recover --metadata --keep 3 --execute"));
+    for (topic, _) in topics {
+        assert_eq!(kept.read(topic, 0), values(0..100), "{topic}");
+    }
+
+    // The rebuilt replicas have the store's records too.
+    for lost in [1, 2] {
+        cluster.node(lost).restart();
+    }
+    eventually(|| kept.try_run("cluster health"));
+    cluster.node(3).stop();
+    for (topic, _) in topics {
+        write(topic, 100..110);
+        assert_eq!(site.read(topic, 0), values(0..110), "{topic}");
+    }
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_recovery_waits_for_a_store_that_is_away_unless_the_operator_gives_it_up() {
+    for gives_up in [false, true] {
+        let store = scratch_dir();
+        let (mut cluster, site) = with_lost_archive(store.path());
+        let mark = stored(store.path(), "").into_iter().find(|file| file.ends_with("cluster")).unwrap();
+        fs::rename(&mark, mark.with_extension("away")).unwrap();
+
+        site.says(RECOVER, "the records in the remote store are unknown");
+        site.refuses(&format!("{RECOVER} --execute"), "waits for the remote store");
+        cluster.node(3).restart();
+        site.says("remote status", "recovered partitions wait for the store");
+        assert!(site.try_run("cluster health").is_err());
+
+        if gives_up {
+            eventually(|| site.try_run(&format!("{RECOVER} --execute --without-store")));
+        } else {
+            fs::rename(mark.with_extension("away"), &mark).unwrap();
+        }
+        fill(&site, "archive", 100..110);
+        assert_eq!(site.read("archive", 0), values(if gives_up { 100..110 } else { 0..110 }));
+    }
+}
