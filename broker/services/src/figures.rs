@@ -42,6 +42,19 @@ pub struct StoreFigures {
     pub counters: [Counters; 4],
     pub upload_memory_bytes: usize,
     pub read_memory_bytes: usize,
+    pub gauges: StoreGauges,
+}
+
+/// The findings of this node's audits and collections.
+#[derive(Clone, Copy, Default)]
+pub struct StoreGauges {
+    /// The objects that nothing names, and that no deletion has released.
+    pub unnamed_objects: u64,
+    pub unnamed_bytes: u64,
+    /// The segments that can be neither read nor uploaded again.
+    pub unreadable_segments: u64,
+    /// Those that were uploaded again since the node's start.
+    pub mended_segments: u64,
 }
 
 /// A kind of request to the remote store.

@@ -171,9 +171,15 @@ metrics! {
         remote_bytes: Gauge[], "Size of the remote segments of the partitions that this node leads";
         remote_segments: Gauge[], "Their number";
         remote_waiting_bytes: Gauge[], "Committed bytes of those partitions that are in no remote segment yet";
-        remote_cut_age_seconds: Gauge[], "Age of the newest cut that the cluster can be restored from, or the time without one. The controller's leader reports it, and the next";
+        remote_cut_age_seconds: Gauge[], "Age of the newest cut that the cluster can be restored from, or the time without one. Before the first cut, and below cluster level 6, only the controller's leader reports it, and the next";
         remote_cut_interval_seconds: Gauge[], "thalweg.remote.upload.interval.ms";
-        remote_problems: Gauge[], "Problems of this node in `thalweg remote status`";
+        remote_stale_partitions: Gauge[], "Partitions that the newest cut has carried forward from an earlier one";
+        remote_stale_age_seconds: Gauge[], "Age of the oldest of those copies, or 0";
+        remote_problems: Gauge[], "Problems of this node in `thalweg remote status`. A node that lacks the settings of its cluster's store has 1";
+        remote_unreadable_segments: Gauge[], "Remote segments that this node's audit can neither read nor upload again. It counts about 100 for a partition at most";
+        remote_mended_segments_total: Counter[], "Unreadable ones that it has replaced from its drives";
+        remote_unnamed_objects: Gauge[], "Objects that nothing names, and that are kept for thalweg.remote.unnamed.retention.ms. The controller's leader counts them";
+        remote_unnamed_bytes: Gauge[], "Their size";
         remote_requests_total: Counter[operation], "Requests to the store: put, get, list or delete";
         remote_failed_requests_total: Counter[operation], "Those that failed or timed out";
         remote_request_seconds_total: Counter[operation], "Time that they took";
