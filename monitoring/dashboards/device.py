@@ -150,7 +150,11 @@ DASHBOARD = board(
             "Age of the newest cut",
             "A restore from the store would lose this much.",
             Unit.SECONDS,
-            {"age": CLUSTER.max("remote_cut_age_seconds"), "interval": CLUSTER.max("remote_cut_interval_seconds")},
+            {
+                "age": CLUSTER.max("remote_cut_age_seconds"),
+                "stale partitions": CLUSTER.max("remote_stale_age_seconds"),
+                "interval": CLUSTER.max("remote_cut_interval_seconds"),
+            },
         ),
         graph(
             "Waiting for the store",
@@ -159,6 +163,16 @@ DASHBOARD = board(
             {"node {{node_id}}": with_node_id(NODES.sum("remote_waiting_bytes", "instance"))},
         ),
         graph("In the store", "The partitions' remote segments.", Unit.BYTES, {"size": NODES.sum("remote_bytes")}),
+        graph(
+            "Findings in the store",
+            "The differences between the store and the partitions' lists.",
+            Unit.COUNT,
+            {
+                "unreadable segments": NODES.sum("remote_unreadable_segments"),
+                "segments uploaded again": NODES.sum("remote_mended_segments_total"),
+                "unnamed objects": CLUSTER.max("remote_unnamed_objects"),
+            },
+        ),
     ],
     [
         graph(

@@ -345,6 +345,23 @@ groups:
           summary: The newest cut that cluster {{ $labels.cluster }} can be restored from is overdue by {{ $value | humanizeDuration }}.
           runbook: monitoring/runbooks.md#thalwegremotecutold
 
+      - alert: ThalwegRemotePartitionsStale
+        expr: |
+          max by (cluster) (thalweg_remote_stale_age_seconds - 3 * thalweg_remote_cut_interval_seconds) > 5 * 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The backup of some partitions of cluster {{ $labels.cluster }} is overdue by {{ $value | humanizeDuration }}.
+          runbook: monitoring/runbooks.md#thalwegremotepartitionsstale
+
+      - alert: ThalwegRemoteRecordsUnreadable
+        expr: sum by (cluster) (thalweg_remote_unreadable_segments) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Cluster {{ $labels.cluster }} can neither read {{ $value }} remote segments nor upload them again.
+          runbook: monitoring/runbooks.md#thalwegremoterecordsunreadable
+
       - alert: ThalwegRemoteStoreFailing
         expr: max by (cluster) (thalweg_remote_problems) > 0
         for: 10m

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use thalweg_model::metadata::Topic;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
-use thalweg_raft_types::remote::{RemoteChange, RemoteSegment};
-use thalweg_raft_types::{GroupId, Term};
-use thalweg_storage::log::AbortedTransaction;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex};
+use thalweg_raft_types::remote::{RemoteChange, SegmentList};
+use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
+use thalweg_storage::log::{AbortedTransaction, ListShape};
 
 #[derive(Debug)]
 pub enum Order {
@@ -15,6 +15,8 @@ pub enum Order {
         from: KafkaOffset,
         up_to: KafkaOffset,
     },
+    /// Lets compaction go on after such reads, and gives the standing.
+    ReleaseCompaction,
     /// Gives the transactions whose abort markers are in this range.
     Aborts {
         from: KafkaOffset,
@@ -24,13 +26,24 @@ pub enum Order {
     Record(RemoteChange),
     /// Like [`Self::Record`], for the log start.
     MoveStart(KafkaOffset),
+    /// Gives the committed list.
+    List,
+    /// Records another form of some extents. It fails if they have changed, or if a pending entry will change them.
+    Reshape {
+        seen: SegmentList,
+        reshaped: SegmentList,
+    },
+    /// For a recovered replica, which is closed.
+    Recovery(super::recovery::Order),
 }
 
 #[derive(Debug)]
 pub enum Done {
     Standing(Box<Standing>),
     Batches(Vec<Bytes>),
-    /// With [`RemoteSegment::stable_offset`].
+    List(SegmentList),
+    Recovery(Box<super::recovery::LogState>),
+    /// With [`thalweg_raft_types::remote::RemoteSegment::stable_offset`].
     Aborts(Vec<AbortedTransaction>, KafkaOffset),
 }
 
@@ -44,12 +57,16 @@ pub struct Policy {
     /// No `remote.copy.lag.*` delays an upload.
     pub is_eager: bool,
     pub segment_bytes: u64,
+    pub is_compacted: bool,
+    /// The topic is compacted, and has a `max.compaction.lag.ms`.
+    pub has_erasure_deadline: bool,
 }
 
 /// The state of a partition on its leader.
 #[derive(Clone, Default, Debug)]
 pub struct Standing {
     pub group: GroupId,
+    pub incarnation: Incarnation,
     pub term: Term,
     pub topic_id: [u8; 16],
     pub partition: PartitionIndex,
@@ -65,8 +82,9 @@ pub struct Standing {
     pub remote_end: KafkaOffset,
     pub remote_bytes: u64,
     pub segments: usize,
-    /// The creation of the oldest remote segment.
-    pub oldest: Option<TimestampMs>,
+    pub shape: ListShape,
+    /// The last entry that the list includes.
+    pub list_index: RaftIndex,
     /// About the size of the records from `remote_end` on.
     pub waiting_bytes: u64,
     /// A tiered topic's segments up to here are due for their upload.
@@ -74,6 +92,8 @@ pub struct Standing {
     /// The end of the segments that compaction has rewritten, and a number that changes with each rewrite.
     pub compacted_end: KafkaOffset,
     pub rewrites: u64,
+    /// Compaction has removed tombstones or markers before this offset.
+    pub purged_end: KafkaOffset,
     /// In this term, only records before this offset have replaced earlier ones.
     pub compaction_reach: KafkaOffset,
     /// The replicas may delete what the store has.
@@ -95,9 +115,19 @@ impl Standing {
         self.policy.is_tiered && self.policy.is_copy_disabled
     }
 
-    /// Compaction may have purged the tombstone of a record that was uploaded before. The older objects then must go.
-    pub fn must_replace(&self, from: KafkaOffset) -> bool {
-        self.compacted_end > from
+    pub const fn awaits_seed(&self) -> bool {
+        matches!(self.seed, Some((_, true)))
+    }
+
+    /// Whether the drive has the whole log, and compaction has rewritten some of it.
+    pub fn is_compacted_locally(&self) -> bool {
+        self.compacted_end > self.log_start && self.local_start == self.log_start
+    }
+
+    /// Whether the log's batches can follow objects that end at this offset. Otherwise those may have a record whose
+    /// tombstone or marker was purged before its upload.
+    pub fn can_continue_at(&self, offset: KafkaOffset) -> bool {
+        self.purged_end <= offset
     }
 }
 
@@ -113,9 +143,9 @@ pub struct Inventory {
 pub struct Holding {
     pub standing: Standing,
     pub epochs: Vec<(LeaderEpoch, KafkaOffset)>,
-    pub segments: Vec<RemoteSegment>,
+    pub segments: SegmentList,
     /// Those of its entries that are not committed yet.
-    pub proposed: Vec<RemoteSegment>,
+    pub proposed: Vec<SegmentList>,
 }
 
 impl Inventory {

@@ -3,7 +3,7 @@
 use thalweg_model::metadata::Origin;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft_types::{RaftIndex, Term};
-use thalweg_storage::log::{LogPoint, Tiering};
+use thalweg_storage::log::{ListShape, LogPoint, Tiering};
 
 use super::Partition;
 use crate::orders::remote::{Policy, Standing};
@@ -55,11 +55,14 @@ impl Partition {
             is_backed_up: config.backup_enable,
             is_eager: lag_ms == 0 || lag_bytes == 0,
             segment_bytes: config.segment_bytes,
+            is_compacted: config.cleanup_policy.compact,
+            has_erasure_deadline: config.cleanup_policy.compact && config.max_compaction_lag_ms < i64::MAX,
         };
         let due = || log.sealed_end(remote_end, now, lag_ms, lag_bytes).max(log.locally_expired_end(now));
-        let mut local = list.from(local_start).take_while(|_| !lost.is_empty());
+        let mut local = list.segments().after(local_start).take_while(|_| !lost.is_empty());
         Some(Standing {
             group: self.group,
+            incarnation: self.incarnation(),
             term,
             topic_id: log.descriptor().topic_id,
             partition: log.descriptor().partition,
@@ -71,16 +74,18 @@ impl Partition {
             local_bytes: log.bytes_from(KafkaOffset::ZERO),
             remote_end,
             remote_bytes: list.size_bytes(),
-            segments: list.segments().len(),
-            oldest: list.segments().front().map(|first| first.created),
+            segments: list.segments().segment_count() as usize,
+            shape: ListShape::of(list.segments(), lost),
+            list_index: list.applied(),
             waiting_bytes: log.bytes_from(remote_end),
             due_end: if policy.is_tiered { due() } else { KafkaOffset::ZERO },
             compacted_end: log.rewritten_up_to().filter(|_| config.cleanup_policy.compact).unwrap_or_default(),
             compaction_reach: log.compaction_reach(),
             rewrites: log.rewrites(),
+            purged_end: if policy.is_compacted { log.purged_up_to() } else { KafkaOffset::ZERO },
             is_tiering: list.tiering == Tiering::On,
             may_have_sole_copies: list.may_have_sole_copies(),
-            lost_from: local.find(|it| lost.contains(&it.object.owner)).map(|it| it.base_offset.max(local_start)),
+            lost_from: local.find(|it| lost.contains(&it.object().owner)).map(|it| it.base_offset().max(local_start)),
             seed: self.origin.map(|(seed, _)| (seed, self.awaits_seed())),
         })
     }

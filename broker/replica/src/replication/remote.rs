@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::KafkaOffset;
-use thalweg_raft_types::remote::RemoteChange;
+use thalweg_raft_types::remote::{RemoteChange, SegmentList};
 use thalweg_raft_types::{EntryKind, GroupId, Limit, LogEntry, RaftIndex, Term};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::{LogRef, aborted_transactions, read};
+use thalweg_storage::log::{LogRef, PartitionLog, aborted_transactions, read};
 
 use super::{ReplicaHost, log_start};
 use crate::orders::remote::{Done, Holding, Inventory, Order, Standing, may_be_uploaded};
@@ -48,27 +48,45 @@ pub fn inventory(host: &impl ReplicaHost) -> Inventory {
         }
         inventory.terms.push((partition.group.0, status.term.0));
         let Some(standing) = standing(host, &image, &partition).filter(|it| it.term == status.term) else { continue };
-        let pending =
-            (log.commit_index().0 + 1..=log.last_index().0).filter_map(|it| log.entry_in_memory(RaftIndex(it)));
-        let changes = pending.filter(|it| it.kind == EntryKind::Remote).filter_map(|it| RemoteChange::decode(&it.data));
-        let proposed =
-            changes.flat_map(|it| if let RemoteChange::Add(added) = it { added } else { Vec::new() }).collect();
-        let segments = log.remote().segments().iter().copied().collect();
+        let proposed = pending_changes(&log).filter_map(RemoteChange::into_added).collect();
+        let segments = log.remote().segments().clone();
         inventory.led.push(Holding { standing, epochs: log.epochs(), segments, proposed });
     }
     inventory
 }
 
+/// The changes of the list that are not committed yet.
+fn pending_changes(log: &PartitionLog) -> impl Iterator<Item = RemoteChange> {
+    let indexes = log.commit_index().0 + 1..=log.last_index().0;
+    let pending = indexes.filter_map(|index| log.entry_in_memory(RaftIndex(index)));
+    pending.filter(|entry| entry.kind == EntryKind::Remote).filter_map(|entry| RemoteChange::decode(&entry.data))
+}
+
+/// Whether the next entry will find these extents in the list, but for those that the log start has passed.
+fn stays_listed(log: &PartitionLog, seen: &SegmentList) -> bool {
+    let is_later = |change: RemoteChange| change.into_added().is_some_and(|added| added.start() >= seen.end());
+    log.remote().segments().has_rest_of(seen) && pending_changes(log).all(is_later)
+}
+
 /// # Errors
 /// [`OrderError::Moved`] unless the replica leads in this term, before the order and after it.
 pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order: Order) -> Result<Done> {
+    if let Order::Recovery(order) = order {
+        let state = super::recovery::stored::execute(host, group, term, order).await?;
+        return Ok(Done::Recovery(Box::new(state)));
+    }
+
     let partition = host.replicas().get(group).ok_or(OrderError::Moved)?;
     let check =
         || Some(&partition.borrow()).filter(|it| it.uploads_in() == Some(term)).map(drop).ok_or(OrderError::Moved);
     check()?;
     let log = LogRef::clone(&partition.borrow().log);
     let index = match order {
-        Order::Look => RaftIndex::ZERO,
+        Order::Look | Order::Recovery(_) => RaftIndex::ZERO,
+        Order::ReleaseCompaction => {
+            log.borrow_mut().release_compaction();
+            RaftIndex::ZERO
+        }
         Order::Read { from, up_to } => {
             if log.borrow().config().compact_enabled && log.borrow().rewritten_up_to() > Some(from) {
                 log.borrow_mut().hold_compaction();
@@ -92,6 +110,16 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
             return check().map(|()| Done::Aborts(aborted, stable));
         }
         Order::Record(change) => propose(host, group, &change)?,
+        Order::List => return Ok(Done::List(log.borrow().remote().segments().clone())),
+        Order::Reshape { seen, mut reshaped } => {
+            assert_eq!(seen.start()..seen.end(), reshaped.start()..reshaped.end(), "group {group} keeps its offsets");
+            if !stays_listed(&log.borrow(), &seen) {
+                return Err(OrderError::Moved);
+            }
+            // The objects that have left the list meanwhile may be deleted, and must not return to it.
+            reshaped.start_at(log.borrow().remote().segments().start());
+            propose(host, group, &RemoteChange::Splice(reshaped))?
+        }
         Order::MoveStart(offset) => log_start::propose(host, group, offset).map_err(|_| OrderError::Moved)?,
     };
     let committed = async {

@@ -3,31 +3,37 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::remote::{NodeRequest, NodeStatus, PartitionStatus, StoreReply, StoreRequest, StoreStatus};
-use thalweg_raft_types::remote::{ObjectId, RemoteSegment};
+use thalweg_raft_types::remote::{ObjectId, PageRef, RemoteSegment, SegmentList};
 use thalweg_replica::orders::remote::Standing;
 use thalweg_service::cluster::Cluster as _;
-use thalweg_service::figures::Counters;
+use thalweg_service::figures::{Counters, StoreGauges};
 use thalweg_service::tasks::Task;
 use thalweg_storage::log::{AbortedTransaction, WantedBlock};
 
 use crate::bucket::{Bucket, File, folder_name};
-use crate::lead::{Lead, check, folders};
+use crate::lead::collect::Journal;
+use crate::lead::{Lead, check, folders, restore};
 use crate::limits::{SCAN_INTERVAL, Sizes};
+use crate::pages::{Pager, Pages};
 use crate::point::Point;
 use crate::reader::Reader;
-use crate::upload::Uploader;
+use crate::recovery::{self, Recoveries};
+use crate::upload::{Auditor, Uploader, Wish};
 use crate::{Error, Result, Site};
 
 pub struct Node<S: Site> {
     shared: Rc<Shared<S>>,
     reader: Rc<Reader<S>>,
     uploader: Rc<Uploader<S>>,
+    auditor: Rc<Auditor<S>>,
+    pager: Rc<Pager<S>>,
     lead: RefCell<Option<(Rc<Lead<S>>, Task)>>,
     /// The result of the last scan.
     led: RefCell<Vec<Standing>>,
@@ -37,6 +43,10 @@ pub(crate) struct Shared<S> {
     pub(crate) site: S,
     pub(crate) bucket: Rc<Bucket<S>>,
     pub(crate) sizes: Sizes,
+    pub(crate) pages: Pages<S>,
+    pub(crate) recoveries: Recoveries,
+    pub(crate) journal: Journal,
+    pub(crate) gauges: RefCell<StoreGauges>,
     /// The time of the newest cut in the store, as the controller's leader knows it.
     pub(crate) cut_ms: Cell<Option<i64>>,
     /// By subject.
@@ -87,6 +97,15 @@ impl<S: Site> Shared<S> {
         own.answer_boxed(request).await
     }
 
+    /// Has the nodes check their partitions' objects soon. One that does not answer keeps to its interval.
+    pub(crate) async fn request_audits(&self) {
+        let mut nodes = vec![self.site.node()];
+        if self.site.image().level > ClusterLevel::INCARNATIONS {
+            nodes = self.site.members().await.up.into_iter().collect();
+        }
+        join_all(nodes.into_iter().map(|node| self.ask(node, NodeRequest::Audit))).await;
+    }
+
     /// The status of each node that is up.
     pub(crate) async fn statuses(&self, topic: Option<&str>) -> Vec<NodeStatus> {
         let ask = async |node| match self.ask(node, NodeRequest::Status { topic: topic.map(str::to_owned) }).await {
@@ -119,10 +138,22 @@ impl<S: Site> Node<S> {
         let (bucket, sizes) = (Rc::new(Bucket::new(site.clone())), Sizes::of(&site.settings().remote));
         let reader = Rc::new(Reader::new(site.clone(), Rc::clone(&bucket), sizes));
         Rc::new_cyclic(|node: &std::rc::Weak<Self>| {
-            let (cut_ms, problems, node) = (Cell::default(), RefCell::default(), RefCell::new(node.clone() as _));
-            let shared = Rc::new(Shared { site, bucket, sizes, cut_ms, problems, node });
+            let shared = Rc::new(Shared {
+                pages: Pages::new(Rc::clone(&bucket), sizes),
+                site,
+                bucket,
+                sizes,
+                recoveries: Recoveries::default(),
+                journal: Journal::default(),
+                gauges: RefCell::default(),
+                cut_ms: Cell::default(),
+                problems: RefCell::default(),
+                node: RefCell::new(node.clone() as _),
+            });
             let uploader = Rc::new(Uploader::new(Rc::clone(&shared)));
-            Self { shared, reader, uploader, lead: RefCell::default(), led: RefCell::default() }
+            let auditor = Rc::new(Auditor::new(Rc::clone(&uploader)));
+            let pager = Rc::new(Pager::new(Rc::clone(&shared), Rc::clone(&uploader)));
+            Self { shared, reader, uploader, auditor, pager, lead: RefCell::default(), led: RefCell::default() }
         })
     }
 
@@ -135,6 +166,9 @@ impl<S: Site> Node<S> {
                 if let Ok(led) = site.scan().await {
                     if self.shared.owner().is_ok() {
                         self.uploader.start_due(&led);
+                        self.pager.start_due(&led);
+                        self.auditor.start_due(&led);
+                        recovery::start_due(&self.shared, &led);
                     }
                     self.led.replace(led);
                 }
@@ -173,6 +207,12 @@ impl<S: Site> Node<S> {
         self.note_read(self.reader.index(segment).await.map(|index| index.aborted.clone()))
     }
 
+    /// # Errors
+    /// As [`Self::block`].
+    pub async fn page(&self, page: &PageRef) -> Result<Arc<SegmentList>> {
+        self.note_read(self.shared.pages.open(page).await)
+    }
+
     fn note_read<T>(&self, outcome: Result<T>) -> Result<T> {
         self.shared.tell("reads", outcome.as_ref().err().map(Error::to_string));
         outcome
@@ -188,9 +228,13 @@ impl<S: Site> Node<S> {
         self.shared.bucket.counters()
     }
 
+    pub fn gauges(&self) -> StoreGauges {
+        *self.shared.gauges.borrow()
+    }
+
     /// The memory of uploads, and that of reads.
     pub fn used_bytes(&self) -> (usize, usize) {
-        (self.uploader.used_bytes(), self.reader.used_bytes())
+        (self.uploader.used_bytes(), self.reader.used_bytes() + self.shared.pages.used_bytes())
     }
 
     /// The caller has checked the user's rights.
@@ -206,7 +250,9 @@ impl<S: Site> Node<S> {
                 folders::backups(shared, cluster.as_deref()).await.map(StoreReply::Backups)
             }
             StoreRequest::Check => check::run(shared).await.map(StoreReply::Report),
-            StoreRequest::Start(_) | StoreRequest::Poll { .. } => {
+            StoreRequest::Cuts { cluster } => restore::list_cuts(shared, cluster).await.map(StoreReply::Cuts),
+            StoreRequest::Stored { partitions } => recovery::preview(shared, partitions).await.map(StoreReply::Stored),
+            StoreRequest::Start(_) | StoreRequest::Poll { .. } | StoreRequest::Jobs | StoreRequest::Cancel { .. } => {
                 let nobody = || Error::Unavailable("the controller has no leader".to_owned());
                 let leader = shared.site.members().await.controller.ok_or_else(nobody)?;
                 shared.ask(leader, NodeRequest::Lead(Box::new(request))).await
@@ -232,11 +278,22 @@ impl<S: Site> Node<S> {
                 Ok(StoreReply::Node(self.status(topic.as_deref())))
             }
             NodeRequest::Save { round, ends } => {
-                self.uploader.start_save(round, ends);
+                self.uploader.start_catalog(round, Wish::Cut(ends));
+                Ok(StoreReply::Started(round))
+            }
+            NodeRequest::Census { round } => {
+                self.uploader.start_catalog(round, Wish::Census);
                 Ok(StoreReply::Started(round))
             }
             NodeRequest::Catalog { round, position } => self.uploader.catalog(round, position),
-            NodeRequest::Probe { path } => Ok(StoreReply::Probe(check::probe(&self.shared, &path).await)),
+            NodeRequest::Probe { path } => {
+                self.auditor.request();
+                Ok(StoreReply::Probe(check::probe(&self.shared, &path).await))
+            }
+            NodeRequest::Audit => {
+                self.auditor.request();
+                Ok(StoreReply::Started(0))
+            }
         }
     }
 
@@ -250,10 +307,12 @@ impl<S: Site> Node<S> {
             remote_end: it.remote_end.0,
             local_bytes: it.local_bytes,
             remote_bytes: it.remote_bytes,
+            waiting_bytes: it.waiting_bytes,
         });
         let seeded = |is_waiting| led.iter().filter(|it| it.seed.is_some_and(|(_, waits)| waits == is_waiting)).count();
         let has_cuts = site.settings().remote.cut_interval.is_some();
         let uploaded = led.iter().filter(|it| it.is_saved() && has_cuts || it.policy.is_tiered);
+        let noted_ms = site.image().remote.cut.map(|cut| cut.taken_ms);
         NodeStatus {
             node: site.node(),
             remote_bytes: led.iter().map(|it| it.remote_bytes).sum(),
@@ -261,7 +320,9 @@ impl<S: Site> Node<S> {
             waiting_bytes: uploaded.map(|it| it.waiting_bytes).sum(),
             restored: seeded(false),
             restoring: seeded(true),
-            cut_age_ms: self.shared.cut_ms.get().map(|at| site.date_ms().abs_diff(at)),
+            unnamed_objects: self.gauges().unnamed_objects,
+            unnamed_bytes: self.gauges().unnamed_bytes,
+            cut_age_ms: self.shared.cut_ms.get().or(noted_ms).map(|at| site.date_ms().abs_diff(at)),
             problems: self.shared.problems.borrow().iter().map(|(subject, why)| format!("{subject}: {why}")).collect(),
             partitions: partitions.collect(),
         }

@@ -80,6 +80,12 @@ impl PartitionLog {
         sealed.map_or(KafkaOffset::ZERO, |segment| segment.content.next_offset).max(self.compacted_up_to())
     }
 
+    /// An older copy of the log can be continued with this one's batches only from this offset on. Tombstones or
+    /// markers before it are gone.
+    pub fn purged_up_to(&self) -> KafkaOffset {
+        self.purged_in(KafkaOffset::ZERO..KafkaOffset(i64::MAX))
+    }
+
     /// The highest [`crate::log::segment::Rewritten::purged_up_to`] of the segments that start in `offsets`.
     pub(in crate::log) fn purged_in(&self, offsets: Range<KafkaOffset>) -> KafkaOffset {
         let within = self.segments.iter().filter(|segment| offsets.contains(&segment.base_offset));

@@ -1,5 +1,7 @@
 //! Turns a range of a log into objects of its own, and records them.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::pin::pin;
 
 use bytes::Bytes;
@@ -18,14 +20,14 @@ use crate::limits::UPLOADS_PER_PARTITION_MAX;
 use crate::{Error, Result, Site};
 
 /// An object that is being written.
-pub(super) struct Draft<'a> {
-    pub(super) writer: ObjectWriter,
+pub(crate) struct Draft<'a> {
+    pub(crate) writer: ObjectWriter,
     in_flight: Member<'a, ObjectId>,
     memory: SemaphorePermit<'a>,
 }
 
 impl<S: Site> Uploader<S> {
-    pub(super) async fn draft(&self) -> Result<Draft<'_>> {
+    pub(crate) async fn draft(&self) -> Result<Draft<'_>> {
         let owner = self.shared.owner()?;
         if self.checked.get() != Some(owner) {
             self.shared.bucket.check_mark(owner).await?;
@@ -39,7 +41,7 @@ impl<S: Site> Uploader<S> {
     }
 
     /// The object counts as in flight until the result is dropped.
-    pub(super) async fn put<'a>(&self, Draft { writer, in_flight, memory }: Draft<'a>) -> Result<Member<'a, ObjectId>> {
+    pub(crate) async fn put<'a>(&self, Draft { writer, in_flight, memory }: Draft<'a>) -> Result<Member<'a, ObjectId>> {
         self.shared.bucket.put_object(writer).await?;
         drop(memory);
         Ok(in_flight)
@@ -80,7 +82,11 @@ impl<S: Site> Uploader<S> {
         if leader.policy.is_tiered {
             // Retention deletes whole objects.
             limit_bytes = limit_bytes.min(leader.policy.segment_bytes as usize);
+        } else if leader.policy.is_compacted {
+            // A refresh uploads whole objects.
+            limit_bytes = (leader.policy.segment_bytes as usize).clamp(self.shared.sizes.packed_bytes, limit_bytes);
         }
+
         let (mut draft, mut next) = (self.draft().await?, from);
         'filling: while next < up_to {
             let chunks = self.read(leader, next, up_to).await?;
@@ -93,7 +99,7 @@ impl<S: Site> Uploader<S> {
                     break 'filling;
                 }
                 draft.writer.push(&batch.header, batch.bytes);
-                next = batch.header.next_offset();
+                next = batch.header.next_offset().min(up_to);
             }
         }
         let segment = draft.writer.end_part(self.part(leader, from, next).await?);
@@ -101,10 +107,10 @@ impl<S: Site> Uploader<S> {
     }
 
     /// The uploaded segments in order. Later ones are read and sent while earlier ones are in flight.
-    fn uploads<'a>(
+    pub(super) fn uploads<'a>(
         &'a self,
         leader: &'a Standing,
-        (from, up_to): (KafkaOffset, KafkaOffset),
+        Range { start: from, end: up_to }: Range<KafkaOffset>,
         objects: usize,
     ) -> impl futures::TryStream<
         Ok = (RemoteSegment, Member<'a, ObjectId>),
@@ -124,26 +130,30 @@ impl<S: Site> Uploader<S> {
         puts.try_buffered(at_once)
     }
 
-    /// The caller holds the partition's lock.
+    /// Continues the list. The caller holds the partition's lock.
     pub(super) async fn upload(&self, leader: &Standing, up_to: KafkaOffset, objects: usize) -> Result<()> {
-        if leader.must_replace(leader.remote_end) {
-            return self.replace(leader).await;
+        if !leader.can_continue_at(leader.remote_end) {
+            return self.refresh(leader, &BTreeSet::new()).await;
         }
-        let mut uploads = pin!(self.uploads(leader, (leader.remote_end, up_to), objects));
+        self.upload_range(leader, leader.remote_end..up_to, objects).await
+    }
+
+    /// Replaces what the list has for these offsets. The caller holds the partition's lock.
+    pub(super) async fn upload_range(
+        &self,
+        leader: &Standing,
+        offsets: Range<KafkaOffset>,
+        objects: usize,
+    ) -> Result<()> {
+        let holds_compaction = leader.compacted_end > offsets.start;
+        let mut uploads = pin!(self.uploads(leader, offsets, objects));
         while let Some((segment, _in_flight)) = uploads.try_next().await? {
             self.record(leader, RemoteChange::Add(vec![segment])).await?;
         }
-        Ok(())
-    }
 
-    /// Uploads a compacted log, and swaps its whole list in one entry.
-    pub(super) async fn replace(&self, leader: &Standing) -> Result<()> {
-        let uploads = self.uploads(leader, (leader.log_start, leader.end), usize::MAX);
-        let (segments, _in_flight): (Vec<_>, Vec<_>) = uploads.try_collect().await?;
-        // A rewrite of a later part may have relied on one of an earlier part.
-        if self.ask(leader, Order::Look).await?.rewrites != leader.rewrites {
-            return Err(Error::Moved);
+        if holds_compaction {
+            self.ask(leader, Order::ReleaseCompaction).await?;
         }
-        self.record(leader, RemoteChange::Add(segments)).await
+        Ok(())
     }
 }

@@ -1,0 +1,103 @@
+//! A leader's findings about its partition's objects. They end with its term, so a successor finds its own. Sans-IO.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use thalweg_raft_types::{GroupId, Incarnation, Term};
+use thalweg_replica::orders::remote::Standing;
+
+use super::audit::Losses;
+use super::plan::Freshness;
+use super::save::Piece;
+
+/// A compacted log without `max.compaction.lag.ms` is refreshed this often, if compaction has changed it.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+
+pub(super) struct Tenure {
+    incarnation: Incarnation,
+    term: Term,
+    /// Oldest first.
+    pub(super) pieces: Vec<Piece>,
+    /// The [`Standing::rewrites`] with which the remote segments last equalled the log.
+    refreshed_rewrites: Option<u64>,
+    /// The time of that, or the tenure's beginning.
+    refreshed_at: Instant,
+    /// The objects of the local records have been checked.
+    pub(super) is_checked: bool,
+    /// The number of the last audit that has covered the partition.
+    pub(super) audit: Option<u64>,
+    pub(super) losses: Losses,
+}
+
+impl Tenure {
+    fn new(leader: &Standing, now: Instant) -> Self {
+        Self {
+            incarnation: leader.incarnation,
+            term: leader.term,
+            pieces: Vec::new(),
+            refreshed_rewrites: None,
+            refreshed_at: now,
+            is_checked: false,
+            audit: None,
+            losses: Losses::default(),
+        }
+    }
+
+    pub(super) fn note_refresh(&mut self, leader: &Standing, now: Instant) {
+        self.refreshed_rewrites = Some(leader.rewrites);
+        self.refreshed_at = now;
+    }
+
+    pub(super) fn freshness(&self, leader: &Standing, now: Instant) -> Freshness {
+        if self.refreshed_rewrites == Some(leader.rewrites) {
+            Freshness::Fresh
+        } else if now - self.refreshed_at < REFRESH_INTERVAL {
+            Freshness::Behind
+        } else {
+            Freshness::Overdue
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Tenures(RefCell<BTreeMap<GroupId, Tenure>>);
+
+impl Tenures {
+    pub(super) fn keep_only(&self, led: &BTreeSet<GroupId>) {
+        self.0.borrow_mut().retain(|group, _| led.contains(group));
+    }
+
+    /// A task of an earlier term gets an empty tenure, and its changes are dropped.
+    pub(super) fn with<T>(&self, leader: &Standing, now: Instant, visit: impl FnOnce(&mut Tenure) -> T) -> T {
+        let mut all = self.0.borrow_mut();
+        let tenure = all.entry(leader.group).or_insert_with(|| Tenure::new(leader, now));
+        let order = leader.incarnation.cmp(&tenure.incarnation).then(leader.term.cmp(&tenure.term));
+        if order.is_lt() {
+            return visit(&mut Tenure::new(leader, now));
+        }
+        if order.is_gt() {
+            *tenure = Tenure::new(leader, now);
+        }
+        visit(tenure)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn findings_hold_for_one_term_of_one_incarnation() {
+        let tenures = Tenures::default();
+        let check = |incarnation, term| {
+            let leader = Standing { incarnation: Incarnation(incarnation), term: Term(term), ..Standing::default() };
+            tenures.with(&leader, Instant::now(), |tenure| std::mem::replace(&mut tenure.is_checked, true))
+        };
+        assert!(!check(0, 5));
+        assert!(check(0, 5));
+        assert!(!check(1, 5), "a recovery may repeat a term");
+        assert!(!check(0, 9));
+        assert!(check(1, 5), "a late task has changed nothing");
+    }
+}
