@@ -48,6 +48,8 @@ pub enum StoreFault {
     LosesAnswers,
     /// The next write of an object is never answered.
     HangsOnce,
+    /// A listing of a folder's objects gets no answer.
+    HangsObjectListings,
     /// One byte of each object that is read is changed.
     ChangesReads,
     /// All uploads share a link of this rate.
@@ -275,6 +277,9 @@ fn forward(mut client: TcpStream, server: &str, state: &Mutex<State>) -> io::Res
     match fault {
         StoreFault::Away => return Ok(()),
         StoreFault::HangsOnce if is_put && is_object => return input.read(&mut [0]).map(drop),
+        StoreFault::HangsObjectListings if line.contains("list-type=2") && line.contains("objects") => {
+            return input.read(&mut [0]).map(drop);
+        }
         StoreFault::DropsWrites if is_put && is_object => return client.write_all(answer("200 OK", "").as_bytes()),
         StoreFault::Full if is_put => {
             let error = "<Error><Code>XMinioStorageFull</Code><Message>no free space</Message></Error>";

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use thalweg_protocol::TimestampMs;
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
@@ -42,7 +41,6 @@ pub(crate) struct ObjectsPage {
 pub(crate) struct StoredObject {
     pub(crate) id: ObjectId,
     pub(crate) size_bytes: u64,
-    pub(crate) modified: TimestampMs,
 }
 
 impl StoredObject {
@@ -53,7 +51,7 @@ impl StoredObject {
             return None;
         }
         let serial = u128::from_str_radix(&stored.name, 16).ok()?.to_be_bytes();
-        Some(Self { id: ObjectId { owner, serial }, size_bytes: stored.size_bytes, modified: stored.modified })
+        Some(Self { id: ObjectId { owner, serial }, size_bytes: stored.size_bytes })
     }
 }
 
@@ -109,15 +107,6 @@ impl<S: Site> Bucket<S> {
         match self.transfers.get(path, None).await {
             Err(Error::Missing(_)) => Ok(None),
             found => Ok(Some(String::from_utf8_lossy(&found?).chars().take(200).collect())),
-        }
-    }
-
-    /// `None` if it is missing.
-    pub(crate) async fn head(&self, path: &impl ToString) -> Result<Option<Stored>> {
-        let path = path.to_string();
-        match self.transfers.request(Operation::Get, &Progress::default(), self.site.store().head(&path)).await {
-            Err(Error::Missing(_)) => Ok(None),
-            found => found.map(Some),
         }
     }
 

@@ -5,9 +5,11 @@
 //! | `layout`, `bucket` | every node | the store's names, and its requests |
 //! | `transfer` | every node | the requests' time limits, rates and concurrency |
 //! | `reader`, `depth`, `parts` | every node | read blocks for the cores, and ahead of them |
-//! | `upload` | each partition's leader | uploads and records segments; saves a partition up to a cut |
+//! | `upload` | each partition's leader | uploads and records segments; saves a partition up to a cut; audits the store |
+//! | `pages` | every node | reads the pages of partitions' lists; a leader also writes them |
+//! | `recovery` | a recovered partition's node | continues the partition from the store |
 //! | `lead` | the controller's leader | takes cuts, collects unused objects, and runs operators' jobs |
-//! | `point` | | the content of a cut's file |
+//! | `point`, `surroundings` | | the content of a cut's file |
 //! | [`Node`] | every node | starts those tasks, and answers requests |
 //! | `service` | the thread `remote` of `thalwegd` | `object_store`, credentials and the way to the cores |
 //!

@@ -18,9 +18,6 @@ pub(crate) const CONCURRENCY: usize = 8;
 pub(crate) const PIECES_PER_LEVEL: usize = 4;
 /// A partition's packed records become a remote segment at this age, so that their packs can go.
 pub(crate) const PACKED_AGE_MAX_MS: i64 = 24 * 3_600_000;
-/// The store is listed for orphans this often.
-pub(crate) const LISTING_INTERVAL: Duration = Duration::from_secs(3600);
-pub(crate) const CUTS_KEPT: usize = 2;
 pub(crate) const BACKUPS_MAX: usize = 1000;
 pub(crate) const CATALOG_PIECE_BYTES: usize = 4 << 20;
 pub(crate) const SEGMENTS_PER_ENTRY_MAX: usize = 4096;

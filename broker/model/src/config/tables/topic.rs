@@ -189,7 +189,8 @@ topic_settings! {
         defaults &[same("log.roll.ms"), hours("log.roll.hours")];
         field segment_ms: i64;
     "thalweg.backup.enable": Boolean = Is("true"), Any, Medium, ClusterWide, Used;
-        "Whether cuts and backups include the topic's records, if the cluster has a remote store."
+        "Whether cuts and backups include the topic's records, if the cluster has a remote store. They always include \
+         those of a tiered topic."
         field backup_enable: bool;
     "thalweg.leader.racks": List = Is(""), Any, Medium, ClusterWide, Used;
         "Racks whose replicas should lead, the first one preferably. Others lead only while none of those is in sync."

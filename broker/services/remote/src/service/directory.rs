@@ -61,7 +61,8 @@ impl Directory {
             match std::fs::metadata(dir.join(&name)) {
                 Ok(found) if found.is_dir() => listing.folders.push(name),
                 Ok(found) => {
-                    let modified = TimestampMs(found.mtime().saturating_mul(1000));
+                    let modified =
+                        TimestampMs(found.mtime().saturating_mul(1000).saturating_add(found.mtime_nsec() / 1_000_000));
                     listing.objects.push(Stored { name, size_bytes: found.len(), modified });
                 }
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
