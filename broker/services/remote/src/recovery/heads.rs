@@ -47,7 +47,7 @@ struct Version {
     list_index: RaftIndex,
     log_start: KafkaOffset,
     /// Before a claim, a copy of the cluster may have overwritten or superseded the head.
-    claimed_round: u64,
+    claimed_round: Option<u64>,
 }
 
 pub(super) fn note_scan<S: Site>(shared: &Rc<Shared<S>>, led: &[Standing]) {
