@@ -114,12 +114,10 @@ impl<S: Site> Lead<S> {
     }
 
     /// Fails if no further partition begins to serve for a while.
-    pub(super) async fn await_serving(&self) -> Result<()> {
+    pub(super) async fn await_serving(&self, seed: u64) -> Result<()> {
         let (site, mut most, mut at) = (&self.shared.site, 0, self.shared.site.now());
         loop {
-            let image = site.image();
-            let count: usize =
-                image.topics.values().filter_map(|topic| topic.origin.as_ref()).map(|it| it.ends.len()).sum();
+            let count = count_awaited(&site.image(), &site.members().await.up, seed);
             let nodes = self.shared.statuses(None).await;
             let serving: usize = nodes.iter().map(|node| node.restored).sum();
             if serving >= count {
@@ -135,6 +133,19 @@ impl<S: Site> Lead<S> {
             site.sleep(5 * POLL_INTERVAL).await;
         }
     }
+}
+
+/// The restored partitions that must serve. An offline one from an earlier restore does not hold this one up.
+fn count_awaited(image: &ClusterImage, up: &[i32], seed: u64) -> usize {
+    let mut count = 0;
+    for topic in image.topics.values() {
+        let Some(origin) = &topic.origin else { continue };
+        for partition in topic.partitions.iter().take(origin.ends.len()) {
+            let has_leader = partition.leadership.leader().node.is_some_and(|node| up.contains(&node.0));
+            count += usize::from(origin.seed == seed || has_leader);
+        }
+    }
+    count
 }
 
 fn is_restored(image: &ClusterImage, name: &str, seed: u64) -> bool {

@@ -72,7 +72,7 @@ impl<S: Site> Lead<S> {
                 finished.faults.join(" ")
             )));
         }
-        self.patiently(async || self.await_serving().await).await?;
+        self.patiently(async || self.await_serving(seed).await).await?;
         Ok(report)
     }
 
