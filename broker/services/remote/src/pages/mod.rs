@@ -17,7 +17,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use thalweg_protocol::KafkaOffset;
-use thalweg_raft_types::remote::{Extent, PageId, PageRef, RemoteSegment, SegmentList, Walk};
+use thalweg_raft_types::remote::{Extent, PageId, PageRef, RemoteSegment, SegmentList};
 use tokio::sync::Semaphore;
 
 pub(crate) use self::cache::Cache;
@@ -69,15 +69,6 @@ impl<S: Site> Pages<S> {
         let size_bytes = (1 + named.extents().len()) * EXTENT_BYTES;
         self.cache.borrow_mut().insert(page.id(), Arc::clone(&named), size_bytes);
         Ok(named)
-    }
-
-    /// The next extent of a walk that enters every page. It leaves the cache to the consumers.
-    pub(crate) async fn next(&self, walk: &mut Walk) -> Result<Option<Extent>> {
-        let extent = walk.next();
-        if let Some(Extent::Page(page)) = &extent {
-            walk.enter(&self.read(page).await?);
-        }
-        Ok(extent)
     }
 
     /// The segment that holds `offset`, or the first one after it.
