@@ -84,11 +84,20 @@ pub(super) async fn visit_held<S: Site>(
     owner: u64,
     visit: &mut dyn FnMut(ObjectId),
 ) -> Result<usize> {
+    // A listing during a hold's replacement may show neither file.
+    let holds = holds_on(shared, owner).await?;
+    if holds != holds_on(shared, owner).await? {
+        return Err(Error::Unavailable("another cluster is changing its hold".to_owned()));
+    }
+    visit_ids(shared, &holds, visit).await
+}
+
+async fn holds_on<S: Site>(shared: &Shared<S>, owner: u64) -> Result<Vec<File>> {
     let mut holds = shared.bucket.files(owner, Kind::Holds).await?;
     for holder in other_folders(shared, owner).await? {
         holds.extend(files_about(shared, holder, Kind::Needs, owner).await?);
     }
-    visit_ids(shared, &holds, visit).await
+    Ok(holds)
 }
 
 /// Takes the objects out of this cluster's holds that have been unnamed for their time.
