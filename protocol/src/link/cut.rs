@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::remote::SavedEnd;
+
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Cut {
     /// By the clock of the cluster that asked for it.
@@ -49,7 +51,8 @@ pub struct GroupOffset {
     pub has_epoch: bool,
 }
 
-/// The three rounds of a cut, which go to every node, and the question before a rewind.
+/// The rounds of a cut, which go to every node, and the question before a rewind. Those after `Compaction` serve the
+/// remote store, and need cluster level 6.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CutStep {
@@ -71,6 +74,32 @@ pub enum CutStep {
         group: u64,
         end: i64,
     },
+    /// Like `Hold`, but a coordinator whose markers do not finish reports [`Survey::unmarked`].
+    HoldLeniently {
+        id: u64,
+    },
+    /// Begins or ends a pause of all log starts, and of the compaction of these Raft groups.
+    PauseDeletion {
+        is_paused: bool,
+        compacted: Vec<u64>,
+    },
+    /// The coordinators report the ties among these sorted topics. `from` has an offset for each one's Raft group.
+    Ties {
+        topics: Vec<String>,
+        from: Vec<(u64, i64)>,
+    },
+    /// The leaders report the transactions that were open at these ends.
+    OpenAt {
+        ends: Vec<SavedEnd>,
+    },
+}
+
+/// A set of voters, as their leader knows them. A group in joint consensus has two.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Quorum {
+    pub group: u64,
+    pub voters: Vec<i32>,
+    pub majority: usize,
 }
 
 /// A node's answer to a [`CutStep`]. Partitions are named by their Raft groups.
@@ -89,6 +118,21 @@ pub struct Survey {
     /// Only records before this offset have replaced earlier ones, on the replicas in `terms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compacted_end: Option<i64>,
+    /// For the partitions in `led` that are being reassigned.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub quorums: Vec<Quorum>,
+    /// Those of `groups` that have members, if the cluster has links.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub active_groups: Vec<String>,
+    /// The partitions that lack a commit's marker, which others may have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmarked: Vec<u64>,
+    /// Sets of partitions that commits tie together. A hold reports those whose decisions are being written.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ties: Vec<Vec<u64>>,
+    /// The partitions whose leaders know no transactional producer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub without_transactions: Vec<u64>,
 }
 
 impl Survey {
@@ -99,5 +143,10 @@ impl Survey {
         self.open.extend(other.open);
         self.groups.extend(other.groups);
         self.compacted_end = self.compacted_end.max(other.compacted_end);
+        self.quorums.extend(other.quorums);
+        self.active_groups.extend(other.active_groups);
+        self.unmarked.extend(other.unmarked);
+        self.ties.extend(other.ties);
+        self.without_transactions.extend(other.without_transactions);
     }
 }

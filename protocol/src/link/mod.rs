@@ -2,16 +2,18 @@
 
 mod cut;
 mod status;
+mod ties;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-pub use self::cut::{Bounds, Cut, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Survey};
+pub use self::cut::{Bounds, Cut, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Quorum, Survey};
 pub use self::status::{
     Drill, LinkState, LinkStatus, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress, Stage, Stop,
 };
+pub use self::ties::TiedSets;
 
 /// Ends the name of the topic that holds the records which a failover or failback has removed from another.
 pub const SET_ASIDE_SUFFIX: &str = ".set-aside";
@@ -195,10 +197,21 @@ pub enum RemoteRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeRequest {
-    Progress { link: String },
+    Progress {
+        link: String,
+    },
     Cut(CutStep),
-    GetKey { id: Uuid },
-    PutKey { id: Uuid, key: Key },
+    /// A node's remote store asks its own link service. The reply is `Done` if the link has no cut.
+    StoredCut {
+        link: Uuid,
+    },
+    GetKey {
+        id: Uuid,
+    },
+    PutKey {
+        id: Uuid,
+        key: Key,
+    },
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

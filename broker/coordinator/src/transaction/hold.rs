@@ -1,16 +1,19 @@
-//! Holds the markers of decided transactions back for a moment, so that a link can take a cut (ADR 0041).
+//! Holds the markers of decided transactions back for a moment, for a cut (ADR 0041, ADR 0055).
 
 use std::collections::BTreeSet;
 
 use thalweg_protocol::StrBytes;
 
-use super::effect::Effect;
+use super::effect::{Effect, TopicPartition};
 use super::shard::TransactionShard;
+use super::state::State;
 use crate::{MonotonicMs, Now};
 
 #[derive(Debug)]
 pub(super) struct Hold {
     id: u64,
+    /// The holder allows for the markers that are missing.
+    is_lenient: bool,
     pub(super) until: MonotonicMs,
     /// The transactions that were decided meanwhile.
     pub(super) waiting: BTreeSet<StrBytes>,
@@ -19,18 +22,43 @@ pub(super) struct Hold {
 impl TransactionShard {
     /// Begins a hold that ends by itself at `until`. Returns false during another hold, or while markers fail.
     pub fn hold(&mut self, id: u64, until: MonotonicMs) -> bool {
-        let may_hold = self.check_serving().is_ok() && self.hold.is_none() && self.retries.is_empty();
+        self.retries.is_empty() && self.begin_hold(Hold { id, is_lenient: false, until, waiting: BTreeSet::new() })
+    }
+
+    /// Like [`Self::hold`], but earlier commits may stay unfinished. The holder must ask for [`Self::unmarked`].
+    pub fn hold_leniently(&mut self, id: u64, until: MonotonicMs) -> bool {
+        self.begin_hold(Hold { id, is_lenient: true, until, waiting: BTreeSet::new() })
+    }
+
+    fn begin_hold(&mut self, hold: Hold) -> bool {
+        let may_hold = self.check_serving().is_ok() && self.hold.is_none();
         if may_hold {
-            self.hold = Some(Hold { id, until, waiting: BTreeSet::new() });
+            self.hold = Some(hold);
         }
         may_hold
     }
 
-    /// Whether no transaction has only a part of its markers. `None` if the hold has ended.
+    /// The partitions that may lack the marker of a commit that is not held back.
+    pub fn unmarked(&self) -> impl Iterator<Item = &TopicPartition> {
+        let in_progress = self.transactions.values().filter(|transaction| {
+            let is_waiting = || self.hold.as_ref().is_some_and(|hold| hold.waiting.contains(&transaction.id));
+            transaction.current.state == State::PrepareCommit && !is_waiting()
+        });
+        in_progress.flat_map(|transaction| &transaction.current.partitions)
+    }
+
+    /// The partitions of each commit whose decision is being written.
+    pub fn deciding(&self) -> impl Iterator<Item = &BTreeSet<TopicPartition>> {
+        let deciding =
+            self.transactions.values().filter(|transaction| transaction.pending == Some(State::PrepareCommit));
+        deciding.map(|transaction| &transaction.current.partitions)
+    }
+
+    /// Whether the hold is lenient, or no transaction has only a part of its markers. `None` if the hold has ended.
     pub fn is_held(&self, id: u64) -> Option<bool> {
         let hold = self.hold.as_ref().filter(|hold| hold.id == id && self.check_serving().is_ok())?;
         let decided = self.transactions.values().filter(|it| it.current.state.decision().is_some());
-        Some(decided.count() <= hold.waiting.len())
+        Some(hold.is_lenient || decided.count() <= hold.waiting.len())
     }
 
     /// Ends a hold. Also returns whether it lasted until now.

@@ -41,6 +41,7 @@ mod shard;
 mod state;
 #[cfg(test)]
 mod tests;
+mod ties;
 mod timeouts;
 mod version;
 
@@ -49,6 +50,7 @@ pub use query::{Described, Filter, Listed};
 pub use shard::{TransactionConfig, TransactionShard};
 pub use state::State;
 pub use thalweg_protocol::error::ErrorCode;
+pub use ties::each_commit;
 pub use version::TransactionVersion;
 
 pub use super::effect::{AppendToken, ReplyToken};

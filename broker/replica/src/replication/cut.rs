@@ -1,17 +1,23 @@
 //! A core's part in a cut of this cluster. `thalweg_service::cut` leads the steps, and judges the answers.
 
+mod history;
+
 use std::rc::Rc;
 use std::time::Duration;
 
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
-use thalweg_coordinator::transaction::{STATE_TOPIC, TransactionShard};
-use thalweg_model::metadata::ClusterImage;
+use thalweg_coordinator::partition_for;
+use thalweg_coordinator::transaction::{STATE_TOPIC, TopicPartition, TransactionShard};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::link::{Bounds, CutStep, End, Stage, Survey};
+use thalweg_protocol::link::{Bounds, CutStep, End, Quorum, Stage, Survey};
+use thalweg_protocol::{NodeId, StrBytes};
+use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{FlushMode, flush};
 
+pub use self::history::READING_TIME_MAX;
 use super::ReplicaHost;
 use super::served_end::{ServedEnd, await_commits};
 use crate::shards::Hosted;
@@ -55,10 +61,16 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
                 let is_topic = |name: &str| topics.binary_search_by(|it| it.as_str().cmp(name)).is_ok();
                 for group in here(OFFSETS_TOPIC) {
                     let hosted = if host.replicas().serves(group) { host.groups(group).await } else { None };
-                    let offsets =
-                        hosted.and_then(|it| it.shard.borrow().committed_offsets(|id| selection.has(id), is_topic));
+                    let shard = hosted.as_ref().map(|hosted| hosted.shard.borrow());
+                    let offsets = shard.as_ref().and_then(|it| it.committed_offsets(|id| selection.has(id), is_topic));
                     report(host, group, offsets.is_some(), &mut survey);
-                    survey.groups.extend(offsets.unwrap_or_default());
+
+                    let Some((shard, offsets)) = shard.zip(offsets) else { continue };
+                    if !image.links.is_empty() {
+                        let is_active = |id: &&String| shard.is_group_active(&StrBytes::from_string((*id).clone()));
+                        survey.active_groups.extend(offsets.keys().filter(is_active).cloned());
+                    }
+                    survey.groups.extend(offsets);
                 }
             }
             let replicas: Vec<GroupId> = topics.iter().flat_map(|topic| here(topic)).collect();
@@ -83,8 +95,67 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
                 report(host, GroupId(*group), false, &mut survey);
             }
         }
+        CutStep::HoldLeniently { id } => hold_leniently(host, &image, *id, &mut survey).await,
+        CutStep::PauseDeletion { is_paused, compacted } => pause_deletion(host, *is_paused, compacted),
+        CutStep::Ties { topics, from } => history::report_ties(host, topics, from, &mut survey).await,
+        CutStep::OpenAt { ends } => history::report_open(host, ends, &mut survey).await,
     }
     survey
+}
+
+/// The partition of `__consumer_offsets` that has a group's offsets.
+pub fn coordinator_of<'a>(image: &'a ClusterImage, group: &str) -> Option<&'a PartitionInfo> {
+    let partitions = &image.topic(OFFSETS_TOPIC)?.partitions;
+    partitions.get(partition_for(group, partitions.len() as u32).0 as usize)
+}
+
+async fn hold_leniently(host: &impl CutHost, image: &ClusterImage, id: u64, survey: &mut Survey) {
+    let until = host.coordinator_time().monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
+    let replicas = replicas_of(host, image, STATE_TOPIC);
+    let mut shards: Vec<_> = replicas.iter().filter_map(|group| host.transactions(*group)).collect();
+    shards.retain(|hosted| hosted.shard.borrow_mut().hold_leniently(id, until));
+    for hosted in &shards {
+        host.note_deadline(hosted);
+        survey.ties.extend(hosted.shard.borrow().deciding().map(|partitions| groups_of(image, partitions.iter())));
+    }
+
+    // Waiting for a partition without a leader would only delay the other transactions.
+    let has_leader = |group: &u64| {
+        image.partition_of_group(GroupId(*group)).is_some_and(|info| info.leadership.leader().node.is_some())
+    };
+    let deadline = host.instant() + SETTLE_TIME_MAX;
+    loop {
+        survey.unmarked = shards.iter().flat_map(|hosted| groups_of(image, hosted.shard.borrow().unmarked())).collect();
+        if !survey.unmarked.iter().any(has_leader) || host.instant() >= deadline {
+            break;
+        }
+        host.sleep(SETTLE_INTERVAL).await;
+    }
+
+    for group in replicas {
+        report(host, group, shards.iter().any(|hosted| hosted.group == group), survey);
+    }
+}
+
+fn pause_deletion(host: &impl ReplicaHost, is_paused: bool, compacted: &[u64]) {
+    let replicas = host.replicas();
+    replicas.log_start_pause.set(is_paused, host.instant());
+
+    for partition in compacted.iter().filter_map(|group| replicas.get(GroupId(*group))) {
+        let partition = partition.borrow();
+        let mut log = partition.log.borrow_mut();
+        if is_paused {
+            log.hold_compaction();
+        } else {
+            log.release_compaction();
+        }
+    }
+}
+
+/// The Raft groups of those of a transaction's partitions that still exist.
+fn groups_of<'a>(image: &ClusterImage, partitions: impl Iterator<Item = &'a TopicPartition>) -> Vec<u64> {
+    let find = |partition: &TopicPartition| image.topic(&partition.topic)?.partitions.get(partition.index as usize);
+    partitions.filter_map(find).map(|info| info.group.0).collect()
 }
 
 /// `None` while the answer could still grow: before the replica has all records in its segments, and holds compaction.
@@ -111,6 +182,11 @@ fn report(host: &impl ReplicaHost, group: GroupId, is_done: bool, survey: &mut S
     let Some((partition, status)) = replicas.get(group).zip(replicas.raft.borrow().status(group)) else { return };
     let partition = partition.borrow();
     let log = partition.log.borrow();
+    let image = host.metadata();
+    // The terms of an earlier incarnation say nothing about the current one.
+    let info = image.partition_of_group(group).filter(|info| info.recovery.incarnation == partition.incarnation());
+    let Some(info) = info else { return };
+
     // A replica that has lost its log may also have forgotten a later term.
     if log.commit_index() >= log.descriptor().votes_from {
         survey.terms.push((group.0, status.term.0));
@@ -120,5 +196,16 @@ fn report(host: &impl ReplicaHost, group: GroupId, is_done: bool, survey: &mut S
         let end = End { offset: end.0, stable: log.last_stable_offset().min(end).0 };
         survey.led.push((group.0, status.term.0, Bounds { start: log.log_start_offset().0, end }));
         survey.open.extend(log.open_transactions().iter().map(|(id, first)| (group.0, status.term.0, id.0, first.0)));
+        if !info.adding.is_empty() || !info.removing.is_empty() {
+            report_voters(host, info, survey);
+        }
+    }
+}
+
+fn report_voters(host: &impl ReplicaHost, info: &PartitionInfo, survey: &mut Survey) {
+    let Some(members) = host.replicas().raft.borrow().membership(info.group) else { return };
+    for ids in [members.voters, members.voters_outgoing].iter().filter(|ids| !ids.is_empty()) {
+        let voters = info.replicas.iter().copied().filter(|node| ids.contains(&raft_id(NodeId(*node)))).collect();
+        survey.quorums.push(Quorum { group: info.group.0, voters, majority: ids.len() / 2 + 1 });
     }
 }

@@ -3,7 +3,8 @@
 //! The leader proposes an entry with the offset, and each replica applies it at the commit. Below cluster level 5 the
 //! leader records the offset locally, and its followers learn it from its notices.
 
-use std::time::Duration;
+use std::cell::Cell;
+use std::time::{Duration, Instant};
 
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
@@ -15,6 +16,36 @@ use crate::errors;
 
 /// The interval between checks of the followers' commit indexes.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A pause ends by itself after this time, unless its cut renews it.
+pub const PAUSE_TIME_MAX: Duration = Duration::from_secs(6);
+/// DeleteRecords and mirrors wait this long for the end of a pause.
+pub(super) const PAUSE_WAIT_MAX: Duration = Duration::from_secs(10);
+const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Keeps a core's log starts in place while a cut is uploaded, after deletions have overtaken its first attempt.
+#[derive(Default)]
+pub(super) struct Pause {
+    until: Cell<Option<Instant>>,
+}
+
+impl Pause {
+    pub(super) fn set(&self, is_paused: bool, now: Instant) {
+        self.until.set(is_paused.then(|| now + PAUSE_TIME_MAX));
+    }
+
+    fn lasts(&self, now: Instant) -> bool {
+        self.until.get().is_some_and(|until| now < until)
+    }
+}
+
+/// Waits while a cut pauses the log starts, for at most `time_max`. A deletion during the pause only fails the attempt.
+pub async fn yield_to_cut(host: &impl ReplicaHost, time_max: Duration) {
+    let deadline = host.instant() + time_max.min(PAUSE_WAIT_MAX);
+    while host.replicas().log_start_pause.lasts(host.instant()) && host.instant() < deadline {
+        host.sleep(PAUSE_POLL_INTERVAL).await;
+    }
+}
 
 /// Deletes the records before `offset`, or all committed ones without it. Returns the log start once every in-sync
 /// replica has applied it. The caller limits the wait.
@@ -64,7 +95,7 @@ pub async fn delete_records(
 /// Proposes the log starts that retention has found for the partitions that this core leads.
 pub(super) fn replicate_retention(host: &impl ReplicaHost) {
     let replicas = host.replicas();
-    if !replicas.has_incarnations() {
+    if !replicas.has_incarnations() || replicas.log_start_pause.lasts(host.instant()) {
         return;
     }
     // Each node cuts the controller's log at its own snapshot.

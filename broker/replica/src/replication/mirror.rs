@@ -186,6 +186,8 @@ impl<H: ReplicaHost> Leading<'_, H> {
         }
         let start = KafkaOffset(log_start).min(end);
         if start > self.log().borrow().log_start_offset() {
+            log_start::yield_to_cut(self.host, log_start::PAUSE_WAIT_MAX).await;
+            self.with(Stage::is_copying, |_| Ok(()))?;
             log_start::propose(self.host, self.group, start).map_err(|_| OrderError::Moved)?;
         }
         self.commit().await?;

@@ -14,5 +14,5 @@ pub async fn take(site: &impl Site, topics: &str, groups: Option<&str>) -> Resul
     groups.map(Selection::parse).transpose()?;
     let selected =
         image.topics.keys().filter(|name| is_mirrorable(name) && selection.has(name) || name.as_ref() == topics);
-    take_of(site, &image, selected.map(ToString::to_string).collect(), groups).await.map(|(cut, _)| cut)
+    take_of(site, &image, selected.map(ToString::to_string).collect(), groups).await
 }

@@ -1,23 +1,63 @@
 //! The files that list remote segments: cuts, backups, seeds and nodes' catalogs (`docs/formats/remote.md`). Sans-IO.
 
+mod stale;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use thalweg_model::metadata::{ImageRecord, json};
+use thalweg_model::metadata::{ClusterLevel, ImageRecord, json};
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::GroupOffsets;
 use thalweg_protocol::remote::{CutSummary, TopicSummary};
-use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
+use thalweg_raft_types::remote::{Extent, ObjectId, SegmentList, Span};
 use thalweg_storage::object::Keys;
+use uuid::Uuid;
+
+pub(crate) use self::stale::{Mark, Stale, Ties};
+use crate::lead::collect::{Lineage, Recorded};
+use crate::surroundings::Surroundings;
 
 const MAGIC: &[u8; 8] = b"THALWEGP";
-const VERSION: u16 = 1;
+
+/// The version of a file.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub(crate) enum Format {
+    /// Names every segment. Release 0.3.0 reads it.
+    #[default]
+    Flat = 1,
+    /// May name pages, and have stale partitions.
+    Paged = 2,
+}
+
+impl Format {
+    pub(crate) fn at(level: ClusterLevel) -> Self {
+        if level >= ClusterLevel::IDENTITIES { Self::Paged } else { Self::Flat }
+    }
+}
+
+/// Why a file does not open.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FileError {
+    #[error("it is truncated, or no cut")]
+    Truncated,
+    #[error("a newer release has written it, in version {0}")]
+    Newer(u16),
+    /// Its key is missing, or its bytes are damaged.
+    #[error("{0}")]
+    Sealed(String),
+    #[error("its content is unknown: {0}")]
+    Head(#[from] serde_json::Error),
+    #[error("a list of segments is invalid")]
+    List,
+}
 
 /// All that a restore needs. A seed has the same form, with no open transactions and with this cluster's names.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub(crate) struct Point {
+    #[serde(skip)]
+    pub(crate) format: Format,
     pub(crate) cluster: String,
     pub(crate) taken_ms: i64,
     pub(crate) features: BTreeMap<String, i16>,
@@ -26,11 +66,26 @@ pub(crate) struct Point {
     pub(crate) records: Vec<ImageRecord>,
     pub(crate) groups: GroupOffsets,
     pub(crate) topics: Vec<SavedTopic>,
+    #[serde(default, skip_serializing_if = "Lineage::is_unknown")]
+    pub(crate) lineage: Lineage,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) surroundings: Option<Surroundings>,
+    /// The partitions of `__consumer_offsets` whose groups have the offsets of an earlier cut.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) stale_offsets: BTreeMap<usize, Stale>,
+    #[serde(default, skip_serializing_if = "Ties::is_empty")]
+    pub(crate) ties: Ties,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedTopic {
     pub(crate) name: String,
+    /// Absent in [`Format::Flat`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) id: Option<Uuid>,
+    /// The topic has `remote.log.copy.disable`, so it ends with its remote segments and not at the cut.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_partial: bool,
     pub(crate) configs: BTreeMap<String, String>,
     pub(crate) replication_factor: usize,
     pub(crate) partitions: Vec<SavedPartition>,
@@ -45,9 +100,11 @@ pub(crate) struct SavedPartition {
     /// The producer id and the first offset of each transaction that is open at the end.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) open: Vec<(i64, i64)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stale: Option<Stale>,
     /// They follow the JSON, in binary.
     #[serde(skip)]
-    pub(crate) segments: Vec<RemoteSegment>,
+    pub(crate) segments: SegmentList,
 }
 
 /// One node's answer in a round.
@@ -56,6 +113,12 @@ pub(crate) struct Catalog {
     pub(crate) terms: Vec<(u64, u64)>,
     /// With the group and the term. A partition that the node was asked to save ends at the cut.
     pub(crate) led: Vec<(u64, u64, SavedPartition)>,
+    /// The reason for each Raft group that the node could not save.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) failed: BTreeMap<u64, String>,
+    /// In a census: the objects that the node has recorded after the last one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) recorded: Vec<Recorded>,
     /// The node's further objects in use: in flight, beyond the cut, or packed.
     #[serde(skip)]
     pub(crate) others: BTreeSet<ObjectId>,
@@ -70,24 +133,28 @@ pub(crate) fn decode_ids(data: &[u8]) -> Option<BTreeSet<ObjectId>> {
 }
 
 fn encode<'a>(head: &impl Serialize, partitions: impl Iterator<Item = &'a SavedPartition>) -> Vec<u8> {
-    let (head, mut out) = (serde_json::to_vec(head).expect("all keys are text or numbers"), Vec::new());
+    let head = serde_json::to_vec(head).expect("all keys are text or numbers");
+
+    let mut out = Vec::new();
     out.put_u32_le(head.len() as u32);
     out.put_slice(&head);
-    partitions.for_each(|partition| RemoteSegment::put_list(partition.segments.iter(), &mut out));
+    partitions.for_each(|partition| partition.segments.put(&mut out));
     out
 }
 
-fn decode_head<T: DeserializeOwned>(data: &mut &[u8]) -> Result<T, String> {
+fn decode_head<T: DeserializeOwned>(data: &mut &[u8]) -> Result<T, FileError> {
     let head = data.try_get_u32_le().ok().and_then(|len| data.split_off(..len as usize));
-    serde_json::from_slice(head.unwrap_or_default()).map_err(|error| format!("its content is unknown: {error}"))
+    Ok(serde_json::from_slice(head.unwrap_or_default())?)
 }
 
 fn decode_lists<'a>(
     data: &mut &[u8],
-    mut partitions: impl Iterator<Item = &'a mut SavedPartition>,
-) -> Result<(), String> {
-    let decoded = partitions.try_for_each(|it| RemoteSegment::take_list(data).map(|segments| it.segments = segments));
-    decoded.ok_or_else(|| "a list of segments is invalid".to_owned())
+    partitions: impl Iterator<Item = &'a mut SavedPartition>,
+) -> Result<(), FileError> {
+    for partition in partitions {
+        partition.segments = SegmentList::take(data).ok_or(FileError::List)?;
+    }
+    Ok(())
 }
 
 impl Catalog {
@@ -105,40 +172,55 @@ impl Catalog {
 }
 
 impl Point {
-    pub(crate) fn segments(&self) -> impl Iterator<Item = &RemoteSegment> {
-        self.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.segments)
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = &SavedPartition> {
+        self.topics.iter().flat_map(|topic| &topic.partitions)
     }
 
-    pub(crate) fn objects(&self) -> BTreeSet<ObjectId> {
-        self.segments().map(|segment| segment.object).collect()
+    /// Each segment below a page counts as one object, although some share theirs.
+    fn count_objects(&self) -> usize {
+        let extents = || self.partitions().flat_map(|partition| partition.segments.extents());
+        let named: BTreeSet<_> = extents().map(Extent::object).lean_collect();
+        let in_pages: usize = extents().filter_map(Extent::as_page).map(|page| page.segment_count as usize).sum();
+        named.len() + in_pages
     }
 
     /// The file's pieces: the sealed content, and its trailer. `salt` must be random.
     pub(crate) fn seal(&self, keys: &Keys, salt: ObjectId) -> Vec<Bytes> {
-        let (cipher, mut trailer) = (keys.for_writing(salt), Vec::new());
-        let (span, content) = cipher.seal(encode(self, self.topics.iter().flat_map(|topic| &topic.partitions)), 0);
+        // The cluster's level may have risen during the uploads.
+        let has_pages = self.partitions().any(|partition| partition.segments.has_pages());
+        let format = if has_pages { Format::Paged } else { self.format };
+
+        let cipher = keys.for_writing(salt);
+        let (span, content) = cipher.seal(encode(self, self.partitions()), 0);
+
+        let mut trailer = Vec::new();
         span.put(&mut trailer);
         trailer.put_u32_le(cipher.fingerprint());
         salt.put(&mut trailer);
-        trailer.put_u16_le(VERSION);
+        trailer.put_u16_le(format as u16);
         trailer.put_slice(MAGIC);
         vec![content, trailer.into()]
     }
 
-    pub(crate) fn open(keys: &Keys, file: &[u8]) -> Result<Self, String> {
+    pub(crate) fn open(keys: &Keys, file: &[u8]) -> Result<Self, FileError> {
         let parts = || {
             let mut rest = file.strip_suffix(MAGIC)?;
             let version = u16::from_le_bytes(rest.split_off(rest.len().checked_sub(2)?..)?.try_into().ok()?);
             let trailer = &mut rest.split_off(rest.len().checked_sub(Span::LEN + 4 + ObjectId::LEN)?..)?;
             Some((version, Span::take(trailer)?, trailer.try_get_u32_le().ok()?, ObjectId::take(trailer)?, rest))
         };
-        let (version, span, key, salt, stored) = parts().ok_or("it is truncated, or no cut")?;
-        if version > VERSION {
-            return Err(format!("a newer release has written it, in version {version}"));
-        }
-        let content = keys.for_reading(salt, key).and_then(|it| it.open(span, stored)).map_err(|it| it.to_string())?;
+        let (version, span, key, salt, stored) = parts().ok_or(FileError::Truncated)?;
+        let format = match version {
+            1 => Format::Flat,
+            2 => Format::Paged,
+            _ => return Err(FileError::Newer(version)),
+        };
+
+        let content = keys.for_reading(salt, key).and_then(|cipher| cipher.open(span, stored));
+        let content = content.map_err(|error| FileError::Sealed(error.to_string()))?;
+
         let mut data = &*content;
-        let mut point: Self = decode_head(&mut data)?;
+        let mut point = Self { format, ..decode_head(&mut data)? };
         decode_lists(&mut data, point.topics.iter_mut().flat_map(|topic| &mut topic.partitions))?;
         Ok(point)
     }
@@ -146,16 +228,16 @@ impl Point {
     pub(crate) fn summary(&self, backup: Option<String>) -> CutSummary {
         let topic = |topic: &SavedTopic| TopicSummary {
             name: topic.name.clone(),
-            size_bytes: topic.partitions.iter().flat_map(|it| &it.segments).map(|it| u64::from(it.size_bytes)).sum(),
+            size_bytes: topic.partitions.iter().map(|partition| partition.segments.size_bytes()).sum(),
             partitions: topic.partitions.iter().map(|partition| (partition.start, partition.end)).collect(),
         };
-        let keys: BTreeSet<_> = self.segments().map(|segment| segment.key).filter(|key| *key != 0).lean_collect();
+        let keys: BTreeSet<_> = self.partitions().flat_map(|partition| partition.segments.keys()).lean_collect();
         CutSummary {
             cluster: self.cluster.clone(),
             backup,
             taken_ms: self.taken_ms,
             groups: self.groups.len(),
-            objects: self.objects().len(),
+            objects: self.count_objects(),
             keys: keys.iter().map(|key| format!("{key:08x}")).collect(),
             topics: self.topics.iter().map(topic).collect(),
         }
@@ -167,18 +249,25 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     use thalweg_protocol::KafkaOffset;
+    use thalweg_raft_types::remote::RemoteSegment;
 
     use super::*;
 
     fn point() -> Point {
         let segment = RemoteSegment { next_offset: KafkaOffset(9), size_bytes: 70, ..RemoteSegment::default() };
-        let partition =
-            SavedPartition { start: 1, end: 9, epochs: vec![(2, 1)], open: vec![(7, 3)], segments: vec![segment] };
+        let partition = SavedPartition {
+            start: 1,
+            end: 9,
+            epochs: vec![(2, 1)],
+            open: vec![(7, 3)],
+            stale: None,
+            segments: vec![segment].into(),
+        };
         let topic = SavedTopic {
             name: "orders".to_owned(),
-            configs: BTreeMap::new(),
             replication_factor: 3,
             partitions: vec![partition],
+            ..SavedTopic::default()
         };
         Point { cluster: "east".to_owned(), taken_ms: 5, topics: vec![topic], ..Point::default() }
     }
@@ -195,11 +284,33 @@ mod tests {
     }
 
     #[test]
+    fn the_second_format_has_ids_stale_partitions_and_ties() {
+        let mut point = Point { format: Format::Paged, ..point() };
+        point.ties.marks.insert(4, Mark { incarnation: 0, offset: 8 });
+        let topic = point.topics.first_mut().unwrap();
+        topic.id = Some(Uuid::from_u128(1));
+        topic.partitions.first_mut().unwrap().stale = Some(Stale { as_of_ms: Some(2), reason: "why".to_owned() });
+
+        let file = point.seal(&Keys::default(), ObjectId::default()).concat();
+        let text = String::from_utf8_lossy(&file);
+        assert!(text.contains(r#""name":"orders","id":"00000000-0000-0000-0000-000000000001","#));
+        assert!(text.contains(r#""stale":{"as_of_ms":2,"reason":"why"}"#));
+        assert!(text.contains(r#""ties":{"marks":{"4":{"incarnation":0,"offset":8}},"sets":[],"troubled":[]}"#));
+        assert!(file.ends_with(b"\x02\0THALWEGP"));
+
+        let opened = Point::open(&Keys::default(), &file).unwrap();
+        assert_eq!(opened.format, Format::Paged);
+        assert_eq!(opened.stale_remarks(), ["orders-0 is stale by 1 s: why"]);
+    }
+
+    #[test]
     fn a_file_opens_only_whole_and_with_its_key() {
         let keys = Keys::parse(&"a".repeat(64)).unwrap();
         let file = point().seal(&keys, ObjectId::default()).concat();
         assert_eq!(Point::open(&keys, &file).unwrap().summary(None), point().summary(None));
-        assert!(Point::open(&Keys::default(), &file).unwrap_err().contains("thalweg.remote.key.file lacks"));
+        assert!(
+            Point::open(&Keys::default(), &file).unwrap_err().to_string().contains("thalweg.remote.key.file lacks")
+        );
         for at in 1..file.len() {
             let (before, after) = file.split_at(at);
             assert!(Point::open(&keys, before).is_err() && Point::open(&keys, after).is_err(), "{at}");

@@ -8,14 +8,14 @@ use thalweg_client::driver::Client;
 use thalweg_client::offsets::Moment;
 use thalweg_client::{Brokers as _, To, check, text, topic_name};
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_model::metadata::{ClusterImage, Command, Link};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::link::{CutStep, LinkReply, LinkRequest, NodeRequest, Survey};
+use thalweg_protocol::link::{Cut, CutStep, LinkReply, LinkRequest, NodeRequest, Survey};
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::{self, OffsetCommitRequest, OffsetCommitResponse};
 use uuid::Uuid;
 
-use super::{Cluster, Error, Members, Placing, Result, TopicOffsets, kafka};
+use super::{Cluster, Error, Members, Placing, Result, TopicOffsets, kafka, shares};
 use crate::tasks::spawn_local;
 use crate::{Broker, Job};
 
@@ -70,6 +70,10 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
         self.as_ref().broker.host().date_ms()
     }
 
+    fn agreed_date_ms(&self) -> Option<i64> {
+        self.as_ref().broker.host().agreed_date_ms()
+    }
+
     fn unique_id(&self) -> Uuid {
         Uuid::new_v4()
     }
@@ -102,6 +106,15 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
         let request = LinkRequest::Node(NodeRequest::Cut(step));
         match kafka::ask_links(&mut self.as_ref().nodes.clone(), To::Node(node), request).await? {
             LinkReply::Survey(survey) => Ok(survey),
+            _ => Err(Error::unexpected_reply()),
+        }
+    }
+
+    async fn link_cut(&self, link: &Link) -> Result<Option<Cut>> {
+        let request = LinkRequest::Node(NodeRequest::StoredCut { link: link.id });
+        match kafka::ask_links(&mut self.as_ref().client.clone(), To::Node(self.node()), request).await? {
+            LinkReply::Cut(cut) => Ok(Some(cut)),
+            LinkReply::Done => Ok(None),
             _ => Err(Error::unexpected_reply()),
         }
     }
@@ -148,5 +161,17 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
         }
         check(&format!("cannot commit the offsets of group `{group}`"), code)?;
         Ok(true)
+    }
+
+    async fn share_groups(&self, node: i32) -> Result<Vec<String>> {
+        shares::groups_of(self.as_ref().client.clone(), node).await
+    }
+
+    async fn share_offsets(&self, group: &str) -> Result<TopicOffsets> {
+        shares::offsets(self.as_ref().client.clone(), group).await
+    }
+
+    async fn set_share_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<()> {
+        shares::set_offsets(self.as_ref().client.clone(), group, offsets).await
     }
 }

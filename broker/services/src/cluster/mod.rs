@@ -5,14 +5,15 @@
 mod error;
 pub mod kafka;
 mod local;
+mod shares;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, Command};
-use thalweg_protocol::link::{CutStep, GroupOffset, Survey};
+use thalweg_model::metadata::{ClusterImage, Command, Link};
+use thalweg_protocol::link::{Cut, CutStep, GroupOffset, Survey};
 use uuid::Uuid;
 
 pub use self::error::{Error, Result};
@@ -29,6 +30,8 @@ pub trait Cluster: Clone + 'static {
     fn settings(&self) -> Arc<Config>;
     fn now(&self) -> Instant;
     fn date_ms(&self) -> i64;
+    /// The date, unless the nodes' clocks disagree. A deletion by age needs it.
+    fn agreed_date_ms(&self) -> Option<i64>;
     fn unique_id(&self) -> Uuid;
     async fn sleep(&self, time: Duration);
     fn spawn(&self, task: impl Future<Output = ()> + 'static);
@@ -39,9 +42,26 @@ pub trait Cluster: Clone + 'static {
     /// The replicas for each request's partitions, or the reason against them.
     async fn place(&self, wanted: Vec<Placing>) -> Result<Vec<Result<Vec<Vec<i32>>, String>>>;
     async fn survey_of(&self, node: i32, step: CutStep) -> Result<Survey>;
+    /// The newest cut of a link's source whose records have all arrived.
+    async fn link_cut(&self, link: &Link) -> Result<Option<Cut>>;
     async fn is_empty(&self, topic: &str) -> Result<bool>;
     /// Returns false if the group has members, which keep their own offsets.
     async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool>;
+
+    /// The share groups that a node coordinates. A cluster without coordinators for them has none.
+    async fn share_groups(&self, _node: i32) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// A share group's start offsets. Those whose state has no leader are absent.
+    async fn share_offsets(&self, _group: &str) -> Result<TopicOffsets> {
+        Ok(TopicOffsets::new())
+    }
+
+    /// Fails with [`Error::Invalid`] if a repetition is of no use, such as for a group with members.
+    async fn set_share_offsets(&self, _group: &str, _offsets: &TopicOffsets) -> Result<()> {
+        Err(Error::Invalid("this cluster has no share groups".to_owned()))
+    }
 }
 
 #[derive(Clone, Default, Debug)]

@@ -14,7 +14,7 @@ use thalweg_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use thalweg_protocol::{KafkaOffset, VersionRange};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
-use thalweg_replica::replication::log_start::delete_records;
+use thalweg_replica::replication::log_start::{delete_records, yield_to_cut};
 
 use crate::cores::Core;
 use crate::handlers::split::{Asked, ask_owners};
@@ -63,6 +63,11 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
 /// Advances a partition's log start offset. Runs on the owner.
 async fn delete(core: Core, group: GroupId, offset: i64, until: Instant) -> Result<KafkaOffset, ErrorCode> {
     core.partition_here(group)?;
-    let deleted = delete_records(&core, group, (offset != ALL).then_some(KafkaOffset(offset)));
+    // Records that arrive during the wait for a cut must stay.
+    let end = || core.with_partition(group, |partition| partition.serves().then(|| partition.high_watermark()))?;
+    let offset = if offset == ALL { end() } else { Some(KafkaOffset(offset)) };
+    yield_to_cut(&core, until.saturating_duration_since(Instant::now()) / 2).await;
+
+    let deleted = delete_records(&core, group, offset);
     within(until.saturating_duration_since(Instant::now()), deleted).await.unwrap_or(Err(ErrorCode::RequestTimedOut))
 }

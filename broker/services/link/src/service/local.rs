@@ -72,6 +72,9 @@ impl Local {
                 LinkReply::Progress(node.progress(&link))
             }
             NodeRequest::Cut(step) => LinkReply::Survey(self.survey_of(self.node(), step).await?),
+            NodeRequest::StoredCut { link } => {
+                store::get(self, link, store::CUT).await?.map_or(LinkReply::Done, LinkReply::Cut)
+            }
             NodeRequest::GetKey { id } => LinkReply::Key(keys::read(self, id)),
             NodeRequest::PutKey { id, key } => keys::write(self, id, &key).map(|()| LinkReply::Done)?,
         })

@@ -1,83 +1,117 @@
-//! A round: takes a cut, has the leaders upload up to it, writes its file, and collects unused objects.
+//! Takes a cut, has the leaders upload up to it, and writes its file (ADR 0055).
+//!
+//! | module | job |
+//! |---|---|
+//! | `draft` | one attempt: each partition's bounds or trouble, and then its segments. Sans-IO. |
+//! | `moment` | asks the nodes for starts, offsets, ends and ties |
+//! | `mirrors` | moves mirrors to their link's cut |
+//! | `carry` | makes the file's content, with troubled and tied partitions from the previous cut. Sans-IO. |
 
-use std::collections::{BTreeMap, BTreeSet};
+mod carry;
+mod draft;
+mod mirrors;
+mod moment;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::join_all;
-use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange};
-use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::Survey;
-use thalweg_protocol::remote::{NodeRequest, SavedEnd, StoreReply};
-use thalweg_raft_types::remote::ObjectId;
-use thalweg_replica::orders::remote::may_be_uploaded;
+use thalweg_model::metadata::{CutNote, RemoteCommand};
+use thalweg_protocol::link::CutStep;
+use thalweg_protocol::remote::{NodeRequest, StoreReply};
+use thalweg_replica::replication::log_start::PAUSE_TIME_MAX;
 use thalweg_service::cluster::Cluster as _;
-use thalweg_service::cut::{Terms, take_of};
+use thalweg_service::cut::survey;
+use thalweg_service::tasks::unless;
+use thalweg_storage::io::PlantedBug;
+use tokio::sync::OnceCell;
 
-use super::Lead;
-use super::collect::Collector;
+use self::carry::RecentTies;
+use self::draft::Draft;
+use super::collect::Lineage;
+use super::{Lead, Turn};
 use crate::bucket::{File, Kind};
-use crate::limits::{POLL_INTERVAL, SCAN_INTERVAL};
-use crate::point::{Catalog, Point, SavedTopic};
+use crate::limits::{POLL_INTERVAL, RETRY_MIN, SCAN_INTERVAL};
+use crate::point::{Catalog, Format, Point};
+use crate::surroundings::Surroundings;
 use crate::{Error, Result, Site};
 
+/// How long a partition in trouble may take to recover, as by an election, before it is carried forward.
+#[derive(Clone, Copy)]
+pub(super) struct Patience {
+    time: Duration,
+    /// Also for a partition that was in trouble at the previous cut.
+    is_for_known_trouble: bool,
+}
+
+pub(super) const CUT_PATIENCE: Patience = Patience { time: Duration::from_secs(4), is_for_known_trouble: false };
+pub(super) const BACKUP_PATIENCE: Patience = Patience { time: Duration::from_secs(15), is_for_known_trouble: true };
+/// The further attempts after deletions have overtaken the uploads. Each uploads only what the one before it has not.
+const PAUSED_ATTEMPTS_MAX: usize = 2;
+/// One attempt so pauses deletions for about five minutes at most.
+const PAUSE_RENEWALS_MAX: usize = 150;
+
+const SHARE_STATE_TOPIC: &str = "__share_group_state";
+
+/// The attempts at one cut.
+struct Round<'a, S> {
+    lead: &'a Lead<S>,
+    turn: Turn,
+    patience: Patience,
+    /// Read on first use.
+    previous: OnceCell<Option<Point>>,
+}
+
 impl<S: Site> Lead<S> {
-    /// Returns the cut if it `saves`.
-    pub(super) async fn round(&self, collector: &mut Collector, saves: bool) -> Result<Option<(File, Point)>> {
-        let (shared, site) = (&self.shared, &self.shared.site);
-        // Only objects that existed before the leaders were asked can be judged by their answers.
-        let listed = self.list_if_due(collector).await?;
-        let turn = self.begin().await?;
+    /// The caller holds the turn until it returns, so the objects of the previous cut and of the catalogs stay.
+    pub(super) async fn take_cut(&self, turn: Turn, patience: Patience) -> Result<(File, Point)> {
+        let shared = &self.shared;
+        self.check_not_behind().await?;
         shared.bucket.check_mark(turn.owner).await?;
-        let (image, settings, taken_ms) = (site.image(), site.settings(), site.date_ms());
-        let (mut ends, mut survey, mut point) = (Vec::new(), Survey::default(), metadata(&image));
-        if saves {
-            let saved = image.topics.values().filter(|topic| {
-                let config = settings.topic_config(&topic.configs);
-                may_be_uploaded(topic)
-                    && config.backup_enable
-                    && !(config.remote_storage_enable && config.remote_copy_disable)
-            });
-            let saved: Vec<_> = saved.collect();
-            let names: Vec<_> = saved.iter().map(|topic| topic.name.to_string()).collect();
-            let cut;
-            (cut, survey) = take_of(&**site, &image, names, Some(".*")).await?;
-            let terms = Terms::of(&survey.terms);
-            for (topic, cut) in saved.iter().zip(cut.topics.values()) {
-                for (info, bounds) in topic.partitions.iter().zip(&cut.partitions) {
-                    ends.push(SavedEnd {
-                        group: info.group.0,
-                        term: terms.current(info).ok_or(Error::Moved)?,
-                        end: bounds.end,
-                    });
-                }
-            }
-            point.groups = cut.groups;
-        }
-        self.show("uploading the records up to the cut");
-        let up = site.members().await.up;
-        let catalogs = join_all(up.iter().map(|node| self.catalog_of(*node, turn.round, &ends))).await;
-        let used = assemble(&image, (&ends, &survey), catalogs, &mut point)?;
-        (point.cluster, point.taken_ms) = (site.cluster_id(), taken_ms);
-        let cut = File::new(turn.owner, Kind::Cuts, turn.round);
-        if saves {
-            // A deposed leader's cut may lack objects, so it must not become the newest.
-            self.confirm(turn).await?;
-            shared.write_point(&cut, &point).await?;
-            collector.note_cut(&cut, &point);
-            shared.cut_ms.set(Some(taken_ms));
-        }
-        let collected = self.collect(collector, turn, listed, used).await;
-        shared.tell("collections", collected.as_ref().err().map(Error::to_string));
+
+        let point = Round { lead: self, turn, patience, previous: OnceCell::new() }.run().await?;
+
+        // A deposed leader's cut may lack objects, so it must not become the newest.
         self.confirm(turn).await?;
-        Ok(saves.then_some((cut, point)))
+        let file = File::new(turn.owner, Kind::Cuts, turn.round);
+        shared.write_point(&file, &point).await?;
+
+        self.announce(turn, &point).await?;
+        self.confirm(turn).await?;
+        Ok((file, point))
     }
 
-    async fn catalog_of(&self, node: i32, round: u64, ends: &[SavedEnd]) -> Result<Catalog> {
+    /// Tells the operator and the other nodes about a cut that is in the store.
+    async fn announce(&self, turn: Turn, point: &Point) -> Result<()> {
+        let shared = &self.shared;
+        let remarks = point.stale_remarks();
+        shared.tell("stale partitions", (!remarks.is_empty()).then(|| remarks.join("; ")));
+        shared.cut_ms.set(Some(point.taken_ms));
+        if point.format == Format::Flat {
+            return Ok(());
+        }
+
+        let note = CutNote {
+            taken_ms: point.taken_ms,
+            interval_ms: shared.site.settings().remote.cut_interval.map(|interval| interval.as_millis() as u64),
+            stale_partitions: point.stale_count(),
+            oldest_ms: point.oldest_ms(),
+        };
+        Ok(shared.site.submit(vec![RemoteCommand::NoteCut { token: turn.token, cut: Some(note) }.into()]).await?)
+    }
+
+    /// Has a node make a catalog with the request `start`, and fetches it.
+    pub(super) async fn catalog_of(&self, node: i32, round: u64, start: NodeRequest) -> Result<Catalog> {
         let ask = async |request| {
             self.shared.ask(node, request).await.map_err(|error| Error::Unavailable(format!("node {node}: {error}")))
         };
-        ask(NodeRequest::Save { round, ends: ends.to_vec() }).await?;
-        let (mut bytes, mut pause) = (Vec::new(), POLL_INTERVAL / 4);
+        ask(start).await?;
+
+        let mut bytes = Vec::new();
+        let mut pause = POLL_INTERVAL / 4;
         loop {
             match ask(NodeRequest::Catalog { round, position: bytes.len() }).await? {
                 StoreReply::Catalog { piece, is_last } => {
@@ -95,60 +129,133 @@ impl<S: Site> Lead<S> {
     }
 }
 
-/// The part of the metadata that holds in another cluster. Nodes, their own settings, links and tokens do not.
-fn metadata(image: &ClusterImage) -> Point {
-    let mut point = Point::default();
-    for record in image.records() {
-        match record {
-            ImageRecord::Counters { features, .. } => point.features = features,
-            ImageRecord::Security { change: SecurityChange::SetToken { .. } } => {}
-            ImageRecord::BrokerConfigs { node_id: None, .. }
-            | ImageRecord::GroupConfigs { .. }
-            | ImageRecord::ClientMetrics { .. }
-            | ImageRecord::Security { .. } => point.records.push(record),
-            ImageRecord::BrokerConfigs { .. }
-            | ImageRecord::Broker { .. }
-            | ImageRecord::Topic { .. }
-            | ImageRecord::Link { .. }
-            | ImageRecord::Remote { .. } => {}
-        }
-    }
-    point
-}
+impl<S: Site> Round<'_, S> {
+    async fn run(&self) -> Result<Point> {
+        let site = &*self.lead.shared.site;
+        let lineage = Lineage::of(&site.image());
+        let surroundings = self.surroundings().await;
 
-/// Adds the topics to the point, as their current leaders have them. Returns all objects in use. Sans-IO.
-///
-/// A node that has not answered counts only if a partition needs it.
-fn assemble(
-    image: &ClusterImage,
-    (ends, cut): (&[SavedEnd], &Survey),
-    catalogs: Vec<Result<Catalog>>,
-    point: &mut Point,
-) -> Result<BTreeSet<ObjectId>> {
-    let (mut used, mut terms, mut led, mut failure) = (BTreeSet::new(), Vec::new(), BTreeMap::new(), None);
-    for catalog in catalogs {
-        let Ok(catalog) = catalog.map_err(|error| failure = Some(error)) else { continue };
-        used.extend(catalog.led.iter().flat_map(|(.., saved)| &saved.segments).map(|segment| segment.object));
-        used.extend(catalog.others);
-        terms.extend(catalog.terms);
-        led.extend(catalog.led.into_iter().map(|(group, term, saved)| ((group, term), saved)));
+        let draft = self.best_draft().await?;
+        let point = if draft.troubles.is_empty() {
+            carry::assemble(draft, None, RecentTies::default())
+        } else {
+            let previous = self.previous().await?;
+            let recent = moment::read_ties(site, &draft, previous).await;
+            carry::assemble(draft, previous, recent)
+        };
+        Ok(Point { cluster: site.cluster_id(), lineage, surroundings, ..point })
     }
-    let (terms, cut_terms) =
-        (Terms::of(&terms), ends.iter().map(|it| (it.group, it.term)).lean_collect::<BTreeMap<_, _>>());
-    for (group, term, producer, first) in &cut.open {
-        led.get_mut(&(*group, *term)).into_iter().for_each(|saved| saved.open.push((*producer, *first)));
-    }
-    for topic in image.topics.values().filter(|topic| may_be_uploaded(topic)) {
-        let mut partitions = Vec::new();
-        for (info, index) in topic.partitions.iter().zip(0..) {
-            let term = terms.current(info).filter(|term| cut_terms.get(&info.group.0).is_none_or(|it| it == term));
-            let changed = || Error::Unavailable(format!("{}-{index} has no leader, or has changed it", topic.name));
-            let saved = term.and_then(|term| led.remove(&(info.group.0, term)));
-            partitions.push(saved.ok_or_else(|| failure.take().unwrap_or_else(changed))?);
+
+    /// Share groups are read before the ends, like other groups.
+    async fn surroundings(&self) -> Option<Surroundings> {
+        let site = &*self.lead.shared.site;
+        let image = site.image();
+        if Format::at(image.level) == Format::Flat {
+            return None;
         }
-        let replication_factor = topic.partitions.first().map_or(1, |info| info.replication_factor());
-        let (name, configs) = (topic.name.to_string(), topic.configs.clone());
-        point.topics.push(SavedTopic { name, configs, replication_factor, partitions });
+
+        let mut earlier = None;
+        // An unreadable cut must not prevent the next one.
+        if image.topic(SHARE_STATE_TOPIC).is_some()
+            && let Ok(Some(previous)) = self.previous().await
+        {
+            earlier = previous.surroundings.as_ref();
+        }
+        Some(Surroundings::read(site, earlier).await)
     }
-    Ok(used)
+
+    /// The newest cut or backup.
+    async fn previous(&self) -> Result<Option<&Point>> {
+        let shared = &self.lead.shared;
+        let read = async || {
+            let mut files = shared.bucket.files(self.turn.owner, Kind::Backups).await?;
+            files.extend(shared.bucket.files(self.turn.owner, Kind::Cuts).await?);
+            match files.iter().max_by_key(|file| file.round) {
+                Some(newest) => shared.read_point(newest).await.map(Some),
+                None => Ok(None),
+            }
+        };
+        Ok(self.previous.get_or_try_init(read).await?.as_ref())
+    }
+
+    /// Makes attempts until one has no trouble that a further one could avoid.
+    async fn best_draft(&self) -> Result<Draft> {
+        let site = &*self.lead.shared.site;
+        let mut deadline = None;
+        let mut overtaken = BTreeSet::new();
+        let mut paused_attempts = 0;
+        loop {
+            let is_patient = deadline.is_none_or(|deadline| site.now() < deadline);
+            let draft = self.attempt_with_pause(&overtaken, is_patient).await?;
+
+            if draft.overtaken().next().is_some() && paused_attempts < PAUSED_ATTEMPTS_MAX {
+                overtaken.extend(draft.overtaken());
+                paused_attempts += 1;
+            } else if is_patient && self.waits_for_trouble(&draft).await? {
+                deadline.get_or_insert(site.now() + self.patience.time);
+                site.sleep(RETRY_MIN).await;
+            } else {
+                return Ok(draft);
+            }
+        }
+    }
+
+    async fn waits_for_trouble(&self, draft: &Draft) -> Result<bool> {
+        if draft.troubles.is_empty() {
+            return Ok(false);
+        }
+        if self.patience.is_for_known_trouble {
+            return Ok(true);
+        }
+
+        let Some(previous) = self.previous().await? else { return Ok(true) };
+        Ok(draft.troubles.keys().any(|group| !previous.ties.troubled.contains(&group.0)))
+    }
+
+    /// Pauses deletions during the attempt, if they have `overtaken` the uploads of any Raft group before.
+    async fn attempt_with_pause(&self, overtaken: &BTreeSet<u64>, is_patient: bool) -> Result<Draft> {
+        if overtaken.is_empty() {
+            return self.attempt(is_patient).await;
+        }
+
+        let site = &*self.lead.shared.site;
+        let pause = async |is_paused| {
+            let step = CutStep::PauseDeletion { is_paused, compacted: overtaken.iter().copied().collect() };
+            survey(site, &site.members().await.up, step).await;
+        };
+        let renewals = async {
+            for _ in 0..PAUSE_RENEWALS_MAX {
+                site.sleep(PAUSE_TIME_MAX / 3).await;
+                pause(true).await;
+            }
+            std::future::pending::<()>().await;
+        };
+
+        pause(true).await;
+        let outcome = unless(renewals, self.attempt(is_patient)).await;
+        pause(false).await;
+        outcome.unwrap_or(Err(Error::Moved))
+    }
+
+    /// Uploads nothing if it `is_patient` and waits for some trouble, because a further attempt then follows.
+    async fn attempt(&self, is_patient: bool) -> Result<Draft> {
+        let site = &*self.lead.shared.site;
+        let mut draft = moment::read(site).await?;
+        if draft.format == Format::Paged && !PlantedBug::MirrorsAtEnds.is_planted() {
+            mirrors::move_to_link_cuts(site, &mut draft).await;
+        }
+        draft.check_troubles()?;
+        if is_patient && self.waits_for_trouble(&draft).await? {
+            return Ok(draft);
+        }
+
+        self.lead.show("uploading the records up to the cut");
+        let round = self.turn.round;
+        let save =
+            |node: &i32| self.lead.catalog_of(*node, round, NodeRequest::Save { round, ends: draft.ends(*node) });
+        let catalogs = join_all(draft.nodes.iter().map(save)).await;
+        draft.add_catalogs(catalogs)?;
+        draft.check_troubles()?;
+        Ok(draft)
+    }
 }

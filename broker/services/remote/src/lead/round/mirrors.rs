@@ -1,0 +1,137 @@
+//! Moves mirrors to the newest cut of their source that has arrived. Their own ends have transactions in part, because
+//! a link copies each partition at its own pace.
+
+use std::time::Duration;
+
+use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic};
+use thalweg_protocol::link::{Bounds, Cut, CutStep, Stage};
+use thalweg_raft_types::GroupId;
+use thalweg_service::cluster::Cluster;
+use thalweg_service::cut::ask;
+use thalweg_service::tasks::unless;
+
+use super::draft::{Draft, Trouble};
+use crate::limits::RETRY_MIN;
+use crate::point::Stale;
+
+const READ_TIME_MAX: Duration = Duration::from_secs(5);
+/// A link's cut gets this long to reach the records that its mirrors have.
+const ARRIVAL_TIME_MAX: Duration = Duration::from_secs(2);
+/// A mirror is named as stale if it has records beyond a link's cut of this age.
+const CUT_AGE_MAX_MS: i64 = 120_000;
+
+/// The topics that a failover would rewind to the link's cut.
+fn mirrors<'a>(image: &'a ClusterImage, link: &'a Link) -> impl Iterator<Item = (&'a Topic, &'a Mirror)> {
+    let all = image.mirrors(&link.spec.name).map(|(topic, mirror)| (&**topic, &**mirror));
+    all.filter(|(_, mirror)| link.has_cuts && mirror.stage != Stage::Promoted)
+}
+
+/// The partitions that the draft takes from the link's cut.
+pub(super) fn groups_of(draft: &Draft, link: &Link) -> Vec<GroupId> {
+    let covered = mirrors(&draft.image, link).filter(|(topic, _)| draft.topics.contains_key(&*topic.name));
+    covered.flat_map(|(topic, _)| &topic.partitions).map(|info| info.group).collect()
+}
+
+pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft) {
+    let image = draft.image.clone();
+    let mut ends = Vec::new();
+    for link in image.links.values() {
+        let groups = groups_of(draft, link);
+        if groups.is_empty() {
+            continue;
+        }
+        match await_cut(cluster, draft, link).await {
+            Ok(cut) => {
+                adopt_bounds(draft, link, &cut);
+                adopt_offsets(draft, link, &cut);
+            }
+            Err(trouble) => groups.iter().for_each(|group| draft.add_trouble(*group, trouble.clone())),
+        }
+        ends.extend(groups.iter().filter_map(|group| Some(draft.wanted.get(group)?.end(*group))));
+    }
+    if ends.is_empty() {
+        return;
+    }
+
+    let findings = ask(cluster, &image, &draft.nodes, CutStep::OpenAt { ends: ends.clone() }).await;
+    for end in ends {
+        let group = GroupId(end.group);
+        let leader = image.partition_of_group(group).and_then(|info| findings.leader(info));
+        match leader.filter(|led| led.term == end.term).zip(draft.wanted.get_mut(&group)) {
+            Some((led, wanted)) => wanted.open = led.open.clone(),
+            None => draft.add_trouble(group, Trouble::Link("the mirror's leader cannot read up to it".to_owned())),
+        }
+    }
+}
+
+async fn await_cut(cluster: &impl Cluster, draft: &Draft, link: &Link) -> Result<Cut, Trouble> {
+    let deadline = cluster.now() + ARRIVAL_TIME_MAX;
+    loop {
+        let cut = match unless(cluster.sleep(READ_TIME_MAX), cluster.link_cut(link)).await {
+            Some(Ok(Some(cut))) => cut,
+            Some(Ok(None)) => return Err(Trouble::Link("none has arrived yet; see `thalweg link status`".to_owned())),
+            Some(Err(error)) => return Err(Trouble::Link(error.to_string())),
+            None => return Err(Trouble::Link("reading it takes too long".to_owned())),
+        };
+        if has_all_records(draft, link, &cut) || cluster.now() >= deadline {
+            return Ok(cut);
+        }
+        cluster.sleep(RETRY_MIN).await;
+    }
+}
+
+/// `None` for a partition that was created after the cut.
+fn bounds_in(cut: &Cut, link: &Link, topic: &Topic, index: usize) -> Option<Bounds> {
+    let source_id = topic.mirror.as_ref()?.source_id;
+    let source = cut.topics.get(link.source_name(&topic.name)).filter(|source| source.id == source_id)?;
+    source.partitions.get(index).copied()
+}
+
+fn has_all_records(draft: &Draft, link: &Link, cut: &Cut) -> bool {
+    mirrors(&draft.image, link).all(|(topic, _)| {
+        topic.partitions.iter().enumerate().all(|(index, info)| {
+            let end = bounds_in(cut, link, topic, index).unwrap_or_default().end;
+            draft.wanted.get(&info.group).is_none_or(|wanted| wanted.bounds.end.offset <= end.offset)
+        })
+    })
+}
+
+fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
+    let image = draft.image.clone();
+    let is_old = draft.taken_ms - cut.taken_ms > CUT_AGE_MAX_MS;
+    for (topic, mirror) in mirrors(&image, link) {
+        for (index, info) in topic.partitions.iter().enumerate() {
+            let Some(wanted) = draft.wanted.get_mut(&info.group) else { continue };
+            if mirror.stage == Stage::Returning {
+                draft.add_trouble(info.group, Trouble::Link("a failback is in progress".to_owned()));
+                continue;
+            }
+
+            let source = bounds_in(cut, link, topic, index).unwrap_or_default();
+            if is_old && wanted.bounds.end.offset > source.end.offset {
+                let reason = format!("no later cut of the link `{}` has arrived", link.spec.name);
+                wanted.stale = Some(Stale { as_of_ms: Some(cut.taken_ms), reason });
+            }
+
+            let followed_start = if mirror.follows_start { source.start } else { 0 };
+            let start = wanted.bounds.start.max(followed_start).min(source.end.offset);
+            wanted.bounds = Bounds { start, end: source.end };
+        }
+    }
+}
+
+/// The link commits a cut's offsets only after storing it. As in a failover, a group with members keeps its own.
+fn adopt_offsets(draft: &mut Draft, link: &Link, cut: &Cut) {
+    let covered = mirrors(&draft.image, link).filter(|(topic, _)| draft.topics.contains_key(&*topic.name));
+    for (topic, _) in covered {
+        for (group, topics) in cut.groups.iter().filter(|(group, _)| !draft.active_groups.contains(*group)) {
+            let Some(source) = topics.get(link.source_name(&topic.name)) else { continue };
+            let own = draft.groups.entry(group.clone()).or_default().entry(topic.name.to_string()).or_default();
+            for (index, committed) in source {
+                if own.get(index).is_none_or(|own| own.offset <= committed.offset) {
+                    own.insert(*index, committed.clone());
+                }
+            }
+        }
+    }
+}

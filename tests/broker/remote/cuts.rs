@@ -1,0 +1,191 @@
+//! A cut is one moment, and one partition's trouble stops only those that are tied to it (ADR 0055).
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
+use rdkafka::client::DefaultClientContext;
+use rdkafka::producer::Producer as _;
+use thalweg_testkit::scratch_dir;
+
+use super::*;
+use crate::links::site::{send, transact};
+
+const STALE_PARTITIONS: &str = "thalweg_remote_stale_partitions";
+
+fn create_on(site: &Site, name: &str, replicas: &[i32]) {
+    let admin: AdminClient<DefaultClientContext> = site.config(&[]).create().unwrap();
+    let assignment = [replicas];
+    let topic = NewTopic::new(name, 1, TopicReplication::Variable(&assignment)).set("min.insync.replicas", "1");
+    futures::executor::block_on(admin.create_topics([&topic], &AdminOptions::new())).unwrap().remove(0).unwrap();
+}
+
+/// Writes batches of 200 kB.
+fn load(site: &Site, topic: &str, batches: usize) {
+    let producer = site.producer(&[]);
+    for _ in 0..batches {
+        send(&producer, topic, 0, &".".repeat(100_000)).unwrap();
+    }
+}
+
+fn restore_backup(store: &Path) -> (Broker, Site) {
+    let (node, site) = one_with(in_dir(store));
+    site.run("cluster restore --backup nightly");
+    (node, site)
+}
+
+#[test]
+fn records_that_are_trimmed_during_the_uploads_are_processed_or_restored() {
+    let dir = scratch_dir();
+    let slow = [NO_CUTS, "remote.log.manager.copy.max.bytes.per.second=1000000"];
+    let (_old_node, old) = one_with(in_dir(dir.path()).settings(&slow));
+    old.run("topic create steps results busy other");
+    load(&old, "busy", 8);
+    load(&old, "other", 8);
+
+    let producer = old.producer(&[]);
+    let process = |step: i64| {
+        send(&producer, "steps", 0, "input").unwrap();
+        send(&producer, "results", 0, "output").unwrap();
+        old.commit("app", "steps", step);
+        old.run(&format!("topic trim steps:0 --before {step}"));
+    };
+    fill(&old, "steps", 0..100);
+    process(1);
+
+    let is_running = AtomicBool::new(true);
+    std::thread::scope(|scope| {
+        scope.spawn(|| (2..).take_while(|_| is_running.load(Ordering::SeqCst)).for_each(process));
+        let outcome = old.try_run("backup create nightly");
+        is_running.store(false, Ordering::SeqCst);
+        outcome.unwrap();
+    });
+
+    let (_node, site) = restore_backup(dir.path());
+    let committed = site.committed("app", "steps").unwrap();
+    assert!(lookup(&site, "steps", EARLIEST).0 <= committed);
+    assert!(committed <= lookup(&site, "results", LATEST).0);
+}
+
+#[test]
+fn a_topic_that_is_only_tiered_ends_at_the_cut() {
+    let dir = scratch_dir();
+    let (_old_node, old) = one_with(in_dir(dir.path()));
+    old.run(&format!("topic create debits {TIERED} -c thalweg.backup.enable=false"));
+    old.run("topic create credits");
+
+    let producer = old.transactional("bank");
+    transact(&producer, &["debits", "credits"], "first", Some(true)).unwrap();
+    transact(&producer, &["debits", "credits"], "open", None).unwrap();
+    old.commit("app", "debits", 1);
+    old.run("backup create nightly");
+
+    let (_node, site) = restore_backup(dir.path());
+    assert_eq!([site.read("debits", 0), site.read("credits", 0)], [["first"], ["first"]]);
+    assert_eq!(site.committed("app", "debits"), Some(1));
+}
+
+#[test]
+fn a_backup_of_mirrors_has_their_links_cut() {
+    let dir = scratch_dir();
+    let (_source_node, source) = one_with(crate::links::options());
+    let (_standby_node, standby) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    source.run("topic create debits credits");
+
+    let producer = source.transactional("bank");
+    transact(&producer, &["debits", "credits"], "first", Some(true)).unwrap();
+    transact(&producer, &["debits", "credits"], "second", None).unwrap();
+    source.commit("app", "debits", 1);
+    standby.run(&format!("link create east --from {} --topics .* --bandwidth 400kB", source.bootstrap));
+    standby.await_cut();
+
+    // The marker of the credit waits behind these records.
+    load(&source, "credits", 150);
+    producer.commit_transaction(PATIENCE).unwrap();
+    becomes(2, || standby.read("debits", 0).len());
+    standby.run("backup create nightly");
+
+    let (_node, site) = restore_backup(dir.path());
+    let transfers = |topic| {
+        site.write(topic, &["later".to_owned()]);
+        site.read(topic, 0).into_iter().filter(|value| value.len() < 100).collect::<Vec<_>>()
+    };
+    let debits = transfers("debits");
+    assert_eq!(debits, transfers("credits"));
+    assert!(debits[0] == "first" && debits.last().unwrap() == "later", "{debits:?}");
+    assert_eq!(site.committed("app", "debits"), Some(1));
+}
+
+#[test]
+fn an_offline_partition_is_carried_forward_with_those_that_are_tied_to_it() {
+    let dir = scratch_dir();
+    let (mut cluster, old) = three_with(in_dir(dir.path()));
+    cluster.nodes.iter().for_each(|node| node.await_brokers(3));
+    old.run("topic create credits orders");
+    create_on(&old, "debits", &[3]);
+    create_on(&old, "scratch", &[3]);
+    old.run("config set topic scratch thalweg.backup.enable=false");
+
+    let bank = old.transactional("bank");
+    let shop = old.transactional("shop");
+    transact(&bank, &["debits", "credits"], "first", Some(true)).unwrap();
+    transact(&bank, &["debits", "credits"], "second", None).unwrap();
+    old.commit_in(&bank, "app", "orders", 0).unwrap();
+    transact(&shop, &["scratch", "orders"], "order", None).unwrap();
+    await_cut(&old);
+
+    // Both commits lack their markers on this node.
+    cluster.node(3).stop();
+    bank.commit_transaction(PATIENCE).unwrap();
+    shop.commit_transaction(PATIENCE).unwrap();
+    becomes((2, 1), || (old.read("credits", 0).len(), old.read("orders", 0).len()));
+    await_cut(&old);
+    await_cut(&old);
+    (1..=2).for_each(|node| cluster.get(node).await_metric(STALE_PARTITIONS, 3));
+
+    let (_node, site) = one_with(in_dir(dir.path()));
+    let said = site.run("cluster restore");
+    assert!(said.contains("debits-0 is stale") && said.contains("credits-0 is stale"), "{said}");
+    assert_eq!(["debits", "credits", "orders"].map(|topic| site.read(topic, 0)), [["first"], ["first"], ["order"]]);
+    assert_eq!(site.committed("app", "orders"), None);
+
+    cluster.node(3).restart();
+    becomes(0, || cluster.get(1).metric(STALE_PARTITIONS));
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_partition_is_fresh_while_a_lost_replica_is_rebuilt() {
+    let dir = scratch_dir();
+    let options = in_dir(dir.path()).cores(1).property("thalweg.recovery.bytes.per.second", 1 << 20);
+    let mut cluster = Cluster::start::<4>(options);
+    cluster.nodes.iter().for_each(|node| node.await_brokers(4));
+    let site = Site::at(cluster.get(1).bootstrap());
+    create_on(&site, "orders", &[1, 2, 3]);
+    load(&site, "orders", 400);
+    await_cut(&site);
+
+    cluster.node(3).kill9();
+    eventually(|| site.try_run("reassign start --topic orders --replicas 1,2,4"));
+    load(&site, "orders", 1);
+    site.run("backup create nightly");
+
+    let metadata = site.producer(&[]).client().fetch_metadata(Some("orders"), PATIENCE).unwrap();
+    assert_eq!(metadata.topics()[0].partitions()[0].replicas().len(), 4, "the backup has waited for the replica");
+}
+
+#[test]
+fn a_node_without_the_stores_settings_reports_a_problem_and_the_cuts_age() {
+    let dir = scratch_dir();
+    let (mut node, site) = one_with(in_dir(dir.path()));
+    site.run(&format!("topic create archive {TIERED}"));
+    await_cut(&site);
+    await_cut(&site);
+
+    node.stop();
+    *node.options_mut() = crate::links::options();
+    node.restart();
+
+    node.await_metric("thalweg_remote_problems", 1);
+    let (_, metrics) = node.admin_get("/metrics").unwrap();
+    assert!(metrics.contains("\nthalweg_remote_cut_age_seconds "), "{metrics}");
+}
