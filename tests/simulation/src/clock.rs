@@ -18,6 +18,7 @@ pub(super) const BEGIN: TimestampMs = TimestampMs(1_700_000_000_000);
 /// Brokers refuse records that are an hour ahead of them.
 const AHEAD_MAX_MS: u64 = 20 * 60_000;
 
+#[derive(Clone)]
 pub(super) struct Clock {
     began: Instant,
     ticks: u32,

@@ -170,6 +170,7 @@ impl Fault {
             }
             Self::Storage(PlantedBug::UncheckedShipments) => &["a reassignment does not finish"],
             Self::Storage(PlantedBug::EntriesWithoutTerms) => &["cannot start"],
+            Self::Storage(_) => panic!("the remote store's bugs and their signs are in `links/mishaps`"),
         }
     }
 

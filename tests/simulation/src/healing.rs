@@ -108,7 +108,7 @@ impl Run {
         self.until(failure, |run| Ok(run.is_healthy()))
     }
 
-    fn upgrade(&mut self) -> Result<bool, String> {
+    pub(super) fn upgrade(&mut self) -> Result<bool, String> {
         let level = ClusterLevel::IDENTITIES;
         let is_raised = self.model.image().level >= level;
         if let Some(leader) = self.leader(GROUP).filter(|_| !is_raised) {

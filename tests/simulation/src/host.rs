@@ -264,7 +264,7 @@ impl SimCore {
         }
     }
 
-    fn note_closed(&self, group: GroupId) {
+    pub(super) fn note_closed(&self, group: GroupId) {
         if group == GROUP {
             return self.controller_leader.set(None);
         }

@@ -40,6 +40,8 @@ pub(super) struct Machine {
     pub(super) live: Option<Process>,
     /// No process starts before this step of the run.
     pub(super) down_until: usize,
+    /// No process starts, even after the faults have ended.
+    pub(super) is_away: bool,
     pub(super) cores: usize,
     /// The content of `meta.properties`. `None` while the host belongs to no cluster.
     pub(super) lineage: Option<Lineage>,
@@ -66,6 +68,7 @@ impl Machine {
             starts: 0,
             live: None,
             down_until: 0,
+            is_away: false,
             cores: if random.one_in(2) { 2 } else { 1 },
             lineage: None,
             directory: Uuid::nil(),
@@ -80,6 +83,12 @@ impl Machine {
         };
         machine.wipe(random);
         machine
+    }
+
+    /// Another host on a snapshot of this one's drives.
+    pub(super) fn copy(&self) -> Self {
+        assert!(self.live.is_none());
+        Self { live: None, disk: self.disk.snapshot(), clock: self.clock.clone(), ..*self }
     }
 
     /// Replaces the disk with an empty one.
@@ -167,6 +176,9 @@ impl Machine {
 
     /// Fails only where another attempt would fail too.
     pub(super) fn try_start(&mut self) -> Result<(), StorageError> {
+        if self.is_away {
+            return Ok(());
+        }
         self.starts += 1;
         let Some(mut birth) = self.birth() else { return Ok(()) };
         tracing::info!(node = %self.node, lineage = ?birth.lineage, "a process starts");

@@ -63,6 +63,7 @@ impl SimCore {
         // Below this level, a deletion does not survive the loss of the leader.
         let is_replicated = self.settled.borrow().level >= ClusterLevel::INCARNATIONS;
         self.spawn(async move {
+            log_start::yield_to_cut(&core, Duration::MAX).await;
             let start = match core.birth.fault {
                 _ if core.history(group) != Some(history) => None,
                 Fault::LocalDeletes => core.store.persist_log_start(group, offset).ok().map(|_| offset),

@@ -72,6 +72,10 @@ pub(super) enum Count {
     Known(&'static str),
     /// Backups that were restored and compared.
     Restores,
+    /// Cuts that were chosen at random, restored and compared.
+    RestoredCuts,
+    /// Recovered partitions that continued after the records of the remote store.
+    StoreRecoveries,
     Failovers,
     /// Rewinds of one partition, in a failover or a failback.
     Rewinds,

@@ -41,8 +41,12 @@ enum Waits {
     Late,
 }
 
+pub(super) fn group_of(site: usize) -> String {
+    format!("sharer-{site}")
+}
+
 pub(super) fn key(site: usize, topic: Uuid) -> StateKey {
-    StateKey { group: StrBytes::from_string(format!("sharer-{site}")), topic, partition: 0 }
+    StateKey { group: StrBytes::from_string(group_of(site)), topic, partition: 0 }
 }
 
 impl Sharer {

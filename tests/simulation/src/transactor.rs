@@ -63,6 +63,13 @@ impl Transactor {
         }
     }
 
+    /// The same application after a restart. Its offsets continue.
+    pub(super) fn restarted(mut self) -> Self {
+        self.waits = None;
+        self.begin(None);
+        self
+    }
+
     /// Whether it is between two transactions.
     pub(super) fn is_idle(&self) -> bool {
         self.stage == Stage::Begin && self.parts.is_empty()

@@ -158,6 +158,7 @@ impl Run {
                     directory_id: image.brokers[&node.0].directory_id,
                     assigned: info.assigned,
                     term: 1,
+                    from_store: false,
                 }
             }
         };

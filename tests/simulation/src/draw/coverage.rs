@@ -4,8 +4,15 @@ use thalweg_raft_types::Limit;
 
 use crate::seen::{Count, Seen};
 
-const OF_TWO_SITES: [Count; 6] =
-    [Count::Failovers, Count::Rewinds, Count::SetAside, Count::RemoteReads, Count::Collected, Count::Restores];
+const OF_TWO_SITES: [Count; 7] = [
+    Count::Failovers,
+    Count::Rewinds,
+    Count::SetAside,
+    Count::RemoteReads,
+    Count::Collected,
+    Count::Restores,
+    Count::RestoredCuts,
+];
 
 /// The number of runs that must have the event. Any change of the code shifts all runs, so it is about ten times the
 /// mean distance between two runs that have it.
@@ -34,6 +41,8 @@ const fn runs_needed(event: Count) -> usize {
         | L::PiecesPerLevel
         | L::CatalogPieceBytes
         | L::SegmentsPerEntry
+        | L::PageEntries
+        | L::TailSegments
         | L::Deletions => 300,
         _ => 50,
     }

@@ -22,12 +22,6 @@ const KNOWN: &[KnownFailure] = &[
         signs: &["the share group has no position in the promoted topic"],
     },
     KnownFailure {
-        defect: "A backup lacks share groups' positions, so they skip their backlog after a restore.",
-        features: &[Feature::Backups, Feature::ShareGroups],
-        twist: Twist::None,
-        signs: &["the share group has no position in the restored topic"],
-    },
-    KnownFailure {
         defect: "A failback does not find the fork by epochs, so it misses cached records that only the mirror has.",
         features: &[Feature::Link, Feature::Caching],
         twist: Twist::LostCache,
@@ -45,12 +39,6 @@ const KNOWN: &[KnownFailure] = &[
         features: &[Feature::Link, Feature::Caching, Feature::Compaction],
         twist: Twist::EarlyLostCache,
         signs: &["hides the loss of the batch", "under a filler"],
-    },
-    KnownFailure {
-        defect: "A backup takes mirrors at their ends, and not at their link's cut, so it splits transactions.",
-        features: &[Feature::Link, Feature::Backups, Feature::Transactions],
-        twist: Twist::BackupOfMirrors,
-        signs: &["in a backup of the mirrors, the cut "],
     },
 ];
 

@@ -66,6 +66,8 @@ const fn small_values(limit: Limit) -> RangeInclusive<u64> {
         Limit::CatalogPieceBytes => 1000..=4000,
         Limit::SegmentsPerEntry => 1..=4,
         Limit::Deletions => 1..=3,
+        Limit::PageEntries => 2..=4,
+        Limit::TailSegments => 2..=6,
     }
 }
 

@@ -12,12 +12,13 @@ mod openings;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use thalweg_storage::io::PlantedBug;
 use thalweg_storage::io::sim::SimRandom;
 
 pub(super) use self::features::{Feature, Features};
 use self::limits::Limits;
 use crate::faults::Fault;
-use crate::links::{self, Plot};
+use crate::links::{self, Mishap, Plot};
 use crate::model::Verdict;
 use crate::run::{Run, run};
 use crate::seeds::text_of;
@@ -52,7 +53,18 @@ impl Draw {
         let mut random = SimRandom::new(seed ^ STREAM);
         let features = Features::draw(seed, &mut random);
         let plot = Plot::draw(&mut random);
-        Self { seed, fault, features, plot, limits: Limits::draw(&mut random) }
+        let draw = Self { seed, fault, features, plot, limits: Limits::draw(&mut random) };
+        match Mishap::of_seed(seed) {
+            Some(mishap) => draw.with_mishap(mishap),
+            None => draw,
+        }
+    }
+
+    /// The mishap replaces the plot, and gets the features that it needs.
+    pub(super) fn with_mishap(self, mishap: Mishap) -> Self {
+        let mut random = SimRandom::new(self.seed ^ !STREAM);
+        let features = mishap.features(self.features, &mut random);
+        Self { features, plot: Plot { mishap: Some(mishap), ..Plot::default() }, ..self }
     }
 
     /// These features, with the usual limits.
@@ -60,10 +72,16 @@ impl Draw {
         Self { seed, fault: Fault::None, features, plot: Plot::default(), limits: Limits::default() }
     }
 
-    /// Applies `SIMULATION_FEATURES` and `SIMULATION_LIMITS`.
+    /// Applies `SIMULATION_MISHAP`, `SIMULATION_FEATURES` and `SIMULATION_LIMITS`.
     pub(super) fn forced(mut self) -> Self {
+        if let Ok(name) = std::env::var("SIMULATION_MISHAP") {
+            let mishap = Mishap::named(&name, self.seed);
+            self = self.with_mishap(mishap);
+        }
         if let Ok(text) = std::env::var("SIMULATION_FEATURES") {
             self.features = self.features.forced(&text);
+            // Only a mishap that was asked for may get other features than its own.
+            self.plot.mishap.take_if(|_| std::env::var_os("SIMULATION_MISHAP").is_none());
         }
         if let Ok(text) = std::env::var("SIMULATION_LIMITS") {
             self.limits = Limits::parse(&text);
@@ -74,7 +92,7 @@ impl Draw {
     /// The assignments of those variables, for a shell.
     pub(super) fn forcing() -> String {
         let assignment = |name| Some(format!("{name}={} ", std::env::var(name).ok()?));
-        ["SIMULATION_FEATURES", "SIMULATION_LIMITS"].into_iter().filter_map(assignment).collect()
+        ["SIMULATION_MISHAP", "SIMULATION_FEATURES", "SIMULATION_LIMITS"].into_iter().filter_map(assignment).collect()
     }
 
     /// A cluster with the drawn features.
@@ -99,7 +117,9 @@ impl Draw {
         };
 
         self.limits.lower();
+        PlantedBug::plant(self.plot.remote_bug);
         let verdict = catch_unwind(AssertUnwindSafe(scenario)).unwrap_or_else(|panic| Err(text_of(panic)));
+        PlantedBug::plant(None);
         self.limits.restore(&mut seen);
         Outcome { verdict, seen }
     }

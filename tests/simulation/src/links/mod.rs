@@ -1,8 +1,13 @@
 //! Two clusters with a link, a store or both. `plot` has the course of a run, this file its steps with the link, and
-//! `restores` those with the store. The links' and the store's own code runs on every process.
+//! `restores` and `cuts` those with the store. `mishaps` has shorter courses, each for one rule of the store.
+//! The links' and the store's own code runs on every process.
 
+mod contents;
+mod cuts;
+mod mishaps;
 mod plot;
 mod restores;
+mod shares;
 mod site;
 mod sites;
 mod source;
@@ -19,6 +24,7 @@ use thalweg_protocol::ErrorCode;
 use thalweg_protocol::link::{Follows, LinkSpec, LinkState, SET_ASIDE_SUFFIX, Stage};
 use uuid::Uuid;
 
+pub(super) use self::mishaps::Mishap;
 pub(super) use self::plot::{Plot, Twist, run};
 pub(super) use self::site::{leader_of, offsets_on};
 pub(super) use self::sites::Services;
@@ -32,6 +38,8 @@ const LINK: &str = "link";
 /// Groups commit offsets of the first. The second is compacted, if that feature is on.
 const TOPICS: [&str; 2] = ["read", "table"];
 const RESTORED: [&str; 2] = ["restored-read", "restored-table"];
+/// The same, from a cut that is no backup.
+const RESTORED_CUT: [&str; 2] = ["restored-cut-read", "restored-cut-table"];
 pub(super) const READ_TOPIC_ID: Uuid = Uuid::from_u64_pair(1, 0);
 const EAST: usize = 0;
 const WEST: usize = 1;
@@ -57,7 +65,7 @@ pub(super) fn is_linked(topic: &Topic) -> bool {
 
 /// Whether the usual workloads and the operator may use the topic.
 pub(super) fn is_unlinked(topic: &Topic) -> bool {
-    !topic.internal && !is_linked(topic) && !RESTORED.contains(&&*topic.name) && !topic.name.ends_with(SET_ASIDE_SUFFIX)
+    !topic.internal && !is_linked(topic) && topic.origin.is_none() && !topic.name.ends_with(SET_ASIDE_SUFFIX)
 }
 
 /// The link at this site.
@@ -93,17 +101,21 @@ impl Sites {
         [false, self.features.has(Feature::Compaction)]
     }
 
-    /// All drawn features meet on these topics. A compacted one cannot be tiered.
-    fn create_topics(&mut self) -> Verdict {
+    fn start(&mut self) -> Verdict {
         self.until("the sites do not start", |sites| {
             let mut is_done = true;
-            for run in &mut sites.runs[..sites.active] {
+            for run in &mut sites.runs[sites.active.clone()] {
                 let image = run.model.image();
                 is_done &= image.brokers.len() == 4 && INTERNAL.iter().all(|name| image.topic(name).is_some());
                 run.operate().unwrap();
             }
             is_done
-        })?;
+        })
+    }
+
+    /// All drawn features meet on these topics. A compacted one cannot be tiered.
+    fn create_topics(&mut self) -> Verdict {
+        self.start()?;
         self.until("the topics are not created", |sites| {
             let run = &sites.runs[EAST];
             let image = run.model.image();
@@ -177,6 +189,15 @@ impl Sites {
         Ok(())
     }
 
+    fn committed_offset(&mut self, site: usize, group: &str, topic: &str) -> Result<Option<i64>, String> {
+        let mut offsets = None;
+        self.until("no coordinator serves", |sites| {
+            offsets = leader_of(&sites.runs[site], OFFSETS_TOPIC).and_then(|core| offsets_on(&core, |id| id == group));
+            offsets.is_some()
+        })?;
+        Ok(offsets.unwrap().get(group).and_then(|topics| Some(topics.get(topic)?[&0].offset)))
+    }
+
     /// The first site's transactions that are committed at `site`. Each must be in both topics, and the group's offset
     /// must be that of the last one.
     fn check_cut(&mut self, site: usize, read_topic: &str, topics: [Records; 2]) -> Verdict {
@@ -189,13 +210,7 @@ impl Sites {
         if read != table {
             return Err(format!("the cut has the transactions {read:?} in one topic, and {table:?} in the other"));
         }
-        let mut offsets = None;
-        self.until("no coordinator serves", |sites| {
-            offsets =
-                leader_of(&sites.runs[site], OFFSETS_TOPIC).and_then(|core| offsets_on(&core, |id| id == "linked-0"));
-            offsets.is_some()
-        })?;
-        let found = offsets.unwrap().get("linked-0").and_then(|topics| Some(topics.get(read_topic)?[&0].offset));
+        let found = self.committed_offset(site, "linked-0", read_topic)?;
         // Aborted transactions raise the number, and may leave no records.
         let end = topics[0].end();
         match read.last() {

@@ -2,14 +2,19 @@
 //! its features go. All faults strike both sites and the store between these steps.
 //! After healing, hosts forget and most clocks go wrong, as in a run with one cluster.
 
+use std::time::Duration;
+
 use thalweg_coordinator::share::{Response, STATE_TOPIC as SHARE_TOPIC};
 use thalweg_protocol::link::{Stage, Stop};
+use thalweg_storage::io::PlantedBug;
 use thalweg_storage::io::sim::SimRandom;
 
+use super::contents::WriteNumber;
 use super::restores::Backup;
 use super::sites::{Sites, seed_of};
 use super::store::StoreBug;
-use super::{EAST, LinkFault, RESTORED, STORM_STEPS_MAX, TOPICS, WEST};
+use super::wire::Periods;
+use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST};
 use crate::draw::{Draw, Feature, Features};
 use crate::model::Verdict;
 use crate::run::{HOSTS, Run, current_history};
@@ -24,6 +29,9 @@ const COLLECTION_ROUNDS: usize = 150;
 #[derive(Clone, Copy, Default, Debug)]
 pub(crate) struct Plot {
     pub(crate) twist: Twist,
+    /// Takes the place of the usual course.
+    pub(crate) mishap: Option<Mishap>,
+    pub(crate) remote_bug: Option<PlantedBug>,
     pub(crate) link_bug: LinkFault,
     pub(crate) store_bug: StoreBug,
 }
@@ -54,12 +62,24 @@ impl Plot {
         };
         Self { twist, ..Self::default() }
     }
+
+    pub(super) fn periods(self) -> Periods {
+        if let Some(mishap) = self.mishap {
+            return mishap.periods();
+        }
+        // After a recovery, unnamed objects may be needed again.
+        let unnamed_retention = (self.twist != Twist::LostMajorities).then_some(Duration::from_secs(20));
+        Periods { cut_retention: Duration::from_secs(6), unnamed_retention, collection_interval: None }
+    }
 }
 
 /// Gives the counts also after a failure, which may be a known one.
 pub(crate) fn run(draw: &Draw, seen: &mut Seen) -> Verdict {
     let mut sites = Sites::new(draw);
-    let verdict = sites.play(draw);
+    let verdict = match draw.plot.mishap {
+        Some(mishap) => mishap.play(&mut sites, draw),
+        None => sites.play(draw),
+    };
 
     for run in &sites.runs {
         *seen = run.model.seen.clone().and(seen);
@@ -78,7 +98,7 @@ impl Sites {
         let twist = draw.plot.twist;
         let has_link = self.features.has(Feature::Link);
         self.set_up(twist)?;
-        if twist == Twist::LostMajorities || self.active == 1 {
+        if twist == Twist::LostMajorities || self.active.len() == 1 {
             (0..4).try_for_each(|_| self.stormy_stretch())?;
             self.heal()?;
             self.outlast_forgetting(draw)?;
@@ -88,6 +108,9 @@ impl Sites {
 
         let mut backup = None;
         if self.features.has(Feature::Backups) {
+            if let Some(cut) = self.any_cut(EAST, WriteNumber::default()) {
+                self.restore_whole_cut(EAST, cut)?;
+            }
             let site = if has_link && twist == Twist::BackupOfMirrors { WEST } else { EAST };
             backup = Some(self.back_up_and_restore(site)?);
         }
@@ -152,6 +175,8 @@ impl Sites {
 
     fn back_up_and_restore(&mut self, site: usize) -> Result<Backup, String> {
         if site == WEST {
+            // Below level 6, a cut takes mirrors at their ends.
+            self.upgrade(WEST)?;
             self.until("the mirrors are not created", |sites| sites.is_in(WEST, Stage::Following))?;
         }
         let backup = self.back_up(site)?;
@@ -283,7 +308,7 @@ impl Sites {
     fn heal(&mut self) -> Verdict {
         self.workloads = [None, None];
         self.wire.is_cut.set(true);
-        for site in 0..self.active {
+        for site in self.active.clone() {
             // Healing starts processes, and reads from the store.
             self.run_alone(site, Run::heal)?;
         }
@@ -293,7 +318,7 @@ impl Sites {
     /// Healing has stopped the cuts. They resume here, so that collections meet the host that has forgotten.
     fn outlast_forgetting(&mut self, draw: &Draw) -> Verdict {
         self.wire.has_backups.set(self.features.has(Feature::Backups));
-        for site in 0..self.active {
+        for site in self.active.clone() {
             self.run_alone(site, |run| run.outlast_forgetting(seed_of(draw, site), draw.fault))?;
         }
         self.wire.has_backups.set(false);
@@ -302,7 +327,7 @@ impl Sites {
 
     /// Must come last: a month may pass, in which groups' offsets and transactions' markers rightly expire.
     fn outlast_wrong_clocks(&mut self) -> Verdict {
-        for site in 0..self.active {
+        for site in self.active.clone() {
             if let Some(mut clocks) = self.clocks[site].take() {
                 self.run_alone(site, |run| clocks.conclude(run))?;
             }
@@ -311,7 +336,7 @@ impl Sites {
     }
 
     fn check_share_positions(&mut self, backup: Option<&Backup>) -> Verdict {
-        if let Some(backup) = backup {
+        if let Some(backup) = backup.filter(|backup| backup.has_share_group) {
             self.check_share_position(backup.restoring_site(), RESTORED[0], "restored")?;
         }
         if self.features.has(Feature::Link) {

@@ -20,11 +20,17 @@ use crate::process::SimCore;
 const BACKUP: &str = "kept";
 
 pub(super) struct Backup {
-    site: usize,
+    pub(super) site: usize,
+    /// The names under which the topics are restored.
+    pub(super) names: [&'static str; 2],
+    /// A cut has share groups from level 6 on, and a link does not copy them.
+    pub(super) has_share_group: bool,
     /// The ends of the topics in it.
     pub(super) ends: [i64; 2],
+    /// The highest log start that was requested for the first topic.
+    pub(super) start_max: i64,
     /// The topics at the first site, soon after the cut.
-    originals: [Records; 2],
+    pub(super) originals: [Records; 2],
 }
 
 impl Backup {
@@ -38,7 +44,7 @@ fn is_marker(batch: &[u8]) -> bool {
 }
 
 impl Sites {
-    fn store(&self) -> Rc<SimStore> {
+    pub(super) fn store(&self) -> Rc<SimStore> {
         self.store.clone().unwrap()
     }
 
@@ -64,7 +70,7 @@ impl Sites {
     }
 
     /// Starts a job, and repeats it until it is finished. A storm follows its first start.
-    fn run_job(
+    pub(super) fn run_job(
         &mut self,
         site: usize,
         job: &Job,
@@ -92,7 +98,9 @@ impl Sites {
                     self.calm(10)?;
                 }
             }
-            self.calm(30)?;
+            if !self.is_sheltered || reply.is_err() {
+                self.calm(30)?;
+            }
             match reply {
                 Ok(StoreReply::Report(report)) => return Ok(Some(report)),
                 _ if has_happened(self) => return Ok(None),
@@ -105,12 +113,11 @@ impl Sites {
     /// Each object that a partition's newest list has is in the store, and each list reaches its replica's drive.
     pub(super) fn check_lists(&self) -> Verdict {
         let Some(store) = &self.store else { return Ok(()) };
-        for run in &self.runs {
+        for run in &self.runs[self.active.clone()] {
             let logs: Vec<_> = run.cores().flat_map(|core| core.store.logs()).collect();
             for log in logs.iter().map(|log| log.borrow()) {
                 let is_newest = run.leader(log.group()).is_some() && run.model.is_latest_commit(&log);
-                let objects = log.remote().segments().iter().map(|segment| segment.object.to_string());
-                if let Some(gone) = objects.filter(|_| is_newest).find(|it| !store.objects.borrow().contains_key(it)) {
+                if is_newest && let Err(gone) = store.contents.borrow().objects_of(log.remote().segments()) {
                     return Err(format!("the store lacks {gone}, which {log:?} lists"));
                 }
                 if log.remote().tiering != Default::default()
@@ -124,7 +131,7 @@ impl Sites {
     }
 
     /// All of a restored topic, as a consumer gets it.
-    fn read_restored(&mut self, site: usize, topic: &'static str) -> Result<Read, String> {
+    pub(super) fn read_restored(&mut self, site: usize, topic: &'static str) -> Result<Read, String> {
         self.on_leader(site, topic, move |core| async move {
             let group = core.image.borrow().topic(topic).ok_or("no topic")?.partitions[0].group;
             let log = core.store.log(group).filter(|log| log.borrow().remote().is_restored).ok_or("not restored")?;
@@ -141,13 +148,17 @@ impl Sites {
         })
     }
 
-    /// The restored topics have the original records up to the cut. Returns their records.
+    /// The restored topics have the original records up to the cut. Returns their records, with the deleted ones.
     pub(super) fn check_restored(&mut self, backup: &Backup) -> Result<[Records; 2], String> {
         let mut restored = <[Records; 2]>::default();
-        for (at, topic) in RESTORED.into_iter().enumerate() {
+        for (at, topic) in backup.names.into_iter().enumerate() {
             let end = backup.ends[at];
             let read = self.read_restored(backup.restoring_site(), topic)?;
-            let records = Records::of(&read.batches);
+            let start_max = if at == 0 { backup.start_max } else { 0 };
+            if read.from > start_max {
+                return Err(format!("{topic} starts at {}, which nobody asked for", read.from));
+            }
+            let records = backup.originals[at].continued(read.from, &Records::of(&read.batches));
 
             // The restore's markers follow the cut. Compaction may then remove the batches that they abort.
             let original = backup.originals[at].continued(end, &records);
@@ -165,32 +176,51 @@ impl Sites {
     }
 
     fn has_backup(&self) -> bool {
-        self.store().objects.borrow().keys().any(|path| path.ends_with(BACKUP))
+        self.store().contents.borrow().paths().any(|path| path.ends_with(BACKUP))
     }
 
     pub(super) fn back_up(&mut self, site: usize) -> Result<Backup, String> {
+        let has_share_group = site == EAST && self.is_upgraded(site);
         self.run_job(site, &Job::CreateBackup { name: BACKUP.to_owned() }, Self::has_backup)?;
 
-        let source = Source { cluster: None, backup: Some(BACKUP.to_owned()) };
+        let source = Source { cluster: None, backup: Some(BACKUP.to_owned()), ..Source::default() };
         let report = self.run_job(site, &Job::Verify { source, reads_records: true }, |_| false)?.unwrap();
         report.faults.first().map_or(Ok(()), |fault| Err(format!("the backup has a fault: {fault}")))?;
 
         let topics = report.cut.unwrap().topics;
         let ends = TOPICS.map(|name| topics.iter().find(|topic| topic.name == name).unwrap().partitions[0].1);
-        Ok(Backup { site, ends, originals: TOPICS.map(|topic| self.records(EAST, topic)) })
+        let originals = TOPICS.map(|topic| self.records(EAST, topic));
+        Ok(Backup { site, names: RESTORED, has_share_group, ends, start_max: self.deleted_end(), originals })
     }
 
     pub(super) fn restore(&mut self, backup: &Backup) -> Verdict {
         let site = backup.restoring_site();
+        let source =
+            Source { cluster: Some(backup.site.to_string()), backup: Some(BACKUP.to_owned()), ..Source::default() };
         for (topic, name) in TOPICS.into_iter().zip(RESTORED) {
-            let source = Source { cluster: Some(backup.site.to_string()), backup: Some(BACKUP.to_owned()) };
-            let job = Job::RestoreTopic { source, topic: topic.to_owned(), name: name.to_owned(), is_dry: false };
-            self.run_job(site, &job, |sites| {
-                let image = sites.runs[site].model.image();
-                image.topic(name).is_some() && image.remote.restoring.is_none()
-            })?;
+            self.restore_topic(site, &source, topic, name)?;
         }
         Ok(())
+    }
+
+    /// A change of the controller's leader may lose the report.
+    pub(super) fn restore_topic(
+        &mut self,
+        site: usize,
+        source: &Source,
+        topic: &str,
+        name: &str,
+    ) -> Result<Option<Report>, String> {
+        // Pages need the level of their source.
+        if self.is_upgraded(1 - site) {
+            self.upgrade(site)?;
+        }
+        let job =
+            Job::RestoreTopic { source: source.clone(), topic: topic.to_owned(), name: name.to_owned(), is_dry: false };
+        self.run_job(site, &job, |sites| {
+            let image = sites.runs[site].model.image();
+            image.topic(name).is_some() && image.remote.restoring.is_none()
+        })
     }
 
     pub(super) fn delete_backup(&mut self, backup: &Backup) -> Verdict {

@@ -24,9 +24,9 @@ use thalweg_replica::shards::Hosted;
 use thalweg_service::cluster::{Cluster, Members, Placing, TopicOffsets};
 use uuid::Uuid;
 
-use super::LinkFault;
 use super::source::SimSource;
 use super::wire::{Wire, unanswered};
+use super::{EAST, LinkFault, shares};
 use crate::committer::caller;
 use crate::process::SimCore;
 use crate::run::Run;
@@ -97,7 +97,8 @@ impl Cluster for SimSite {
     }
 
     fn cluster_id(&self) -> String {
-        self.site.to_string()
+        let site = if self.wire.has_twins.get() { EAST } else { self.site };
+        site.to_string()
     }
 
     fn image(&self) -> Arc<ClusterImage> {
@@ -114,6 +115,10 @@ impl Cluster for SimSite {
 
     fn date_ms(&self) -> i64 {
         self.core().timestamp().0
+    }
+
+    fn agreed_date_ms(&self) -> Option<i64> {
+        self.core().now().agreed_date().map(|date| date.0)
     }
 
     fn unique_id(&self) -> Uuid {
@@ -154,6 +159,22 @@ impl Cluster for SimSite {
             Ok(all)
         };
         self.call(self.site, move |run| first_core(run, node), work).await
+    }
+
+    async fn link_cut(&self, link: &Link) -> Result<Option<Cut>> {
+        self.stored_cut(link).await
+    }
+
+    async fn share_groups(&self, node: i32) -> Result<Vec<String>> {
+        Ok(shares::groups(self, node))
+    }
+
+    async fn share_offsets(&self, group: &str) -> Result<TopicOffsets> {
+        shares::offsets(self, group).await
+    }
+
+    async fn set_share_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<()> {
+        shares::set_offsets(self, group, offsets).await
     }
 
     async fn is_empty(&self, _: &str) -> Result<bool> {

@@ -1,5 +1,6 @@
 //! Two runs side by side, with the workloads of the linked topics.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use futures::FutureExt as _;
@@ -28,8 +29,10 @@ const SECOND_PRODUCERS: i64 = 1 << 20;
 pub(super) struct Sites {
     pub(super) runs: [Run; 2],
     pub(super) features: Features,
-    /// The number of sites that run.
-    pub(super) active: usize,
+    /// The sites that run. Time stands still at any other.
+    pub(super) active: Range<usize>,
+    /// Storms are left out.
+    pub(super) is_sheltered: bool,
     pub(super) wire: Rc<Wire>,
     pub(super) store: Option<Rc<SimStore>>,
     pub(super) workloads: [Option<Workload>; 2],
@@ -103,8 +106,9 @@ impl Sites {
             runs,
             features,
             // Tiering alone leaves the second cluster nothing to do.
-            active: if features.has(Feature::Link) || features.has(Feature::Backups) { 2 } else { 1 },
-            wire: Wire::new(plot.link_bug, features.has(Feature::Backups)),
+            active: if features.has(Feature::Link) || features.has(Feature::Backups) { 0..2 } else { 0..1 },
+            is_sheltered: false,
+            wire: Wire::new(plot.link_bug, features.has(Feature::Backups), plot.periods()),
             store: features.has_store().then(|| SimStore::new(seed, plot.store_bug)),
             workloads: [None, None],
             clocks,
@@ -124,6 +128,12 @@ impl Sites {
         }
         let transactor = Transactor::new(format!("linked-{site}"), true);
         self.workloads[site] = Some(Workload { clients, transactor, is_ending: false });
+    }
+
+    /// Starts other clients, and the stopped workload's transactor again.
+    pub(super) fn restart_workload(&mut self, site: usize, stopped: Workload) {
+        self.start_workload(site);
+        self.workloads[site].as_mut().unwrap().transactor = stopped.transactor.restarted();
     }
 
     fn work(&mut self, site: usize) -> Verdict {
@@ -160,11 +170,32 @@ impl Sites {
         verdict.map_err(|what| format!("at site {site}, {what}"))
     }
 
+    /// Runs one site without faults, while the other stands still.
+    pub(super) fn sheltered<T>(&mut self, site: usize, work: impl FnOnce(&mut Self) -> T) -> T {
+        let active = std::mem::replace(&mut self.active, site..site + 1);
+        let was_sheltered = std::mem::replace(&mut self.is_sheltered, true);
+        let outcome = work(self);
+        self.active = active;
+        self.is_sheltered = was_sheltered;
+        outcome
+    }
+
+    pub(super) fn is_upgraded(&self, site: usize) -> bool {
+        self.runs[site].model.image().level >= ClusterLevel::IDENTITIES
+    }
+
+    pub(super) fn upgrade(&mut self, site: usize) -> Verdict {
+        self.until("the cluster level is not raised", |sites| sites.runs[site].upgrade() == Ok(true))
+    }
+
     /// Up to so many steps with all faults, at each site.
     pub(super) fn storm(&mut self, steps_max: usize) -> Verdict {
+        if self.is_sheltered {
+            return Ok(());
+        }
         self.runs.iter_mut().for_each(|run| run.is_calm = false);
         for _ in 0..self.runs[0].below(steps_max) {
-            for site in 0..self.active {
+            for site in self.active.clone() {
                 if let Some(clocks) = &mut self.clocks[site] {
                     clocks.disturb(&mut self.runs[site]);
                 }
@@ -180,15 +211,24 @@ impl Sites {
 
     /// Runs rounds without faults until `is_done`.
     pub(super) fn until(&mut self, failure: &str, mut is_done: impl FnMut(&mut Self) -> bool) -> Verdict {
-        for run in &mut self.runs {
+        self.within(ROUNDS_MAX, failure, &mut is_done)
+    }
+
+    pub(super) fn within(
+        &mut self,
+        rounds_max: usize,
+        failure: &str,
+        is_done: &mut dyn FnMut(&mut Self) -> bool,
+    ) -> Verdict {
+        for run in &mut self.runs[self.active.clone()] {
             run.machines.iter_mut().for_each(|machine| machine.leave_room(Room::Plenty, &mut run.random));
             run.end_faults();
         }
-        for round in 1..=ROUNDS_MAX {
+        for round in 1..=rounds_max {
             if is_done(self) {
                 return Ok(());
             }
-            for site in 0..self.active {
+            for site in self.active.clone() {
                 self.runs[site].calm_round().map_err(|what| format!("at site {site}, {what}"))?;
                 self.connect(site);
                 (0..2).try_for_each(|_| self.work(site))?;

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::channel::oneshot;
 use thalweg_link::{Error, Node, Result};
@@ -20,12 +21,23 @@ use crate::run::Run;
 type Call = Box<dyn FnOnce(&mut Run)>;
 type Nodes = BTreeMap<(usize, NodeId), Weak<Node<SimSite>>>;
 
+/// The store's periods in one run, which lasts minutes. `None` leaves the default.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Periods {
+    pub(super) cut_retention: Duration,
+    pub(super) unnamed_retention: Option<Duration>,
+    pub(super) collection_interval: Option<Duration>,
+}
+
 /// The state that both sites share. It outlives their processes.
 #[derive(Default)]
 pub(super) struct Wire {
     pub(super) fault: LinkFault,
     pub(super) has_backups: Cell<bool>,
+    periods: Periods,
     settings: RefCell<BTreeMap<NodeId, Arc<Config>>>,
+    /// The second site runs on copies of the first one's drives, and so has its id.
+    pub(super) has_twins: Cell<bool>,
     /// Nothing passes between the sites.
     pub(super) is_cut: Cell<bool>,
     /// Each with its target's site, and whether it comes from the other.
@@ -37,21 +49,32 @@ pub(super) struct Wire {
 }
 
 impl Wire {
-    pub(super) fn new(fault: LinkFault, has_backups: bool) -> Rc<Self> {
-        Rc::new(Self { fault, has_backups: Cell::new(has_backups), ..Self::default() })
+    pub(super) fn new(fault: LinkFault, has_backups: bool, periods: Periods) -> Rc<Self> {
+        Rc::new(Self { fault, has_backups: Cell::new(has_backups), periods, ..Self::default() })
     }
 
     /// The settings of a node's services. The store gets cuts only with backups.
     pub(super) fn settings_of(&self, core: &SimCore) -> Arc<Config> {
-        if self.has_backups.get() {
-            return Arc::clone(&core.config);
+        let has_backups = self.has_backups.get();
+        let mut known = self.settings.borrow_mut();
+        if let Some(config) = known.get(&core.birth.node)
+            && config.remote.cut_interval.is_some() == has_backups
+        {
+            return Arc::clone(config);
         }
-        let without_cuts = || {
-            let mut config = Config::clone(&core.config);
-            config.remote.cut_interval = None;
-            Arc::new(config)
-        };
-        Arc::clone(self.settings.borrow_mut().entry(core.birth.node).or_insert_with(without_cuts))
+
+        let mut config = Config::clone(&core.config);
+        let remote = &mut config.remote;
+        if !has_backups {
+            remote.cut_interval = None;
+        }
+        remote.cut_retention = self.periods.cut_retention;
+        remote.unnamed_retention = self.periods.unnamed_retention.unwrap_or(remote.unnamed_retention);
+        remote.collection_interval = self.periods.collection_interval.unwrap_or(remote.collection_interval);
+
+        let config = Arc::new(config);
+        known.insert(core.birth.node, Arc::clone(&config));
+        config
     }
 
     /// Runs `work` on the core that `find` chooses at the site `to`.
@@ -70,6 +93,10 @@ impl Wire {
         };
         self.calls.borrow_mut().push((to, from != to, Box::new(call)));
         async move { answer.await.unwrap_or_else(|_| Err(unanswered())) }
+    }
+
+    pub(super) fn drop_calls(&self, site: usize) {
+        self.calls.borrow_mut().retain(|(to, ..)| *to != site);
     }
 
     /// Delivers all calls to a calm site, and some of those to another.

@@ -10,7 +10,7 @@ use thalweg_raft_types::{LogEntry, RaftIndex, Term};
 
 type Position = (RaftIndex, Term);
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Cached {
     /// The exposed batches whose fate is open, each with its voters.
     pending: BTreeMap<Position, (Bytes, Vec<NodeId>)>,

@@ -12,7 +12,7 @@ use super::{History, Verdict};
 use crate::run::current_history;
 
 /// One generation's log, including the part that its recovery kept.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Line {
     /// The image after each command.
     images: Vec<ClusterImage>,
@@ -27,7 +27,7 @@ impl Line {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Lines {
     lines: BTreeMap<Generation, Line>,
     /// The generation in which each host last applied a command or showed its image.

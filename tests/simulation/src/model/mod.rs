@@ -3,6 +3,7 @@
 mod cached;
 mod lines;
 mod records;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -19,6 +20,7 @@ use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, R
 use thalweg_storage::log::PartitionLog;
 
 pub(super) use self::records::{BatchName, CommittedRecord, Read, Records, name};
+pub(super) use self::stored::StoredEnd;
 pub(super) use self::view::View;
 use super::operator::Cleanup;
 use super::run::current_history;
@@ -76,6 +78,10 @@ pub(super) enum Observation {
     /// DeleteRecords was answered with this log start.
     Deleted(History, i64),
     Read(History, Read),
+    /// A recovery has replaced the kept log with the remote store's records.
+    Restarted(History, StoredEnd),
+    /// A recovery gives the kept log this start, which the remote store has.
+    StoredStart(History, i64),
     Migrated,
     /// The log with this creation time was removed or set aside. A crash can undo that.
     Removed(History, TimestampMs),
@@ -96,7 +102,7 @@ pub(super) struct Transaction {
 }
 
 /// The observations of one history.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Facts {
     entries: BTreeMap<RaftIndex, LogEntry>,
     records: Records,
@@ -123,7 +129,7 @@ impl Facts {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Model {
     histories: BTreeMap<History, Facts>,
     /// The last known history and high watermark of each replica.
@@ -180,6 +186,8 @@ impl Model {
                     return Err(format!("host {host} of generation {generation} hears another line, in {history:?}"));
                 }
             }
+            Observation::Restarted(history, end) => return self.restarts(host, history, end),
+            Observation::StoredStart(history, start) => self.takes_start(host, history, start),
             Observation::Counted(what) => self.seen.note(what),
             Observation::Migrated => self.seen.note(Count::Migrations),
         }
@@ -452,6 +460,11 @@ impl Model {
 
     pub(super) fn rewinds(&self) -> usize {
         self.histories.values().map(|facts| facts.rewound.len()).sum()
+    }
+
+    /// The host has lost its disk, so a recovery on it can keep nothing.
+    pub(super) fn forget_replicas(&mut self, host: NodeId) {
+        self.replicas.retain(|(holder, _), _| *holder != host);
     }
 
     /// Whether this host has opened a replica of the group.

@@ -1,0 +1,106 @@
+//! Restores from cuts that are chosen at random. Their source stands still meanwhile, as after a disaster.
+
+use thalweg_protocol::remote::{CutSummary, Job, Source};
+
+use super::contents::{StoredCut, WriteNumber};
+use super::restores::Backup;
+use super::sites::Sites;
+use super::{EAST, RESTORED_CUT, TOPICS};
+use crate::model::{Records, Verdict};
+use crate::seen::Count;
+
+/// Cuts are due each ten rounds. This leaves time for elections and repeated attempts.
+const CUT_ROUNDS_MAX: usize = 400;
+
+pub(super) struct RestoredCut {
+    /// The cut that each topic's restore has taken.
+    pub(super) dates_ms: [i64; 2],
+    pub(super) records: [Records; 2],
+}
+
+impl Sites {
+    /// The site's cuts that have both topics, oldest first.
+    pub(super) fn cuts(&self, site: usize) -> Vec<StoredCut> {
+        let Some(owner) = self.runs[site].model.image().remote.owner else { return Vec::new() };
+        self.store().contents.borrow().cuts(owner, TOPICS[1])
+    }
+
+    pub(super) fn any_cut(&mut self, site: usize, since: WriteNumber) -> Option<StoredCut> {
+        let mut cuts = self.cuts(site);
+        cuts.retain(|cut| cut.written >= since);
+        self.runs[site].any(&cuts)
+    }
+
+    /// The next cut that reaches the store. It may have begun already.
+    pub(super) fn next_cut(&mut self, site: usize) -> Result<StoredCut, String> {
+        let since = self.store().contents.borrow().last_write;
+        let mut next = None;
+        self.within(CUT_ROUNDS_MAX, "no cut is taken", &mut |sites| {
+            next = sites.cuts(site).into_iter().find(|cut| cut.written > since);
+            next.is_some()
+        })?;
+        Ok(next.unwrap())
+    }
+
+    /// The first cut that has certainly begun after this call.
+    pub(super) fn fresh_cut(&mut self, site: usize) -> Result<StoredCut, String> {
+        self.next_cut(site)?;
+        self.next_cut(site)
+    }
+
+    /// Restores both topics at the other site, and compares each with its original.
+    pub(super) fn restore_at(&mut self, site: usize, at_ms: Option<i64>) -> Result<RestoredCut, String> {
+        let source = Source { cluster: Some(site.to_string()), at_ms, ..Source::default() };
+        self.sheltered(1 - site, |sites| {
+            sites.start()?;
+            let cuts = [sites.restore_one(1 - site, &source, 0)?, sites.restore_one(1 - site, &source, 1)?];
+            sites.check_lists()?;
+
+            let backup = Backup {
+                site,
+                names: RESTORED_CUT,
+                has_share_group: false,
+                ends: cuts.each_ref().map(|cut| cut.topics[0].partitions[0].1),
+                start_max: sites.deleted_end(),
+                originals: TOPICS.map(|topic| sites.records(EAST, topic)),
+            };
+            let records = sites.check_restored(&backup)?;
+            sites.runs[EAST].model.seen.note(Count::RestoredCuts);
+            Ok(RestoredCut { dates_ms: cuts.map(|cut| cut.taken_ms), records })
+        })
+    }
+
+    fn restore_one(&mut self, site: usize, source: &Source, at: usize) -> Result<CutSummary, String> {
+        let mut report = self.restore_topic(site, source, TOPICS[at], RESTORED_CUT[at])?;
+        if report.is_none() {
+            let topic = TOPICS[at].to_owned();
+            let plan = Job::RestoreTopic { source: source.clone(), topic, name: "planned".to_owned(), is_dry: true };
+            report = self.run_job(site, &plan, |_| false)?;
+        }
+        tracing::debug!(?report, "a topic is restored");
+        Ok(report.unwrap().cut.unwrap())
+    }
+
+    /// The store must have all that the cut names, so the restore may take no other.
+    pub(super) fn restore_cut(&mut self, site: usize, cut: StoredCut) -> Result<[Records; 2], String> {
+        let RestoredCut { dates_ms, records } = self.restore_at(site, Some(cut.taken_ms))?;
+        if dates_ms != [cut.taken_ms; 2] {
+            return Err(format!(
+                "the restore of {cut:?} has taken the cuts of {dates_ms:?}, among {:?}",
+                self.cuts(site)
+            ));
+        }
+        Ok(records)
+    }
+
+    /// The cut must also be one moment.
+    pub(super) fn restore_whole_cut(&mut self, site: usize, cut: StoredCut) -> Verdict {
+        let records = self.restore_cut(site, cut)?;
+        self.check_moment(1 - site, records)
+    }
+
+    pub(super) fn check_moment(&mut self, restoring_site: usize, records: [Records; 2]) -> Verdict {
+        let whole = self.sheltered(restoring_site, |sites| sites.check_cut(restoring_site, RESTORED_CUT[0], records));
+        whole.map_err(|what| format!("after a restore, {what}"))
+    }
+}

@@ -1,0 +1,102 @@
+//! A cut is one moment, and one partition's trouble stops only that partition.
+
+use std::time::Duration;
+
+use thalweg_protocol::link::{GroupOffset, Stage};
+use thalweg_service::cluster::Cluster as _;
+
+use crate::draw::Feature;
+use crate::links::sites::Sites;
+use crate::links::{EAST, RESTORED_CUT, TOPICS, WEST};
+use crate::model::Verdict;
+use crate::run::HOSTS;
+
+const TRIMMER: &str = "linked-trimmer";
+/// Longer than a commit and its deletion, and shorter than a request's timeout.
+const SLOW_UPLOAD_TIME: Duration = Duration::from_millis(1200);
+const TRIMMED_CUTS: usize = 3;
+const TRIMS_MAX: usize = 200;
+
+/// A group deletes the records that it has read, as Kafka Streams does, while uploads are slow.
+pub(super) fn trims(sites: &mut Sites) -> Verdict {
+    let since = sites.next_cut(EAST)?.written;
+    sites.store().upload_time.set(SLOW_UPLOAD_TIME);
+
+    let mut later = Vec::new();
+    for _ in 0..TRIMS_MAX {
+        trim(sites)?;
+        later = sites.cuts(EAST);
+        later.retain(|cut| cut.written > since);
+        if later.len() >= TRIMMED_CUTS {
+            break;
+        }
+    }
+    sites.store().upload_time.set(Duration::ZERO);
+
+    let cut = sites.runs[EAST].any(&later).ok_or("no cut is taken while a group trims its topic")?;
+    let records = sites.restore_cut(EAST, cut)?;
+    sites.sheltered(WEST, |sites| {
+        let start = sites.read_restored(WEST, RESTORED_CUT[0])?.from;
+        let offset = sites.committed_offset(WEST, TRIMMER, RESTORED_CUT[0])?.unwrap_or(0);
+        if start > offset {
+            return Err(format!("the restored log starts at {start}, after its group's offset {offset}"));
+        }
+        sites.check_moment(WEST, records)
+    })
+}
+
+fn trim(sites: &mut Sites) -> Verdict {
+    let offset = sites.records(EAST, TOPICS[0]).end();
+    sites.operate(EAST, move |site| async move {
+        let position = GroupOffset { offset, metadata: String::new(), has_epoch: false };
+        let offsets = [(TOPICS[0].to_owned(), [(0, position)].into())].into();
+        site.commit(TRIMMER, &offsets).await.map(drop)
+    })?;
+    sites.delete_records_before(offset);
+    Ok(())
+}
+
+/// The second site takes cuts of its mirrors, and the first restores one.
+pub(super) fn standby(sites: &mut Sites) -> Verdict {
+    sites.create_link()?;
+    sites
+        .until("no cut arrives", |sites| sites.is_in(WEST, Stage::Following) && !sites.wire.cuts.borrow().is_empty())?;
+    let since = sites.next_cut(WEST)?.written;
+    if sites.runs[EAST].random.one_in(2) {
+        sites.delete_records();
+    }
+    sites.churn(40)?;
+    sites.next_cut(WEST)?;
+
+    let cut = sites.any_cut(WEST, since).unwrap();
+    sites.restore_whole_cut(WEST, cut)
+}
+
+/// The second topic's only replica goes down, right after a transaction has tied it to the first.
+pub(super) fn offline_partition(sites: &mut Sites) -> Verdict {
+    let host = sites.runs[EAST].below(HOSTS.len());
+    sites.reassign(TOPICS[1], &[host])?;
+    sites.next_cut(EAST)?;
+
+    let has_transactions = sites.features.has(Feature::Transactions);
+    if has_transactions {
+        let count = |sites: &Sites| {
+            sites.records(EAST, TOPICS[0]).committed().iter().filter(|record| record.is_transactional).count()
+        };
+        let before = count(sites);
+        sites.until("no transaction commits", |sites| count(sites) > before)?;
+    }
+    sites.take_away(host)?;
+
+    sites.churn(30)?;
+    let written = sites.records(EAST, TOPICS[0]).end();
+    let cut = sites.fresh_cut(EAST).map_err(|what| format!("beside an offline partition, {what}"))?;
+    let records = sites.restore_cut(EAST, cut)?;
+    if !has_transactions && records[0].end() < written {
+        return Err(format!("an offline partition holds another at {}, before {written}", records[0].end()));
+    }
+    sites.check_moment(WEST, records)?;
+
+    sites.bring_back(host);
+    sites.check_served()
+}

@@ -1,0 +1,62 @@
+//! Stands for the admin requests with which a cut reads share groups' positions, and a restore sets them.
+
+use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, StateKey};
+use thalweg_link::Result;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::link::GroupOffset;
+use thalweg_replica::replication::ReplicaHost as _;
+use thalweg_service::cluster::{Cluster as _, TopicOffsets};
+
+use super::site::{SimSite, leader_of};
+use super::wire::unanswered;
+use crate::process::SimCore;
+use crate::sharer;
+
+/// No group coordinator knows the site's only share group, so the asking node lists it.
+pub(super) fn groups(site: &SimSite, node: i32) -> Vec<String> {
+    if node == site.node() { vec![sharer::group_of(site.site)] } else { Vec::new() }
+}
+
+pub(super) async fn offsets(site: &SimSite, group: &str) -> Result<TopicOffsets> {
+    let group = group.to_owned();
+    let work = move |core: SimCore, _| std::future::ready(offsets_on(&core, &group).ok_or_else(unanswered));
+    site.call(site.site, |run| leader_of(run, STATE_TOPIC), work).await
+}
+
+fn offsets_on(core: &SimCore, group: &str) -> Option<TopicOffsets> {
+    let hosted = core.shards.shares.get(core.internal(STATE_TOPIC)?)?;
+    let shard = hosted.shard.borrow();
+    shard.check_serving().ok()?;
+
+    let image = core.metadata();
+    let mut offsets = TopicOffsets::new();
+    for (key, state) in shard.of_group(group).filter(|(_, state)| state.kept.start_offset >= 0) {
+        let Some(topic) = image.topic_by_id(key.topic) else { continue };
+        let start = GroupOffset { offset: state.kept.start_offset, metadata: String::new(), has_epoch: false };
+        offsets.entry(topic.name.to_string()).or_default().insert(key.partition, start);
+    }
+    Some(offsets)
+}
+
+pub(super) async fn set_offsets(site: &SimSite, group: &str, offsets: &TopicOffsets) -> Result<()> {
+    for (name, starts) in offsets {
+        let topic = site.image().topic(name).ok_or_else(unanswered)?.id;
+        for (partition, start) in starts {
+            let key = StateKey { group: StrBytes::from_string(group.to_owned()), topic, partition: *partition };
+            let start_offset = start.offset;
+            let work = move |core, _| initialize(core, key, start_offset);
+            site.call(site.site, |run| leader_of(run, STATE_TOPIC), work).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn initialize(core: SimCore, key: StateKey, start_offset: i64) -> Result<()> {
+    let ask = Ask::Initialize { state_epoch: None, start_offset, leader_epoch: 0 };
+    let group = core.internal(STATE_TOPIC).ok_or_else(unanswered)?;
+    let asked = core.ask(&core.shards.shares, group, move |shard, token, now| shard.handle(&key, &ask, token, now));
+    match asked.ok_or_else(unanswered)?.await {
+        Ok(Response::Written(Ok(())) | Response::Read(Ok(_))) => Ok(()),
+        _ => Err(unanswered()),
+    }
+}
