@@ -70,6 +70,7 @@ fn a_cluster_serves_the_released_series_the_whole_table_and_the_lag_of_other_nod
             "remote_stale_partitions",
             "remote_stale_age_seconds",
             "remote_problems",
+            "remote_audited_partitions_total",
             "remote_unreadable_segments",
             "remote_mended_segments_total",
             "remote_unnamed_objects",

@@ -51,6 +51,8 @@ pub struct StoreGauges {
     /// The objects that nothing names, and that no deletion has released.
     pub unnamed_objects: u64,
     pub unnamed_bytes: u64,
+    /// Counts each finished audit of a partition.
+    pub audited_partitions: u64,
     /// The segments that can be neither read nor uploaded again.
     pub unreadable_segments: u64,
     /// Those that were uploaded again since the node's start.

@@ -48,6 +48,8 @@ fn an_older_copy_of_the_drive_deletes_nothing_until_it_claims_the_folder() {
     let later = tier(&site, dir.path(), "orders", 60..120);
     await_signs(dir.path(), 2);
 
+    let head_bytes = || stored(dir.path(), "heads").iter().filter_map(|head| Some(head.metadata().ok()?.len())).max();
+    let head_bytes_before = head_bytes();
     copy.restart();
     let copied = Site::at(copy.bootstrap());
     copied.run("topic trim orders:0 --before 30");
@@ -56,6 +58,7 @@ fn an_older_copy_of_the_drive_deletes_nothing_until_it_claims_the_folder() {
     site.says("remote status", "another copy of this cluster");
     assert_eq!(site.read("orders", 0), values(0..120));
     assert_eq!(count_existing(&common), common.len());
+    assert!(head_bytes() >= head_bytes_before, "the copy has overwritten the original's head");
 
     original.kill9();
     copied.says("remote claim", "has claimed");
@@ -94,6 +97,34 @@ fn the_last_cut_of_a_deleted_topic_stays_until_it_expires() {
     site.run("config set broker default thalweg.remote.cut.retention.ms=1000");
     becomes(true, || count_existing(&objects) < objects.len());
     becomes(true, || site.try_run("topic restore orders --dry-run").is_err());
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn the_last_cut_before_a_claim_stays() {
+    let dir = scratch_dir();
+    let options = in_dir(dir.path()).cores(1).settings(&["thalweg.remote.cut.retention.ms=86400000"]);
+    let (mut original, site) = one_with(options.clone());
+    site.run("topic create orders");
+    let mut copy = Broker::prepare(options);
+    original.stop();
+    assert!(Command::new("cp").arg("-a").arg(original.data_dir()).arg(copy.dir()).status().unwrap().success());
+    original.restart();
+    for number in 0..6 {
+        site.write("orders", &numbers(number..number + 1));
+        await_cut(&site);
+    }
+    original.kill9();
+    let cuts = || stored(dir.path(), "cuts").into_iter().filter(|cut| cut.file_name().unwrap().len() == 15);
+    let last = cuts().max().unwrap();
+
+    copy.restart();
+    let copied = Site::at(copy.bootstrap());
+    copied.write("orders", &numbers(10..20));
+    copied.says("remote claim", "has claimed");
+    // The slot of the last cut grows to four seconds, and so includes earlier ones.
+    (0..40).for_each(|_| await_cut(&copied));
+    assert!(last.exists());
 }
 
 #[test]

@@ -154,6 +154,53 @@ fn an_offline_partition_is_carried_forward_with_those_that_are_tied_to_it() {
 
 #[test]
 #[ignore = "long form: .ci/full remote"]
+fn the_compaction_of_a_coordinators_log_ties_nothing_to_an_offline_partition() {
+    let dir = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(dir.path()).property("thalweg.remote.upload.interval.ms", 4000));
+    cluster.nodes.iter().for_each(|node| node.await_brokers(3));
+    site.run("topic create orders");
+    create_on(&site, "scratch", &[3]);
+    let shop = site.transactional("shop");
+    transact(&shop, &["orders"], "order", Some(true)).unwrap();
+    site.run("config set topic __transaction_state segment.ms=200 min.cleanable.dirty.ratio=0.01");
+
+    cluster.node(3).stop();
+    await_cut(&site);
+    let is_running = AtomicBool::new(true);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for _ in (0..600).take_while(|_| is_running.load(Ordering::SeqCst)) {
+                transact(&shop, &["orders"], "order", Some(true)).unwrap();
+                std::thread::sleep(Duration::from_millis(100));
+            }
+        });
+        (0..2).for_each(|_| await_cut(&site));
+        is_running.store(false, Ordering::SeqCst);
+    });
+    await_cut(&site);
+    cluster.get(1).await_metric(STALE_PARTITIONS, 1);
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn an_earlier_backup_stands_in_for_a_damaged_cut() {
+    let dir = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    cluster.nodes.iter().for_each(|node| node.await_brokers(3));
+    create_on(&site, "orders", &[3]);
+    site.write("orders", &numbers(0..3));
+    site.run("backup create first");
+    site.run("backup create second");
+    becomes(0, || stored(dir.path(), "cuts").len());
+
+    std::fs::write(stored(dir.path(), "backups").into_iter().max().unwrap(), "damaged").unwrap();
+    cluster.node(3).stop();
+    site.refuses("backup create nightly", "orders-0 is stale by");
+    assert_eq!(restore_backup(dir.path()).1.read("orders", 0), numbers(0..3));
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
 fn a_partition_is_fresh_while_a_lost_replica_is_rebuilt() {
     let dir = scratch_dir();
     let options = in_dir(dir.path()).cores(1).property("thalweg.recovery.bytes.per.second", 1 << 20);

@@ -79,7 +79,7 @@ fn first_task(site: &Site) -> (Member, i64) {
     let topic = uuid::Uuid::from_bytes(thalweg_protocol::parse_uuid(&id_of(site, "tasks")).unwrap());
     share_member::create_group(&site.bootstrap, "workers", "tasks");
     eventually(|| {
-        let mut member = Member::connect(&site.bootstrap, "workers", 1, (topic, 0)).unwrap();
+        let mut member = Member::connect(&site.bootstrap, "workers", 1, (topic, 1)).unwrap();
         let fetched = member.fetch(100, 500, &[]).map_err(|lost| format!("{lost:?}"))?;
         Ok((member, fetched.delivered.first().ok_or("no record")?.offset))
     })

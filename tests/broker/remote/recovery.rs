@@ -104,6 +104,49 @@ fn an_accepted_loss_continues_from_the_store_without_cuts() {
 }
 
 #[test]
+fn an_accepted_loss_takes_the_records_before_its_first_file_from_the_store() {
+    let store = scratch_dir();
+    let (mut node, site) = one_with(in_dir(store.path()));
+    site.run("topic create plain -c retention.ms=-1");
+    fill(&site, "plain", 0..30);
+    await_cut(&site);
+    accept_loss_of(&mut node, &["plain-0"]);
+
+    // The drive has only these.
+    fill(&site, "plain", 30..35);
+    await_cut(&site);
+    accept_loss_of(&mut node, &[]);
+    assert_eq!(site.read("plain", 0), values(0..35));
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_recovery_finds_an_earlier_cut_and_can_give_up_a_restored_topics_seed() {
+    let store = scratch_dir();
+    let options = in_dir(store.path()).settings(&["thalweg.remote.cut.retention.ms=86400000"]);
+    let (mut cluster, site) = three_with(options);
+    create_on(&site, "plain", "3", "");
+    fill(&site, "plain", 0..20);
+    await_cut(&site);
+    site.run("topic restore plain --as copy");
+    eventually(|| site.try_run("reassign start --topic copy --replicas 3"));
+
+    cluster.node(3).kill9();
+    fs::remove_dir_all(cluster.node(3).data_dir()).unwrap();
+    cluster.node(3).restart();
+    for is_backed_up in [false, true] {
+        eventually(|| site.try_run(&format!("config set topic plain thalweg.backup.enable={is_backed_up}")));
+        await_cut(&site);
+    }
+    site.says("remote status", "plain-0 is stale and empty");
+
+    site.says("cluster recover plain:0 --keep 3", "has the records of plain:0 from offset 0 up to 20");
+    eventually(|| site.try_run("cluster recover copy:0 --keep 3 --execute --without-store"));
+    fill(&site, "copy", 20..25);
+    assert_eq!(site.read("copy", 0), values(20..25));
+}
+
+#[test]
 #[ignore = "long form: .ci/full remote"]
 fn an_unclean_election_takes_what_its_replica_lacks_from_the_store() {
     let store = scratch_dir();

@@ -86,6 +86,8 @@ fn aborted_records_are_skipped_with_the_indexes_that_have_them() {
     }
     await_local_start(&site, "orders", 340);
     node.restart();
+    // The audit of a start reads every index.
+    becomes(true, || node.metric("thalweg_remote_audited_partitions_total") > 0);
     store.take_count("GET");
     // One batch, because a longer read would start the read-ahead, whose requests would count too.
     let mut request = records::fetch("orders").with_isolation_level(1);
@@ -124,6 +126,8 @@ fn a_lagging_reader_gets_every_record_through_kills_and_a_move_to_an_empty_node(
     cluster.node(3).restart();
     assert_eq!((site.read("orders", 0), lookup(&site, "orders", EARLIEST)), (values(0..600), (0, epoch)));
     site.run("topic trim orders:0 --before end");
+    // The kills have left some objects unnamed.
+    site.run("config set broker default thalweg.remote.unnamed.retention.ms=0");
     becomes(0, || stored(&store.root(), "objects").len());
 }
 

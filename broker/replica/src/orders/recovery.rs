@@ -32,6 +32,8 @@ pub struct LogState {
     pub list: SegmentList,
     /// The last entry that the list includes. It is zero without any, and in a cut.
     pub list_index: RaftIndex,
+    /// `start` is that of the first file that an accepted loss has found, and no decision.
+    pub starts_with_stray: bool,
 }
 
 impl LogState {

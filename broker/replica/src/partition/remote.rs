@@ -3,7 +3,7 @@
 use thalweg_model::metadata::Origin;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, TimestampMs};
 use thalweg_raft_types::{RaftIndex, Term};
-use thalweg_storage::log::{ListShape, LogPoint, Tiering};
+use thalweg_storage::log::{ListShape, LogPoint, PartitionLog, Tiering};
 
 use super::Partition;
 use crate::orders::remote::{Policy, Standing};
@@ -20,6 +20,11 @@ pub(crate) fn first_point(origin: Option<&Origin>, index: PartitionIndex) -> Log
         Some(LogPoint { index: RESTORED_INDEX, term, next_offset: KafkaOffset(*origin.ends.get(index.0 as usize)?) })
     };
     origin.and_then(restored).unwrap_or_default()
+}
+
+/// Whether this is a restored partition's log without any entry.
+pub(crate) fn is_unseeded(log: &PartitionLog) -> bool {
+    log.descriptor().start.index == RESTORED_INDEX && log.last_index() == RESTORED_INDEX && !log.remote().is_restored
 }
 
 impl Partition {

@@ -176,6 +176,7 @@ metrics! {
         remote_stale_partitions: Gauge[], "Partitions that the newest cut has carried forward from an earlier one";
         remote_stale_age_seconds: Gauge[], "Age of the oldest of those copies, or 0";
         remote_problems: Gauge[], "Problems of this node in `thalweg remote status`. A node that lacks the settings of its cluster's store has 1";
+        remote_audited_partitions_total: Counter[], "Partitions whose objects this node has checked, after an election and each thalweg.remote.audit.interval.ms";
         remote_unreadable_segments: Gauge[], "Remote segments that this node's audit can neither read nor upload again. It counts about 100 for a partition at most";
         remote_mended_segments_total: Counter[], "Unreadable ones that it has replaced from its drives";
         remote_unnamed_objects: Gauge[], "Objects that nothing names, and that are kept for thalweg.remote.unnamed.retention.ms. The controller's leader counts them";

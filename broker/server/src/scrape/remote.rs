@@ -66,6 +66,7 @@ fn report_figures(series: &mut Series, figures: &StoreFigures) {
     series.add(Metric::remote_bytes, &[], figures.status.remote_bytes);
     series.add(Metric::remote_segments, &[], figures.status.segments);
     series.add(Metric::remote_waiting_bytes, &[], figures.status.waiting_bytes);
+    series.add(Metric::remote_audited_partitions_total, &[], figures.gauges.audited_partitions);
     series.add(Metric::remote_unreadable_segments, &[], figures.gauges.unreadable_segments);
     series.add(Metric::remote_mended_segments_total, &[], figures.gauges.mended_segments);
     series.add(Metric::remote_unnamed_objects, &[], figures.gauges.unnamed_objects);

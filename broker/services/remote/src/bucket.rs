@@ -183,6 +183,14 @@ impl<S: Site> Bucket<S> {
         Ok(files)
     }
 
+    /// Oldest first.
+    pub(crate) async fn cuts_and_backups(&self, owner: u64) -> Result<Vec<File>> {
+        let mut files = self.files(owner, Kind::Backups).await?;
+        files.extend(self.files(owner, Kind::Cuts).await?);
+        files.lean_sort_by_key(|file| file.round);
+        Ok(files)
+    }
+
     pub(crate) async fn objects_page(&self, owner: u64, from: Option<PageToken>) -> Result<ObjectsPage> {
         let page = self.list_page(&folder(owner, Kind::Objects), from).await?;
         let objects = page.objects.iter().filter_map(|stored| StoredObject::parse(owner, stored)).collect();

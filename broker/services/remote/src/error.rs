@@ -31,6 +31,9 @@ pub enum Error {
     Unreadable { path: String, problem: String },
 }
 
+/// Why a cut's file is of no use. A reader may pass over it, and take an earlier one.
+pub(crate) struct Lost(pub(crate) Error);
+
 impl Error {
     /// Whether a later attempt may succeed.
     pub const fn is_passing(&self) -> bool {

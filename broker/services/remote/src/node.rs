@@ -16,13 +16,15 @@ use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::{Counters, StoreGauges};
 use thalweg_service::tasks::Task;
 use thalweg_storage::log::{AbortedTransaction, WantedBlock};
+use thalweg_storage::object::ObjectError;
 
 use crate::bucket::{Bucket, File, folder_name};
+use crate::error::Lost;
 use crate::lead::collect::Journal;
 use crate::lead::{Lead, check, folders, restore};
 use crate::limits::{SCAN_INTERVAL, Sizes};
 use crate::pages::{Pager, Pages};
-use crate::point::Point;
+use crate::point::{FileError, Point};
 use crate::reader::Reader;
 use crate::recovery::{self, Recoveries};
 use crate::upload::{Auditor, Uploader, Wish};
@@ -83,6 +85,29 @@ impl<S: Site> Shared<S> {
 
     pub(crate) async fn read_point(&self, file: &File) -> Result<Point> {
         Point::open(&self.site.keys(), &self.bucket.get(file, None).await?).map_err(Error::unreadable(file))
+    }
+
+    /// The outer error is one that an operator can mend, such as a missing key. The inner one is the file's own.
+    pub(crate) async fn read_point_unless_lost(&self, file: &File) -> Result<Result<Point, Lost>> {
+        let bytes = match self.bucket.get(file, None).await {
+            Err(error) if !error.is_passing() => return Ok(Err(Lost(error))),
+            bytes => bytes?,
+        };
+        match Point::open(&self.site.keys(), &bytes) {
+            Err(error @ FileError::Sealed(ObjectError::UnknownKey(_))) => Err(Error::unreadable(file)(error)),
+            opened => Ok(opened.map_err(|error| Lost(Error::unreadable(file)(error)))),
+        }
+    }
+
+    /// Removes files from the end until one opens.
+    pub(crate) async fn take_newest_intact(&self, files: &mut Vec<File>) -> Result<Option<Point>> {
+        while let Some(file) = files.pop() {
+            match self.read_point_unless_lost(&file).await? {
+                Ok(point) => return Ok(Some(point)),
+                Err(Lost(error)) => tracing::warn!(%error, "an earlier cut stands in for this one"),
+            }
+        }
+        Ok(None)
     }
 
     pub(crate) async fn write_point(&self, file: &File, point: &Point) -> Result<()> {

@@ -3,6 +3,7 @@
 mod stale;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hasher as _};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use serde::de::DeserializeOwned;
@@ -12,7 +13,7 @@ use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::GroupOffsets;
 use thalweg_protocol::remote::{CutSummary, TopicSummary};
 use thalweg_raft_types::remote::{Extent, ObjectId, SegmentList, Span};
-use thalweg_storage::object::Keys;
+use thalweg_storage::object::{Keys, ObjectError};
 use uuid::Uuid;
 
 pub(crate) use self::stale::{Mark, Stale, Ties};
@@ -45,13 +46,17 @@ pub(crate) enum FileError {
     #[error("a newer release has written it, in version {0}")]
     Newer(u16),
     /// Its key is missing, or its bytes are damaged.
-    #[error("{0}")]
-    Sealed(String),
+    #[error(transparent)]
+    Sealed(#[from] ObjectError),
     #[error("its content is unknown: {0}")]
     Head(#[from] serde_json::Error),
     #[error("a list of segments is invalid")]
     List,
 }
+
+/// Equal for two cuts that differ only in their dates. It is never stored.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Digest(pub(crate) u64);
 
 /// All that a restore needs. A seed has the same form, with no open transactions and with this cluster's names.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
@@ -86,6 +91,9 @@ pub(crate) struct SavedTopic {
     /// The topic has `remote.log.copy.disable`, so it ends with its remote segments and not at the cut.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_partial: bool,
+    /// The topic has `thalweg.backup.enable=false`, so its partitions are no copies. Never set in [`Format::Flat`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_left_out: bool,
     pub(crate) configs: BTreeMap<String, String>,
     pub(crate) replication_factor: usize,
     pub(crate) partitions: Vec<SavedPartition>,
@@ -176,6 +184,13 @@ impl Point {
         self.topics.iter().flat_map(|topic| &topic.partitions)
     }
 
+    pub(crate) fn digest(mut self) -> Digest {
+        self.taken_ms = 0;
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&encode(&self, self.partitions()));
+        Digest(hasher.finish())
+    }
+
     /// Each segment below a page counts as one object, although some share theirs.
     fn count_objects(&self) -> usize {
         let extents = || self.partitions().flat_map(|partition| partition.segments.extents());
@@ -216,8 +231,7 @@ impl Point {
             _ => return Err(FileError::Newer(version)),
         };
 
-        let content = keys.for_reading(salt, key).and_then(|cipher| cipher.open(span, stored));
-        let content = content.map_err(|error| FileError::Sealed(error.to_string()))?;
+        let content = keys.for_reading(salt, key).and_then(|cipher| cipher.open(span, stored))?;
 
         let mut data = &*content;
         let mut point = Self { format, ..decode_head(&mut data)? };

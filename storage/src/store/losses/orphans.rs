@@ -27,6 +27,8 @@ use crate::types::{GroupId, RaftIndex, Term};
 
 /// The empty file that marks a stray from which its partition may continue. Other strays belong to other histories.
 const RECLAIMABLE: &str = "reclaimable";
+/// The entry that stands for the records before a stray's first file.
+const STRAY_START_INDEX: RaftIndex = RaftIndex(1);
 const STEP_MAX_BYTES: usize = 1 << 20;
 const OPEN_FILES_MAX: usize = 8;
 
@@ -71,6 +73,14 @@ pub(super) async fn set_aside(disk: &dyn Disk, dir: &Path, fate: Orphans) -> Res
     disk.rename(dir, &aside).await.map_err(StorageError::io("rename", dir))?;
     let parent = dir.parent().unwrap_or(dir);
     disk.sync_dir(parent).await.map_err(StorageError::sync(parent))
+}
+
+impl PartitionLog {
+    /// Whether the log starts with a stray's first file, and so may lack records that were never deleted.
+    pub fn starts_with_stray(&self) -> bool {
+        let first = self.descriptor().start;
+        first.index == STRAY_START_INDEX && first.next_offset == self.log_start_offset()
+    }
 }
 
 impl Store {
@@ -175,7 +185,7 @@ impl Store {
         let mut descriptor = LogDescriptor { votes_from: LogDescriptor::NEVER_VOTES, ..descriptor.clone() };
         if first_offset > KafkaOffset::ZERO {
             // One entry stands for the deleted records, so that a later replica starts from a snapshot.
-            descriptor.start = LogPoint { index: RaftIndex(1), term: Term(1), next_offset: first_offset };
+            descriptor.start = LogPoint { index: STRAY_START_INDEX, term: Term(1), next_offset: first_offset };
         }
         let config = Rc::new(self.inner.config.log_config.clone());
         Rc::new(RefCell::new(PartitionLog::new(group, descriptor, config, shared)))

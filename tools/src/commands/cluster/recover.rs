@@ -146,7 +146,7 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
                 .to_owned()
         }
         (None, Some(node)) if has_no_replica => {
-            format!("nothing was changed: --execute starts an empty partition on node {node}, from offset 0\n")
+            format!("nothing was changed: --execute starts an empty partition on node {node}, from offset 0 or from the end of its restore\n")
         }
         (None, None) if has_no_replica => {
             "no replica is left. To continue without the records: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"

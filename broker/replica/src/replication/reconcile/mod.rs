@@ -23,7 +23,7 @@ pub use self::plan::Plan;
 pub(super) use self::plan::Reconciler;
 use self::plan::{Change, Local};
 use super::{ReplicaHost, in_sync, lifecycle, members, messages, screening};
-use crate::partition::remote::first_point;
+use crate::partition::remote::{first_point, is_unseeded};
 
 impl<H: ReplicaHost> Local for H {
     fn node(&self) -> NodeId {
@@ -190,7 +190,13 @@ fn begin_incarnation(host: &impl ReplicaHost, image: &ClusterImage, group: Group
     let Some(recovery) = image.partition_of_group(group).map(|info| info.recovery) else { return };
     tracing::warn!(%group, incarnation = %recovery.incarnation, "this replica continues as the only voter");
     let members = SoleVoter(raft_id(host.replicas().node)).encode();
+    let gives_up_store = image.level >= ClusterLevel::IDENTITIES && !recovery.awaits_store;
+    let unseeded = host.store().log(group).filter(|log| gives_up_store && is_unseeded(&log.borrow()));
+
     host.store().begin_incarnation(group, recovery.incarnation, recovery.term, members);
+    if let Some(log) = unseeded {
+        super::recovery::stored::forgo_seed(host, &log);
+    }
 }
 
 /// Opens closed replicas. Raft takes their logs for durable, so they wait for the WAL.

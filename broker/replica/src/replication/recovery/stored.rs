@@ -47,6 +47,12 @@ pub(in crate::replication) async fn execute(
     Ok(state_of(&log))
 }
 
+/// Lets a restored partition continue empty. Its seed needs the store, and may name objects that are deleted by now.
+pub(in crate::replication) fn forgo_seed(host: &impl ReplicaHost, log: &LogRef) {
+    let change = RemoteChange::Restored { log_start: log.borrow().log_start_offset(), epochs: Vec::new() };
+    append(host, log, EntryKind::Remote, change.encode());
+}
+
 fn led_log(host: &impl ReplicaHost, group: GroupId, term: Term) -> Result<LogRef> {
     let partition = host.replicas().get(group).ok_or(OrderError::Moved)?;
     let partition = partition.borrow();
@@ -76,6 +82,7 @@ fn state_of(log: &LogRef) -> LogState {
         epochs: log.epochs(),
         list: log.remote().segments().clone(),
         list_index: log.remote().applied(),
+        starts_with_stray: log.starts_with_stray(),
     }
 }
 

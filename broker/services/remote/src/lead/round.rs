@@ -32,7 +32,7 @@ use tokio::sync::OnceCell;
 use self::carry::RecentTies;
 use self::draft::Draft;
 use super::collect::Lineage;
-use super::{Lead, Turn};
+use super::{Lead, Turn, signs};
 use crate::bucket::{File, Kind};
 use crate::limits::{POLL_INTERVAL, RETRY_MIN, SCAN_INTERVAL};
 use crate::point::{Catalog, Format, Point};
@@ -69,7 +69,7 @@ impl<S: Site> Lead<S> {
     /// The caller holds the turn until it returns, so the objects of the previous cut and of the catalogs stay.
     pub(super) async fn take_cut(&self, turn: Turn, patience: Patience) -> Result<(File, Point)> {
         let shared = &self.shared;
-        self.check_not_behind().await?;
+        signs::check_not_behind(shared, turn.owner).await?;
         shared.bucket.check_mark(turn.owner).await?;
 
         let point = Round { lead: self, turn, patience, previous: OnceCell::new() }.run().await?;
@@ -164,16 +164,12 @@ impl<S: Site> Round<'_, S> {
         Some(Surroundings::read(site, earlier).await)
     }
 
-    /// The newest cut or backup.
+    /// The newest cut or backup that is intact.
     async fn previous(&self) -> Result<Option<&Point>> {
         let shared = &self.lead.shared;
         let read = async || {
-            let mut files = shared.bucket.files(self.turn.owner, Kind::Backups).await?;
-            files.extend(shared.bucket.files(self.turn.owner, Kind::Cuts).await?);
-            match files.iter().max_by_key(|file| file.round) {
-                Some(newest) => shared.read_point(newest).await.map(Some),
-                None => Ok(None),
-            }
+            let mut files = shared.bucket.cuts_and_backups(self.turn.owner).await?;
+            shared.take_newest_intact(&mut files).await
         };
         Ok(self.previous.get_or_try_init(read).await?.as_ref())
     }

@@ -112,6 +112,14 @@ pub(crate) async fn check_alone<S: Site>(shared: &Shared<S>, owner: u64) -> Resu
     read(shared, owner).await?.rivalry.map_or(Ok(()), |rivalry| Err(rivalry.into()))
 }
 
+/// Fails if the folder has a newer sign. This cluster's cuts and heads would then hide better ones.
+pub(crate) async fn check_not_behind<S: Site>(shared: &Shared<S>, owner: u64) -> Result<()> {
+    match read(shared, owner).await?.rivalry {
+        Some(Rivalry::Newer) => Err(Rivalry::Newer.into()),
+        Some(Rivalry::Foreign) | None => Ok(()),
+    }
+}
+
 impl Signer {
     pub(super) async fn sign<S: Site>(&mut self, shared: &Shared<S>, owner: u64) -> Result<()> {
         let site = &shared.site;
@@ -149,14 +157,6 @@ fn has_token(file: &File, token: Uuid) -> bool {
 }
 
 impl<S: Site> Lead<S> {
-    /// Fails if the folder has a newer sign.
-    pub(super) async fn check_not_behind(&self) -> Result<()> {
-        match read(&self.shared, self.shared.owner()?).await?.rivalry {
-            Some(Rivalry::Newer) => Err(Rivalry::Newer.into()),
-            Some(Rivalry::Foreign) | None => Ok(()),
-        }
-    }
-
     /// Removes the foreign signs. A copy that still runs writes another.
     pub(super) async fn claim(&self) -> Result<Report> {
         let _exclusive = self.take_turn().await?;
@@ -183,6 +183,8 @@ impl<S: Site> Lead<S> {
         let remarks = vec![
             format!("this cluster has claimed the folder {folder}; the other copy's last sign was {age_seconds} s old"),
             "the objects that only the other copy names are kept for thalweg.remote.unnamed.retention.ms".to_owned(),
+            "its last cut stays until it expires; see `thalweg remote cuts`, and `thalweg topic restore --at`"
+                .to_owned(),
         ];
         Ok(Report { remarks, ..Report::default() })
     }

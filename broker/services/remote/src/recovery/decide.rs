@@ -16,7 +16,8 @@ pub(super) enum Decision {
     Restart(LogState),
 }
 
-/// `copies` has the heads first, and then the cut. `needs_list` is whether the topic is tiered or restored.
+/// `copies` has the heads first, and then the cut. `needs_list` is whether the store may have records
+/// before the replica's first file.
 pub(super) fn decide(kept: &LogState, copies: &[LogState], needs_list: bool) -> Decision {
     // Such a log starts with its first file, although no entry has moved its start there.
     let has_lost_list = needs_list && kept.list_index == RaftIndex::ZERO;

@@ -101,7 +101,7 @@ fn decode(mut content: &[u8]) -> Option<LogState> {
     let list = SegmentList::take(&mut content)?;
 
     let end = list.end().max(start);
-    Some(LogState { start, local_start: end, end, epochs, list, list_index })
+    Some(LogState { start, local_start: end, end, epochs, list, list_index, starts_with_stray: false })
 }
 
 #[cfg(test)]

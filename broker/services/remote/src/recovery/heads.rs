@@ -16,6 +16,7 @@ use uuid::Uuid;
 
 use super::ask_replica;
 use super::head::{self, ListedHead, PartitionId};
+use crate::lead::signs;
 use crate::node::Shared;
 use crate::{Error, Result, Site};
 
@@ -32,7 +33,7 @@ pub(super) struct Heads {
     pending: RefCell<BTreeSet<GroupId>>,
     queue: RefCell<VecDeque<GroupId>>,
     writers: Cell<usize>,
-    /// The folder whose mark this node has seen.
+    /// The folder in which this node has seen its cluster's mark, and no newer sign of life.
     checked: Cell<Option<u64>>,
     /// The time since which the metadata has lacked each of these topics with heads.
     unknown_since: RefCell<BTreeMap<Uuid, Instant>>,
@@ -121,6 +122,7 @@ async fn write<S: Site>(shared: &Shared<S>, group: GroupId, version: Version) ->
     let checked = &shared.recoveries.heads.checked;
     if checked.get() != Some(version.owner) {
         shared.bucket.check_mark(version.owner).await?;
+        signs::check_not_behind(shared, version.owner).await?;
         checked.set(Some(version.owner));
     }
 

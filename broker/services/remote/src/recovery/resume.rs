@@ -93,8 +93,10 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
     let Waiting { topic, index, group, recovery } = waiting;
     let kept = ask_replica(shared, *group, recovery.term, Order::LookAtKept).await?;
     let copies = search.copies(shared, topic, *index).await?;
-    let needs_list =
-        topic.origin.is_some() || shared.site.settings().topic_config(&topic.configs).remote_storage_enable;
+    let config = shared.site.settings().topic_config(&topic.configs);
+    // A compacted log would need room before its first entry, for the segments that it downloads.
+    let may_lack_first_files = kept.starts_with_stray && !config.cleanup_policy.compact;
+    let needs_list = topic.origin.is_some() || config.remote_storage_enable || may_lack_first_files;
 
     let order = match decide(&kept, &copies, needs_list) {
         Decision::Keep => None,

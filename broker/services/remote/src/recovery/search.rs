@@ -8,7 +8,6 @@ use thalweg_model::metadata::Topic;
 use thalweg_protocol::admin::StoredPartition;
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex};
-use thalweg_raft_types::RaftIndex;
 use thalweg_replica::orders::recovery::LogState;
 use thalweg_replica::replication::recovery::Sources;
 use thalweg_service::cluster::Cluster as _;
@@ -16,7 +15,7 @@ use thalweg_service::tasks::unless;
 
 use super::head::{self, ListedHead, PartitionId};
 use super::{decide, heads};
-use crate::bucket::Kind;
+use crate::bucket::File;
 use crate::limits::CONCURRENCY;
 use crate::node::Shared;
 use crate::point::{Point, SavedPartition};
@@ -24,14 +23,15 @@ use crate::{Error, Result, Site};
 
 /// The operator gets the replicas' part of a preview even if the store hangs.
 const PREVIEW_TIME_MAX: Duration = Duration::from_secs(8);
-/// An unreadable cut gives way to the one before it, up to this many files.
-const CUTS_TRIED_MAX: usize = 3;
 
 /// One look at the cluster's folder, which serves any number of partitions.
 pub(super) struct Search {
     owner: u64,
     heads: BTreeMap<PartitionId, Vec<ListedHead>>,
+    /// The newest cut or backup. It is empty if the folder has neither.
     cut: Point,
+    /// Oldest first.
+    earlier_cuts: Vec<File>,
 }
 
 impl Search {
@@ -39,7 +39,15 @@ impl Search {
         // A wrong or unmounted store must not pass for one without records.
         let owner = shared.owner()?;
         shared.bucket.check_mark(owner).await?;
-        Ok(Self { owner, heads: heads::list(shared, owner).await?, cut: newest_cut(shared, owner).await? })
+        let heads = heads::list(shared, owner).await?;
+
+        let mut earlier_cuts = shared.bucket.cuts_and_backups(owner).await?;
+        let has_cuts = !earlier_cuts.is_empty();
+        let cut = match shared.take_newest_intact(&mut earlier_cuts).await? {
+            None if has_cuts => return Err(Error::Invalid("every cut and backup is damaged".to_owned())),
+            cut => cut.unwrap_or_default(),
+        };
+        Ok(Self { owner, heads, cut, earlier_cuts })
     }
 
     /// The current heads by falling term, and then the cut.
@@ -58,43 +66,51 @@ impl Search {
             let file = shared.bucket.get(&path, None).await?;
             copies.push(head::open(&shared.site.keys(), &file).map_err(Error::unreadable(&path))?);
         }
-        copies.extend(self.in_cut(shared, topic, index).await?.map(state_of));
+        copies.extend(self.in_cuts(shared, topic, index).await?);
         Ok(copies)
     }
 
-    async fn in_cut<S: Site>(
+    /// Looks into earlier cuts if the newest has the partition only as stale and empty.
+    async fn in_cuts<S: Site>(
         &self,
         shared: &Shared<S>,
         topic: &Topic,
         index: PartitionIndex,
-    ) -> Result<Option<&SavedPartition>> {
-        let Some(saved) = self.cut.topics.iter().find(|saved| saved.name == *topic.name) else { return Ok(None) };
-        let Some(partition) = saved.partitions.get(index.0 as usize) else { return Ok(None) };
+    ) -> Result<Option<LogState>> {
+        let Some(newest) = in_cut(shared, &self.cut, topic, index).await? else { return Ok(None) };
+        if newest.stale.is_none() || newest.end > 0 {
+            return Ok(Some(state_of(newest)));
+        }
 
-        let is_same_topic = match (saved.id, partition.segments.last().and_then(|last| last.as_segment())) {
-            (Some(id), _) => id == topic.id,
-            // A cut of cluster level 5 has no ids, but its objects do.
-            (None, Some(last)) => shared.bucket.index(last).await?.topic_id == *topic.id.as_bytes(),
-            (None, None) => false,
-        };
-        Ok(is_same_topic.then_some(partition))
+        for file in self.earlier_cuts.iter().rev() {
+            let Ok(cut) = shared.read_point_unless_lost(file).await? else { continue };
+            match in_cut(shared, &cut, topic, index).await? {
+                Some(saved) if saved.end > 0 => return Ok(Some(state_of(saved))),
+                Some(_) => {}
+                // The partition is younger than this cut.
+                None => break,
+            }
+        }
+        Ok(None)
     }
 }
 
-/// A backup counts as a cut. The result is empty if the folder has neither.
-async fn newest_cut<S: Site>(shared: &Shared<S>, owner: u64) -> Result<Point> {
-    let mut files = shared.bucket.files(owner, Kind::Cuts).await?;
-    files.extend(shared.bucket.files(owner, Kind::Backups).await?);
-    files.lean_sort_by_key(|file| std::cmp::Reverse(file.round));
+async fn in_cut<'a, S: Site>(
+    shared: &Shared<S>,
+    cut: &'a Point,
+    topic: &Topic,
+    index: PartitionIndex,
+) -> Result<Option<&'a SavedPartition>> {
+    let Some(saved) = cut.topics.iter().find(|saved| saved.name == *topic.name) else { return Ok(None) };
+    let Some(partition) = saved.partitions.get(index.0 as usize) else { return Ok(None) };
 
-    let mut outcome = Ok(Point::default());
-    for file in files.iter().take(CUTS_TRIED_MAX) {
-        outcome = shared.read_point(file).await;
-        if !matches!(outcome, Err(Error::Unreadable { .. })) {
-            break;
-        }
-    }
-    outcome
+    let is_same_topic = match (saved.id, partition.segments.last().and_then(|last| last.as_segment())) {
+        (Some(id), _) => id == topic.id,
+        // A cut of cluster level 5 has no ids, but its objects do.
+        (None, Some(last)) => shared.bucket.index(last).await?.topic_id == *topic.id.as_bytes(),
+        (None, None) => false,
+    };
+    Ok(is_same_topic.then_some(partition))
 }
 
 fn state_of(saved: &SavedPartition) -> LogState {
@@ -104,7 +120,7 @@ fn state_of(saved: &SavedPartition) -> LogState {
         end: KafkaOffset(saved.end),
         epochs: saved.epochs.iter().map(|(epoch, first)| (LeaderEpoch(*epoch), KafkaOffset(*first))).collect(),
         list: saved.segments.clone(),
-        list_index: RaftIndex::ZERO,
+        ..LogState::default()
     }
 }
 

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::census::borrows;
 use super::releases::{Census, Lineage, Names, PartitionId, Release, Releases};
-use super::thinning::{Fate, Policy};
+use super::thinning::{Fate, Policy, Summary};
 use crate::layout::{File, Kind};
 use crate::lead::folders::date_of;
 use crate::node::Shared;
@@ -26,8 +26,8 @@ pub(super) struct Cuts(BTreeMap<File, Known>);
 
 #[derive(Clone, Copy)]
 struct Known {
-    date: TimestampMs,
-    /// It is the last cut before a topic's deletion or a recovery, so it stays until it expires.
+    summary: Summary,
+    /// It is the last cut before a topic's deletion, a recovery or a claim, so it stays until it expires.
     is_landmark: bool,
 }
 
@@ -41,15 +41,16 @@ impl Cuts {
     /// Chooses and reads the cuts that go. It deletes nothing.
     pub(super) async fn choose<S: Site>(&mut self, shared: &Shared<S>, owner: u64, census: &Census) -> Result<Dropped> {
         let files = shared.bucket.files(owner, Kind::Cuts).await?;
-        self.learn(shared, &files).await;
+        self.learn(shared, &files).await?;
 
         let settings = shared.site.settings();
         let newest_kept = if settings.remote.cut_interval.is_some() { NEWEST_KEPT } else { 0 };
         let policy = Policy { retention: settings.remote.cut_retention, newest_kept };
-        let dates: Vec<_> = self.0.values().map(|known| known.date).collect();
-        let fates = policy.fates(&dates, shared.site.agreed_date_ms().map(TimestampMs));
+        let summaries: Vec<_> = self.0.values().map(|known| known.summary).collect();
+        let fates = policy.fates(&summaries, shared.site.agreed_date_ms().map(TimestampMs));
 
         let mut landmarks = self.0.values().filter(|known| known.is_landmark).count();
+        let claimed_round = shared.site.image().remote.claimed_round;
         let mut dropped = Dropped::default();
         for ((file, known), fate) in self.0.iter_mut().zip(fates) {
             let successor = files.get(files.partition_point(|other| other <= file));
@@ -62,7 +63,8 @@ impl Cuts {
             if let Some(successor) = successor
                 && fate == Fate::Thinned
                 && landmarks < LANDMARKS_MAX
-                && is_landmark(point.as_ref(), read_if_intact(shared, successor).await?.as_ref())
+                && (claimed_round.is_some_and(|round| (file.round..successor.round).contains(&round))
+                    || is_landmark(point.as_ref(), read_if_intact(shared, successor).await?.as_ref()))
             {
                 known.is_landmark = true;
                 landmarks += 1;
@@ -75,19 +77,21 @@ impl Cuts {
             dropped.files.push(file.clone());
         }
 
-        let mut newest = files.iter().rev().take(newest_kept);
-        assert!(newest.all(|file| !dropped.files.contains(file)), "one of the newest cuts would be deleted");
+        let drops_newest = files.last().is_some_and(|newest| dropped.files.contains(newest));
+        assert!(newest_kept == 0 || !drops_newest, "the newest cut would be deleted");
         Ok(dropped)
     }
 
-    async fn learn<S: Site>(&mut self, shared: &Shared<S>, files: &[File]) {
+    async fn learn<S: Site>(&mut self, shared: &Shared<S>, files: &[File]) -> Result<()> {
         self.0.retain(|file, _| files.binary_search(file).is_ok());
         for file in files {
             if !self.0.contains_key(file) {
                 let date = TimestampMs(date_of(shared, file).await);
-                self.0.insert(file.clone(), Known { date, is_landmark: false });
+                let content = read_if_intact(shared, file).await?.map(Point::digest);
+                self.0.insert(file.clone(), Known { summary: Summary { date, content }, is_landmark: false });
             }
         }
+        Ok(())
     }
 }
 
@@ -105,8 +109,14 @@ fn is_landmark(cut: Option<&Point>, successor: Option<&Point>) -> bool {
 
     // Both have their topics in the order of their names.
     let mut later = successor.topics.iter();
-    let keeps_topics = cut.topics.iter().all(|topic| later.any(|next| next.name == topic.name && next.id == topic.id));
+    let keeps_topics = cut.topics.iter().all(|topic| later.any(|next| continues(next, topic)));
     !keeps_topics || successor.lineage.has_recovery_after(cut.lineage)
+}
+
+/// Whether it is the same topic, and none of its ends has gone backwards.
+fn continues(later: &SavedTopic, earlier: &SavedTopic) -> bool {
+    let mut partitions = later.partitions.iter().zip(&earlier.partitions);
+    later.name == earlier.name && later.id == earlier.id && partitions.all(|(later, earlier)| later.end >= earlier.end)
 }
 
 /// A cut of level 5 has no ids, so its topic counts as the present one of that name.

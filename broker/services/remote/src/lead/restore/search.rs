@@ -9,13 +9,11 @@ use thalweg_text::time::format_ms;
 use super::inspect::{Depth, Inspector};
 use super::wanted::{Namesakes, Refusal, Wanted};
 use crate::bucket::{File, Kind};
+use crate::error::Lost;
 use crate::lead::{Lead, folders};
 use crate::node::Shared;
 use crate::point::Point;
 use crate::{Error, Result, Site};
-
-/// The problem of a file whose key is missing names this setting.
-const KEY_SETTING: &str = "thalweg.remote.key.file";
 
 pub(super) struct Search<'a, S> {
     lead: &'a Lead<S>,
@@ -59,13 +57,11 @@ impl<'a, S: Site> Search<'a, S> {
         // One for each cut that is passed over.
         let mut flaws = Vec::new();
         for file in self.candidates().await? {
-            let point = match lead.patiently(async || lead.shared.read_point(&file).await).await {
+            let point = match lead.patiently(async || lead.shared.read_point_unless_lost(&file).await).await? {
                 Ok(point) => point,
                 // Cuts are thinned out during the search.
-                Err(Error::Missing(_)) if lead.check_kept(&file).await.is_err() => return Err(Error::Moved),
-                // The operator can supply a key, and would lose records with an earlier cut.
-                Err(error) if error.is_passing() || error.to_string().contains(KEY_SETTING) => return Err(error),
-                Err(error) => {
+                Err(Lost(Error::Missing(_))) if lead.check_kept(&file).await.is_err() => return Err(Error::Moved),
+                Err(Lost(error)) => {
                     flaws.push(error.to_string());
                     continue;
                 }

@@ -73,7 +73,7 @@ pub(super) fn assemble(draft: Draft, previous: Option<&Point>, recent: RecentTie
 impl<'a> Carry<'a> {
     fn new(draft: &'a Draft, previous: Option<&'a Point>, recent: &RecentTies) -> Self {
         let mut earlier = BTreeMap::new();
-        for saved in previous.iter().flat_map(|point| &point.topics) {
+        for saved in previous.iter().flat_map(|point| &point.topics).filter(|saved| !saved.is_left_out) {
             let same = draft.image.topic(&saved.name).filter(|topic| saved.id.is_none_or(|id| id == topic.id));
             let groups = same.iter().flat_map(|topic| &topic.partitions).map(|info| info.group);
             earlier.extend(groups.zip(&saved.partitions));
@@ -230,6 +230,7 @@ impl<'a> Carry<'a> {
             name: topic.name.to_string(),
             id: is_paged.then_some(topic.id),
             is_partial: is_paged && coverage == Some(&Coverage::Uploaded),
+            is_left_out: is_paged && coverage.is_none(),
             configs: topic.configs.clone(),
             replication_factor: topic.partitions.first().map_or(1, |info| info.replication_factor()),
             partitions: topic.partitions.iter().map(|info| partition(info.group)).collect(),

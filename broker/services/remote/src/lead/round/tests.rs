@@ -90,6 +90,16 @@ fn tied_partitions_stay_stale_until_the_trouble_ends() {
 }
 
 #[test]
+fn a_topic_that_was_left_out_gives_no_copy() {
+    let mut without_a = draft(10, &[]);
+    without_a.topics.remove("a");
+    let first = assemble(without_a, None, commits(&[]));
+
+    let second = assemble(draft(20, &["a"]), Some(&first), commits(&[]));
+    assert!(second.stale_remarks()[0].starts_with("a-0 is stale and empty"));
+}
+
+#[test]
 fn unknown_commits_tie_all_with_transactions_until_they_are_known() {
     let coordinator = group(TRANSACTIONS_TOPIC);
     let without_transactions = ["c", "input", OFFSETS_TOPIC].map(group).into();

@@ -105,11 +105,14 @@ impl<S: Site> Auditor<S> {
         let mut outcome = Ok(());
         for leader in due {
             match pass.audit(leader).await {
-                Ok(losses) => self.uploader.tenure(leader, |tenure| {
-                    tenure.audit = Some(number);
-                    tenure.is_checked = true;
-                    tenure.losses = losses;
-                }),
+                Ok(losses) => {
+                    self.uploader.tenure(leader, |tenure| {
+                        tenure.audit = Some(number);
+                        tenure.is_checked = true;
+                        tenure.losses = losses;
+                    });
+                    self.uploader.shared.gauges.borrow_mut().audited_partitions += 1;
+                }
                 Err(Error::Moved) => {}
                 Err(error) => {
                     // An outage of the whole store ends the pass.
