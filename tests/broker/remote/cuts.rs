@@ -212,7 +212,7 @@ fn a_partition_is_fresh_while_a_lost_replica_is_rebuilt() {
     await_cut(&site);
 
     cluster.node(3).kill9();
-    eventually(|| site.try_run("reassign start --topic orders --replicas 1,2,4"));
+    eventually(|| site.try_run("reassign start --topic orders --replicas 1,2,4 --no-wait"));
     load(&site, "orders", 1);
     site.run("backup create nightly");
 

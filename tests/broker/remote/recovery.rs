@@ -11,6 +11,7 @@ use super::*;
 use crate::cluster::moves::maintenance::ask;
 use crate::links::site::transact;
 
+const PLAIN: &str = "-c cleanup.policy=delete";
 const RECOVER: &str = "cluster recover archive:0 --keep 3";
 
 fn create_on(site: &Site, topic: &str, replicas: &str, settings: &str) {
@@ -125,7 +126,7 @@ fn a_recovery_finds_an_earlier_cut_and_can_give_up_a_restored_topics_seed() {
     let store = scratch_dir();
     let options = in_dir(store.path()).settings(&["thalweg.remote.cut.retention.ms=86400000"]);
     let (mut cluster, site) = three_with(options);
-    create_on(&site, "plain", "3", "");
+    create_on(&site, "plain", "3", PLAIN);
     fill(&site, "plain", 0..20);
     await_cut(&site);
     site.run("topic restore plain --as copy");
@@ -151,7 +152,7 @@ fn a_recovery_finds_an_earlier_cut_and_can_give_up_a_restored_topics_seed() {
 fn an_unclean_election_takes_what_its_replica_lacks_from_the_store() {
     let store = scratch_dir();
     let (mut cluster, site) = three_with(in_dir(store.path()).settings(&["unclean.leader.election.enable=true"]));
-    let topics = [("tiered", TIERED), ("plain", ""), ("table", "-c cleanup.policy=compact")];
+    let topics = [("tiered", TIERED), ("plain", PLAIN), ("table", "-c cleanup.policy=compact")];
     // The table's keys differ, so that compaction keeps all of its records.
     let write =
         |topic, range| if topic == "table" { site.write(topic, &values(range)) } else { fill(&site, topic, range) };

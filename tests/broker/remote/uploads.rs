@@ -189,7 +189,11 @@ fn a_long_list_is_mended_after_the_loss_of_its_objects_and_pages() {
         node.stop();
         stored(dir.path(), "objects").iter().step_by(step).for_each(|file| std::fs::remove_file(file).unwrap());
         node.restart();
-        eventually(|| site.try_run(&format!("backup create step-{step}")));
+        // A backup that is made before the audit has finished is kept with its faults.
+        eventually(|| {
+            let created = site.try_run(&format!("backup create step-{step}"));
+            created.inspect_err(|_| drop(site.try_run(&format!("backup delete step-{step}"))))
+        });
         site.says(&format!("backup verify step-{step}"), "verified");
     }
     assert!(backed_up(&site, "long") == values(0..1400));
@@ -217,7 +221,7 @@ fn a_backup_after_an_unclean_election_has_the_served_records() {
 
     cluster.node(1).spawn();
     let site = Site::at(cluster.get(1).bootstrap());
-    for subject in ["--metadata", "table:0 --without-store"] {
+    for subject in ["--metadata", "table:0 --without-store", "__consumer_offsets:0", "__consumer_offsets:1"] {
         eventually(|| site.try_run(&format!("cluster recover {subject} --keep 1 --execute")));
         cluster.node(1).await_ready().unwrap();
     }

@@ -22,11 +22,12 @@ impl Peers {
         self.is_down(NodeId(broker.node_id))
     }
 
-    /// The known leader, unless its node is down.
+    /// The known leader, unless its node is down. A replica that waits for the remote store leads only during its start.
     #[inline]
     pub fn leader_of(&self, info: &PartitionInfo) -> Leader {
         let leader = info.leadership.leader();
-        Leader { node: leader.node.filter(|node| !self.is_down(*node)), ..leader }
+        let serves = |node: &NodeId| !self.is_down(*node) && !info.recovery.awaits_store;
+        Leader { node: leader.node.filter(serves), ..leader }
     }
 
     pub fn seen(&self, image: &ClusterImage, info: &PartitionInfo) -> Seen {

@@ -15,6 +15,8 @@ pub enum Order {
         from: KafkaOffset,
         up_to: KafkaOffset,
     },
+    /// Keeps compaction away for another while, and gives the standing.
+    HoldCompaction,
     /// Lets compaction go on after such reads, and gives the standing.
     ReleaseCompaction,
     /// Gives the transactions whose abort markers are in this range.
@@ -92,6 +94,8 @@ pub struct Standing {
     /// The end of the segments that compaction has rewritten, and a number that changes with each rewrite.
     pub compacted_end: KafkaOffset,
     pub rewrites: u64,
+    /// A topic with an erasure deadline awaits a pass of compaction on this replica.
+    pub is_compaction_due: bool,
     /// Compaction has removed tombstones or markers before this offset.
     pub purged_end: KafkaOffset,
     /// In this term, only records before this offset have replaced earlier ones.

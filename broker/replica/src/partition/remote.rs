@@ -87,6 +87,7 @@ impl Partition {
             compacted_end: log.rewritten_up_to().filter(|_| config.cleanup_policy.compact).unwrap_or_default(),
             compaction_reach: log.compaction_reach(),
             rewrites: log.rewrites(),
+            is_compaction_due: policy.has_erasure_deadline && log.is_compaction_due(),
             purged_end: if policy.is_compacted { log.purged_up_to() } else { KafkaOffset::ZERO },
             is_tiering: list.tiering == Tiering::On,
             may_have_sole_copies: list.may_have_sole_copies(),

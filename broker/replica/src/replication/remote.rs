@@ -83,6 +83,10 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
     let log = LogRef::clone(&partition.borrow().log);
     let index = match order {
         Order::Look | Order::Recovery(_) => RaftIndex::ZERO,
+        Order::HoldCompaction => {
+            log.borrow_mut().hold_compaction();
+            RaftIndex::ZERO
+        }
         Order::ReleaseCompaction => {
             log.borrow_mut().release_compaction();
             RaftIndex::ZERO

@@ -80,6 +80,9 @@ pub(crate) struct Point {
     pub(crate) stale_offsets: BTreeMap<usize, Stale>,
     #[serde(default, skip_serializing_if = "Ties::is_empty")]
     pub(crate) ties: Ties,
+    /// Another copy of the cluster had a sign of life in the folder, so the cuts around this one may be from either.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_rival: bool,
 }
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
@@ -124,6 +127,9 @@ pub(crate) struct Catalog {
     /// The reason for each Raft group that the node could not save.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) failed: BTreeMap<u64, String>,
+    /// The groups whose segments or leader have changed during their upload. They are not in `failed`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) overtaken: BTreeSet<u64>,
     /// In a census: the objects that the node has recorded after the last one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) recorded: Vec<Recorded>,

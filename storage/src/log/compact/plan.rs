@@ -92,6 +92,11 @@ impl PartitionLog {
         within.map(|segment| segment.rewritten.purged_up_to).max().unwrap_or(KafkaOffset::ZERO)
     }
 
+    /// Whether the cleaner would choose this log.
+    pub fn is_compaction_due(&self) -> bool {
+        self.cleanable(self.shared.last_tick.get()).is_some_and(|cleanable| self.is_worth_compacting(&cleanable))
+    }
+
     /// Whether the log is dirty enough, or has waited long enough, for a pass.
     pub(crate) fn is_worth_compacting(&self, cleanable: &Cleanable) -> bool {
         cleanable.overdue || cleanable.dirty_ratio > self.config.min_cleanable_dirty_ratio

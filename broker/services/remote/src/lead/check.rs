@@ -10,12 +10,14 @@ use crate::node::Shared;
 use crate::{Error, Result, Site};
 
 pub(crate) const FOLDER: &str = "checks";
-const OBJECT_BYTES: usize = 2 << 20;
+/// All nodes move it at once, perhaps over a narrow link.
+const OBJECT_BYTES: usize = 64 << 10;
 /// Less than the time for which a node waits for its peer.
 const TIME_MAX: std::time::Duration = std::time::Duration::from_secs(8);
 
 async fn within<S: Site, T>(shared: &Shared<S>, work: impl Future<Output = Result<T>>) -> Result<T> {
-    let late = || Err(Error::Unavailable(format!("the store has not answered in {TIME_MAX:?}")));
+    let late =
+        || Err(Error::Unavailable(format!("the store has not answered in {TIME_MAX:?}; it is away, or very slow")));
     unless(shared.site.sleep(TIME_MAX), work).await.unwrap_or_else(late)
 }
 

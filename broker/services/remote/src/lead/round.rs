@@ -69,10 +69,11 @@ impl<S: Site> Lead<S> {
     /// The caller holds the turn until it returns, so the objects of the previous cut and of the catalogs stay.
     pub(super) async fn take_cut(&self, turn: Turn, patience: Patience) -> Result<(File, Point)> {
         let shared = &self.shared;
-        signs::check_not_behind(shared, turn.owner).await?;
+        let has_rival = signs::check_not_behind(shared, turn.owner).await?;
         shared.bucket.check_mark(turn.owner).await?;
 
-        let point = Round { lead: self, turn, patience, previous: OnceCell::new() }.run().await?;
+        let mut point = Round { lead: self, turn, patience, previous: OnceCell::new() }.run().await?;
+        point.has_rival = has_rival;
 
         // A deposed leader's cut may lack objects, so it must not become the newest.
         self.confirm(turn).await?;

@@ -113,10 +113,12 @@ pub(crate) async fn check_alone<S: Site>(shared: &Shared<S>, owner: u64) -> Resu
 }
 
 /// Fails if the folder has a newer sign. This cluster's cuts and heads would then hide better ones.
-pub(crate) async fn check_not_behind<S: Site>(shared: &Shared<S>, owner: u64) -> Result<()> {
+/// Otherwise returns whether another copy writes beside it.
+pub(crate) async fn check_not_behind<S: Site>(shared: &Shared<S>, owner: u64) -> Result<bool> {
     match read(shared, owner).await?.rivalry {
         Some(Rivalry::Newer) => Err(Rivalry::Newer.into()),
-        Some(Rivalry::Foreign) | None => Ok(()),
+        Some(Rivalry::Foreign) => Ok(true),
+        None => Ok(false),
     }
 }
 

@@ -12,6 +12,8 @@ pub(super) enum Decision {
     Keep,
     /// The replica has the newest records, but its list is old or lost.
     Relist(LogState),
+    /// The replica has missed a deletion up to this offset.
+    Trim(KafkaOffset),
     /// The store has later records.
     Restart(LogState),
 }
@@ -37,9 +39,14 @@ pub(super) fn decide(kept: &LogState, copies: &[LogState], needs_list: bool) -> 
         let joins_the_drive = kept.local_start <= copy.end && copy.end <= kept.end;
         is_newer && joins_the_drive && is_whole(copy) && agree(kept, copy)
     };
-    match copies.iter().find(improves_list) {
-        Some(copy) => Decision::Relist(with_kept_start(copy.clone())),
-        None => Decision::Keep,
+    if let Some(copy) = copies.iter().find(improves_list) {
+        return Decision::Relist(with_kept_start(copy.clone()));
+    }
+
+    let starts = copies.iter().filter(|copy| shares_history(kept, copy)).map(|copy| copy.start);
+    match starts.max() {
+        Some(start) if kept.start < start && start <= kept.end => Decision::Trim(start),
+        _ => Decision::Keep,
     }
 }
 
@@ -67,6 +74,12 @@ fn is_later(one: &LogState, other: &LogState) -> bool {
 fn agree(one: &LogState, other: &LogState) -> bool {
     let end = one.end.min(other.end);
     one.epoch_before(end).zip(other.epoch_before(end)).is_none_or(|(own, others)| own == others)
+}
+
+/// Stricter than [`agree`], because a deletion follows from it.
+fn shares_history(one: &LogState, other: &LogState) -> bool {
+    let end = one.end.min(other.end);
+    one.epoch_before(end).is_some() && one.epoch_before(end) == other.epoch_before(end)
 }
 
 fn starting_at(copy: LogState, start: KafkaOffset) -> LogState {
@@ -108,6 +121,7 @@ pub(super) mod tests {
     fn outcome(kept: &LogState, copies: &[LogState], needs_list: bool) -> String {
         match decide(kept, copies, needs_list) {
             Decision::Keep => "keep".to_owned(),
+            Decision::Trim(start) => format!("trim to {start}"),
             Decision::Relist(copy) => format!("relist {}..{}", copy.start, copy.end),
             Decision::Restart(copy) => format!("restart {}..{}", copy.start, copy.end),
         }
@@ -127,11 +141,13 @@ pub(super) mod tests {
         assert_eq!(outcome(&replica(0..0, 9, 0), &[head(30..40, 1, 9), cut(0..50, 1)], true), "restart 30..50");
         assert_eq!(outcome(&replica(10..20, 1, 0), &[cut(0..50, 1)], false), "restart 10..50");
         assert_eq!(outcome(&replica(50..50, 1, 0), &[cut(0..50, 1)], false), "keep");
+        assert_eq!(outcome(&replica(0..20, 1, 0), &[cut(15..20, 1)], false), "trim to 15");
     }
 
     #[test]
     fn a_history_that_was_given_up_does_not_return() {
         let given_up = head(3..90, 1, 9);
+        assert_eq!(outcome(&replica(0..3, 10_001, 20), std::slice::from_ref(&given_up), true), "keep");
         assert_eq!(outcome(&replica(0..5, 10_001, 2), std::slice::from_ref(&given_up), true), "keep");
         assert_eq!(outcome(&replica(0..95, 10_001, 2), std::slice::from_ref(&given_up), true), "keep");
         assert_eq!(outcome(&replica(0..0, 20_001, 0), &[given_up, cut(0..5, 10_001)], true), "restart 0..5");

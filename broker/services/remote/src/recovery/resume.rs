@@ -101,6 +101,7 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
     let order = match decide(&kept, &copies, needs_list) {
         Decision::Keep => None,
         Decision::Relist(stored) => Some(Order::Relist(Box::new(stored))),
+        Decision::Trim(start) => Some(Order::Relist(Box::new(LogState { start, end: start, ..LogState::default() }))),
         Decision::Restart(stored) => {
             check_replacements(shared, &kept, &stored).await?;
             let open = open_transactions(shared, &stored).await?;

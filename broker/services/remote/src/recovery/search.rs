@@ -12,6 +12,7 @@ use thalweg_replica::orders::recovery::LogState;
 use thalweg_replica::replication::recovery::Sources;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::tasks::unless;
+use thalweg_storage::object::ObjectError;
 
 use super::head::{self, ListedHead, PartitionId};
 use super::{decide, heads};
@@ -64,7 +65,13 @@ impl Search {
         for head in listed.iter().rev().filter(|head| !listed.iter().any(|other| other.supersedes(head))) {
             let path = head.path(self.owner);
             let file = shared.bucket.get(&path, None).await?;
-            copies.push(head::open(&shared.site.keys(), &file).map_err(Error::unreadable(&path))?);
+            let opened = head::open(&shared.site.keys(), &file).map_err(|error| match error {
+                ObjectError::Damaged(_) => {
+                    format!("{error}; delete it to continue from the newest cut, if there is one")
+                }
+                ObjectError::UnknownKey(_) => error.to_string(),
+            });
+            copies.push(opened.map_err(Error::unreadable(&path))?);
         }
         copies.extend(self.in_cuts(shared, topic, index).await?);
         Ok(copies)

@@ -119,6 +119,7 @@ fn enter(catalog: &mut Catalog, holding: &Holding, pieces: &[Piece], outcome: Re
 
     match outcome {
         Ok(saved) => catalog.led.push((group.0, term.0, saved)),
+        Err(Error::Moved) => drop(catalog.overtaken.insert(group.0)),
         Err(error) => drop(catalog.failed.insert(group.0, error.to_string())),
     }
 }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::pin::pin;
+use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use thalweg_protocol::KafkaOffset;
@@ -13,6 +14,7 @@ use thalweg_protocol::records::batches;
 use thalweg_raft_types::remote::{Extent, ObjectId, RemoteChange, RemoteSegment};
 use thalweg_replica::orders::remote::{Order, Standing};
 use thalweg_service::cluster::Cluster as _;
+use thalweg_service::tasks::unless;
 use thalweg_storage::object::{Block, Cipher};
 
 use super::Uploader;
@@ -21,6 +23,8 @@ use crate::{Error, Result, Site};
 
 /// A smaller segment is uploaded again with a changed neighbour, so that small ones do not pile up.
 const KEPT_BYTES_MIN: u32 = 16 << 10;
+/// A quarter of the time for which a hold keeps compaction away.
+const HOLD_RENEWAL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The ranges of `log` to upload, given its unchanged segments in order. Removes the segments that they include.
 fn changed_ranges(log: Range<KafkaOffset>, kept: &mut Vec<RemoteSegment>) -> Vec<Range<KafkaOffset>> {
@@ -72,6 +76,23 @@ impl Comparison<'_> {
 impl<S: Site> Uploader<S> {
     /// Afterwards the list reaches the log's end, and names none of `faulty`. The caller holds the partition's lock.
     pub(super) async fn refresh(&self, leader: &Standing, faulty: &BTreeSet<ObjectId>) -> Result<()> {
+        // A pass of compaction would void the uploads, however long they have made progress.
+        let renewals = async {
+            loop {
+                self.shared.site.sleep(HOLD_RENEWAL_INTERVAL).await;
+                if self.ask(leader, Order::HoldCompaction).await.is_err() {
+                    break;
+                }
+            }
+        };
+        unless(renewals, self.replace_changed(leader, faulty)).await.ok_or(Error::Moved)??;
+
+        let now = self.shared.site.now();
+        self.tenure(leader, |tenure| tenure.note_refresh(leader, now));
+        self.ask(leader, Order::ReleaseCompaction).await.map(drop)
+    }
+
+    async fn replace_changed(&self, leader: &Standing, faulty: &BTreeSet<ObjectId>) -> Result<()> {
         let mut segments = self.unchanged_segments(leader, faulty).await?;
         let changed = changed_ranges(leader.log_start..leader.end, &mut segments);
         let mut in_flight = Vec::new();
@@ -94,10 +115,7 @@ impl<S: Site> Uploader<S> {
             assert!(is_adjacent, "a refresh must not leave a hole in the list");
             self.record(leader, RemoteChange::Add(segments)).await?;
         }
-
-        let now = self.shared.site.now();
-        self.tenure(leader, |tenure| tenure.note_refresh(leader, now));
-        self.ask(leader, Order::ReleaseCompaction).await.map(drop)
+        Ok(())
     }
 
     async fn unchanged_segments(&self, leader: &Standing, faulty: &BTreeSet<ObjectId>) -> Result<Vec<RemoteSegment>> {

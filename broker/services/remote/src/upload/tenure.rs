@@ -21,7 +21,9 @@ pub(super) struct Tenure {
     pub(super) pieces: Vec<Piece>,
     /// The [`Standing::rewrites`] with which the remote segments last equalled the log.
     refreshed_rewrites: Option<u64>,
-    /// The time of that, or the tenure's beginning.
+    /// Those at the tenure's beginning.
+    first_rewrites: u64,
+    /// The time of the last refresh, or the tenure's beginning.
     refreshed_at: Instant,
     /// The objects of the local records have been checked.
     pub(super) is_checked: bool,
@@ -37,6 +39,7 @@ impl Tenure {
             term: leader.term,
             pieces: Vec::new(),
             refreshed_rewrites: None,
+            first_rewrites: leader.rewrites,
             refreshed_at: now,
             is_checked: false,
             audit: None,
@@ -50,7 +53,9 @@ impl Tenure {
     }
 
     pub(super) fn freshness(&self, leader: &Standing, now: Instant) -> Freshness {
-        if self.refreshed_rewrites == Some(leader.rewrites) {
+        // The previous leader may have compacted further. A refresh before the own pass would bring its erasures back.
+        let awaits_first_pass = leader.is_compaction_due && leader.rewrites == self.first_rewrites;
+        if awaits_first_pass || self.refreshed_rewrites == Some(leader.rewrites) {
             Freshness::Fresh
         } else if now - self.refreshed_at < REFRESH_INTERVAL {
             Freshness::Behind
@@ -86,6 +91,17 @@ impl Tenures {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_successor_compacts_before_it_refreshes() {
+        let now = Instant::now();
+        let standing = |rewrites, is_compaction_due| Standing { rewrites, is_compaction_due, ..Standing::default() };
+        let tenure = Tenure::new(&standing(3, true), now);
+
+        assert_eq!(tenure.freshness(&standing(3, true), now), Freshness::Fresh);
+        assert_eq!(tenure.freshness(&standing(4, true), now), Freshness::Behind);
+        assert_eq!(tenure.freshness(&standing(3, false), now), Freshness::Behind);
+    }
 
     #[test]
     fn findings_hold_for_one_term_of_one_incarnation() {

@@ -13,6 +13,7 @@ use crate::point::{Point, SavedTopic};
 use crate::{Error, Result, Site};
 
 pub(super) const SCHEMAS_TOPIC: &str = "_schemas";
+const ADVISED_OFFSETS_MAX: usize = 200;
 const COMMANDS_PER_SUBMISSION_MAX: usize = 256;
 
 impl<S: Site> Lead<S> {
@@ -79,7 +80,7 @@ impl<S: Site> Lead<S> {
         let groups = point.groups.iter().filter(|(_, topics)| !topics.is_empty());
         let commits = stream::iter(groups).map(async |(group, topics)| {
             let is_done = self.shared.site.commit(group, topics).await?;
-            Ok::<_, Error>((!is_done).then(|| format!("group `{group}` has members, so it keeps its own offsets")))
+            Ok::<_, Error>((!is_done).then(|| format!("group `{group}` has members, {}", advice_for(topics))))
         });
         let remarks: Vec<_> = commits.buffer_unordered(CONCURRENCY).try_collect().await?;
         Ok(remarks.into_iter().flatten().collect())
@@ -97,8 +98,8 @@ impl<S: Site> Lead<S> {
 
             match self.shared.site.set_share_offsets(group, &offsets).await {
                 Err(cluster::Error::Invalid(why)) => {
-                    let hint = "stop its members, and use `thalweg group reset`";
-                    remarks.push(format!("share group `{group}` may skip the restored records; {hint}: {why}"));
+                    remarks
+                        .push(format!("share group `{group}` refuses its offsets ({why}), {}", advice_for(&offsets)));
                 }
                 outcome => outcome?,
             }
@@ -133,6 +134,19 @@ impl<S: Site> Lead<S> {
             site.sleep(5 * POLL_INTERVAL).await;
         }
     }
+}
+
+/// Gives a group's offsets to the operator, because no other command shows those of a cut.
+fn advice_for(topics: &TopicOffsets) -> String {
+    let mut rows = Vec::new();
+    for (topic, offsets) in topics {
+        rows.extend(offsets.iter().map(|(partition, committed)| format!("{topic},{partition},{}", committed.offset)));
+    }
+
+    let further = if rows.len() > ADVISED_OFFSETS_MAX { " and more" } else { "" };
+    rows.truncate(ADVISED_OFFSETS_MAX);
+    let step = "stop them, and give these lines to `thalweg group reset-offsets --from-file`";
+    format!("so it may skip or repeat the restored records; {step}: {}{further}", rows.join(" "))
 }
 
 /// The restored partitions that must serve. An offline one from an earlier restore does not hold this one up.

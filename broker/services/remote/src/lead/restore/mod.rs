@@ -36,6 +36,8 @@ const READ_ONLY_SOURCE: &str = "the source is read-only, and the restored topics
 
 impl<S: Site> Lead<S> {
     pub(super) async fn restore(&self, wanted: Wanted, is_dry: bool) -> Result<Report> {
+        wanted.check_name()?;
+
         // A search can take minutes, so cuts and other jobs go on meanwhile.
         let mut search = Search::new(self, &wanted);
         self.patiently(async || search.check_unique().await).await?;
@@ -45,7 +47,7 @@ impl<S: Site> Lead<S> {
         }
 
         self.show("waiting for its turn");
-        let _exclusive = self.take_turn().await?;
+        let exclusive = self.take_turn().await?;
         let mut found_before = Some(found);
         let attempt = async || {
             let turn = self.begin().await?;
@@ -72,6 +74,9 @@ impl<S: Site> Lead<S> {
                 finished.faults.join(" ")
             )));
         }
+
+        // The seed has the objects by now, and the census counts an unseeded partition as unknown.
+        drop(exclusive);
         self.patiently(async || self.await_serving(seed).await).await?;
         Ok(report)
     }

@@ -9,6 +9,10 @@ const NAMES_MAX: usize = 20;
 
 pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String> {
     let mut remarks = point.stale_remarks();
+    if point.has_rival {
+        let problem = "two copies of the cluster wrote cuts at that time, and this one may be from the wrong copy";
+        remarks.push(format!("{problem}; compare its offsets with those of earlier cuts, with --dry-run and --at"));
+    }
     remarks.extend(of_records(point, config));
     if point.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| !partition.open.is_empty()) {
         remarks.push("the transactions that were open at the cut are aborted".to_owned());
@@ -18,6 +22,9 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
         remarks.push(format!("left out: {never_saved}"));
     }
 
+    let groups = point.groups.iter().filter(|(_, topics)| !topics.is_empty()).map(|(group, _)| group).collect();
+    remarks.extend(naming("groups that get their offsets back only if they have no members", groups));
+
     let Some(surroundings) = &point.surroundings else {
         let unknown =
             "share groups' offsets, and the settings that topics inherited from their nodes, such as retention";
@@ -25,7 +32,7 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
         return remarks;
     };
     let groups = surroundings.share_groups.keys().collect();
-    remarks.extend(naming("share groups that get all records from their start offsets again", groups));
+    remarks.extend(naming("share groups that begin at their start offsets again, if they have no members", groups));
     if surroundings.has_stale_share_groups {
         remarks.push("some share groups were unavailable at the cut; they have earlier offsets, or none".to_owned());
     }

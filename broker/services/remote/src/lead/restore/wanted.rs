@@ -38,6 +38,8 @@ pub(super) enum Refusal {
     LacksKey(u32),
     #[error("the cut needs cluster level 6; finish the upgrade of all nodes first")]
     LacksLevel,
+    #[error("names that begin with `__` are reserved for internal topics; choose another with --as")]
+    ReservedName,
 }
 
 impl From<Refusal> for Error {
@@ -49,6 +51,18 @@ impl From<Refusal> for Error {
 impl Wanted {
     pub(super) const fn is_cluster(&self) -> bool {
         matches!(self.scope, Scope::Cluster)
+    }
+
+    /// An internal topic has no uploader that could give it its records.
+    pub(super) fn check_name(&self) -> Result<(), Refusal> {
+        match &self.scope {
+            Scope::Topic { saved_name, restored_name }
+                if restored_name.starts_with("__") && restored_name != saved_name =>
+            {
+                Err(Refusal::ReservedName)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The topic's name, if nothing else identifies the topic.
@@ -168,6 +182,15 @@ mod tests {
         wanted.stay_with(&part);
         assert!(wanted.part_of(cut(20, 2)).is_some());
         assert!(wanted.part_of(cut(10, 1)).is_none());
+    }
+
+    #[test]
+    fn no_topic_is_restored_under_an_internal_name() {
+        let is_allowed = |restored_name: &str| {
+            let scope = Scope::Topic { saved_name: "__own".to_owned(), restored_name: restored_name.to_owned() };
+            Wanted { source: Source::default(), scope }.check_name().is_ok()
+        };
+        assert_eq!(["__thalweg_x", "__transaction_state", "__own", "_x"].map(is_allowed), [false, false, true, true]);
     }
 
     #[test]

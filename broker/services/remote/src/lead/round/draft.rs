@@ -46,8 +46,8 @@ pub(super) enum Trouble {
     NoLeader,
     #[error("it lacks the marker of a commit")]
     Unmarked,
-    #[error("its records were deleted before their upload")]
-    Trimmed,
+    #[error("a deletion, compaction or an election has overtaken its upload")]
+    Overtaken,
     #[error("its upload has failed: {0:.300}")]
     Upload(String),
     #[error("its leader cannot upload: {0:.300}")]
@@ -99,7 +99,7 @@ impl Wanted {
             return Err(Trouble::NoLeader);
         }
         if saved.start > self.bounds.start && !PlantedBug::LateLogStarts.is_planted() {
-            return Err(Trouble::Trimmed);
+            return Err(Trouble::Overtaken);
         }
 
         // A mirror may still have records that its source had deleted at the cut.
@@ -134,8 +134,7 @@ impl Draft {
 
     /// The Raft groups whose uploads a trim, retention or compaction may have overtaken.
     pub(super) fn overtaken(&self) -> impl Iterator<Item = u64> {
-        let failed =
-            self.troubles.iter().filter(|(_, trouble)| matches!(trouble, Trouble::Trimmed | Trouble::Upload(_)));
+        let failed = self.troubles.iter().filter(|(_, trouble)| matches!(trouble, Trouble::Overtaken));
         failed.map(|(group, _)| group.0)
     }
 
@@ -160,7 +159,8 @@ impl Draft {
             match catalog {
                 Ok(catalog) => {
                     led.extend(catalog.led.into_iter().map(|(group, term, saved)| ((group, term), saved)));
-                    failed_groups.extend(catalog.failed);
+                    failed_groups.extend(catalog.failed.into_iter().map(|(group, why)| (group, Trouble::Upload(why))));
+                    failed_groups.extend(catalog.overtaken.into_iter().map(|group| (group, Trouble::Overtaken)));
                 }
                 Err(error) => drop(failed_nodes.insert(*node, error.to_string())),
             }
@@ -172,7 +172,7 @@ impl Draft {
             } else if let Some(why) = failed_nodes.get(&wanted.node) {
                 Err(Trouble::Node(why.clone()))
             } else {
-                Err(failed_groups.remove(&group.0).map_or(Trouble::NoLeader, Trouble::Upload))
+                Err(failed_groups.remove(&group.0).unwrap_or(Trouble::NoLeader))
             };
             match outcome {
                 Ok(saved) => drop(self.saved.insert(group, saved)),

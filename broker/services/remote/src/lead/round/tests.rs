@@ -164,6 +164,6 @@ fn a_catalog_counts_only_with_the_start_and_the_term_of_the_cut() {
     draft.add_catalogs(vec![Ok(catalog), Err(Error::Unavailable("away".to_owned()))]).unwrap();
 
     assert!(draft.saved.keys().eq(&[GroupId(1)]));
-    assert!(draft.troubles.values().eq(&[Trouble::Trimmed, Trouble::NoLeader, Trouble::Node("away".to_owned())]));
+    assert!(draft.troubles.values().eq(&[Trouble::Overtaken, Trouble::NoLeader, Trouble::Node("away".to_owned())]));
     assert!(draft.check_troubles().is_err(), "the first format has no stale partitions");
 }
