@@ -189,6 +189,9 @@ pub struct NodeStatus {
     pub unnamed_objects: u64,
     #[serde(default)]
     pub unnamed_bytes: u64,
+    /// The node's own settings ask for cuts.
+    #[serde(default)]
+    pub wants_cuts: bool,
     pub cut_age_ms: Option<u64>,
     pub problems: Vec<String>,
     pub partitions: Vec<PartitionStatus>,

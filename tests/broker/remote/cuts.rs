@@ -236,3 +236,30 @@ fn a_node_without_the_stores_settings_reports_a_problem_and_the_cuts_age() {
     let (_, metrics) = node.admin_get("/metrics").unwrap();
     assert!(metrics.contains("\nthalweg_remote_cut_age_seconds "), "{metrics}");
 }
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn one_nodes_file_does_not_end_the_cuts() {
+    let dir = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(dir.path()));
+    await_cut(&site);
+    await_cut(&site);
+
+    // Node 3 lags behind the controller's log, so it cannot be elected.
+    cluster.node(3).stop();
+    eventually(|| site.try_run("topic create orders -r 1"));
+    for node in [1, 2] {
+        cluster.node(node).stop();
+        let options = cluster.node(node).options_mut();
+        *options = options.clone().settings(&[NO_CUTS]);
+    }
+    for node in [1, 3] {
+        cluster.node(node).spawn();
+    }
+
+    let site = Site::at(cluster.get(1).bootstrap());
+    site.says("remote status", "unlike node 3");
+    let (_, metrics) = cluster.get(3).admin_get("/metrics").unwrap();
+    assert!(metrics.contains("\nthalweg_remote_cut_age_seconds "), "{metrics}");
+    assert!(!stored(dir.path(), "cuts").is_empty());
+}

@@ -221,11 +221,16 @@ fn a_backup_after_an_unclean_election_has_the_served_records() {
 
     cluster.node(1).spawn();
     let site = Site::at(cluster.get(1).bootstrap());
-    for subject in ["--metadata", "table:0 --without-store", "__consumer_offsets:0", "__consumer_offsets:1"] {
+    for subject in ["--metadata", "table:0 --without-store"] {
         eventually(|| site.try_run(&format!("cluster recover {subject} --keep 1 --execute")));
         cluster.node(1).await_ready().unwrap();
     }
     let served = site.read("table", 0);
     assert_eq!(served.len(), 8);
+    // The reading has created the offsets' topic, with replicas on the lost nodes.
+    for node in [2, 3] {
+        cluster.node(node).restart();
+    }
+    eventually(|| site.try_run("cluster health"));
     assert!(backed_up(&site, "table") == served);
 }

@@ -56,6 +56,13 @@ pub struct SignsOfLife {
     pub tokens: Vec<Uuid>,
 }
 
+impl RemoteImage {
+    /// `None` unless the cluster takes cuts, whatever one node's settings say. Also `None` below cluster level 6.
+    pub fn cut_interval_ms(&self) -> Option<u64> {
+        self.cut?.interval_ms
+    }
+}
+
 impl SignsOfLife {
     fn is_empty(&self) -> bool {
         self.tokens.is_empty()

@@ -50,7 +50,7 @@ fn report_cut(series: &mut Series, cut: CutNote, interval: Duration) {
 }
 
 fn relies_on_store(image: &ClusterImage, config: &Config) -> bool {
-    let takes_cuts = image.remote.cut.is_some_and(|cut| cut.interval_ms.is_some());
+    let takes_cuts = image.remote.cut_interval_ms().is_some();
     let needs_store =
         |topic: &Topic| topic.origin.is_some() || config.topic_config(&topic.configs).remote_storage_enable;
     image.remote.owner.is_some() && (takes_cuts || image.topics.values().any(|topic| needs_store(topic)))

@@ -347,6 +347,7 @@ impl<S: Site> Node<S> {
             restoring: seeded(true),
             unnamed_objects: self.gauges().unnamed_objects,
             unnamed_bytes: self.gauges().unnamed_bytes,
+            wants_cuts: has_cuts,
             cut_age_ms: self.shared.cut_ms.get().or(noted_ms).map(|at| site.date_ms().abs_diff(at)),
             problems: self.shared.problems.borrow().iter().map(|(subject, why)| format!("{subject}: {why}")).collect(),
             partitions: partitions.collect(),

@@ -1,6 +1,6 @@
 //! The committed batches of one history, as Raft delivered them, and the checks of reads against them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -45,9 +45,13 @@ pub(crate) struct CommittedRecord {
 
 const RECORDS_SIZE_MAX: usize = 1 << 20;
 
-/// Batches by base offset.
 #[derive(Clone, Default)]
-pub(crate) struct Records(BTreeMap<i64, Bytes>);
+pub(crate) struct Records {
+    /// By base offset.
+    batches: BTreeMap<i64, Bytes>,
+    /// The base offsets of committed batches whose markers a recovery from the remote store has lost.
+    unmarked_commits: BTreeSet<i64>,
+}
 
 impl Records {
     /// Whether the offset lies in a gap of a mirrored log.
@@ -56,15 +60,16 @@ impl Records {
     }
 
     pub(crate) fn of(batches: &[Bytes]) -> Self {
-        Self(batches.iter().map(|batch| (offsets(batch).start, batch.clone())).collect())
+        let batches = batches.iter().map(|batch| (offsets(batch).start, batch.clone())).collect();
+        Self { batches, ..Self::default() }
     }
 
     pub(super) fn insert(&mut self, batch: Bytes) {
-        self.0.insert(offsets(&batch).start, batch);
+        self.batches.insert(offsets(&batch).start, batch);
     }
 
     pub(crate) fn batches(&self) -> impl Iterator<Item = &Bytes> {
-        self.0.values()
+        self.batches.values()
     }
 
     pub(crate) fn batch_at(&self, offset: i64) -> Option<&Bytes> {
@@ -78,20 +83,20 @@ impl Records {
     }
 
     pub(crate) fn end(&self) -> i64 {
-        self.0.last_key_value().map_or(0, |(_, batch)| offsets(batch).end)
+        self.batches.last_key_value().map_or(0, |(_, batch)| offsets(batch).end)
     }
 
     /// Checks that the batches from `from` on are the source's, but for fillers and for what compaction has removed.
     pub(crate) fn mirrors(&self, source: &Self, from: i64, is_compacted: bool) -> Result<(), String> {
         let batches: Vec<_> =
-            self.0.range(from..).map(|it| it.1.clone()).filter(|it| !is_filler(&header(it))).collect();
+            self.batches.range(from..).map(|it| it.1.clone()).filter(|it| !is_filler(&header(it))).collect();
         source.check(&Read { from, batches, ..Read::default() }, is_compacted).map(drop)
     }
 
     /// The records that a `read_committed` consumer gets.
     pub(crate) fn committed(&self) -> Vec<CommittedRecord> {
         let mut all = Vec::new();
-        for (offset, batch) in self.0.iter().filter(|(_, batch)| !header(batch).attributes.is_control()) {
+        for (offset, batch) in self.batches.iter().filter(|(_, batch)| !header(batch).attributes.is_control()) {
             let is_transactional = header(batch).attributes.is_transactional();
             let producer = header(batch).producer_id;
             if !is_transactional || self.marker_after(producer, *offset) == Some(Marker::Commit) {
@@ -105,28 +110,44 @@ impl Records {
     }
 
     pub(crate) fn before(&self, end: i64) -> Self {
-        Self(self.0.range(..end).map(|(offset, batch)| (*offset, batch.clone())).collect())
+        self.continued(end, &Self::default())
+    }
+
+    /// The records of a recovery that continues from the remote store, which ends at `end`.
+    pub(super) fn stored_before(&self, end: i64) -> Self {
+        let mut stored = self.before(end);
+        for (offset, batch) in self.batches.range(..end) {
+            let is_committed = self.marker_after(header(batch).producer_id, *offset) == Some(Marker::Commit);
+            if is_committed && stored.has_undecided(batch) {
+                stored.unmarked_commits.insert(*offset);
+            }
+        }
+        stored
     }
 
     /// These records without the last batches for which `is_dropped` holds.
     pub(crate) fn without_tail(&self, is_dropped: impl Fn(&Bytes) -> bool) -> Self {
-        let tail = self.0.iter().rev().take_while(|(_, batch)| is_dropped(batch));
+        let tail = self.batches.iter().rev().take_while(|(_, batch)| is_dropped(batch));
         self.before(tail.last().map_or(i64::MAX, |(offset, _)| *offset))
     }
 
     /// These records before `end`, and the other's from there on.
     pub(crate) fn continued(&self, end: i64, other: &Self) -> Self {
-        Self(self.0.range(..end).chain(other.0.range(end..)).map(|(offset, batch)| (*offset, batch.clone())).collect())
+        let batches = self.batches.range(..end).chain(other.batches.range(end..));
+        Self {
+            batches: batches.map(|(offset, batch)| (*offset, batch.clone())).collect(),
+            unmarked_commits: self.unmarked_commits.range(..end).copied().collect(),
+        }
     }
 
     pub(super) fn contains(&self, batch: &[u8]) -> bool {
         let header = BatchHeader::parse(batch);
-        header.is_ok_and(|header| self.0.get(&header.base_offset.0).is_some_and(|committed| committed == batch))
+        header.is_ok_and(|header| self.batches.get(&header.base_offset.0).is_some_and(|committed| committed == batch))
     }
 
     /// Whether this batch is committed, with all of its records or with those that compaction has left.
     pub(super) fn has_remains_of(&self, batch: &[u8]) -> bool {
-        let Some(committed) = self.0.get(&offsets(batch).start) else { return false };
+        let Some(committed) = self.batches.get(&offsets(batch).start) else { return false };
         let identity = |batch: &[u8]| (offsets(batch), header(batch).leader_epoch, name_of(batch));
         let original = records(batch);
 
@@ -135,13 +156,13 @@ impl Records {
 
     /// The batches that overlap a range.
     fn within(&self, range: Range<i64>) -> impl Iterator<Item = &Bytes> {
-        let first = self.0.range(..=range.start).next_back().map_or(range.start, |(offset, _)| *offset);
-        self.0.range(first..).take_while(move |(offset, _)| **offset < range.end).map(|(_, batch)| batch)
+        let first = self.batches.range(..=range.start).next_back().map_or(range.start, |(offset, _)| *offset);
+        self.batches.range(first..).take_while(move |(offset, _)| **offset < range.end).map(|(_, batch)| batch)
     }
 
     pub(super) fn marker_after(&self, producer: ProducerId, offset: i64) -> Option<Marker> {
         let ends = |batch: &&Bytes| header(batch).producer_id == producer && header(batch).attributes.is_control();
-        let view = BatchView::first(self.0.range(offset..).map(|(_, batch)| batch).find(ends)?).unwrap();
+        let view = BatchView::first(self.batches.range(offset..).map(|(_, batch)| batch).find(ends)?).unwrap();
         match ControlRecord::parse(&view.records(RECORDS_SIZE_MAX).unwrap().next()?.unwrap()).unwrap() {
             ControlRecord::TransactionEnd { marker, .. } => Some(marker),
             _ => None,
@@ -209,6 +230,9 @@ impl Records {
             it.producer == producer && (it.first_offset.0..=it.last_offset.0).contains(&offset)
         };
         let served = if read.aborted.iter().any(covers) { Marker::Abort } else { Marker::Commit };
+        if served == Marker::Commit && self.unmarked_commits.contains(&header.base_offset.0) {
+            return Ok(());
+        }
         match self.marker_after(producer, offset) {
             Some(marker) if marker == served => Ok(()),
             marker => Err(format!("offset {offset} as {served:?}, although its marker is {marker:?}")),
@@ -219,7 +243,7 @@ impl Records {
     pub(super) fn holds(&self, acknowledged: &BTreeMap<BatchName, i64>) -> Result<(), String> {
         let (mut last, mut found) = (BTreeMap::new(), BTreeMap::new());
         for header in self
-            .0
+            .batches
             .values()
             .map(|batch| header(batch))
             .filter(|header| header.has_producer_id() && header.base_sequence >= 0)

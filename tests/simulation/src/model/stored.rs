@@ -32,7 +32,7 @@ impl Model {
         let Some(earlier) = self.other_incarnations(history).rfind(|facts| facts.reaches(end)) else {
             return Err(format!("host {host} continues {history:?} from {end:?}, which nobody has committed"));
         };
-        let records = earlier.records.before(end.offset);
+        let records = earlier.records.stored_before(end.offset);
         let mut acknowledged = earlier.acknowledged.clone();
         acknowledged.retain(|_, offset| *offset < end.offset);
 

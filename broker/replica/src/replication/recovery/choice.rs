@@ -86,8 +86,7 @@ impl Sources {
         }
 
         // This node may lack the store's settings, while the others take cuts or a tiered topic has its last copies there.
-        let takes_cuts = image.remote.cut.is_some_and(|cut| cut.interval_ms.is_some());
-        let is_used = settings.remote.is_enabled || takes_cuts;
+        let is_used = settings.remote.is_enabled || image.remote.cut_interval_ms().is_some();
         let config = settings.topic_config(&topic.configs);
         let has_copies = is_used && (config.backup_enable || topic.origin.is_some());
         if config.remote_storage_enable || has_copies { Self::ReplicaAndStore } else { Self::Replica }

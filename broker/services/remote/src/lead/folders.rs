@@ -12,22 +12,31 @@ use crate::{Error, Result, Site};
 
 /// A cluster with a cut or a sign of life of this age or less counts as running.
 const ALIVE_MS: i64 = 10 * 60_000;
+/// Stands for the cluster of a folder that this one may not read.
+const DENIED: &str = "(access denied)";
 
 pub(crate) async fn all<S: Site>(shared: &Shared<S>) -> Result<Vec<Folder>> {
     let mut folders = Vec::new();
     for owner in shared.bucket.owners().await? {
-        let Some(cluster) = shared.bucket.get_text(&mark_path(owner)).await? else { continue };
-        let cuts = shared.bucket.files(owner, Kind::Cuts).await?;
-        let newest_cut_ms = date_of_newest(shared, &cuts).await;
-        folders.push(Folder {
-            folder: folder_name(owner),
-            cluster,
-            is_own: shared.owner().ok() == Some(owner),
-            newest_cut_ms,
-            backups: shared.bucket.files(owner, Kind::Backups).await?.len(),
-        });
+        let is_own = shared.owner().ok() == Some(owner);
+        let unknown =
+            Folder { folder: folder_name(owner), cluster: DENIED.to_owned(), is_own, newest_cut_ms: None, backups: 0 };
+        match describe(shared, owner, unknown.clone()).await {
+            // Clusters that share a prefix need not have rights to each other's folders.
+            Err(Error::Denied(_)) if !is_own => folders.push(unknown),
+            described => folders.extend(described?),
+        }
     }
     Ok(folders)
+}
+
+/// `None` for a folder without a cluster's mark.
+async fn describe<S: Site>(shared: &Shared<S>, owner: u64, unknown: Folder) -> Result<Option<Folder>> {
+    let Some(cluster) = shared.bucket.get_text(&mark_path(owner)).await? else { return Ok(None) };
+    let cuts = shared.bucket.files(owner, Kind::Cuts).await?;
+    let newest_cut_ms = date_of_newest(shared, &cuts).await;
+    let backups = shared.bucket.files(owner, Kind::Backups).await?.len();
+    Ok(Some(Folder { cluster, newest_cut_ms, backups, ..unknown }))
 }
 
 /// The folder with this name or cluster id. Without one, it is the only other folder that has something to restore.

@@ -206,14 +206,22 @@ impl<S: Site> Lead<S> {
         Ok(())
     }
 
-    /// Keeps the nodes from reporting an ageing cut once cuts are switched off.
+    /// Keeps the nodes from reporting an ageing cut once cuts are switched off on all of them.
     async fn note_end_of_cuts(&self) -> Result<()> {
         self.shared.tell("stale partitions", None);
-        if self.shared.site.image().remote.cut.is_some_and(|note| note.interval_ms.is_some()) {
-            let token = self.begin().await?.token;
-            self.shared.site.submit(vec![RemoteCommand::NoteCut { token, cut: None }.into()]).await?;
+        if self.shared.site.image().remote.cut_interval_ms().is_none() {
+            return Ok(());
         }
-        Ok(())
+        if let Some(other) = self.shared.statuses(None).await.iter().find(|status| status.wants_cuts) {
+            let problem = "none are taken, because the controller's leader has thalweg.remote.upload.interval.ms=-1";
+            return Err(Error::Invalid(format!(
+                "{problem}, unlike node {}; give all nodes the same value",
+                other.node
+            )));
+        }
+
+        let token = self.begin().await?.token;
+        Ok(self.shared.site.submit(vec![RemoteCommand::NoteCut { token, cut: None }.into()]).await?)
     }
 
     /// Gives the cluster a folder, instead of its present one if it has any.

@@ -95,9 +95,11 @@ impl<S: Site> Lead<S> {
             return Ok(());
         }
 
+        // A backup must not end the cuts that other nodes want.
+        let own_interval_ms = shared.site.settings().remote.cut_interval.map(|interval| interval.as_millis() as u64);
         let note = CutNote {
             taken_ms: point.taken_ms,
-            interval_ms: shared.site.settings().remote.cut_interval.map(|interval| interval.as_millis() as u64),
+            interval_ms: own_interval_ms.or(shared.site.image().remote.cut_interval_ms()),
             stale_partitions: point.stale_count(),
             oldest_ms: point.oldest_ms(),
         };

@@ -47,7 +47,9 @@ fn element<'a>(answer: &'a str, name: &str) -> Option<&'a str> {
 
 /// Whether the store may accept the upload without its checksum. A wrong checksum has other codes.
 pub(super) fn may_refuse_checksums(error: &object_store::Error) -> bool {
-    matches!(element(&error.to_string(), "Code"), Some("NotImplemented" | "InvalidArgument" | "InvalidRequest"))
+    let text = error.to_string();
+    let has_code = matches!(element(&text, "Code"), Some("NotImplemented" | "InvalidArgument" | "InvalidRequest"));
+    has_code || text.contains("501 Not Implemented")
 }
 
 /// The message is one line, with the store's own words or else the innermost cause.
@@ -64,19 +66,19 @@ pub(super) fn interpret(path: &str, error: &object_store::Error) -> Error {
         Some(code) => format!("the store answers {code}: {}", element(&text, "Message").unwrap_or_default()),
         None => format!("the store fails: {cause}"),
     };
-    let message = words.replace(char::is_control, " ").chars().take(ERROR_CHARACTERS_MAX).collect();
+    let message: String = words.replace(char::is_control, " ").chars().take(ERROR_CHARACTERS_MAX).collect();
 
     // The library does not export its error for a range after a file's end.
     let is_too_short = code == Some("InvalidRange") || words.contains("Wanted range starting");
+    let is_archived = matches!(code, Some("InvalidObjectState" | "BlobArchived"));
     let is_read_only = matches!(io_kind, Some(ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem));
+    let denied = || Error::Denied(if path.is_empty() { message.clone() } else { format!("{message} ({path})") });
     match error {
+        _ if is_too_short || is_archived => Error::Unreadable { path: path.to_owned(), problem: message },
         _ if matches!(code, Some("NoSuchBucket" | "ContainerNotFound")) => Error::Unavailable(message),
         object_store::Error::NotFound { .. } => Error::Missing(path.to_owned()),
-        object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. } => {
-            Error::Denied(message)
-        }
-        _ if is_read_only || code == Some("AccessDenied") => Error::Denied(message),
-        _ if is_too_short => Error::Unreadable { path: path.to_owned(), problem: message },
+        object_store::Error::PermissionDenied { .. } | object_store::Error::Unauthenticated { .. } => denied(),
+        _ if is_read_only || code == Some("AccessDenied") => denied(),
         _ => Error::Unavailable(message),
     }
 }
@@ -94,6 +96,16 @@ mod tests {
         assert!(matches!(not_found("NoSuchKey"), Error::Missing(_)));
         assert!(matches!(not_found("NoSuchBucket"), Error::Unavailable(_)));
         assert!(matches!(not_found("ContainerNotFound"), Error::Unavailable(_)));
+    }
+
+    #[test]
+    fn an_archived_object_is_unreadable_and_a_denied_one_is_named() {
+        let refusal = |code| {
+            let source = format!("<Error><Code>{code}</Code></Error>").into();
+            interpret("a/b", &object_store::Error::PermissionDenied { path: String::new(), source })
+        };
+        assert!(matches!(refusal("InvalidObjectState"), Error::Unreadable { .. }));
+        assert!(matches!(refusal("AccessDenied"), Error::Denied(message) if message.ends_with("(a/b)")));
     }
 
     #[test]

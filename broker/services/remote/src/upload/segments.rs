@@ -19,6 +19,10 @@ use super::{Member, Uploader};
 use crate::limits::UPLOADS_PER_PARTITION_MAX;
 use crate::{Error, Result, Site};
 
+/// The objects of a table with an erasure deadline.
+const OBJECTS_PER_TABLE_MIN: usize = 32;
+const TABLE_OBJECT_BYTES_MIN: usize = 256 << 10;
+
 /// An object that is being written.
 pub(crate) struct Draft<'a> {
     pub(crate) writer: ObjectWriter,
@@ -85,6 +89,11 @@ impl<S: Site> Uploader<S> {
         } else if leader.policy.is_compacted {
             // A refresh uploads whole objects.
             limit_bytes = (leader.policy.segment_bytes as usize).clamp(self.shared.sizes.packed_bytes, limit_bytes);
+            if leader.policy.has_erasure_deadline {
+                // Each pass of compaction is followed by one.
+                let share_bytes = leader.local_bytes as usize / OBJECTS_PER_TABLE_MIN;
+                limit_bytes = limit_bytes.min(share_bytes.max(TABLE_OBJECT_BYTES_MIN));
+            }
         }
 
         let (mut draft, mut next) = (self.draft().await?, from);

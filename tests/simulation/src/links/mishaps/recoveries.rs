@@ -112,7 +112,10 @@ fn recover(sites: &mut Sites, topic: &str, kept: usize, stored: &Records) -> Ver
         sites.calm(10)?;
         sites.runs[EAST].end_process(kept, true)?;
     }
-    sites.until("the recovered partition gets no leader", |sites| leader_of(&sites.runs[EAST], topic).is_some())?;
+    sites.until("the recovered partition gets no leader", |sites| {
+        // A starting process elects its sole replicas before it has the metadata, and serves no client until then.
+        !sites.partition(topic).recovery.awaits_store && leader_of(&sites.runs[EAST], topic).is_some()
+    })?;
 
     let recovered = sites.records(EAST, topic).before(stored.end());
     if !recovered.batches().eq(stored.batches()) {

@@ -44,7 +44,8 @@ impl Cuts {
         self.learn(shared, &files).await?;
 
         let settings = shared.site.settings();
-        let newest_kept = if settings.remote.cut_interval.is_some() { NEWEST_KEPT } else { 0 };
+        let has_cuts = settings.remote.cut_interval.is_some() || shared.site.image().remote.cut_interval_ms().is_some();
+        let newest_kept = if has_cuts { NEWEST_KEPT } else { 0 };
         let policy = Policy { retention: settings.remote.cut_retention, newest_kept };
         let summaries: Vec<_> = self.0.values().map(|known| known.summary).collect();
         let fates = policy.fates(&summaries, shared.site.agreed_date_ms().map(TimestampMs));

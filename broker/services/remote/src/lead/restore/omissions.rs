@@ -33,16 +33,13 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
     };
     let groups = surroundings.share_groups.keys().collect();
     remarks.extend(naming("share groups that begin at their start offsets again, if they have no members", groups));
-    if surroundings.has_stale_share_groups {
-        remarks.push("some share groups were unavailable at the cut; they have earlier offsets, or none".to_owned());
-    }
     if is_cluster {
         remarks.extend(naming("links that must be created again", surroundings.links.iter().collect()));
     }
     remarks
 }
 
-/// The topics whose settings keep records out of the cut.
+/// The topics whose settings keep records out of the cut, and the share groups that it lacks.
 pub(in crate::lead) fn of_records(point: &Point, config: &Config) -> Vec<String> {
     let names_of = |fits: &dyn Fn(&SavedTopic) -> bool| {
         point.topics.iter().filter(|topic| fits(topic)).map(|topic| &topic.name).collect()
@@ -56,6 +53,9 @@ pub(in crate::lead) fn of_records(point: &Point, config: &Config) -> Vec<String>
     let mut remarks = Vec::new();
     remarks.extend(naming("topics without their records, because of thalweg.backup.enable=false", unsaved));
     remarks.extend(naming("topics with only the records that tiering had uploaded", partial));
+    if point.surroundings.as_ref().is_some_and(|surroundings| surroundings.has_stale_share_groups) {
+        remarks.push("some share groups were unavailable at the cut; they have earlier offsets, or none".to_owned());
+    }
     remarks
 }
 
