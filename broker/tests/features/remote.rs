@@ -75,7 +75,7 @@ fn a_cut_whose_round_is_in_the_future_has_its_true_age() {
     fs::write(other.join("cluster"), "other").unwrap();
     let refusal = try_operate(broker.bootstrap(), "remote forget other").unwrap_err();
     let age_seconds =
-        refusal.split_once("wrote a cut ").and_then(|(_, rest)| rest.split(' ').next()?.parse::<u64>().ok());
+        refusal.split_once("wrote to the store ").and_then(|(_, rest)| rest.split(' ').next()?.parse::<u64>().ok());
     assert!(age_seconds.is_some_and(|age| age < DAY_SECONDS), "{refusal}");
 
     // Without its mark, the cluster writes no further cut.
