@@ -134,10 +134,11 @@ impl Records {
     /// These records before `end`, and the other's from there on.
     pub(crate) fn continued(&self, end: i64, other: &Self) -> Self {
         let batches = self.batches.range(..end).chain(other.batches.range(end..));
-        Self {
-            batches: batches.map(|(offset, batch)| (*offset, batch.clone())).collect(),
-            unmarked_commits: self.unmarked_commits.range(..end).copied().collect(),
-        }
+        let batches: BTreeMap<_, _> = batches.map(|(offset, batch)| (*offset, batch.clone())).collect();
+
+        let mut unmarked_commits = self.unmarked_commits.clone();
+        unmarked_commits.retain(|offset| batches.contains_key(offset));
+        Self { batches, unmarked_commits }
     }
 
     pub(super) fn contains(&self, batch: &[u8]) -> bool {
