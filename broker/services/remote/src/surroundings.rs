@@ -11,13 +11,13 @@ use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::GroupOffset;
 use thalweg_service::cluster::{Cluster, TopicOffsets};
+use thalweg_service::cut::OFFSETS_TOPIC;
 use thalweg_service::tasks::unless;
 use uuid::Uuid;
 
 use crate::limits::CONCURRENCY;
 
-const SHARE_STATE_TOPIC: &str = "__share_group_state";
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
 /// A cut waits this long for the share groups.
 const READ_TIME_MAX: Duration = Duration::from_secs(5);
 

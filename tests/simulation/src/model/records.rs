@@ -88,8 +88,13 @@ impl Records {
 
     /// Checks that the batches from `from` on are the source's, but for fillers and for what compaction has removed.
     pub(crate) fn mirrors(&self, source: &Self, from: i64, is_compacted: bool) -> Result<(), String> {
-        let batches: Vec<_> =
-            self.batches.range(from..).map(|it| it.1.clone()).filter(|it| !is_filler(&header(it))).collect();
+        let mut batches = Vec::new();
+        for (_, batch) in self.batches.range(from..) {
+            if !is_filler(&header(batch)) {
+                batches.push(batch.clone());
+            }
+        }
+
         source.check(&Read { from, batches, ..Read::default() }, is_compacted).map(drop)
     }
 

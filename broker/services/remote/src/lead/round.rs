@@ -36,7 +36,7 @@ use super::{Lead, Turn, signs};
 use crate::bucket::{File, Kind};
 use crate::limits::{POLL_INTERVAL, RETRY_MIN, SCAN_INTERVAL};
 use crate::point::{Catalog, Format, Point};
-use crate::surroundings::Surroundings;
+use crate::surroundings::{SHARE_STATE_TOPIC, Surroundings};
 use crate::{Error, Result, Site};
 
 /// How long a partition in trouble may take to recover, as by an election, before it is carried forward.
@@ -53,8 +53,6 @@ pub(super) const BACKUP_PATIENCE: Patience = Patience { time: Duration::from_sec
 const PAUSED_ATTEMPTS_MAX: usize = 2;
 /// One attempt so pauses deletions for about five minutes at most.
 const PAUSE_RENEWALS_MAX: usize = 150;
-
-const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 /// The attempts at one cut.
 struct Round<'a, S> {
