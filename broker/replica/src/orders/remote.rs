@@ -159,7 +159,10 @@ impl Inventory {
     }
 }
 
+/// The names of Thalweg's own topics begin with this.
+pub const OWN_TOPIC_PREFIX: &str = "__thalweg";
+
 /// The coordinators' topics are not uploaded. A cut has the groups' offsets instead.
 pub fn may_be_uploaded(topic: &Topic) -> bool {
-    !topic.internal && !topic.name.starts_with("__thalweg")
+    !topic.internal && !topic.name.starts_with(OWN_TOPIC_PREFIX)
 }

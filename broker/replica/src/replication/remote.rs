@@ -9,6 +9,7 @@ use thalweg_raft_types::{EntryKind, GroupId, Limit, LogEntry, RaftIndex, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogRef, PartitionLog, aborted_transactions, read};
 
+use super::slow_drives::unless_hanging;
 use super::{ReplicaHost, log_start};
 use crate::orders::remote::{Done, Holding, Inventory, Order, Standing, may_be_uploaded};
 use crate::orders::{OrderError, Result};
@@ -95,7 +96,10 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
             if log.borrow().config().compact_enabled && log.borrow().rewritten_up_to() > Some(from) {
                 log.borrow_mut().hold_compaction();
             }
-            let found = read(&log, from, up_to, Limit::BulkReadBytes.of(READ_BYTES)).await.map_err(failed)?;
+            let size_max_bytes = Limit::BulkReadBytes.of(READ_BYTES);
+            let reading = async move |log: &LogRef| read(log, from, up_to, size_max_bytes).await;
+            let found = unless_hanging(host, &log, reading).await?.map_err(failed)?;
+
             let rate = host.settings().bulk_bytes_per_second;
             if let Some(wait) = host.replicas().pace.take_upload_turn(found.size_bytes(), rate, host.instant()) {
                 host.sleep(wait).await;
@@ -108,7 +112,9 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
         }
         Order::Aborts { from, up_to } => {
             let stable = log.borrow().last_stable_offset().min(up_to);
-            let mut aborted = aborted_transactions(&log, from, up_to).await.map_err(failed)?;
+            let reading = async move |log: &LogRef| aborted_transactions(log, from, up_to).await;
+            let mut aborted = unless_hanging(host, &log, reading).await?.map_err(failed)?;
+
             let later = aborted.extract_if(.., |it| it.last_offset >= up_to).map(|it| it.first_offset);
             let stable = later.fold(stable, KafkaOffset::min);
             return check().map(|()| Done::Aborts(aborted, stable));
