@@ -2,11 +2,12 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 
 const LIMIT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) struct Http {
     stream: BufReader<TcpStream>,
@@ -31,14 +32,14 @@ impl Http {
         Ok(self.stream.get_mut().write_all(text.as_bytes())?)
     }
 
-    /// The body of the next response, which must be a success.
-    pub(super) fn receive(&mut self) -> Result<&[u8]> {
-        let (mut is_success, mut length) = (false, 0);
+    /// Reads the next response into `self.body`, and returns its status.
+    fn read_response(&mut self) -> Result<u16> {
+        let (mut status, mut length) = (0, 0);
         loop {
             self.line.clear();
             ensure!(self.stream.read_line(&mut self.line)? > 0, "the broker closed the connection");
             match self.line.trim_end().split_once(' ') {
-                Some(("HTTP/1.1", status)) => is_success = status.starts_with("200"),
+                Some(("HTTP/1.1", rest)) => status = rest.get(..3).unwrap_or(rest).parse()?,
                 Some(("Content-Length:", number)) => length = number.parse()?,
                 Some(_) => {}
                 None => break,
@@ -46,12 +47,35 @@ impl Http {
         }
         self.body.resize(length, 0);
         self.stream.read_exact(&mut self.body)?;
-        ensure!(is_success, "the broker answered {:.300}", String::from_utf8_lossy(&self.body));
+        Ok(status)
+    }
+
+    fn body_of_success(&self, status: u16) -> Result<&[u8]> {
+        ensure!(status == 200, "the broker answered {:.300}", String::from_utf8_lossy(&self.body));
         Ok(&self.body)
+    }
+
+    /// The body of the next response, which must be a success.
+    pub(super) fn receive(&mut self) -> Result<&[u8]> {
+        let status = self.read_response()?;
+        self.body_of_success(status)
     }
 
     pub(super) fn ask(&mut self, request: &str, json: &str) -> Result<&[u8]> {
         self.send(request, json)?;
         self.receive()
+    }
+
+    /// Repeats the request after a server error, as the registry's clients do while it reads its topic.
+    pub(super) fn ask_patiently(&mut self, request: &str, json: &str) -> Result<&[u8]> {
+        let deadline = Instant::now() + LIMIT;
+        loop {
+            self.send(request, json)?;
+            let status = self.read_response()?;
+            if status < 500 || Instant::now() > deadline {
+                return self.body_of_success(status);
+            }
+            std::thread::sleep(RETRY_PAUSE);
+        }
     }
 }

@@ -55,7 +55,8 @@ fn request(name: &str, fields: u32) -> String {
 }
 
 fn register(http: &mut Http, subject: &str, body: &str) -> Result<i32> {
-    let answer: Value = serde_json::from_slice(http.ask(&format!("POST /subjects/{subject}/versions"), body)?)?;
+    let answer = http.ask_patiently(&format!("POST /subjects/{subject}/versions"), body)?;
+    let answer: Value = serde_json::from_slice(answer)?;
     answer.get("id").and_then(Value::as_i64).and_then(|id| id.try_into().ok()).context("the registry returned no id")
 }
 
@@ -82,7 +83,7 @@ fn fill(session: &Session<'_>, versions: u32) -> Result<usize> {
 fn load_time(session: &mut Session<'_>, address: &str) -> Result<Case> {
     let restart = |session: &mut Session<'_>, id: u32| {
         session.restart()?;
-        Http::open(address)?.ask(&format!("GET /schemas/ids/{id}"), "")?;
+        Http::open(address)?.ask_patiently(&format!("GET /schemas/ids/{id}"), "")?;
         let seconds = now_s() - session.deployment.broker.started_s;
         // The allocator returns freed memory late.
         session.bench.interrupt.sleep(Duration::from_secs(session.bench.sizes.idle_s))?;
@@ -160,7 +161,7 @@ fn latency(session: &mut Session<'_>, address: &str) -> Result<Case> {
             match registers {
                 true => register(&mut http, &format!("busy-{requests}"), &request(&format!("Busy{requests}"), 12))
                     .map(drop)?,
-                false => http.ask("POST /compatibility/subjects/large/versions", &large).map(drop)?,
+                false => http.ask_patiently("POST /compatibility/subjects/large/versions", &large).map(drop)?,
             }
         }
         anyhow::Ok(requests)
