@@ -83,6 +83,33 @@ fn a_schedule_keeps_its_newest_backups() {
 }
 
 #[test]
+fn a_schedule_keeps_its_last_whole_backup() {
+    let dir = scratch_dir();
+    let (_node, site) = one_with(in_dir(dir.path()).settings(&["thalweg.backup.keep=1"]));
+    let scheduled = || stored(dir.path(), "backups");
+    site.run("config set broker default thalweg.backup.interval.ms=86400000");
+    becomes(1, || scheduled().len());
+    let whole = scheduled().remove(0);
+
+    site.run(&format!("topic create orders {TIERED} -c retention.ms=-1"));
+    fill(&site, "orders", 0..100);
+    await_local_start(&site, "orders", 60);
+    let away = scratch_dir();
+    let objects = stored(dir.path(), "objects");
+    let hidden = |object: &Path| away.path().join(object.file_name().unwrap());
+    objects.iter().for_each(|object| drop(std::fs::rename(object, hidden(object))));
+
+    site.run("config set broker default thalweg.backup.interval.ms=1");
+    site.says("remote status --json", "is not whole: orders-0");
+    let flawed = scheduled().into_iter().max().unwrap();
+    becomes(false, || flawed.exists());
+    assert!(whole.exists());
+
+    objects.iter().for_each(|object| drop(std::fs::rename(hidden(object), object)));
+    becomes(false, || whole.exists());
+}
+
+#[test]
 fn quiet_partitions_share_their_objects() {
     let Some(store) = ObjectStore::start(Server::Minio) else { return };
     let (_node, site) = one_with(store.configure(options()).settings(&[NO_CUTS]));

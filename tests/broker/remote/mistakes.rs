@@ -38,6 +38,14 @@ fn a_deleted_topic_is_told_from_its_successor() {
     assert_eq!(site.read("by-id", 0), numbers(0..10));
     assert_eq!(site.read("by-time", 0), numbers(0..10));
     assert!(u128::from(json(&site, "remote cuts")[0]["taken_ms"].as_u64().unwrap()) < deleted_ms);
+
+    // The operator has chosen this topic, so its name is enough from then on.
+    site.run("topic delete orders");
+    site.run(&format!("topic restore orders --id {deleted_id}"));
+    site.write("orders", &numbers(10..12));
+    await_cut(&site);
+    site.run("topic restore orders --as __again");
+    assert_eq!(site.read("__again", 0), numbers(0..12));
 }
 
 #[test]

@@ -97,6 +97,9 @@ pub(crate) struct SavedTopic {
     /// The topic has `thalweg.backup.enable=false`, so its partitions are no copies. Never set in [`Format::Flat`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_left_out: bool,
+    /// A restore has made the topic. Never set in [`Format::Flat`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_restored: bool,
     pub(crate) configs: BTreeMap<String, String>,
     pub(crate) replication_factor: usize,
     pub(crate) partitions: Vec<SavedPartition>,

@@ -8,13 +8,13 @@ use thalweg_service::cluster::Cluster as _;
 use super::restore::inspect::{Depth, Inspector};
 use super::restore::omissions;
 use super::round::BACKUP_PATIENCE;
+use super::schedule::SCHEDULED;
 use super::{Lead, folders};
 use crate::bucket::{File, Kind};
 use crate::limits::BACKUPS_MAX;
 use crate::point::Point;
 use crate::{Error, Result, Site};
 
-const SCHEDULED: &str = "scheduled-";
 const NAME_BYTES_MAX: usize = 64;
 /// A backup that lacks objects is taken again after each of these pauses, in which the leaders upload what they have.
 const MENDING_PAUSES: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
@@ -73,7 +73,7 @@ impl<S: Site> Lead<S> {
         self.patiently(attempt).await
     }
 
-    async fn keep(&self, cut: &File, point: &Point, label: String) -> Result<File> {
+    pub(super) async fn keep(&self, cut: &File, point: &Point, label: String) -> Result<File> {
         let backup = File { kind: Kind::Backups, label, ..cut.clone() };
         let written = async {
             self.shared.write_point(&backup, point).await?;
@@ -90,29 +90,6 @@ impl<S: Site> Lead<S> {
     pub(super) async fn check_kept(&self, file: &File) -> Result<()> {
         let is_kept = self.shared.bucket.files(file.owner, file.kind).await?.contains(file);
         is_kept.then_some(()).ok_or_else(|| Error::Unavailable("the cut was replaced by a newer one".to_owned()))
-    }
-
-    /// The name for a scheduled backup, if one is due.
-    pub(super) async fn scheduled_backup(&self) -> Result<Option<String>> {
-        let site = &self.shared.site;
-        let Some(interval) = site.settings().remote.backup_interval else { return Ok(None) };
-        let backups = self.shared.bucket.files(self.shared.owner()?, Kind::Backups).await?;
-        let now_ms = site.date_ms().unsigned_abs();
-
-        // The name has the backup's date. Rounds never decrease, so they stay in the future after a clock was ahead.
-        let last_ms = backups.iter().rev().find_map(|file| file.label.strip_prefix(SCHEDULED)?.parse::<u64>().ok());
-        let is_due = last_ms.is_none_or(|last_ms| u128::from(now_ms.abs_diff(last_ms)) >= interval.as_millis());
-        Ok(is_due.then(|| format!("{SCHEDULED}{now_ms}")))
-    }
-
-    pub(super) async fn keep_scheduled(&self, cut: &File, point: &Point, name: String) -> Result<()> {
-        self.keep(cut, point, name).await?;
-
-        let mut expired = self.shared.bucket.files(cut.owner, Kind::Backups).await?;
-        expired.retain(|file| file.label.starts_with(SCHEDULED));
-        let kept = self.shared.site.settings().remote.backups_kept.min(BACKUPS_MAX);
-        expired.truncate(expired.len().saturating_sub(kept));
-        self.delete_backups(&expired).await
     }
 
     pub(super) async fn delete_backup(&self, name: &str) -> Result<Report> {

@@ -10,6 +10,7 @@ pub(crate) mod folders;
 mod jobs;
 pub(crate) mod restore;
 mod round;
+mod schedule;
 pub(crate) mod signs;
 
 use std::cell::Cell;
@@ -34,8 +35,8 @@ use crate::point::Point;
 use crate::{Error, Result, Site};
 
 /// The problems that only the controller's leader has.
-const SUBJECTS: [&str; 7] =
-    ["cuts", "stale partitions", "backups", "collections", "sweeps", "listings", "signs of life"];
+const SUBJECTS: [&str; 8] =
+    ["cuts", "stale partitions", "backups", schedule::SUBJECT, "collections", "sweeps", "listings", "signs of life"];
 /// Well below the time after which `thalweg remote forget` takes a cluster for dead.
 const SIGN_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
@@ -46,6 +47,8 @@ pub(crate) struct Lead<S> {
     turns: Mutex<()>,
     /// Ends a periodic round, because a job needs its turn.
     job_waits: Notify,
+    /// Starts the rotation of the scheduled backups.
+    backup_scheduled: Notify,
     jobs: jobs::Jobs,
     deleted_backups: DeletedBackups,
     /// The folder of the last attempt to adopt one. An interrupted attempt may have marked it in the store.
@@ -103,6 +106,7 @@ impl<S: Site> Lead<S> {
             shared,
             turns: Mutex::default(),
             job_waits: Notify::new(),
+            backup_scheduled: Notify::new(),
             jobs: jobs::Jobs::default(),
             deleted_backups: DeletedBackups::default(),
             candidate: Cell::default(),
@@ -123,6 +127,7 @@ impl<S: Site> Lead<S> {
         futures::join!(
             self.run_cuts().boxed_local(),
             self.run_signs().boxed_local(),
+            self.run_rotation().boxed_local(),
             self.run_collections().boxed_local()
         );
     }
@@ -200,8 +205,9 @@ impl<S: Site> Lead<S> {
         let turn = self.begin().await?;
         let (cut, point) = self.take_cut(turn, round::CUT_PATIENCE).await?;
         if let Some(name) = scheduled {
-            let kept = self.keep_scheduled(&cut, &point, name).await;
+            let kept = self.keep(&cut, &point, name).await;
             shared.tell("backups", kept.err().map(|error| error.to_string()));
+            self.backup_scheduled.notify_one();
         }
         Ok(())
     }

@@ -3,11 +3,14 @@
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::remote::Source;
 use thalweg_protocol::uuid_text;
+use thalweg_replica::orders::remote::OWN_TOPIC_PREFIX;
+use thalweg_service::cut::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_text::time::format_ms;
 use uuid::Uuid;
 
 use crate::Error;
 use crate::point::Point;
+use crate::surroundings::SHARE_STATE_TOPIC;
 
 /// A refusal offers this many topics of one name.
 const NAMESAKES_MAX: usize = 10;
@@ -38,7 +41,7 @@ pub(super) enum Refusal {
     LacksKey(u32),
     #[error("the cut needs cluster level 6; finish the upgrade of all nodes first")]
     LacksLevel,
-    #[error("names that begin with `__` are reserved for internal topics; choose another with --as")]
+    #[error("that name is reserved for an internal topic; choose another with --as")]
     ReservedName,
 }
 
@@ -55,14 +58,12 @@ impl Wanted {
 
     /// An internal topic has no uploader that could give it its records.
     pub(super) fn check_name(&self) -> Result<(), Refusal> {
-        match &self.scope {
-            Scope::Topic { saved_name, restored_name }
-                if restored_name.starts_with("__") && restored_name != saved_name =>
-            {
-                Err(Refusal::ReservedName)
-            }
-            _ => Ok(()),
+        let Scope::Topic { restored_name, .. } = &self.scope else { return Ok(()) };
+        let is_internal = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC].contains(&restored_name.as_str());
+        if is_internal || restored_name.starts_with(OWN_TOPIC_PREFIX) {
+            return Err(Refusal::ReservedName);
         }
+        Ok(())
     }
 
     /// The topic's name, if nothing else identifies the topic.
@@ -125,6 +126,7 @@ struct Namesake {
     id: Uuid,
     taken_ms: i64,
     offsets: i64,
+    is_restored: bool,
 }
 
 impl<'a> Namesakes<'a> {
@@ -138,15 +140,16 @@ impl<'a> Namesakes<'a> {
         let Some(id) = topic.id else { return };
         if self.found.len() < NAMESAKES_MAX && self.found.iter().all(|known| known.id != id) {
             let offsets = topic.partitions.iter().map(|partition| partition.end - partition.start).sum();
-            self.found.push(Namesake { id, taken_ms: point.taken_ms, offsets });
+            self.found.push(Namesake { id, taken_ms: point.taken_ms, offsets, is_restored: topic.is_restored });
         }
     }
 
+    /// If a restore has made the newest topic, an operator has already chosen it over the earlier ones.
     pub(super) fn check_unique(&self) -> Result<(), Refusal> {
-        if self.found.len() <= 1 {
+        if self.found.len() <= 1 || self.found.first().is_some_and(|newest| newest.is_restored) {
             return Ok(());
         }
-        let choice = |Namesake { id, taken_ms, offsets }: &Namesake| {
+        let choice = |Namesake { id, taken_ms, offsets, .. }: &Namesake| {
             format!(
                 "--id {} (offsets: {offsets}, last in the cut of {})",
                 uuid_text(id.as_bytes()),
@@ -187,10 +190,10 @@ mod tests {
     #[test]
     fn no_topic_is_restored_under_an_internal_name() {
         let is_allowed = |restored_name: &str| {
-            let scope = Scope::Topic { saved_name: "__own".to_owned(), restored_name: restored_name.to_owned() };
+            let scope = Scope::Topic { saved_name: "orders".to_owned(), restored_name: restored_name.to_owned() };
             Wanted { source: Source::default(), scope }.check_name().is_ok()
         };
-        assert_eq!(["__thalweg_x", "__transaction_state", "__own", "_x"].map(is_allowed), [false, false, true, true]);
+        assert_eq!(["__thalweg_x", "__transaction_state", "__own"].map(is_allowed), [false, false, true]);
     }
 
     #[test]

@@ -231,6 +231,7 @@ impl<'a> Carry<'a> {
             id: is_paged.then_some(topic.id),
             is_partial: is_paged && coverage == Some(&Coverage::Uploaded),
             is_left_out: is_paged && coverage.is_none(),
+            is_restored: is_paged && topic.origin.is_some(),
             configs: topic.configs.clone(),
             replication_factor: topic.partitions.first().map_or(1, |info| info.replication_factor()),
             partitions: topic.partitions.iter().map(|info| partition(info.group)).collect(),
