@@ -2,6 +2,8 @@
 
 mod flat;
 
+use std::time::Instant;
+
 use rdkafka::producer::Producer as _;
 use thalweg_testkit::scratch_dir;
 
@@ -11,6 +13,7 @@ use crate::links::site::transact;
 const MAX_TIMESTAMP: i64 = -3;
 /// A list of 200 segments is larger.
 const FOLDED_MAX_BYTES: u64 = 16_000;
+const FOLD_TIME_MAX: Duration = Duration::from_secs(600);
 
 /// A page is an object without parts.
 fn page_count(store: &Path) -> usize {
@@ -35,14 +38,29 @@ fn checkpoint_bytes(node: &mut Broker) -> u64 {
     size_bytes
 }
 
+/// Whether a head has a short list that ends at this offset.
+fn has_folded_head(store: &Path, end: i64) -> bool {
+    let mut heads = stored(store, "heads").into_iter().filter_map(|path| std::fs::read(path).ok());
+    heads.any(|head| (head.len() as u64) < FOLDED_MAX_BYTES && head.windows(8).any(|field| field == end.to_le_bytes()))
+}
+
 /// Makes the topic `long` out of a flat list, and waits until that is folded.
 fn restore_flat(site: &Site, store: &Path, count: i64) {
     await_cut(site);
     let cut = stored(store, "cuts").pop().unwrap();
     flat::write_backup(cut.ancestors().nth(2).unwrap(), count);
 
-    site.run("topic restore long --backup flat");
-    site.run("backup delete flat");
+    // Unoptimised, one cut of a million flat segments takes several of these tests' intervals, and leaves the fold no time.
+    site.run("config set broker default thalweg.remote.upload.interval.ms=3600000");
+    site.run("topic restore long --backup flat --timeout 300");
+    let deadline = Instant::now() + FOLD_TIME_MAX;
+    while !has_folded_head(store, count) {
+        assert!(Instant::now() < deadline, "the list is not folded");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+
+    site.run("backup delete flat --timeout 300");
+    site.run("config unset broker default thalweg.remote.upload.interval.ms");
     becomes(true, || newest_cut_bytes(site, store) < FOLDED_MAX_BYTES);
 }
 
