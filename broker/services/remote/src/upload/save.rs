@@ -20,6 +20,7 @@ use super::Uploader;
 use super::audit::check_recovered;
 use super::catalog::Ends;
 use super::plan::must_erase;
+use super::segments::TABLE_OBJECT_BYTES_MIN;
 use crate::limits::{CONCURRENCY, PACKED_AGE_MAX_MS, PIECES_PER_LEVEL, POLL_INTERVAL};
 use crate::{Error, Result, Site};
 
@@ -173,9 +174,15 @@ impl<S: Site> Uploader<S> {
         if !leader.can_continue_at(kept_end(leader, &kept)) {
             kept.clear();
         }
-        let is_small = leader.waiting_bytes < self.shared.sizes.packed_bytes as u64;
+        let is_small = leader.waiting_bytes < self.piece_bytes_max(leader) as u64;
         let continues_list = leader.segments == 0 || leader.can_continue_at(kept_end(leader, &kept));
         if is_small && continues_list { Need::Piece { kept, level } } else { Need::Objects }
+    }
+
+    /// An erasure uploads all of a partition's pieces again.
+    fn piece_bytes_max(&self, leader: &Standing) -> usize {
+        let packed_bytes = self.shared.sizes.packed_bytes;
+        if leader.policy.has_erasure_deadline { packed_bytes.min(TABLE_OBJECT_BYTES_MIN) } else { packed_bytes }
     }
 
     /// The caller holds the partition's lock.

@@ -21,7 +21,7 @@ use crate::{Error, Result, Site};
 
 /// The objects of a table with an erasure deadline.
 const OBJECTS_PER_TABLE_MIN: usize = 32;
-const TABLE_OBJECT_BYTES_MIN: usize = 256 << 10;
+pub(super) const TABLE_OBJECT_BYTES_MIN: usize = 256 << 10;
 
 /// An object that is being written.
 pub(crate) struct Draft<'a> {
