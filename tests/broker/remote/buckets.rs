@@ -50,6 +50,27 @@ fn a_node_signs_with_the_default_profile_and_follows_its_file() {
 }
 
 #[test]
+fn a_restore_needs_no_rights_to_a_third_clusters_folder() {
+    const THIRD: &str = "00000000000000ff";
+    let Some(store) = ObjectStore::start(Server::Rclone) else { return };
+    std::fs::create_dir_all(store.root().join(THIRD)).unwrap();
+    std::fs::write(store.root().join(THIRD).join("cluster"), "third").unwrap();
+    store.set_fault(StoreFault::Forbids(THIRD));
+
+    let options = store.configure(options()).settings(&[NO_CUTS]);
+    let (mut old_node, old) = one_with(options.clone());
+    old.run("topic create orders");
+    old.write("orders", &numbers(0..3));
+    old.run("backup create last");
+    old_node.kill9();
+
+    let (_node, site) = one_with(options);
+    site.says("remote clusters", "(access denied)");
+    site.run("cluster restore");
+    assert_eq!(site.read("orders", 0), numbers(0..3));
+}
+
+#[test]
 fn settings_that_no_store_can_follow_are_refused() {
     let options = options().env("NO_PROXY", "127.0.0.1").settings(&[
         "thalweg.remote.endpoint=http://127.0.0.1:1",

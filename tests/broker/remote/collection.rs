@@ -73,6 +73,24 @@ fn an_older_copy_of_the_drive_deletes_nothing_until_it_claims_the_folder() {
 }
 
 #[test]
+fn a_restore_warns_of_a_cut_from_the_time_of_two_copies() {
+    const PLAN: &str = "topic restore orders --as again --dry-run";
+    let dir = scratch_dir();
+    let options = in_dir(dir.path()).cores(1).settings(&["thalweg.wal.file.bytes=8388608"]);
+    let (mut original, site) = one_with(options.clone());
+    site.run("topic create orders");
+    await_signs(dir.path(), 1);
+    assert!(!site.says(PLAN, "again").contains("two copies"));
+
+    let mut copy = Broker::prepare(options);
+    original.stop();
+    assert!(Command::new("cp").arg("-a").arg(original.data_dir()).arg(copy.dir()).status().unwrap().success());
+    original.restart();
+    copy.restart();
+    site.says(PLAN, "two copies of the cluster wrote cuts");
+}
+
+#[test]
 fn the_last_cut_of_a_deleted_topic_stays_until_it_expires() {
     let dir = scratch_dir();
     let (_node, site) = one_with(in_dir(dir.path()).cores(1).settings(&["thalweg.remote.cut.retention.ms=86400000"]));

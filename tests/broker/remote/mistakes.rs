@@ -1,5 +1,6 @@
 //! The choice of a restore's cut, what a restore brings back, and jobs beside each other.
 
+use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use serde_json::Value;
 use thalweg_testkit::requests::share_member::{self, Ack, Member};
 use thalweg_testkit::scratch_dir;
@@ -46,6 +47,25 @@ fn a_deleted_topic_is_told_from_its_successor() {
     await_cut(&site);
     site.run("topic restore orders --as __again");
     assert_eq!(site.read("__again", 0), numbers(0..12));
+}
+
+#[test]
+fn the_offsets_of_a_group_with_members_are_printed() {
+    let dir = scratch_dir();
+    let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    site.run("topic create orders other");
+    site.write("orders", &numbers(0..3));
+    site.commit("billing", "orders", 2);
+    site.run("backup create last");
+
+    let member: BaseConsumer = site.config(&[("group.id", "billing")]).create().unwrap();
+    member.subscribe(&["other"]).unwrap();
+    becomes(1, || {
+        let _ = member.poll(Duration::from_millis(100));
+        member.assignment().unwrap().count()
+    });
+    let said = site.run("topic restore orders --as again");
+    assert!(said.contains("group `billing` has members") && said.contains("again,0,2"), "{said}");
 }
 
 #[test]

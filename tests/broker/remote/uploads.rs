@@ -1,6 +1,6 @@
 //! Audits of the store, and the uploads of compacted topics.
 
-use thalweg_testkit::scratch_dir;
+use thalweg_testkit::{ObjectStore, Server, StoreFault, scratch_dir};
 
 use super::*;
 
@@ -9,6 +9,7 @@ const SMALL_OBJECTS: &str = "thalweg.remote.memory.bytes=33554432";
 const FREQUENT_AUDITS: &str = "thalweg.remote.audit.interval.ms=1000";
 const MENDED: &str = "thalweg_remote_mended_segments_total";
 const UNREADABLE: &str = "thalweg_remote_unreadable_segments";
+const SENT_BYTES: &str = "thalweg_remote_transferred_bytes_total{operation=\"put\"}";
 const SECRET: &str = "to be erased";
 /// Every write seals a segment, and every sealed segment starts a compaction.
 const EAGER: &str = "--set segment.ms=1 --set min.cleanable.dirty.ratio=0";
@@ -155,6 +156,52 @@ fn small_writes_to_a_large_table_upload_little() {
     let added_bytes: u64 = added.map(|file| size_of(&file)).sum();
     assert!(added_bytes < 100_000, "{added_bytes}");
     assert!(backed_up(&site, "table").contains(&"later".to_owned()));
+}
+
+#[test]
+fn an_erasure_uploads_a_small_part_of_its_table() {
+    let dir = scratch_dir();
+    let (node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    site.run("topic create table -c cleanup.policy=compact -c max.compaction.lag.ms=1");
+    put(&site, "table", "person", Some(SECRET));
+    load(&site, "table", 30);
+    site.run("backup create first");
+    let sent_before = node.metric(SENT_BYTES);
+
+    put(&site, "table", "person", Some("later"));
+    await_erasure(&site, "table", SECRET);
+    site.run("backup create second");
+    let sent_bytes = node.metric(SENT_BYTES) - sent_before;
+    assert!((100_000..1_000_000).contains(&sent_bytes), "{sent_bytes}");
+}
+
+/// The table's uploads outlast one hold on its compaction.
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_table_with_writes_crosses_a_narrow_link_once() {
+    let Some(store) = ObjectStore::start(Server::Minio) else { return };
+    let (node, site) = one_with(store.configure(options()).settings(&[NO_CUTS, "thalweg.remote.timeout.ms=120000"]));
+    site.run("topic create table -c cleanup.policy=compact -c max.compaction.lag.ms=1");
+    put(&site, "table", "person", Some(SECRET));
+    load(&site, "table", 7);
+    site.run("backup create first");
+    let sent_before = node.metric(SENT_BYTES);
+
+    load(&site, "table", 7);
+    put(&site, "table", "person", Some("later"));
+    await_erasure(&site, "table", SECRET);
+
+    store.set_fault(StoreFault::Narrow { bytes_per_second: 24_000 });
+    std::thread::scope(|scope| {
+        let backup = scope.spawn(|| site.run("backup create slow"));
+        for _ in (0..200).take_while(|_| !backup.is_finished()) {
+            put(&site, "table", "person", Some("still later"));
+            std::thread::sleep(Duration::from_millis(500));
+        }
+    });
+    let sent_bytes = node.metric(SENT_BYTES) - sent_before;
+    assert!((500_000..1_000_000).contains(&sent_bytes), "{sent_bytes}");
+    site.says("backup verify slow", "verified");
 }
 
 #[test]

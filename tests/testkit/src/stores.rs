@@ -58,6 +58,8 @@ pub enum StoreFault {
     NeedsChecksums,
     /// Checksums and bulk deletions are not implemented.
     Basic,
+    /// Requests whose path or prefix has this text are denied.
+    Forbids(&'static str),
 }
 
 #[derive(Default)]
@@ -290,6 +292,9 @@ fn forward(mut client: TcpStream, server: &str, state: &Mutex<State>) -> io::Res
         }
         StoreFault::Basic if has_checksum || line.starts_with("POST") => {
             return client.write_all(answer("400 Bad Request", "<Code>NotImplemented</Code>").as_bytes());
+        }
+        StoreFault::Forbids(text) if line.contains(text) => {
+            return client.write_all(answer("403 Forbidden", "<Code>AccessDenied</Code>").as_bytes());
         }
         StoreFault::Slow(delay) => std::thread::sleep(delay),
         _ => {}
