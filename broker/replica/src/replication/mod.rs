@@ -75,7 +75,7 @@ pub struct ReplicaSet {
     pub gate: forgetting::Gate,
     /// This core's copy of the state of the node's drives and its peers'.
     pub drives: RefCell<slow_drives::Outlook>,
-    stuck_reads: slow_drives::StuckReads,
+    stuck_drives: slow_drives::StuckDrives,
     /// The cluster level in the last reconciled image, if there was one.
     level: Cell<Option<ClusterLevel>>,
     /// Closed replicas that the next reconciliation opens again.
@@ -102,7 +102,7 @@ impl ReplicaSet {
             peer_reads: peer_reads::PeerReads::new(store.limits().unflushed_bytes),
             gate: forgetting::Gate::default(),
             drives: RefCell::default(),
-            stuck_reads: slow_drives::StuckReads::default(),
+            stuck_drives: slow_drives::StuckDrives::default(),
             level: Cell::default(),
             restarts: RefCell::default(),
             reconciler: RefCell::default(),

@@ -132,17 +132,30 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
         }
         Order::MoveStart(offset) => log_start::propose(host, group, offset).map_err(|_| OrderError::Moved)?,
     };
-    let committed = async {
-        let progress = &host.replicas().progress;
-        while check().is_ok() && log.borrow().commit_index() < index {
-            progress.wait(progress.count()).await;
-        }
-    };
-    let late = || OrderError::Unavailable("the partition's followers do not acknowledge".to_owned());
-    host.within(COMMIT_TIME_MAX, committed).await.ok_or_else(late)?;
+    if log.borrow().commit_index() < index {
+        await_commit(host, &partition, term, index).await?;
+    }
     check()?;
     let standing = standing(host, &host.metadata(), &partition.borrow()).ok_or(OrderError::Moved)?;
     Ok(Done::Standing(Box::new(standing)))
+}
+
+/// Also ends with the term.
+async fn await_commit(host: &impl ReplicaHost, partition: &PartitionRef, term: Term, index: RaftIndex) -> Result<()> {
+    let log = LogRef::clone(&partition.borrow().log);
+    let committed = {
+        let host = host.clone();
+        let partition = PartitionRef::clone(partition);
+        async move |log: &LogRef| {
+            let progress = &host.replicas().progress;
+            while partition.borrow().uploads_in() == Some(term) && log.borrow().commit_index() < index {
+                progress.wait(progress.count()).await;
+            }
+        }
+    };
+
+    let late = || OrderError::Unavailable("the partition's followers do not acknowledge".to_owned());
+    host.within(COMMIT_TIME_MAX, unless_hanging(host, &log, committed)).await.ok_or_else(late)?
 }
 
 fn failed(error: StorageError) -> OrderError {

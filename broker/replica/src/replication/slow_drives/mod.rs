@@ -3,11 +3,11 @@
 //! `gauge` measures a drive, `watch` compares the node with its peers, and `heir` decides for one group. This file has
 //! their tasks. **Invariant:** no step waits for a write on this node, or for the controller.
 //!
-//! A sole replica cannot leave. `reads` keeps it from stopping the remote store's cuts.
+//! A sole replica cannot leave. `stuck` keeps it from stopping the remote store's cuts.
 
 mod gauge;
 mod heir;
-mod reads;
+mod stuck;
 #[cfg(test)]
 mod tests;
 mod watch;
@@ -26,7 +26,7 @@ use thalweg_storage::io::Backlog;
 pub use self::gauge::Delay;
 use self::gauge::LOOK_INTERVAL;
 use self::heir::Voter;
-pub(super) use self::reads::{StuckReads, unless_hanging};
+pub(super) use self::stuck::{StuckDrives, unless_hanging};
 pub use self::watch::{DriveReport, DriveWatch, Outlook, PeerDrives};
 use super::{ReplicaHost, ReplicaSet, in_sync};
 
