@@ -85,7 +85,7 @@ fn a_schedule_keeps_its_newest_backups() {
 #[test]
 fn a_schedule_keeps_its_last_whole_backup() {
     let dir = scratch_dir();
-    let (_node, site) = one_with(in_dir(dir.path()).settings(&["thalweg.backup.keep=1"]));
+    let (mut node, site) = one_with(in_dir(dir.path()).settings(&["thalweg.backup.keep=1"]));
     let scheduled = || stored(dir.path(), "backups");
     site.run("config set broker default thalweg.backup.interval.ms=86400000");
     becomes(1, || scheduled().len());
@@ -105,7 +105,12 @@ fn a_schedule_keeps_its_last_whole_backup() {
     becomes(false, || flawed.exists());
     assert!(whole.exists());
 
+    site.run("config set broker default thalweg.backup.interval.ms=86400000");
+    node.restart();
+    site.says("remote status --json", "is not whole: orders-0");
+
     objects.iter().for_each(|object| drop(std::fs::rename(hidden(object), object)));
+    site.run("config set broker default thalweg.backup.interval.ms=1");
     becomes(false, || whole.exists());
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
 use rdkafka::producer::Producer as _;
-use thalweg_testkit::scratch_dir;
+use thalweg_testkit::{FailingDrive, have, scratch_dir};
 
 use super::*;
 use crate::links::site::{send, transact};
@@ -150,6 +150,51 @@ fn an_offline_partition_is_carried_forward_with_those_that_are_tied_to_it() {
 
     cluster.node(3).restart();
     becomes(0, || cluster.get(1).metric(STALE_PARTITIONS));
+}
+
+#[test]
+fn a_scheduled_backup_with_a_stale_partition_displaces_no_whole_one() {
+    let dir = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(dir.path()).settings(&["thalweg.backup.keep=1"]));
+    cluster.nodes.iter().for_each(|node| node.await_brokers(3));
+    create_on(&site, "orders", &[3]);
+    site.write("orders", &numbers(0..3));
+    site.run("config set broker default thalweg.backup.interval.ms=86400000");
+    becomes(1, || stored(dir.path(), "backups").len());
+    let whole = stored(dir.path(), "backups").remove(0);
+
+    cluster.node(3).stop();
+    eventually(|| site.try_run("config set broker default thalweg.backup.interval.ms=1"));
+    site.says("remote status --json", "is not whole: orders-0 is stale");
+    assert!(whole.exists());
+}
+
+#[test]
+#[ignore = "long form: .ci/full remote"]
+fn many_sole_replicas_on_a_hanging_drive_delay_a_cut_once() {
+    const PARTITIONS: i32 = 100;
+    if !have("hanging-drive", FailingDrive::NEEDS) {
+        return;
+    }
+    let (dir, mounted) = (scratch_dir(), scratch_dir());
+    let drive = FailingDrive::mount(mounted.path());
+    let options = in_dir(dir.path()).cores(1).settings(&[NO_CUTS, "thalweg.remote.memory.bytes=33554432"]);
+    let options = options.settings(&["thalweg.wal.file.bytes=4194304", "thalweg.balance.enable=false"]);
+    let on_drive = format!("log.dirs={}", drive.path().join("data").display());
+    let cluster = Cluster::start_with::<3>(options, |id| if id == 1 { vec![on_drive.clone()] } else { Vec::new() });
+    cluster.nodes.iter().for_each(|node| node.await_brokers(3));
+
+    let site = Site::at(cluster.get(2).bootstrap());
+    let producer = site.producer(&[]);
+    for topic in (0..PARTITIONS).map(|number| format!("sole-{number}")) {
+        create_on(&site, &topic, &[1]);
+        send(&producer, &topic, 0, &".".repeat(150_000)).unwrap();
+    }
+
+    let _hang = drive.hang();
+    cluster.get(1).await_metric("thalweg_metadata_leader", 0);
+    site.run("config set broker default thalweg.remote.upload.interval.ms=500");
+    site.says("remote status --json", "data hangs");
 }
 
 #[test]

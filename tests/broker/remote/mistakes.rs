@@ -45,7 +45,8 @@ fn a_deleted_topic_is_told_from_its_successor() {
     site.run(&format!("topic restore orders --id {deleted_id}"));
     site.write("orders", &numbers(10..12));
     await_cut(&site);
-    site.run("topic restore orders --as __again");
+    let said = site.run("topic restore orders --as __again");
+    assert!(said.contains(&format!("--id {deleted_id}")), "{said}");
     assert_eq!(site.read("__again", 0), numbers(0..12));
 }
 

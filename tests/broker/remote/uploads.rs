@@ -134,6 +134,42 @@ fn an_erased_value_is_in_no_later_backup() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_successor_erases_before_its_first_upload() {
+    let dir = scratch_dir();
+    let options = in_dir(dir.path()).cores(1).settings(&[NO_CUTS, "default.replication.factor=3"]);
+    let slow_cleaner = |id| Vec::from_iter((id != 1).then(|| "log.cleaner.backoff.ms=30000".to_owned()));
+    let mut cluster = Cluster::start_with::<3>(options, slow_cleaner);
+    cluster.nodes.iter().for_each(|node| node.await_brokers(3));
+    let site = Site::at(&cluster.bootstrap());
+    site.run("topic create people -c cleanup.policy=compact -c max.compaction.lag.ms=1");
+    eventually(|| site.try_run("elect people --to 1"));
+    becomes(Some(vec![1]), || site.leaders("people"));
+
+    put(&site, "people", "person", Some(SECRET));
+    put(&site, "people", "person", Some("later"));
+    await_erasure(&site, "people", SECRET);
+    // Each replica rolls its own segments, and never compacts the last.
+    for node in [2, 3] {
+        let file_count = || std::fs::read_dir(cluster.get(node).data_dir().join("people-0")).unwrap().count();
+        for _ in 0..2 {
+            let before = file_count();
+            becomes(true, || {
+                put(&site, "people", "pulse", Some("seals a segment"));
+                file_count() > before
+            });
+        }
+    }
+    cluster.node(1).stop();
+    eventually(|| site.try_run("backup create later"));
+
+    let has_secret = |bytes: Vec<u8>| bytes.windows(SECRET.len()).any(|text| text == SECRET.as_bytes());
+    let objects = stored(dir.path(), "objects");
+    assert!(!objects.is_empty());
+    assert!(!objects.iter().filter_map(|object| std::fs::read(object).ok()).any(has_secret));
+}
+
+#[test]
 fn small_writes_to_a_large_table_upload_little() {
     let dir = scratch_dir();
     let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS, SMALL_OBJECTS]));

@@ -95,6 +95,7 @@ impl<S: Site> Lead<S> {
     pub(super) async fn delete_backup(&self, name: &str) -> Result<Report> {
         let source = Source { backup: Some(name.to_owned()), ..Source::default() };
         self.delete_backups(&folders::candidates(&self.shared, &source, true).await?).await?;
+        self.rotation.note_deletion();
         Ok(Report::default())
     }
 

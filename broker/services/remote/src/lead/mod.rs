@@ -47,8 +47,7 @@ pub(crate) struct Lead<S> {
     turns: Mutex<()>,
     /// Ends a periodic round, because a job needs its turn.
     job_waits: Notify,
-    /// Starts the rotation of the scheduled backups.
-    backup_scheduled: Notify,
+    rotation: schedule::Rotation,
     jobs: jobs::Jobs,
     deleted_backups: DeletedBackups,
     /// The folder of the last attempt to adopt one. An interrupted attempt may have marked it in the store.
@@ -106,7 +105,7 @@ impl<S: Site> Lead<S> {
             shared,
             turns: Mutex::default(),
             job_waits: Notify::new(),
-            backup_scheduled: Notify::new(),
+            rotation: schedule::Rotation::default(),
             jobs: jobs::Jobs::default(),
             deleted_backups: DeletedBackups::default(),
             candidate: Cell::default(),
@@ -206,8 +205,10 @@ impl<S: Site> Lead<S> {
         let (cut, point) = self.take_cut(turn, round::CUT_PATIENCE).await?;
         if let Some(name) = scheduled {
             let kept = self.keep(&cut, &point, name).await;
+            if kept.is_ok() {
+                self.rotation.note_addition();
+            }
             shared.tell("backups", kept.err().map(|error| error.to_string()));
-            self.backup_scheduled.notify_one();
         }
         Ok(())
     }

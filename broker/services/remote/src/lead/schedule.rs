@@ -1,16 +1,48 @@
 //! Scheduled backups. A round makes them, and a task beside the rounds checks them and deletes the oldest.
 
+use std::cell::Cell;
+use std::time::Duration;
+
 use thalweg_service::cluster::Cluster as _;
+use thalweg_service::tasks::unless;
+use tokio::sync::Notify;
 
 use super::Lead;
 use super::restore::inspect::{Depth, Inspector};
 use crate::bucket::{File, Kind};
 use crate::error::Lost;
-use crate::limits::{BACKUPS_MAX, RETRY_MAX};
+use crate::limits::BACKUPS_MAX;
 use crate::{Result, Site};
 
 pub(super) const SCHEDULED: &str = "scheduled-";
 pub(super) const SUBJECT: &str = "scheduled backups";
+/// A problem is checked again after this pause, or after this multiple of the check's duration.
+const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(30);
+const RECHECK_PAUSE_FACTOR: u32 = 20;
+
+#[derive(Default)]
+pub(super) struct Rotation {
+    /// The backups that were added after the last deletion. A mere check deletes nothing.
+    added_count: Cell<usize>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct Verdict {
+    newest_flaw: Option<String>,
+    newest_whole: Option<File>,
+}
+
+impl Rotation {
+    pub(super) fn note_addition(&self) {
+        self.added_count.update(|count| count + 1);
+        self.changed.notify_one();
+    }
+
+    pub(super) fn note_deletion(&self) {
+        self.changed.notify_one();
+    }
+}
 
 impl<S: Site> Lead<S> {
     /// The name for a scheduled backup, if one is due.
@@ -28,51 +60,71 @@ impl<S: Site> Lead<S> {
 
     /// A check may list the store, so no cut waits for it.
     pub(super) async fn run_rotation(&self) {
+        let site = &self.shared.site;
+        self.await_folder().await;
         loop {
-            self.backup_scheduled.notified().await;
-            match self.rotate().await {
-                Ok(flaw) => self.shared.tell(SUBJECT, flaw),
-                Err(error) => {
-                    self.shared.tell(SUBJECT, Some(error.to_string()));
-                    self.shared.site.sleep(RETRY_MAX).await;
-                    self.backup_scheduled.notify_one();
-                }
+            let began = site.now();
+            let problem = self.rotate().await.unwrap_or_else(|error| Some(error.to_string()));
+            let pause = problem.is_some().then(|| RECHECK_PAUSE_MIN.max(RECHECK_PAUSE_FACTOR * (site.now() - began)));
+            self.shared.tell(SUBJECT, problem);
+
+            let changed = self.rotation.changed.notified();
+            match pause {
+                Some(pause) => drop(unless(site.sleep(pause), changed).await),
+                None => changed.await,
             }
         }
     }
 
-    /// Deletes the oldest backups, but never the newest whole one. Returns the flaw of the newest, if it has one.
+    /// Deletes the oldest backups if that is due, but never the newest whole one. Returns the flaw of the newest.
     async fn rotate(&self) -> Result<Option<String>> {
         let shared = &self.shared;
+        let settings = shared.site.settings();
+        if settings.remote.backup_interval.is_none() {
+            return Ok(None);
+        }
+
+        let added_count = self.rotation.added_count.get();
         let mut scheduled = shared.bucket.files(shared.owner()?, Kind::Backups).await?;
         scheduled.retain(|file| file.label.starts_with(SCHEDULED));
+        let Verdict { newest_flaw, newest_whole } = self.judge(&scheduled).await?;
 
-        let mut inspector = Inspector::new(self, Depth::Presence);
-        let mut newest_flaw = None;
-        let mut newest_whole = None;
-        for file in scheduled.iter().rev() {
-            let Some(flaw) = self.flaw_of(file, &mut inspector).await? else {
-                newest_whole = Some(file.clone());
-                break;
-            };
-            newest_flaw.get_or_insert(format!("`{}` is not whole: {flaw}", file.label));
+        if added_count > 0 {
+            if newest_flaw.is_some() {
+                shared.request_audits().await;
+            }
+            let mut expired = scheduled;
+            expired.truncate(expired.len().saturating_sub(settings.remote.backups_kept.min(BACKUPS_MAX)));
+            expired.retain(|file| Some(file) != newest_whole.as_ref());
+            self.delete_backups(&expired).await?;
+            self.rotation.added_count.update(|count| count - added_count);
         }
-        if newest_flaw.is_some() {
-            shared.request_audits().await;
-        }
-
-        let kept_count = shared.site.settings().remote.backups_kept.min(BACKUPS_MAX);
-        let mut expired = scheduled;
-        expired.truncate(expired.len().saturating_sub(kept_count));
-        expired.retain(|file| Some(file) != newest_whole.as_ref());
-        self.delete_backups(&expired).await?;
         Ok(newest_flaw)
     }
 
-    async fn flaw_of(&self, file: &File, inspector: &mut Inspector<'_, S>) -> Result<Option<String>> {
-        match self.shared.read_point_unless_lost(file).await? {
-            Ok(point) => Ok(inspector.faults_of(&point).await?.into_iter().next()),
-            Err(Lost(error)) => Ok(Some(error.to_string())),
+    /// `scheduled` is oldest first.
+    async fn judge(&self, scheduled: &[File]) -> Result<Verdict> {
+        let mut inspector = Inspector::new(self, Depth::Presence);
+        let mut verdict = Verdict::default();
+        for file in scheduled.iter().rev() {
+            let Some(flaw) = self.flaw_of(file, &mut inspector).await? else {
+                verdict.newest_whole = Some(file.clone());
+                break;
+            };
+            verdict.newest_flaw.get_or_insert(format!("`{}` is not whole: {flaw}", file.label));
         }
+        Ok(verdict)
+    }
+
+    /// A stale partition counts, as it does for `backup create`.
+    async fn flaw_of(&self, file: &File, inspector: &mut Inspector<'_, S>) -> Result<Option<String>> {
+        let point = match self.shared.read_point_unless_lost(file).await? {
+            Ok(point) => point,
+            Err(Lost(error)) => return Ok(Some(error.to_string())),
+        };
+        if let Some(remark) = point.stale_remarks().into_iter().next() {
+            return Ok(Some(remark));
+        }
+        Ok(inspector.faults_of(&point).await?.into_iter().next())
     }
 }

@@ -21,7 +21,7 @@ use super::audit::check_recovered;
 use super::catalog::Ends;
 use super::plan::must_erase;
 use super::segments::TABLE_OBJECT_BYTES_MIN;
-use crate::limits::{CONCURRENCY, PACKED_AGE_MAX_MS, PIECES_PER_LEVEL, POLL_INTERVAL};
+use crate::limits::{CONCURRENCY, PACKED_AGE_MAX_MS, PIECES_PER_LEVEL, POLL_INTERVAL, SCAN_INTERVAL};
 use crate::{Error, Result, Site};
 
 /// The partitions that could not be saved.
@@ -125,6 +125,11 @@ impl<S: Site> Uploader<S> {
         if Box::pin(check_recovered(self, &leader)).await? {
             leader = self.ask(&leader, Order::Look).await?;
         }
+        while leader.remote_end < end && self.awaits_compaction(&leader) {
+            self.shared.site.sleep(SCAN_INTERVAL).await;
+            leader = self.ask(&leader, Order::Look).await?;
+        }
+
         loop {
             match self.need(&leader, end, owner) {
                 Need::Nothing => return Ok(None),
@@ -148,6 +153,11 @@ impl<S: Site> Uploader<S> {
             self.shared.site.sleep(POLL_INTERVAL).await;
             leader = self.ask(&leader, Order::Look).await?;
         }
+    }
+
+    fn awaits_compaction(&self, leader: &Standing) -> bool {
+        let site = &self.shared.site;
+        site.settings().log_cleaner.enable && self.tenure(leader, |tenure| tenure.delays_cut(leader, site.now()))
     }
 
     fn need(&self, leader: &Standing, end: KafkaOffset, owner: u64) -> Need {

@@ -13,6 +13,8 @@ use super::save::Piece;
 
 /// A compacted log without `max.compaction.lag.ms` is refreshed this often, if compaction has changed it.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+/// A cut waits for a leader's first pass of compaction until the tenure has this age.
+const FIRST_PASS_PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) struct Tenure {
     incarnation: Incarnation,
@@ -23,6 +25,7 @@ pub(super) struct Tenure {
     refreshed_rewrites: Option<u64>,
     /// Those at the tenure's beginning.
     first_rewrites: u64,
+    began: Instant,
     /// The time of the last refresh, or the tenure's beginning.
     refreshed_at: Instant,
     /// The objects of the local records have been checked.
@@ -40,6 +43,7 @@ impl Tenure {
             pieces: Vec::new(),
             refreshed_rewrites: None,
             first_rewrites: leader.rewrites,
+            began: now,
             refreshed_at: now,
             is_checked: false,
             audit: None,
@@ -52,10 +56,17 @@ impl Tenure {
         self.refreshed_at = now;
     }
 
+    /// The previous leader may have compacted further. An upload before the own pass would bring its erasures back.
+    const fn awaits_first_pass(&self, leader: &Standing) -> bool {
+        leader.is_compaction_due && leader.rewrites == self.first_rewrites
+    }
+
+    pub(super) fn delays_cut(&self, leader: &Standing, now: Instant) -> bool {
+        self.awaits_first_pass(leader) && now - self.began < FIRST_PASS_PATIENCE
+    }
+
     pub(super) fn freshness(&self, leader: &Standing, now: Instant) -> Freshness {
-        // The previous leader may have compacted further. A refresh before the own pass would bring its erasures back.
-        let awaits_first_pass = leader.is_compaction_due && leader.rewrites == self.first_rewrites;
-        if awaits_first_pass || self.refreshed_rewrites == Some(leader.rewrites) {
+        if self.awaits_first_pass(leader) || self.refreshed_rewrites == Some(leader.rewrites) {
             Freshness::Fresh
         } else if now - self.refreshed_at < REFRESH_INTERVAL {
             Freshness::Behind
@@ -101,6 +112,17 @@ mod tests {
         assert_eq!(tenure.freshness(&standing(3, true), now), Freshness::Fresh);
         assert_eq!(tenure.freshness(&standing(4, true), now), Freshness::Behind);
         assert_eq!(tenure.freshness(&standing(3, false), now), Freshness::Behind);
+    }
+
+    #[test]
+    fn a_cut_waits_for_the_first_pass_but_not_for_ever() {
+        let now = Instant::now();
+        let standing = |rewrites| Standing { rewrites, is_compaction_due: true, ..Standing::default() };
+        let tenure = Tenure::new(&standing(3), now);
+
+        assert!(tenure.delays_cut(&standing(3), now));
+        assert!(!tenure.delays_cut(&standing(4), now));
+        assert!(!tenure.delays_cut(&standing(3), now + FIRST_PASS_PATIENCE));
     }
 
     #[test]

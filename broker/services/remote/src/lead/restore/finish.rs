@@ -145,7 +145,7 @@ fn advice_for(topics: &TopicOffsets) -> String {
 
     let further = if rows.len() > ADVISED_OFFSETS_MAX { " and more" } else { "" };
     rows.truncate(ADVISED_OFFSETS_MAX);
-    let step = "stop them, and give these lines to `thalweg group reset-offsets --from-file`";
+    let step = "stop them, and give `thalweg group reset-offsets --from-file` a file with a line for each of these";
     format!("so it may skip or repeat the restored records; {step}: {}{further}", rows.join(" "))
 }
 

@@ -19,6 +19,7 @@ pub(super) struct Search<'a, S> {
     lead: &'a Lead<S>,
     wanted: &'a Wanted,
     inspector: Inspector<'a, S>,
+    namesakes_remark: Option<String>,
 }
 
 #[derive(Clone)]
@@ -31,7 +32,7 @@ pub(super) struct Found {
 
 impl<'a, S: Site> Search<'a, S> {
     pub(super) fn new(lead: &'a Lead<S>, wanted: &'a Wanted) -> Self {
-        Self { lead, wanted, inspector: Inspector::new(lead, Depth::Presence) }
+        Self { lead, wanted, inspector: Inspector::new(lead, Depth::Presence), namesakes_remark: None }
     }
 
     async fn candidates(&self) -> Result<Vec<File>> {
@@ -40,7 +41,7 @@ impl<'a, S: Site> Search<'a, S> {
     }
 
     /// Fails if the request could mean several topics.
-    pub(super) async fn check_unique(&self) -> Result<()> {
+    pub(super) async fn check_unique(&mut self) -> Result<()> {
         let Some(name) = self.wanted.bare_name() else { return Ok(()) };
         let mut namesakes = Namesakes::new(name);
         for file in self.candidates().await? {
@@ -48,7 +49,8 @@ impl<'a, S: Site> Search<'a, S> {
                 namesakes.note(&point);
             }
         }
-        Ok(namesakes.check_unique()?)
+        self.namesakes_remark = namesakes.check_unique()?;
+        Ok(())
     }
 
     pub(super) async fn newest_whole(&mut self) -> Result<Found> {
@@ -108,7 +110,7 @@ impl<'a, S: Site> Search<'a, S> {
     }
 
     fn remarks(&self, file: &File, flaws: &[String], accepted_faults: &[String]) -> Vec<String> {
-        let mut remarks = Vec::new();
+        let mut remarks = Vec::from_iter(self.namesakes_remark.clone());
         if let Some(flaw) = flaws.first() {
             remarks.push(format!("this is the newest whole cut; later ones are passed over ({}): {flaw}", flaws.len()));
         }

@@ -126,7 +126,8 @@ struct Namesake {
     id: Uuid,
     taken_ms: i64,
     offsets: i64,
-    is_restored: bool,
+    /// A restore has made it, so an operator has already chosen it over the earlier ones.
+    is_chosen: bool,
 }
 
 impl<'a> Namesakes<'a> {
@@ -140,15 +141,14 @@ impl<'a> Namesakes<'a> {
         let Some(id) = topic.id else { return };
         if self.found.len() < NAMESAKES_MAX && self.found.iter().all(|known| known.id != id) {
             let offsets = topic.partitions.iter().map(|partition| partition.end - partition.start).sum();
-            self.found.push(Namesake { id, taken_ms: point.taken_ms, offsets, is_restored: topic.is_restored });
+            let is_chosen = topic.is_restored && topic.partitions.iter().all(|partition| partition.stale.is_none());
+            self.found.push(Namesake { id, taken_ms: point.taken_ms, offsets, is_chosen });
         }
     }
 
-    /// If a restore has made the newest topic, an operator has already chosen it over the earlier ones.
-    pub(super) fn check_unique(&self) -> Result<(), Refusal> {
-        if self.found.len() <= 1 || self.found.first().is_some_and(|newest| newest.is_restored) {
-            return Ok(());
-        }
+    /// Returns a remark if the newest topic stands for earlier ones.
+    pub(super) fn check_unique(&self) -> Result<Option<String>, Refusal> {
+        let [newest, _, ..] = self.found.as_slice() else { return Ok(None) };
         let choice = |Namesake { id, taken_ms, offsets, .. }: &Namesake| {
             format!(
                 "--id {} (offsets: {offsets}, last in the cut of {})",
@@ -157,7 +157,11 @@ impl<'a> Namesakes<'a> {
             )
         };
         let choices: Vec<_> = self.found.iter().map(choice).collect();
-        Err(Refusal::Namesakes { name: self.name.to_owned(), choices: choices.join(", ") })
+        let choices = choices.join(", ");
+        if !newest.is_chosen {
+            return Err(Refusal::Namesakes { name: self.name.to_owned(), choices });
+        }
+        Ok(Some(format!("several topics have had the name; this is the newest, which a restore has made: {choices}")))
     }
 }
 
@@ -166,6 +170,7 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     use super::*;
+    use crate::point::{SavedPartition, Stale};
 
     fn cut(taken_ms: i64, id: u128) -> Point {
         let id = Uuid::from_u128(id);
@@ -205,5 +210,22 @@ mod tests {
 
         namesakes.note(&cut(10, 1));
         assert!(matches!(namesakes.check_unique(), Err(Refusal::Namesakes { .. })));
+    }
+
+    #[test]
+    fn a_restored_topic_stands_for_its_name_unless_it_is_stale() {
+        let check = |stale| {
+            let mut newest = cut(30, 2);
+            let topic = newest.topics.first_mut().unwrap();
+            topic.is_restored = true;
+            topic.partitions.push(SavedPartition { stale, ..SavedPartition::default() });
+
+            let mut namesakes = Namesakes::new("orders");
+            namesakes.note(&newest);
+            namesakes.note(&cut(10, 1));
+            namesakes.check_unique()
+        };
+        assert!(check(None).unwrap().is_some());
+        assert!(check(Some(Stale { as_of_ms: None, reason: String::new() })).is_err());
     }
 }
