@@ -142,13 +142,12 @@ fn a_successor_erases_before_its_first_upload() {
     let mut cluster = Cluster::start_with::<3>(options, slow_cleaner);
     cluster.nodes.iter().for_each(|node| node.await_brokers(3));
     let site = Site::at(&cluster.bootstrap());
-    site.run("topic create people -c cleanup.policy=compact -c max.compaction.lag.ms=1");
+    site.run("topic create people -c cleanup.policy=compact -c segment.ms=1 -c min.compaction.lag.ms=3600000");
     eventually(|| site.try_run("elect people --to 1"));
     becomes(Some(vec![1]), || site.leaders("people"));
 
     put(&site, "people", "person", Some(SECRET));
     put(&site, "people", "person", Some("later"));
-    await_erasure(&site, "people", SECRET);
     // Each replica rolls its own segments, and never compacts the last.
     for node in [2, 3] {
         let file_count = || std::fs::read_dir(cluster.get(node).data_dir().join("people-0")).unwrap().count();
@@ -160,6 +159,9 @@ fn a_successor_erases_before_its_first_upload() {
             });
         }
     }
+
+    site.run("topic alter people --set min.compaction.lag.ms=0 --set max.compaction.lag.ms=1");
+    await_erasure(&site, "people", SECRET);
     cluster.node(1).stop();
     eventually(|| site.try_run("backup create later"));
 
