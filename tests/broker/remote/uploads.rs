@@ -238,7 +238,8 @@ fn a_table_with_writes_crosses_a_narrow_link_once() {
         }
     });
     let sent_bytes = node.metric(SENT_BYTES) - sent_before;
-    assert!((500_000..1_000_000).contains(&sent_bytes), "{sent_bytes}");
+    // The table has 700 kB. A further pass may replace its last object.
+    assert!((500_000..1_300_000).contains(&sent_bytes), "{sent_bytes}");
     site.says("backup verify slow", "verified");
 }
 
