@@ -31,6 +31,8 @@ SETTINGS = {
     "thalweg.state.memory.bytes": 16 << 20,
     "thalweg.registry.memory.bytes": 1 << 20,
     "thalweg.metrics.lag.interval.ms": 1000,
+    "log.retention.check.interval.ms": 1000,
+    "log.segment.delete.delay.ms": 0,
     "max.connections": 200,
     "offset.metadata.max.bytes": 32000,
     "offsets.topic.num.partitions": 1,

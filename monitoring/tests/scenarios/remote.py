@@ -45,7 +45,7 @@ def stale_partition(site: Site) -> None:
 def expired_objects(site: Site) -> None:
     """A rule of the bucket removes a tiered topic's objects, and an operator puts them back."""
     unreadable = site.alert("RemoteRecordsUnreadable")
-    create_topic("archive", [[1]], {"remote.storage.enable": "true", "local.retention.ms": "1"})
+    create_topic("archive", [[1]], {"remote.storage.enable": "true", "local.retention.ms": "1", "segment.ms": "1000"})
 
     def check_tiered() -> None:
         segments = [file for drive in site.nodes[1].drives for file in drive.data.glob("archive-0/*.log")]
