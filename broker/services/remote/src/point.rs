@@ -327,6 +327,19 @@ mod tests {
     }
 
     #[test]
+    fn a_partition_that_no_cut_has_ages_too() {
+        let oldest_ms = |as_of_ms, stale_since_ms| {
+            let mut point = point();
+            let partition = point.topics.first_mut().unwrap().partitions.first_mut().unwrap();
+            partition.stale = Some(Stale { as_of_ms, reason: String::new() });
+            point.oldest_ms(stale_since_ms)
+        };
+        assert_eq!(oldest_ms(Some(3), Some(1)), 3);
+        assert_eq!(oldest_ms(None, None), 5);
+        assert_eq!(oldest_ms(None, Some(1)), 1);
+    }
+
+    #[test]
     fn a_file_opens_only_whole_and_with_its_key() {
         let keys = Keys::parse(&"a".repeat(64)).unwrap();
         let file = point().seal(&keys, ObjectId::default()).concat();

@@ -95,11 +95,12 @@ impl<S: Site> Lead<S> {
 
         // A backup must not end the cuts that other nodes want.
         let own_interval_ms = shared.site.settings().remote.cut_interval.map(|interval| interval.as_millis() as u64);
+        let stale_before = shared.site.image().remote.cut.filter(|cut| cut.stale_partitions > 0);
         let note = CutNote {
             taken_ms: point.taken_ms,
             interval_ms: own_interval_ms.or(shared.site.image().remote.cut_interval_ms()),
             stale_partitions: point.stale_count(),
-            oldest_ms: point.oldest_ms(),
+            oldest_ms: point.oldest_ms(stale_before.map(|cut| cut.oldest_ms)),
         };
         Ok(shared.site.submit(vec![RemoteCommand::NoteCut { token: turn.token, cut: Some(note) }.into()]).await?)
     }

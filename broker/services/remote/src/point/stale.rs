@@ -65,9 +65,10 @@ impl Point {
         self.stale_partitions().len()
     }
 
-    /// The date of the oldest content.
-    pub(crate) fn oldest_ms(&self) -> i64 {
-        self.stale_partitions().iter().filter_map(|partition| partition.stale.as_of_ms).fold(self.taken_ms, i64::min)
+    /// The date of the oldest content. An empty partition has none, so it counts from `stale_since_ms`.
+    pub(crate) fn oldest_ms(&self, stale_since_ms: Option<i64>) -> i64 {
+        let date_of = |partition: &StalePartition<'_>| partition.stale.as_of_ms.or(stale_since_ms);
+        self.stale_partitions().iter().filter_map(date_of).fold(self.taken_ms, i64::min)
     }
 
     /// Names the stale partitions for an operator. Empty if there are none.

@@ -79,7 +79,7 @@ fn tied_partitions_stay_stale_until_the_trouble_ends() {
 
     let third = assemble(draft(30, &["a"]), Some(&second), commits(&[&["b", "c"]]));
     assert_eq!(ends(&third), [10, 10, 20, 30]);
-    assert_eq!(third.oldest_ms(), 10);
+    assert_eq!(third.oldest_ms(None), 10);
 
     let fourth = assemble(draft(40, &["c"]), Some(&third), commits(&[]));
     assert_eq!(ends(&fourth), [10, 10, 20, 40]);
