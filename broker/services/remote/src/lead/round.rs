@@ -163,7 +163,17 @@ impl<S: Site> Round<'_, S> {
         {
             earlier = previous.surroundings.as_ref();
         }
-        Some(Surroundings::read(site, earlier).await)
+
+        let is_known_trouble = earlier.is_some_and(|earlier| earlier.has_stale_share_groups);
+        let is_patient = self.patience.is_for_known_trouble || !is_known_trouble;
+        let deadline = site.now() + self.patience.time;
+        loop {
+            let read = Surroundings::read(site, earlier).await;
+            if !read.has_stale_share_groups || !is_patient || site.now() >= deadline {
+                return Some(read);
+            }
+            site.sleep(RETRY_MIN).await;
+        }
     }
 
     /// The newest cut or backup that is intact.

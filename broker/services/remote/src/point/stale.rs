@@ -71,7 +71,7 @@ impl Point {
         self.stale_partitions().iter().filter_map(date_of).fold(self.taken_ms, i64::min)
     }
 
-    /// Names the stale partitions for an operator. Empty if there are none.
+    /// Names the stale partitions and share groups for an operator. Empty if there are none.
     pub(crate) fn stale_remarks(&self) -> Vec<String> {
         let all = self.stale_partitions();
 
@@ -85,6 +85,10 @@ impl Point {
         }
         if all.len() > REMARKS_MAX {
             remarks.push(format!("{} further partitions are stale", all.len() - REMARKS_MAX));
+        }
+        if self.surroundings.as_ref().is_some_and(|surroundings| surroundings.has_stale_share_groups) {
+            remarks
+                .push("some share groups were unavailable at the cut; they have earlier offsets, or none".to_owned());
         }
         remarks
     }

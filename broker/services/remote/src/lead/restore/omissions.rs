@@ -39,7 +39,7 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
     remarks
 }
 
-/// The topics whose settings keep records out of the cut, and the share groups that it lacks.
+/// The topics whose settings keep records out of the cut.
 pub(in crate::lead) fn of_records(point: &Point, config: &Config) -> Vec<String> {
     let names_of = |fits: &dyn Fn(&SavedTopic) -> bool| {
         point.topics.iter().filter(|topic| fits(topic)).map(|topic| &topic.name).collect()
@@ -53,9 +53,6 @@ pub(in crate::lead) fn of_records(point: &Point, config: &Config) -> Vec<String>
     let mut remarks = Vec::new();
     remarks.extend(naming("topics without their records, because of thalweg.backup.enable=false", unsaved));
     remarks.extend(naming("topics with only the records that tiering had uploaded", partial));
-    if point.surroundings.as_ref().is_some_and(|surroundings| surroundings.has_stale_share_groups) {
-        remarks.push("some share groups were unavailable at the cut; they have earlier offsets, or none".to_owned());
-    }
     remarks
 }
 
