@@ -98,17 +98,10 @@ impl PartitionLog {
         // Retention passes a page only whole, so it may get further once the page is divided.
         let changes_pages = matches!(change, RemoteChange::Splice(_));
         self.remote.apply(index, change);
-        self.remote.forget_before(self.list_floor());
+        self.remote.forget_before(self.replicated_start);
         if self.remote.tiering == Tiering::On || changes_pages {
             self.shared.want_retention(self.group);
         }
-    }
-
-    /// A change may begin before a log start that was committed first. After a restart, only `log_start` has that one.
-    fn list_floor(&self) -> KafkaOffset {
-        // A restored log starts at its end until its list is complete.
-        let may_await_seed = !self.remote.is_restored && self.log_start == self.next_offset();
-        if may_await_seed { self.replicated_start } else { self.log_start }
     }
 
     /// The list and the log start for a replica whose log begins at `start`. `None` if it needs neither.

@@ -100,7 +100,7 @@ impl<S: Site> Uploader<S> {
             let outcome = match (failures.remove(&leader.group), &ends) {
                 (Some(error), _) => Err(error),
                 _ if leader.awaits_seed() => Err(Error::Unavailable("the partition is being restored".to_owned())),
-                // The list may have dropped objects that no committed entry has given up.
+                // After a restart, the list may have deleted objects before the start until that is committed again.
                 _ if is_census && leader.is_start_pending => Err(Error::Moved),
                 (None, Some(ends)) => saved(holding, &pieces, ends.of(leader)),
                 (None, None) => whole(holding),
