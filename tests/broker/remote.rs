@@ -107,6 +107,12 @@ fn stored(root: &Path, kind: &str) -> Vec<PathBuf> {
     entries(root.to_owned()).flat_map(|folder| entries(folder.join(kind))).collect()
 }
 
+/// Waits for a scheduled backup, and returns the name of the last listed one.
+fn last_scheduled(site: &Site) -> String {
+    let list = site.says("backup list", "scheduled-");
+    list.split_whitespace().rfind(|word| word.starts_with("scheduled-")).unwrap().to_owned()
+}
+
 /// The size of the segments of a topic's partition 0 on a node's drive.
 fn local_bytes(node: &Broker, topic: &str) -> u64 {
     let files = std::fs::read_dir(node.data_dir().join(format!("{topic}-0"))).into_iter().flatten().flatten();

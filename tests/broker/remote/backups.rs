@@ -86,10 +86,9 @@ fn a_schedule_keeps_its_newest_backups() {
 fn a_schedule_keeps_its_last_whole_backup() {
     let dir = scratch_dir();
     let (mut node, site) = one_with(in_dir(dir.path()).settings(&["thalweg.backup.keep=1"]));
-    let scheduled = || stored(dir.path(), "backups");
+    let is_listed = |name: &str| site.run("backup list").contains(name);
     site.run("config set broker default thalweg.backup.interval.ms=86400000");
-    becomes(1, || scheduled().len());
-    let whole = scheduled().remove(0);
+    let whole = last_scheduled(&site);
 
     site.run(&format!("topic create orders {TIERED} -c retention.ms=-1"));
     fill(&site, "orders", 0..100);
@@ -101,9 +100,9 @@ fn a_schedule_keeps_its_last_whole_backup() {
 
     site.run("config set broker default thalweg.backup.interval.ms=1");
     site.says("remote status --json", "is not whole: orders-0");
-    let flawed = scheduled().into_iter().max().unwrap();
-    becomes(false, || flawed.exists());
-    assert!(whole.exists());
+    let flawed = last_scheduled(&site);
+    becomes(false, || is_listed(&flawed));
+    assert!(is_listed(&whole));
 
     site.run("config set broker default thalweg.backup.interval.ms=86400000");
     node.restart();
@@ -111,7 +110,7 @@ fn a_schedule_keeps_its_last_whole_backup() {
 
     objects.iter().for_each(|object| drop(std::fs::rename(hidden(object), object)));
     site.run("config set broker default thalweg.backup.interval.ms=1");
-    becomes(false, || whole.exists());
+    becomes(false, || is_listed(&whole));
 }
 
 #[test]

@@ -159,14 +159,15 @@ fn a_scheduled_backup_with_a_stale_partition_displaces_no_whole_one() {
     cluster.nodes.iter().for_each(|node| node.await_brokers(3));
     create_on(&site, "orders", &[3]);
     site.write("orders", &numbers(0..3));
+    eventually(|| site.try_run("cluster health"));
+    await_cut(&site);
     site.run("config set broker default thalweg.backup.interval.ms=86400000");
-    becomes(1, || stored(dir.path(), "backups").len());
-    let whole = stored(dir.path(), "backups").remove(0);
+    let whole = last_scheduled(&site);
 
     cluster.node(3).stop();
     eventually(|| site.try_run("config set broker default thalweg.backup.interval.ms=1"));
     site.says("remote status --json", "is not whole: orders-0 is stale");
-    assert!(whole.exists());
+    site.says("backup list", &whole);
 }
 
 #[test]

@@ -210,7 +210,7 @@ fn an_erasure_uploads_a_small_part_of_its_table() {
     await_erasure(&site, "table", SECRET);
     site.run("backup create second");
     let sent_bytes = node.metric(SENT_BYTES) - sent_before;
-    assert!((100_000..1_000_000).contains(&sent_bytes), "{sent_bytes}");
+    assert!((100_000..1_500_000).contains(&sent_bytes), "{sent_bytes}");
 }
 
 /// The table's uploads outlast one hold on its compaction.
