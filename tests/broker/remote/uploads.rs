@@ -199,18 +199,19 @@ fn small_writes_to_a_large_table_upload_little() {
 #[test]
 fn an_erasure_uploads_a_small_part_of_its_table() {
     let dir = scratch_dir();
-    let (node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
     site.run("topic create table -c cleanup.policy=compact -c max.compaction.lag.ms=1");
     put(&site, "table", "person", Some(SECRET));
     load(&site, "table", 30);
     site.run("backup create first");
-    let sent_before = node.metric(SENT_BYTES);
+    let before = stored(dir.path(), "objects");
 
     put(&site, "table", "person", Some("later"));
     await_erasure(&site, "table", SECRET);
     site.run("backup create second");
-    let sent_bytes = node.metric(SENT_BYTES) - sent_before;
-    assert!((100_000..1_500_000).contains(&sent_bytes), "{sent_bytes}");
+    let added = stored(dir.path(), "objects").into_iter().filter(|file| !before.contains(file));
+    let added_bytes: u64 = added.map(|file| size_of(&file)).sum();
+    assert!((100_000..1_500_000).contains(&added_bytes), "{added_bytes}");
 }
 
 /// The table's uploads outlast one hold on its compaction.
@@ -223,12 +224,12 @@ fn a_table_with_writes_crosses_a_narrow_link_once() {
     put(&site, "table", "person", Some(SECRET));
     load(&site, "table", 7);
     site.run("backup create first");
-    let sent_before = node.metric(SENT_BYTES);
 
     load(&site, "table", 7);
     put(&site, "table", "person", Some("later"));
     await_erasure(&site, "table", SECRET);
 
+    let sent_before = node.metric(SENT_BYTES);
     store.set_fault(StoreFault::Narrow { bytes_per_second: 24_000 });
     std::thread::scope(|scope| {
         let backup = scope.spawn(|| site.run("backup create slow"));
@@ -237,10 +238,11 @@ fn a_table_with_writes_crosses_a_narrow_link_once() {
             std::thread::sleep(Duration::from_millis(500));
         }
     });
-    let sent_bytes = node.metric(SENT_BYTES) - sent_before;
-    // The table has 700 kB. A further pass may replace its last object.
-    assert!((500_000..1_300_000).contains(&sent_bytes), "{sent_bytes}");
     site.says("backup verify slow", "verified");
+
+    // The table has 700 kB, and the metric follows a moment later.
+    becomes(true, || node.metric(SENT_BYTES) - sent_before > 600_000);
+    assert!(node.metric(SENT_BYTES) - sent_before < 1_300_000);
 }
 
 #[test]
