@@ -198,7 +198,7 @@ mod tests {
             let scope = Scope::Topic { saved_name: "orders".to_owned(), restored_name: restored_name.to_owned() };
             Wanted { source: Source::default(), scope }.check_name().is_ok()
         };
-        assert_eq!(["__thalweg_x", "__transaction_state", "__own"].map(is_allowed), [false, false, true]);
+        assert_eq!(["__thalweg_x", "__transaction_state", "__own", "_x"].map(is_allowed), [false, false, true, true]);
     }
 
     #[test]
