@@ -22,6 +22,8 @@ pub(super) struct Replication {
     pub(super) replicated: RaftIndex,
     /// The log start that this leader proposed last.
     pub(super) proposed_start: KafkaOffset,
+    /// The entry of that proposal.
+    pub(super) proposed_start_index: RaftIndex,
     lacks_majority: bool,
     /// The progress of the writes that waited at the last check, and the first check with that progress.
     waiting: Option<((RaftIndex, RaftIndex), Instant)>,

@@ -119,7 +119,7 @@ pub(super) fn propose(host: &impl ReplicaHost, group: GroupId, start: KafkaOffse
     let (index, term) = replicas.raft.borrow_mut().propose_log_start(group, start)?;
     let entry = LogEntry { index, term, kind: EntryKind::LogStart, data: LogEntry::log_start_data(start) };
     host.store().persist_entry(group, entry);
-    replicas.with(group, |partition| partition.note_proposed_log_start(start));
+    replicas.with(group, |partition| partition.note_proposed_log_start(start, index));
     replicas.turn.raise();
     Ok(index)
 }

@@ -4,7 +4,7 @@
 //! is the replica's own, and reads before it go to the store.
 //!
 //! - **Invariant:** the list covers the offsets from the log start to the local start.
-//! - **Invariant:** only committed entries change the list.
+//! - **Invariant:** only committed entries change the list, and their effect depends on no state of the process.
 
 mod download;
 mod find;
@@ -85,20 +85,31 @@ impl PartitionLog {
         self.remote.segments().after(offset).next().filter(|extent| offset.max(extent.base_offset()) < local)
     }
 
+    /// Whether a change has left extents before the log start. They leave the list when that start is committed again.
+    pub fn lists_deleted_records(&self) -> bool {
+        self.remote.segments().first().is_some_and(|first| first.next_offset() <= self.log_start)
+    }
+
     pub(super) fn commit_remote(&mut self, index: RaftIndex, change: RemoteChange) {
         // A checkpoint's list, or a snapshot's, may include entries that follow it.
         if index <= self.remote.applied {
             return;
         }
-        if let RemoteChange::Restored { log_start, .. } = change {
-            self.log_start = log_start.min(self.high_watermark);
-            self.replicated_start = self.log_start;
-        }
 
+        let restored_start = match change {
+            RemoteChange::Restored { log_start, .. } => Some(log_start.min(self.high_watermark)),
+            _ => None,
+        };
         // Retention passes a page only whole, so it may get further once the page is divided.
         let changes_pages = matches!(change, RemoteChange::Splice(_));
         self.remote.apply(index, change);
-        self.remote.forget_before(self.replicated_start);
+
+        // No other change may be trimmed: a restored log gets its list first, and only then its lower start.
+        if let Some(start) = restored_start {
+            self.log_start = start;
+            self.replicated_start = start;
+            self.remote.forget_before(start);
+        }
         if self.remote.tiering == Tiering::On || changes_pages {
             self.shared.want_retention(self.group);
         }

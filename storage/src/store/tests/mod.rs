@@ -32,6 +32,7 @@ mod moving;
 mod prefixes;
 mod reader;
 mod reading;
+mod remote_list;
 mod removal;
 mod repair;
 mod replay_memory;

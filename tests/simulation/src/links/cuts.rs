@@ -7,10 +7,13 @@ use super::restores::Backup;
 use super::sites::Sites;
 use super::{EAST, RESTORED_CUT, TOPICS};
 use crate::model::{Records, Verdict};
+use crate::run::{HOSTS, current_history};
 use crate::seen::Count;
 
 /// Cuts are due each ten rounds. This leaves time for elections and repeated attempts.
 const CUT_ROUNDS_MAX: usize = 400;
+/// Enough for a client to write a batch, in most runs.
+const WRITE_ROUNDS: usize = 5;
 
 pub(super) struct RestoredCut {
     /// The cut that each topic's restore has taken.
@@ -65,9 +68,32 @@ impl Sites {
                 originals: TOPICS.map(|topic| sites.records(EAST, topic)),
             };
             let records = sites.check_restored(&backup)?;
+            sites.check_replay(1 - site, RESTORED_CUT[0])?;
             sites.runs[EAST].model.seen.note(Count::RestoredCuts);
             Ok(RestoredCut { dates_ms: cuts.map(|cut| cut.taken_ms), records })
         })
+    }
+
+    /// A restored topic takes further records, and all its replicas restart before a checkpoint has their lists.
+    fn check_replay(&mut self, site: usize, topic: &'static str) -> Verdict {
+        let restored = self.read_restored(site, topic)?;
+
+        let run = &mut self.runs[site];
+        let image = run.model.image();
+        let history = current_history(&image, image.topic(topic).unwrap().partitions[0].group).unwrap();
+        run.skip_transactional_producer();
+        let mut client = run.new_client(history);
+        for _ in 0..WRITE_ROUNDS {
+            self.runs[site].produce(&mut client)?;
+            self.calm_rounds(1)?;
+        }
+        (0..HOSTS.len()).try_for_each(|at| self.runs[site].end_process(at, false))?;
+
+        let replayed = self.read_restored(site, topic)?;
+        if replayed.from != restored.from || !replayed.batches.starts_with(&restored.batches) {
+            return Err(format!("{topic} has lost restored records in a restart"));
+        }
+        self.check_lists()
     }
 
     fn restore_one(&mut self, site: usize, source: &Source, at: usize) -> Result<CutSummary, String> {

@@ -90,8 +90,6 @@ impl<S: Site> Uploader<S> {
         if ends.is_none() {
             catalog.recorded = self.shared.journal.take();
         }
-        // At cluster level 5, a census is a cut without ends.
-        let is_census = ends.as_ref().is_none_or(|ends| ends.0.is_empty());
         let inventory = self.shared.site.inventory().await?;
         catalog.terms = inventory.terms;
         for holding in &inventory.led {
@@ -100,8 +98,6 @@ impl<S: Site> Uploader<S> {
             let outcome = match (failures.remove(&leader.group), &ends) {
                 (Some(error), _) => Err(error),
                 _ if leader.awaits_seed() => Err(Error::Unavailable("the partition is being restored".to_owned())),
-                // After a restart, the list may have deleted objects before the start until that is committed again.
-                _ if is_census && leader.is_start_pending => Err(Error::Moved),
                 (None, Some(ends)) => saved(holding, &pieces, ends.of(leader)),
                 (None, None) => whole(holding),
             };
