@@ -5,6 +5,7 @@
 pub mod config;
 mod core_id;
 pub mod counters;
+pub mod internal_topics;
 pub mod limits;
 pub mod metadata;
 pub mod quota;

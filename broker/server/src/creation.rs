@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_cluster::balance::Placer;
 use thalweg_cluster::controller::{ControllerError, LOG_TOPIC, propose};
 use thalweg_cluster::leadership::leaders;
+use thalweg_model::internal_topics::is_internal;
 use thalweg_model::limits::TOPIC_NAME_LENGTH_MAX;
 use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_protocol::error::ErrorCode;
@@ -162,16 +163,6 @@ pub async fn create_dead_letter_queue(core: &Core, name: &str) -> Result<(), Ref
     create(core, vec![topic]).await.pop().transpose()?;
     core.audit(entry);
     Ok(())
-}
-
-/// Whether a topic is internal, as in Kafka's `Topic.INTERNAL_TOPICS`.
-pub fn is_internal(name: &str) -> bool {
-    matches!(
-        name,
-        thalweg_coordinator::group::OFFSETS_TOPIC
-            | thalweg_coordinator::transaction::STATE_TOPIC
-            | thalweg_coordinator::share::STATE_TOPIC
-    )
 }
 
 /// Validates a topic name, with Kafka's messages (`Topic.validate`).

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_protocol::link::{Bounds, Cut, CutStep, CutTopic, Survey};
 use thalweg_replica::replication::cut::READING_TIME_MAX;
@@ -18,9 +19,6 @@ use crate::cluster::{Cluster, Error, Result};
 use crate::tasks::unless;
 
 pub const NODE_ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
-
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// Takes a cut of these topics of the image, in order.
 ///

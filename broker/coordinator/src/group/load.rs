@@ -17,7 +17,7 @@ use super::{ErrorCode, record_codec};
 use crate::load::{LoadError, LogOf};
 use crate::{Now, Phase};
 
-const LOG: LogOf = LogOf { topic: "__consumer_offsets", batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
+const LOG: LogOf = LogOf { topic: super::OFFSETS_TOPIC, batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
 
 impl GroupShard {
     /// Replays one or more whole record batches. The caller passes them in order from the start of the log, with

@@ -55,4 +55,4 @@ pub use self::classic::state::GroupState;
 pub use super::effect::{AppendToken, ReplyToken};
 
 /// The internal topic for groups and their offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub const OFFSETS_TOPIC: &str = thalweg_model::internal_topics::OFFSETS_TOPIC;

@@ -8,7 +8,7 @@ use crate::load::{LoadError, LogOf};
 /// The maximum decompressed size of a batch during loading.
 const LOAD_BATCH_SIZE_MAX_BYTES: usize = 64 * 1024 * 1024;
 
-const LOG: LogOf = LogOf { topic: "__share_group_state", batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
+const LOG: LogOf = LogOf { topic: super::STATE_TOPIC, batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
 
 impl ShareStateShard {
     /// Replays record batches of the partition, in order, from its start.

@@ -83,4 +83,4 @@ pub enum Response {
 }
 
 /// The internal topic of the share coordinator.
-pub const STATE_TOPIC: &str = "__share_group_state";
+pub const STATE_TOPIC: &str = thalweg_model::internal_topics::SHARE_STATE_TOPIC;

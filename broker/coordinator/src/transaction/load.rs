@@ -12,7 +12,7 @@ use super::state::State;
 use crate::load::{LoadError, LogOf};
 use crate::{Now, Phase};
 
-pub(super) const LOG: LogOf = LogOf { topic: "__transaction_state", batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
+pub(super) const LOG: LogOf = LogOf { topic: super::STATE_TOPIC, batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
 
 impl TransactionShard {
     /// Replays the partition's batches, in order from its start. `batch` must hold whole batches with verified

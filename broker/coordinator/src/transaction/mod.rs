@@ -56,4 +56,4 @@ pub use version::TransactionVersion;
 pub use super::effect::{AppendToken, ReplyToken};
 
 /// The internal topic of the transaction coordinator.
-pub const STATE_TOPIC: &str = "__transaction_state";
+pub const STATE_TOPIC: &str = thalweg_model::internal_topics::TRANSACTIONS_TOPIC;

@@ -21,7 +21,7 @@ pub mod twins;
 
 /// Whether only the broker may write to a topic or delete its records.
 pub fn is_broker_owned(core: &crate::cores::Core, name: &str) -> bool {
-    crate::creation::is_internal(name)
+    thalweg_model::internal_topics::is_internal(name)
         || crate::audit_topic::is_audit_topic(core, name)
         || name == thalweg_model::metadata::CUTS_TOPIC
 }

@@ -7,17 +7,16 @@ use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_model::config::tables::TOPIC_SYNONYMS;
 use thalweg_model::config::{BrokerLayers, Overrides};
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::GroupOffset;
 use thalweg_service::cluster::{Cluster, TopicOffsets};
-use thalweg_service::cut::OFFSETS_TOPIC;
 use thalweg_service::tasks::unless;
 use uuid::Uuid;
 
 use crate::limits::CONCURRENCY;
 
-pub(crate) const SHARE_STATE_TOPIC: &str = "__share_group_state";
 /// A cut waits this long for the share groups.
 const READ_TIME_MAX: Duration = Duration::from_secs(5);
 

@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 
 use thalweg_coordinator::group::{MissingTopic, Response, StatusCode, StreamsBeat};
+use thalweg_model::internal_topics::is_internal;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::streams_group_heartbeat_request::Topology;
@@ -64,7 +65,7 @@ fn check_names(topology: &Topology) -> Result<(), Refused> {
     let mut seen = BTreeSet::new();
     let names: Vec<&str> = names(topology).filter(|name| seen.insert(*name)).collect();
     let refused = |message| Err(Refused::new(ErrorCode::StreamsInvalidTopology, message));
-    let prohibited: Vec<&str> = names.iter().copied().filter(|name| creation::is_internal(name)).collect();
+    let prohibited: Vec<&str> = names.iter().copied().filter(|name| is_internal(name)).collect();
     if !prohibited.is_empty() {
         let names = prohibited.join(",");
         return refused(format!("Use of Kafka internal topics {names} in a Kafka Streams topology is prohibited."));

@@ -15,6 +15,7 @@ use thalweg_cluster::balance::Placer;
 use thalweg_cluster::controller::propose;
 use thalweg_model::config::alter;
 use thalweg_model::config::describe::{self, Wanted};
+use thalweg_model::internal_topics::is_internal;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::security::acl::{Operation, ResourceType};
@@ -142,12 +143,7 @@ fn check(
     creation::check_assignments(&image, &assignments)?;
     let configs = configs(context, topic)?;
     context.change_partitions(assignments.len(), 6)?;
-    Ok(NewTopic {
-        name: topic.name.0.to_string(),
-        internal: creation::is_internal(&topic.name.0),
-        assignments,
-        configs,
-    })
+    Ok(NewTopic { name: topic.name.0.to_string(), internal: is_internal(&topic.name.0), assignments, configs })
 }
 
 fn within(room: &mut usize, count: usize) -> Result<(), Refused> {

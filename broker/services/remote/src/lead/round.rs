@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::join_all;
+use thalweg_model::internal_topics::SHARE_STATE_TOPIC;
 use thalweg_model::metadata::{CutNote, RemoteCommand};
 use thalweg_protocol::link::CutStep;
 use thalweg_protocol::remote::{NodeRequest, StoreReply};
@@ -36,7 +37,7 @@ use super::{Lead, Turn, signs};
 use crate::bucket::{File, Kind};
 use crate::limits::{POLL_INTERVAL, RETRY_MIN, SCAN_INTERVAL};
 use crate::point::{Catalog, Format, Point};
-use crate::surroundings::{SHARE_STATE_TOPIC, Surroundings};
+use crate::surroundings::Surroundings;
 use crate::{Error, Result, Site};
 
 /// How long a partition in trouble may take to recover, as by an election, before it is carried forward.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use thalweg_service::cut::OFFSETS_TOPIC;
+use thalweg_model::internal_topics::OFFSETS_TOPIC;
 
 use super::Point;
 

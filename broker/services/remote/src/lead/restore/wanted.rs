@@ -1,16 +1,15 @@
 //! Decides which cuts fit an operator's request, and which part of them. Sans-IO.
 
+use thalweg_model::internal_topics::is_internal;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::remote::Source;
 use thalweg_protocol::uuid_text;
 use thalweg_replica::orders::remote::OWN_TOPIC_PREFIX;
-use thalweg_service::cut::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_text::time::format_ms;
 use uuid::Uuid;
 
 use crate::Error;
 use crate::point::Point;
-use crate::surroundings::SHARE_STATE_TOPIC;
 
 /// A refusal offers this many topics of one name.
 const NAMESAKES_MAX: usize = 10;
@@ -59,8 +58,7 @@ impl Wanted {
     /// An internal topic has no uploader that could give it its records.
     pub(super) fn check_name(&self) -> Result<(), Refusal> {
         let Scope::Topic { restored_name, .. } = &self.scope else { return Ok(()) };
-        let is_internal = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC].contains(&restored_name.as_str());
-        if is_internal || restored_name.starts_with(OWN_TOPIC_PREFIX) {
+        if is_internal(restored_name) || restored_name.starts_with(OWN_TOPIC_PREFIX) {
             return Err(Refusal::ReservedName);
         }
         Ok(())

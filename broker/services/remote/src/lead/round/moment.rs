@@ -3,11 +3,12 @@
 //! An application writes its results, commits its offsets, and then deletes its input. A cut that reads in the opposite
 //! order has the results before each offset, and the input after it.
 
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::link::{Bounds, CutStep};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cluster::Cluster;
-use thalweg_service::cut::{Findings, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, ask, partitions};
+use thalweg_service::cut::{Findings, ask, partitions};
 
 use super::carry::RecentTies;
 use super::draft::{Coverage, Draft, Trouble, Wanted};
