@@ -75,7 +75,10 @@ impl PartitionLog {
         let offset = offset.min(self.high_watermark);
         self.replicated_start = self.replicated_start.max(offset);
         self.log_start = self.log_start.max(offset);
-        self.remote.forget_before(offset);
+        // A checkpoint's list, or a snapshot's, may include later changes.
+        if self.commit > self.remote.applied {
+            self.remote.forget_before(offset);
+        }
         self.shared.start_moved(self.group);
         self.disk_state.incomplete = true;
         if self.has_garbage() {
@@ -86,6 +89,11 @@ impl PartitionLog {
     /// The highest log start that this replica has taken from committed entries since it was opened.
     pub fn replicated_log_start(&self) -> KafkaOffset {
         self.replicated_start
+    }
+
+    /// The log start, if it is above [`Self::replicated_log_start`].
+    pub fn pending_log_start(&self) -> Option<KafkaOffset> {
+        (self.log_start > self.replicated_start).then_some(self.log_start)
     }
 
     /// Advances the log start to `offset` (`DeleteRecords`). Returns false if the log already starts there or later.

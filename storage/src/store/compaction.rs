@@ -38,7 +38,8 @@ pub(super) struct Compactor {
     gate: Gate,
     /// One download at a time.
     pub(super) downloads: Gate,
-    closing: Signal,
+    /// Ends the pause between two rounds.
+    woken: Signal,
     stats: Cell<CompactionStats>,
     budget: Cell<CompactionBudget>,
 }
@@ -49,7 +50,7 @@ impl Compactor {
     }
 
     pub(super) fn wake(&self) {
-        self.closing.raise();
+        self.woken.raise();
     }
 
     /// Waits for the running round, and blocks compaction until the result is dropped.
@@ -70,6 +71,11 @@ impl Store {
         self.inner.compactor.budget.set(budget);
     }
 
+    /// Begins the next round without the pause of `log.cleaner.backoff.ms`.
+    pub fn wake_cleaner(&self) {
+        self.inner.compactor.wake();
+    }
+
     pub fn compaction_stats(&self) -> CompactionStats {
         let damaged = self.damaged().into_iter().filter_map(|(group, _)| self.log(group));
         let uncleanable_logs = damaged.filter(|log| log.borrow().config().compact_enabled).count() as u64;
@@ -83,8 +89,8 @@ impl Store {
             let budget = inner.compactor.budget.get();
             let backoff = Duration::from_millis(budget.backoff_ms).max(BACKOFF_LEAST);
             {
-                let closing = pin!(inner.compactor.closing.wait());
-                select(inner.shared.disk.sleep(backoff), closing).await;
+                let woken = pin!(inner.compactor.woken.wait());
+                select(inner.shared.disk.sleep(backoff), woken).await;
             }
             if budget.enabled && !inner.closing.get() {
                 inner.tolerate_full_disk(self.compact_at(inner.shared.read_clocks()).await)?;

@@ -133,42 +133,51 @@ fn an_erased_value_is_in_no_later_backup() {
     }
 }
 
-#[test]
-#[ignore = "long form: .ci/full remote"]
-fn a_successor_erases_before_its_first_upload() {
+/// Node 1 erases a value and stops. The other nodes' cleaners pause for an hour. Returns the store with a later backup.
+fn back_up_after_erasure_and_election(is_uploaded_before: bool) -> tempfile::TempDir {
     let dir = scratch_dir();
     let options = in_dir(dir.path()).cores(1).settings(&[NO_CUTS, "default.replication.factor=3"]);
-    let slow_cleaner = |id| Vec::from_iter((id != 1).then(|| "log.cleaner.backoff.ms=30000".to_owned()));
+    let slow_cleaner = |id| Vec::from_iter((id != 1).then(|| "log.cleaner.backoff.ms=3600000".to_owned()));
     let mut cluster = Cluster::start_with::<3>(options, slow_cleaner);
     cluster.nodes.iter().for_each(|node| node.await_brokers(3));
     let site = Site::at(&cluster.bootstrap());
     site.run("topic create people -c cleanup.policy=compact -c segment.ms=1 -c min.compaction.lag.ms=3600000");
+    site.run("topic alter people --set max.compaction.lag.ms=3600000");
     eventually(|| site.try_run("elect people --to 1"));
     becomes(Some(vec![1]), || site.leaders("people"));
 
     put(&site, "people", "person", Some(SECRET));
     put(&site, "people", "person", Some("later"));
-    // Each replica rolls its own segments, and never compacts the last.
-    for node in [2, 3] {
-        let file_count = || std::fs::read_dir(cluster.get(node).data_dir().join("people-0")).unwrap().count();
-        for _ in 0..2 {
-            let before = file_count();
-            becomes(true, || {
-                put(&site, "people", "pulse", Some("seals a segment"));
-                file_count() > before
-            });
-        }
+    put(&site, "people", "pulse", Some("seals a segment"));
+    if is_uploaded_before {
+        load(&site, "people", 25);
+        site.run("backup create earlier");
     }
 
     site.run("topic alter people --set min.compaction.lag.ms=0 --set max.compaction.lag.ms=1");
-    await_erasure(&site, "people", SECRET);
+    becomes(false, || site.read("people", 0).iter().any(|served| served == SECRET));
     cluster.node(1).stop();
     eventually(|| site.try_run("backup create later"));
+    dir
+}
+
+#[test]
+fn a_successor_erases_before_its_first_upload() {
+    let store = back_up_after_erasure_and_election(false);
 
     let has_secret = |bytes: Vec<u8>| bytes.windows(SECRET.len()).any(|text| text == SECRET.as_bytes());
-    let objects = stored(dir.path(), "objects");
+    let objects = stored(store.path(), "objects");
     assert!(!objects.is_empty());
     assert!(!objects.iter().filter_map(|object| std::fs::read(object).ok()).any(has_secret));
+}
+
+#[test]
+fn a_successor_erases_what_its_predecessor_has_uploaded() {
+    let store = back_up_after_erasure_and_election(true);
+
+    let (_node, site) = one_with(in_dir(store.path()).settings(&[NO_CUTS, "log.cleaner.enable=false"]));
+    site.run("cluster restore --backup later");
+    assert_eq!(site.read("people", 0)[0], "later");
 }
 
 #[test]

@@ -19,6 +19,8 @@ pub enum Order {
     HoldCompaction,
     /// Lets compaction go on after such reads, and gives the standing.
     ReleaseCompaction,
+    /// Ends the cleaner's pause, and gives the standing.
+    WakeCleaner,
     /// Gives the transactions whose abort markers are in this range.
     Aborts {
         from: KafkaOffset,
@@ -96,6 +98,7 @@ pub struct Standing {
     pub rewrites: u64,
     /// A topic with an erasure deadline awaits a pass of compaction on this replica.
     pub is_compaction_due: bool,
+    pub compaction_passes: u64,
     /// Compaction has removed tombstones or markers before this offset.
     pub purged_end: KafkaOffset,
     /// In this term, only records before this offset have replaced earlier ones.

@@ -7,13 +7,16 @@ use super::Partition;
 
 impl Partition {
     /// The log start that this leader has yet to propose for its own retention, or to trim the list of remote segments.
-    pub(crate) fn log_start_to_propose(&self) -> Option<KafkaOffset> {
+    ///
+    /// While a cut has paused deletions, that is only the present start. The cut's uploads wait for its commit.
+    pub(crate) fn log_start_to_propose(&self, is_paused: bool) -> Option<KafkaOffset> {
         let log = self.log.borrow();
         if !self.serves() || self.awaits_seed() || log.is_rewinding() {
             return None;
         }
 
-        if let Some(wanted) = log.unreplicated_log_start()
+        let wanted = if is_paused { log.pending_log_start() } else { log.unreplicated_log_start() };
+        if let Some(wanted) = wanted
             && wanted > self.replication.proposed_start
         {
             return Some(wanted);

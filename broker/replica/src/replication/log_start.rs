@@ -95,13 +95,15 @@ pub async fn delete_records(
 /// Proposes the log starts that retention has found for the partitions that this core leads.
 pub(super) fn replicate_retention(host: &impl ReplicaHost) {
     let replicas = host.replicas();
-    if !replicas.has_incarnations() || replicas.log_start_pause.lasts(host.instant()) {
+    if !replicas.has_incarnations() {
         return;
     }
+
+    let is_paused = replicas.log_start_pause.lasts(host.instant());
     // Each node cuts the controller's log at its own snapshot.
-    let groups = replicas.groups_where(|partition| partition.log_start_to_propose().is_some());
+    let groups = replicas.groups_where(|partition| partition.log_start_to_propose(is_paused).is_some());
     for group in groups.into_iter().filter(|group| *group != GroupId::CONTROLLER) {
-        let Some(start) = replicas.with(group, |partition| partition.log_start_to_propose()).flatten() else {
+        let Some(start) = replicas.with(group, |partition| partition.log_start_to_propose(is_paused)).flatten() else {
             continue;
         };
         if let Err(error) = propose(host, group, start) {

@@ -92,6 +92,10 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
             log.borrow_mut().release_compaction();
             RaftIndex::ZERO
         }
+        Order::WakeCleaner => {
+            host.store().wake_cleaner();
+            RaftIndex::ZERO
+        }
         Order::Read { from, up_to } => {
             if log.borrow().config().compact_enabled && log.borrow().rewritten_up_to() > Some(from) {
                 log.borrow_mut().hold_compaction();

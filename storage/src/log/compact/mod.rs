@@ -177,6 +177,7 @@ pub(crate) async fn compact(
         }
     }
     log.borrow_mut().compaction.mapped_up_to = keys.up_to();
+    log.borrow_mut().compaction.passes += 1;
     Ok((done.segments_before > 0).then_some(done))
 }
 

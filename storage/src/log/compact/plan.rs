@@ -24,10 +24,16 @@ impl PartitionLog {
     /// Returns `None` if nothing can be compacted. That includes a log that is being shipped, because the receiver
     /// needs the Raft entries after the shipment.
     pub(crate) fn cleanable(&self, now: Moment) -> Option<Cleanable> {
-        if !self.config.compact_enabled || self.disk_state.removed || self.is_being_shipped() || self.is_rewinding() {
+        let is_held = self.transient.is_held_until.is_some_and(|until| now.instant < until);
+        if is_held || self.is_being_shipped() {
             return None;
         }
-        if self.must_download() || self.transient.is_held_until.is_some_and(|until| now.instant < until) {
+        self.cleanable_when_released(now)
+    }
+
+    /// As if no upload or shipment kept the cleaner away.
+    fn cleanable_when_released(&self, now: Moment) -> Option<Cleanable> {
+        if !self.config.compact_enabled || self.disk_state.removed || self.is_rewinding() || self.must_download() {
             return None;
         }
         let cleaned = self.segments.iter().take_while(|segment| segment.rewritten.cleaned).count();
@@ -92,9 +98,16 @@ impl PartitionLog {
         within.map(|segment| segment.rewritten.purged_up_to).max().unwrap_or(KafkaOffset::ZERO)
     }
 
-    /// Whether the cleaner would choose this log.
+    /// Whether an earlier leader may have compacted further: a pass is due, or its batches may yet seal a segment.
     pub fn is_compaction_due(&self) -> bool {
-        self.cleanable(self.shared.last_tick.get()).is_some_and(|cleanable| self.is_worth_compacting(&cleanable))
+        let may_seal = self.flushable_bytes > 0 && self.flushed.term < self.last_term();
+        let cleanable = self.cleanable_when_released(self.shared.read_clocks());
+        may_seal || cleanable.is_some_and(|cleanable| self.is_worth_compacting(&cleanable))
+    }
+
+    /// The number of passes that have run to their end, while this log is open.
+    pub fn compaction_passes(&self) -> u64 {
+        self.compaction.passes
     }
 
     /// Whether the log is dirty enough, or has waited long enough, for a pass.

@@ -32,6 +32,7 @@ pub(crate) struct CompactionState {
     merged: Vec<KafkaOffset>,
     /// Counts the replacements.
     swaps: u64,
+    pub(super) passes: u64,
 }
 
 /// The replacements that a checkpoint makes final.

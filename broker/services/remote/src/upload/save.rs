@@ -125,7 +125,8 @@ impl<S: Site> Uploader<S> {
         if Box::pin(check_recovered(self, &leader)).await? {
             leader = self.ask(&leader, Order::Look).await?;
         }
-        while leader.remote_end < end && self.awaits_compaction(&leader) {
+        while self.awaits_compaction(&leader) {
+            self.ask(&leader, Order::WakeCleaner).await?;
             self.shared.site.sleep(SCAN_INTERVAL).await;
             leader = self.ask(&leader, Order::Look).await?;
         }
@@ -157,7 +158,7 @@ impl<S: Site> Uploader<S> {
 
     fn awaits_compaction(&self, leader: &Standing) -> bool {
         let site = &self.shared.site;
-        site.settings().log_cleaner.enable && self.tenure(leader, |tenure| tenure.delays_cut(leader, site.now()))
+        site.settings().log_cleaner.enable && self.tenure(leader, |tenure| tenure.awaits_first_pass(site.now()))
     }
 
     fn need(&self, leader: &Standing, end: KafkaOffset, owner: u64) -> Need {

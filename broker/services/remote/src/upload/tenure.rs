@@ -23,8 +23,10 @@ pub(super) struct Tenure {
     pub(super) pieces: Vec<Piece>,
     /// The [`Standing::rewrites`] with which the remote segments last equalled the log.
     refreshed_rewrites: Option<u64>,
-    /// Those at the tenure's beginning.
-    first_rewrites: u64,
+    /// The [`Standing::compaction_passes`] at the tenure's beginning.
+    first_passes: u64,
+    /// A pass has ended in this tenure, or none was due.
+    has_compacted: bool,
     began: Instant,
     /// The time of the last refresh, or the tenure's beginning.
     refreshed_at: Instant,
@@ -42,7 +44,8 @@ impl Tenure {
             term: leader.term,
             pieces: Vec::new(),
             refreshed_rewrites: None,
-            first_rewrites: leader.rewrites,
+            first_passes: leader.compaction_passes,
+            has_compacted: !leader.is_compaction_due,
             began: now,
             refreshed_at: now,
             is_checked: false,
@@ -56,17 +59,17 @@ impl Tenure {
         self.refreshed_at = now;
     }
 
-    /// The previous leader may have compacted further. An upload before the own pass would bring its erasures back.
-    const fn awaits_first_pass(&self, leader: &Standing) -> bool {
-        leader.is_compaction_due && leader.rewrites == self.first_rewrites
+    const fn note_compaction(&mut self, leader: &Standing) {
+        self.has_compacted |= !leader.is_compaction_due || leader.compaction_passes > self.first_passes;
     }
 
-    pub(super) fn delays_cut(&self, leader: &Standing, now: Instant) -> bool {
-        self.awaits_first_pass(leader) && now - self.began < FIRST_PASS_PATIENCE
+    /// The previous leader may have compacted further. An upload before the own pass would bring its erasures back.
+    pub(super) fn awaits_first_pass(&self, now: Instant) -> bool {
+        !self.has_compacted && now - self.began < FIRST_PASS_PATIENCE
     }
 
     pub(super) fn freshness(&self, leader: &Standing, now: Instant) -> Freshness {
-        if self.awaits_first_pass(leader) || self.refreshed_rewrites == Some(leader.rewrites) {
+        if self.awaits_first_pass(now) || self.refreshed_rewrites == Some(leader.rewrites) {
             Freshness::Fresh
         } else if now - self.refreshed_at < REFRESH_INTERVAL {
             Freshness::Behind
@@ -95,6 +98,7 @@ impl Tenures {
         if order.is_gt() {
             *tenure = Tenure::new(leader, now);
         }
+        tenure.note_compaction(leader);
         visit(tenure)
     }
 }
@@ -103,26 +107,37 @@ impl Tenures {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_successor_compacts_before_it_refreshes() {
-        let now = Instant::now();
-        let standing = |rewrites, is_compaction_due| Standing { rewrites, is_compaction_due, ..Standing::default() };
-        let tenure = Tenure::new(&standing(3, true), now);
+    fn standing(compaction_passes: u64, is_compaction_due: bool) -> Standing {
+        Standing { compaction_passes, is_compaction_due, ..Standing::default() }
+    }
 
-        assert_eq!(tenure.freshness(&standing(3, true), now), Freshness::Fresh);
-        assert_eq!(tenure.freshness(&standing(4, true), now), Freshness::Behind);
-        assert_eq!(tenure.freshness(&standing(3, false), now), Freshness::Behind);
+    /// The freshness at each of these standings, within one tenure.
+    fn freshness<const N: usize>(standings: [Standing; N]) -> [Freshness; N] {
+        let tenures = Tenures::default();
+        let now = Instant::now();
+        standings.map(|leader| tenures.with(&leader, now, |tenure| tenure.freshness(&leader, now)))
     }
 
     #[test]
-    fn a_cut_waits_for_the_first_pass_but_not_for_ever() {
-        let now = Instant::now();
-        let standing = |rewrites| Standing { rewrites, is_compaction_due: true, ..Standing::default() };
-        let tenure = Tenure::new(&standing(3), now);
+    fn a_successor_ends_a_pass_before_it_refreshes() {
+        let during_pass = Standing { rewrites: 1, ..standing(3, true) };
+        let seen = freshness([standing(3, true), during_pass, standing(4, true)]);
+        assert_eq!(seen, [Freshness::Fresh, Freshness::Fresh, Freshness::Behind]);
+    }
 
-        assert!(tenure.delays_cut(&standing(3), now));
-        assert!(!tenure.delays_cut(&standing(4), now));
-        assert!(!tenure.delays_cut(&standing(3), now + FIRST_PASS_PATIENCE));
+    #[test]
+    fn a_pass_that_becomes_due_later_is_not_awaited() {
+        let seen = freshness([standing(3, true), standing(3, false), standing(3, true)]);
+        assert_eq!(seen, [Freshness::Fresh, Freshness::Behind, Freshness::Behind]);
+    }
+
+    #[test]
+    fn the_first_pass_is_not_awaited_for_ever() {
+        let now = Instant::now();
+        let tenure = Tenure::new(&standing(3, true), now);
+
+        assert!(tenure.awaits_first_pass(now));
+        assert!(!tenure.awaits_first_pass(now + FIRST_PASS_PATIENCE));
     }
 
     #[test]

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::link::{GroupOffset, Stage};
+use futures::FutureExt as _;
+use thalweg_protocol::link::{CutStep, GroupOffset, Stage};
+use thalweg_replica::replication::cut::survey;
 use thalweg_service::cluster::Cluster as _;
 
-use crate::draw::Feature;
+use crate::draw::{Draw, Feature, Features};
 use crate::links::sites::Sites;
-use crate::links::{EAST, RESTORED_CUT, TOPICS, WEST};
+use crate::links::{EAST, RESTORED_CUT, TOPICS, Twist, WEST};
 use crate::model::Verdict;
 use crate::run::HOSTS;
 
@@ -99,4 +101,35 @@ pub(super) fn offline_partition(sites: &mut Sites) -> Verdict {
 
     sites.bring_back(host);
     sites.check_served()
+}
+
+/// A cut's uploads wait for that commit, so the cut would wait for the end of its own pause.
+#[test]
+fn a_restarted_leader_commits_its_log_start_during_a_pause() -> Verdict {
+    let mut sites = Sites::new(&Draw::plain(1, Features::of(&[Feature::Tiering])));
+    sites.is_sheltered = true;
+    sites.set_up(Twist::None)?;
+    let end = sites.await_upload(TOPICS[0])?;
+    sites.delete_records_before(end);
+    sites.calm_rounds(20)?;
+    for at in 0..HOSTS.len() {
+        sites.runs[EAST].on_cores(at, async |core| core.store.checkpoint().await.unwrap());
+    }
+    sites.calm_rounds(20)?;
+    (0..HOSTS.len()).try_for_each(|at| sites.runs[EAST].end_process(at, false))?;
+
+    let group = sites.partition(TOPICS[0]).group;
+    let mut was_pending = false;
+    sites.within(300, "the log start stays pending", &mut |sites| {
+        let run = &sites.runs[EAST];
+        let pause = CutStep::PauseDeletion { is_paused: true, compacted: Vec::new() };
+        run.cores().for_each(|core| drop(survey(core, &pause).now_or_never().unwrap()));
+
+        let mut logs = run.cores().filter_map(|core| core.store.log(group));
+        let is_pending = logs.any(|log| log.borrow().pending_log_start().is_some());
+        was_pending |= is_pending;
+        run.leader(group).is_some() && !is_pending
+    })?;
+    assert!(was_pending, "the scenario needs a checkpoint after the deletion");
+    Ok(())
 }
