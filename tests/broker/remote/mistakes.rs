@@ -148,6 +148,38 @@ fn share_groups_and_inherited_retention_return() {
 }
 
 #[test]
+fn share_groups_that_are_switched_off_fail_no_backup_and_no_restore() {
+    let dir = scratch_dir();
+    let options = || in_dir(dir.path()).settings(&[NO_CUTS, "share.coordinator.state.topic.num.partitions=2"]);
+    let (_old_node, old) = one_with(options());
+    old.run("topic create tasks");
+    fill(&old, "tasks", 0..10);
+    first_task(&old);
+    old.run("backup create first");
+
+    old.run("cluster features --set share.version=0 --downgrade");
+    old.run("backup create last");
+
+    let (_node, site) = one_with(options());
+    site.says("cluster restore --backup last", "share group `workers` refuses its offsets");
+}
+
+#[test]
+fn the_listed_time_of_a_backup_chooses_it() {
+    let dir = scratch_dir();
+    let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    site.run("topic create orders");
+    site.run("backup create monday");
+    fill(&site, "orders", 0..5);
+    site.run("backup create tuesday");
+
+    let listing = site.run("backup list");
+    let time = listing.split_whitespace().last().unwrap();
+    site.run(&format!("topic restore orders --as rescued --at {time}"));
+    assert_eq!(lookup(&site, "rescued", LATEST).0, 5);
+}
+
+#[test]
 fn a_verification_blocks_no_restore_and_can_be_cancelled() {
     let dir = scratch_dir();
     let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));

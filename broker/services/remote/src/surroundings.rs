@@ -9,6 +9,7 @@ use thalweg_model::config::tables::TOPIC_SYNONYMS;
 use thalweg_model::config::{BrokerLayers, Overrides};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::metadata::ClusterImage;
+use thalweg_model::metadata::features::SHARE_VERSION;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::GroupOffset;
 use thalweg_service::cluster::{Cluster, TopicOffsets};
@@ -47,12 +48,17 @@ impl Surroundings {
             return surroundings;
         }
 
-        let is_complete = unless(cluster.sleep(READ_TIME_MAX), surroundings.read_share_groups(cluster, &image)).await;
-        if is_complete != Some(true) {
-            surroundings.has_stale_share_groups = true;
-            if let Some(previous) = previous {
-                surroundings.fill_gaps_from(previous, |topic| image.topic_by_id(topic).is_some());
+        // While share groups are switched off, their offsets can neither be read nor change.
+        if image.feature(SHARE_VERSION) > 0 {
+            let reading = surroundings.read_share_groups(cluster, &image);
+            if unless(cluster.sleep(READ_TIME_MAX), reading).await == Some(true) {
+                return surroundings;
             }
+            surroundings.has_stale_share_groups = true;
+        }
+
+        if let Some(previous) = previous {
+            surroundings.fill_gaps_from(previous, |topic| image.topic_by_id(topic).is_some());
         }
         surroundings
     }
@@ -76,7 +82,10 @@ impl Surroundings {
         while let Some((group, offsets)) = reads.next().await {
             match offsets {
                 Ok(offsets) => drop(self.share_groups.insert(group.clone(), by_id(image, offsets))),
-                Err(_) => is_complete = false,
+                Err(error) => {
+                    tracing::debug!(?group, %error, "a cut cannot read a share group");
+                    is_complete = false;
+                }
             }
         }
 

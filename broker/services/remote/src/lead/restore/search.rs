@@ -68,6 +68,7 @@ impl<'a, S: Site> Search<'a, S> {
                     continue;
                 }
             };
+            wanted.admit_listed(file.round.cast_signed(), &point);
             let Some(point) = wanted.part_of(point) else { continue };
             wanted.stay_with(&point);
             if !flaws.is_empty() && !has_records(&point) {
@@ -115,7 +116,8 @@ impl<'a, S: Site> Search<'a, S> {
             remarks.push(format!("this is the newest whole cut; later ones are passed over ({}): {flaw}", flaws.len()));
         }
         if !self.wanted.is_cluster() && self.wanted.source.backup.is_none() && file.kind == Kind::Backups {
-            remarks.push(format!("the newest copy of the topic is in the backup `{}`", file.label));
+            let bound = if self.wanted.source.at_ms.is_some() { " up to that time" } else { "" };
+            remarks.push(format!("the newest copy of the topic{bound} is in the backup `{}`", file.label));
         }
         if !accepted_faults.is_empty() {
             remarks.extend(accepted_faults.iter().map(|fault| format!("lost: {fault}")));

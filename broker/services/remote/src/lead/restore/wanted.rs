@@ -74,6 +74,13 @@ impl Wanted {
         }
     }
 
+    /// Listings give the time at which a cut's round began, which precedes the cut. That very time asks for the cut.
+    pub(super) fn admit_listed(&mut self, listed_ms: i64, point: &Point) {
+        if self.source.at_ms == Some(listed_ms) {
+            self.source.at_ms = Some(point.taken_ms.max(listed_ms));
+        }
+    }
+
     /// The wanted part of a cut, with this cluster's names. `None` if the cut does not fit.
     pub(super) fn part_of(&self, mut point: Point) -> Option<Point> {
         if self.source.at_ms.is_some_and(|at_ms| point.taken_ms > at_ms) {
