@@ -60,7 +60,7 @@ pub(in crate::replication) async fn unless_hanging<T: 'static>(
     let some_drive_hangs = || replicas.drives.borrow().own.delay.hangs();
     let mut drive = log.borrow().descriptor().dir.clone();
     drive.pop();
-    let refusal = || OrderError::Unavailable(format!("the drive of {} hangs", drive.display()));
+    let refusal = || OrderError::Unavailable(format!("a drive of the node hangs, and holds up {}", drive.display()));
     if some_drive_hangs() && replicas.stuck_drives.contains(&drive) {
         return Err(refusal());
     }
