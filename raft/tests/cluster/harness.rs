@@ -51,8 +51,8 @@ pub(crate) struct Cluster {
     /// The `(from, to)` links that drop all messages.
     pub(crate) cut: BTreeSet<(u64, u64)>,
     pub(crate) checker: Checker,
-    /// A hash of all events in order. The same seed must give the same hash.
-    trace: DefaultHasher,
+    /// A hash of all events in order. Formatting them takes half of a run's time, so it is optional.
+    pub(crate) trace: Option<DefaultHasher>,
     pub(crate) coverage: Coverage,
     /// The number of messages sent.
     pub(crate) sent: u64,
@@ -81,7 +81,7 @@ impl Cluster {
             network: VecDeque::new(),
             cut: BTreeSet::new(),
             checker: Checker::default(),
-            trace: DefaultHasher::new(),
+            trace: std::env::var_os("RAFT_TRACE").map(|_| DefaultHasher::new()),
             coverage: Coverage::default(),
             sent: 0,
         };
@@ -136,15 +136,12 @@ impl Cluster {
     }
 
     pub(crate) fn note(&mut self, what: &str, value: &impl std::fmt::Debug) {
+        let Some(trace) = &mut self.trace else { return };
         let line = format!("{what} {value:?}");
         if std::env::var_os("RAFT_TRACE").is_some() {
             println!("{line}");
         }
-        line.hash(&mut self.trace);
-    }
-
-    pub(crate) fn trace(&self) -> u64 {
-        self.trace.finish()
+        line.hash(trace);
     }
 
     /// Runs `act` on a node's driver if the node is up, and handles the resulting readies.

@@ -1,5 +1,7 @@
 //! Random runs from seeds. Each run injects faults, then heals the cluster and requires all nodes to converge.
 
+use std::hash::{DefaultHasher, Hasher as _};
+
 use bytes::Bytes;
 use thalweg_raft::{Member, MemberChange, Membership, MembershipChange};
 use thalweg_raft_types::RaftIndex;
@@ -207,9 +209,12 @@ impl Run {
     }
 }
 
-/// Runs one seed. Returns its trace, the number of committed entries, and its coverage.
-pub(crate) fn run(seed: u64, fault: Fault) -> (u64, u64, Coverage) {
-    let mut run = Run::new(seed, fault);
+/// Runs one seed. Returns the number of committed entries, and its coverage.
+pub(crate) fn run(seed: u64, fault: Fault) -> (u64, Coverage) {
+    play(&mut Run::new(seed, fault))
+}
+
+fn play(run: &mut Run) -> (u64, Coverage) {
     for step in 0..STEPS {
         run.step();
         run.cluster.check_quiescence();
@@ -222,11 +227,7 @@ pub(crate) fn run(seed: u64, fault: Fault) -> (u64, u64, Coverage) {
     run.test_quiescence();
     run.cluster.check_logs();
     let acknowledged = run.cluster.checker.acknowledged();
-    (
-        run.cluster.trace(),
-        run.cluster.checker.applied_last().0,
-        Coverage { acknowledged, quiescent_steps, ..run.cluster.coverage },
-    )
+    (run.cluster.checker.applied_last().0, Coverage { acknowledged, quiescent_steps, ..run.cluster.coverage })
 }
 
 /// The command that reproduces a seed.
@@ -240,7 +241,7 @@ fn run_all(seeds: std::ops::Range<u64>, fault: Fault) {
     let runs = usize::try_from(seeds.end - seeds.start).unwrap();
     let (mut committed, mut all) = (0, Coverage::default());
     for seed in seeds {
-        let Ok((_, entries, coverage)) = std::panic::catch_unwind(|| run(seed, fault)) else {
+        let Ok((entries, coverage)) = std::panic::catch_unwind(|| run(seed, fault)) else {
             panic!("seed {seed} failed with the message above. To reproduce: {}", reproduce_command(seed, fault));
         };
         committed += usize::try_from(entries).unwrap();
@@ -281,8 +282,15 @@ fn more_random_runs_keep_the_invariants() {
 
 #[test]
 fn a_seed_is_deterministic() {
+    let trace = |seed| {
+        let mut run = Run::new(seed, Fault::None);
+        run.cluster.trace = Some(DefaultHasher::new());
+        play(&mut run);
+        run.cluster.trace.unwrap().finish()
+    };
+
     for seed in [3, 14, 159] {
-        assert_eq!(run(seed, Fault::None).0, run(seed, Fault::None).0);
+        assert_eq!(trace(seed), trace(seed));
     }
-    assert_ne!(run(3, Fault::None).0, run(4, Fault::None).0);
+    assert_ne!(trace(3), trace(4));
 }
