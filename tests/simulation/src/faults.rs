@@ -211,7 +211,7 @@ fn finding(fault: Fault, seed: u64) -> Option<String> {
 /// Each bug makes some seed fail with one of its signs, and that failure repeats. `SIMULATION_FAULT=One,Other` selects
 /// bugs. With `SIMULATION_SEEDS` it tries all of those, and tells how many find each bug.
 #[test]
-#[ignore = "runs in .ci/run"]
+#[ignore = "long form: .ci/full planted"]
 fn every_fault_is_found() {
     // A bug that fewer than one seed in ten finds needs a row in `draw/needs.rs`.
     const SEEDS_MAX: u64 = 200;

@@ -392,7 +392,7 @@ fn assert_found(plot: Plot, features: &[Feature], sign: &str) {
 }
 
 #[test]
-#[ignore = "runs in .ci/run"]
+#[ignore = "long form: .ci/full planted"]
 fn the_checks_find_planted_bugs_of_links() {
     for (link_bug, sign) in [
         (LinkFault::SkippedOffsets, "the mirror of"),
@@ -404,7 +404,7 @@ fn the_checks_find_planted_bugs_of_links() {
 }
 
 #[test]
-#[ignore = "runs in .ci/run"]
+#[ignore = "long form: .ci/full planted"]
 fn the_checks_find_planted_bugs_of_the_store() {
     let features = [Feature::Tiering, Feature::Backups, Feature::Compaction, Feature::Transactions];
     for (store_bug, sign) in [(StoreBug::NoHolds, "the store lacks"), (StoreBug::NoAborts, "although its marker is")] {

@@ -138,7 +138,7 @@ fn every_mishap_is_survived() {
 }
 
 #[test]
-#[ignore = "runs in .ci/run"]
+#[ignore = "long form: .ci/full planted"]
 fn the_checks_find_planted_bugs_in_mishaps() {
     const SEEDS_MAX: u64 = 30;
     let mut missed = Vec::new();
