@@ -105,7 +105,14 @@ impl Cluster {
 
     /// Requests the metadata of these topics, or with `None` of all.
     pub fn metadata(&mut self, topics: Option<&[&str]>) -> Result<MetadataResponse> {
-        let response = self.any()?.call(&metadata::request(topics))?;
+        let request = metadata::request(topics);
+        let knows_others = self.bootstrap.len() > 1 || self.brokers.len() > 1;
+        let response = match self.any()?.call(&request) {
+            // That broker may be restarting, so `any` turns to another.
+            Err(error) if error.is_disconnect() && knows_others => self.any()?.call(&request)?,
+            outcome => outcome?,
+        };
+
         self.brokers = metadata::brokers(&response);
         Ok(response)
     }

@@ -86,6 +86,14 @@ impl Error {
         }
     }
 
+    /// Whether the broker has closed the connection instead of responding.
+    pub(crate) fn is_disconnect(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+
+        let Self::NoResponse { error, .. } = self else { return false };
+        matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)
+    }
+
     pub(crate) fn refused(context: impl Into<String>, code: ErrorCode) -> Self {
         Self::Refused { context: context.into(), code: code.code(), message: None }
     }

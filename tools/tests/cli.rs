@@ -8,6 +8,8 @@ mod support;
 mod access;
 #[path = "cli/audit.rs"]
 mod audit;
+#[path = "cli/bootstrap.rs"]
+mod bootstrap;
 #[path = "cli/client.rs"]
 mod client;
 #[path = "cli/cluster_and_config.rs"]
