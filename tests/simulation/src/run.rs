@@ -60,6 +60,8 @@ pub(super) struct Run {
     pub(super) steps: usize,
     /// No turn is postponed.
     pub(super) is_calm: bool,
+    /// Only the broker itself starts checkpoints, so a restart has much to replay.
+    pub(super) spares_checkpoints: bool,
 }
 
 impl Run {
@@ -90,6 +92,7 @@ impl Run {
             snapshots: SnapshotFaults::new(seed),
             steps: 0,
             is_calm: false,
+            spares_checkpoints: false,
             random,
             fault,
         }
@@ -295,7 +298,7 @@ impl Run {
 
     /// Starts storage's periodic work or a checkpoint. Later polls complete it.
     pub(super) fn work(&mut self, at: usize) -> Verdict {
-        let checkpoint = self.random.one_in(2);
+        let checkpoint = self.random.one_in(2) && !self.spares_checkpoints;
         self.on_cores(at, |core| async move {
             let work = if checkpoint { core.store.checkpoint().await } else { core.store.tick(core.timestamp()).await };
             core.survive(work);

@@ -56,6 +56,7 @@ impl Sites {
         let source = Source { cluster: Some(site.to_string()), at_ms, ..Source::default() };
         self.sheltered(1 - site, |sites| {
             sites.start()?;
+            sites.runs[1 - site].spares_checkpoints = true;
             let cuts = [sites.restore_one(1 - site, &source, 0)?, sites.restore_one(1 - site, &source, 1)?];
             sites.check_lists()?;
 
@@ -69,12 +70,13 @@ impl Sites {
             };
             let records = sites.check_restored(&backup)?;
             sites.check_replay(1 - site, RESTORED_CUT[0])?;
+            sites.runs[1 - site].spares_checkpoints = false;
             sites.runs[EAST].model.seen.note(Count::RestoredCuts);
             Ok(RestoredCut { dates_ms: cuts.map(|cut| cut.taken_ms), records })
         })
     }
 
-    /// A restored topic takes further records, and all its replicas restart before a checkpoint has their lists.
+    /// A restored topic takes further records, and all its replicas restart. Some replay their whole lists.
     fn check_replay(&mut self, site: usize, topic: &'static str) -> Verdict {
         let restored = self.read_restored(site, topic)?;
 
