@@ -51,6 +51,8 @@ pub(crate) struct Shared<S> {
     pub(crate) gauges: RefCell<StoreGauges>,
     /// The time of the newest cut in the store, as the controller's leader knows it.
     pub(crate) cut_ms: Cell<Option<i64>>,
+    /// The signs of life that were foreign at the last listing.
+    pub(crate) foreign_signs: RefCell<Vec<File>>,
     /// By subject.
     problems: RefCell<BTreeMap<&'static str, String>>,
     node: RefCell<std::rc::Weak<dyn Answers>>,
@@ -172,6 +174,7 @@ impl<S: Site> Node<S> {
                 journal: Journal::default(),
                 gauges: RefCell::default(),
                 cut_ms: Cell::default(),
+                foreign_signs: RefCell::default(),
                 problems: RefCell::default(),
                 node: RefCell::new(node.clone() as _),
             });

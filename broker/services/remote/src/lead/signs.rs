@@ -88,8 +88,10 @@ fn judge(label: &str, image: &ClusterImage) -> Option<Rivalry> {
 async fn read<S: Site>(shared: &Shared<S>, owner: u64) -> Result<Signs> {
     let files = shared.bucket.files(owner, Kind::Signs).await?;
     let mut image = shared.site.image();
-    if files.iter().any(|file| judge(&file.label, &image).is_some()) {
-        // This node may just lag behind the controller.
+    let is_unexplained =
+        |file: &File| judge(&file.label, &image).is_some() && !shared.foreign_signs.borrow().contains(file);
+    if files.iter().any(is_unexplained) {
+        // This node may just lag behind the controller. Finding out costs a command, so it is done once for each sign.
         image = current_image(shared).await?;
     }
 
@@ -104,6 +106,8 @@ async fn read<S: Site>(shared: &Shared<S>, owner: u64) -> Result<Signs> {
             }
         }
     }
+
+    shared.foreign_signs.replace(signs.foreign.clone());
     Ok(signs)
 }
 
