@@ -23,7 +23,13 @@ const COLLECTION_ROUNDS: usize = 80;
 /// A partition's only replica loses its disk.
 pub(super) fn lost_replica(sites: &mut Sites) -> Verdict {
     let topic = any_stored_topic(sites);
-    let [host, ..] = hosts_by_vote(sites);
+    let [host, others @ ..] = hosts_by_vote(sites);
+    // The storm may have left sole replicas there, which this operator would not recover.
+    for bystander in sites.runs[EAST].model.image().topics.values() {
+        if bystander.partitions[0].replicas == [HOSTS[host].0] {
+            sites.reassign(&bystander.name, &others)?;
+        }
+    }
     sites.reassign(topic, &[host])?;
     let stored = await_stored(sites, topic)?;
 
