@@ -32,7 +32,10 @@ struct Paused {
 /// The next names of a folder, ascending.
 #[derive(Default)]
 struct Scan {
-    names: VecDeque<String>,
+    /// Each ends with a slash. As single strings, they would keep megabytes resident for each thread that has scanned.
+    names: String,
+    /// The length of those that are on earlier pages.
+    taken_len: usize,
     /// The folder has further names.
     is_partial: bool,
 }
@@ -51,9 +54,9 @@ impl Directory {
             None => Scan::of(&dir, after, self.names_per_page * PAGES_PER_SCAN)?,
         };
 
-        let names: Vec<_> = scan.names.drain(..scan.names.len().min(self.names_per_page)).collect();
+        let names = scan.take(self.names_per_page);
         let mut listing = Listing::default();
-        if scan.is_partial || !scan.names.is_empty() {
+        if scan.is_partial || !scan.rest().is_empty() {
             listing.next = names.last().map(|last| self.pause(scan, last));
         }
 
@@ -76,7 +79,7 @@ impl Directory {
         let mut paused = self.paused.lock().unwrap_or_else(PoisonError::into_inner);
         paused.pages += 1;
         let token = PageToken(format!("{}/{last_name}", paused.pages));
-        if !scan.names.is_empty() {
+        if !scan.rest().is_empty() {
             paused.scans.push_front((token.clone(), scan));
             paused.scans.truncate(SCANS_KEPT_MAX);
         }
@@ -111,7 +114,23 @@ impl Scan {
                 is_partial = true;
             }
         }
-        Ok(Self { names: lowest.into_sorted_vec().into(), is_partial })
+
+        let mut names = String::with_capacity(lowest.iter().map(|name| name.len() + 1).sum());
+        for name in lowest.into_sorted_vec() {
+            names.push_str(&name);
+            names.push('/');
+        }
+        Ok(Self { names, taken_len: 0, is_partial })
+    }
+
+    fn rest(&self) -> &str {
+        self.names.split_at(self.taken_len).1
+    }
+
+    fn take(&mut self, count_max: usize) -> Vec<String> {
+        let names: Vec<_> = self.rest().split_terminator('/').take(count_max).map(str::to_owned).collect();
+        self.taken_len += names.iter().map(|name| name.len() + 1).sum::<usize>();
+        names
     }
 }
 
