@@ -3,8 +3,10 @@
 use std::collections::{BinaryHeap, VecDeque};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::thread;
 
 use thalweg_protocol::TimestampMs;
 
@@ -32,7 +34,7 @@ struct Paused {
 /// The next names of a folder, ascending.
 #[derive(Default)]
 struct Scan {
-    /// Each ends with a slash. As single strings, they would keep megabytes resident for each thread that has scanned.
+    /// Each ends with a slash.
     names: String,
     /// The length of those that are on earlier pages.
     taken_len: usize,
@@ -51,7 +53,7 @@ impl Directory {
         let after = from.and_then(|token| token.0.split_once('/')).map_or("", |(_, name)| name);
         let mut scan = match from.and_then(|token| self.resume(token)) {
             Some(scan) => scan,
-            None => Scan::of(&dir, after, self.names_per_page * PAGES_PER_SCAN)?,
+            None => Scan::on_own_thread(&dir, after, self.names_per_page * PAGES_PER_SCAN)?,
         };
 
         let names = scan.take(self.names_per_page);
@@ -94,6 +96,18 @@ impl Directory {
 }
 
 impl Scan {
+    /// The allocator keeps about 10 MB for each living thread that has scanned a large folder, and a pool has many.
+    fn on_own_thread(dir: &Path, after: &str, count_max: usize) -> io::Result<Self> {
+        thread::scope(|scope| {
+            let scanner = thread::Builder::new().name("remote-scan".to_owned());
+            match scanner.spawn_scoped(scope, || Self::of(dir, after, count_max)) {
+                Ok(scanner) => scanner.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                // The process is at its limit on threads.
+                Err(_) => Self::of(dir, after, count_max),
+            }
+        })
+    }
+
     fn of(dir: &Path, after: &str, count_max: usize) -> io::Result<Self> {
         let entries = match std::fs::read_dir(dir) {
             // As in a bucket, a folder comes with its first object.
