@@ -11,12 +11,12 @@ use crate::types::{HardState, RaftIndex, Term};
 
 impl PartitionLog {
     /// The point at which the log starts for both Raft and consumers, with the membership at that point. A replica that
-    /// is further behind can start from it. `None` if the log has its whole history, or if compaction left records
-    /// before Raft's first entry.
+    /// is further behind can start from it. `None` if the log has its whole history, or if that replica needs
+    /// the segments' files.
     pub fn snapshot_point(&self) -> Option<(LogPoint, Option<(RaftIndex, Bytes)>)> {
         let start = self.compacted;
-        (start.index > RaftIndex::ZERO && !self.has_records_before_entries())
-            .then(|| (start, self.members_at(start.index)))
+        let needs_files = self.has_records_before_entries() || self.has_undecided_remote_records();
+        (start.index > RaftIndex::ZERO && !needs_files).then(|| (start, self.members_at(start.index)))
     }
 
     /// The producers and open transactions that a replica needs if its log starts at `start`.

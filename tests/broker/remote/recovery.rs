@@ -82,6 +82,34 @@ fn a_partition_without_any_replica_continues_from_the_store() {
 }
 
 #[test]
+fn a_replica_that_is_added_after_a_recovery_hides_the_aborted_records() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    create_on(&site, "archive", "3", TIERED);
+
+    // The marker of this transaction never reaches the store, and neither does the recovery's.
+    let producer = site.transactional("unfinished");
+    transact(&producer, &["archive"], "aborted", None).unwrap();
+    fill(&site, "archive", 0..100);
+    producer.abort_transaction(PATIENCE).unwrap();
+    await_stored(&site, "archive", 79);
+
+    cluster.node(3).kill9();
+    fs::remove_dir_all(cluster.node(3).data_dir()).unwrap();
+    cluster.node(3).restart();
+    site.says(RECOVER, "the remote store has the records");
+    if let Err(refusal) = site.try_run(&format!("{RECOVER} --execute")) {
+        assert!(refusal.contains("the recovery has begun"), "{refusal}");
+    }
+    let recovered = site.read("archive", 0);
+    assert_eq!(recovered[..78], values(0..78));
+
+    eventually(|| site.try_run("reassign start --topic archive --replicas 1"));
+    becomes(Some(vec![1]), || site.leaders("archive"));
+    assert_eq!(site.read("archive", 0), recovered);
+}
+
+#[test]
 fn an_accepted_loss_continues_from_the_store_without_cuts() {
     let store = scratch_dir();
     let (mut node, site) = one_with(in_dir(store.path()).settings(&[NO_CUTS]));

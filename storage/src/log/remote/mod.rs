@@ -85,6 +85,13 @@ impl PartitionLog {
         self.remote.segments().after(offset).next().filter(|extent| offset.max(extent.base_offset()) < local)
     }
 
+    /// Whether the store lacks the marker of a transaction that began before the drive's first record, as after a
+    /// recovery. Only the local index then knows of its abort: the marker alone does not tell which records it aborts.
+    pub(super) fn has_undecided_remote_records(&self) -> bool {
+        let Some(last) = self.remote.segments().last() else { return false };
+        last.stable_offset().max(self.log_start) < self.first_local_offset()
+    }
+
     /// Whether a change has left extents before the log start. They leave the list when that start is committed again.
     pub fn lists_deleted_records(&self) -> bool {
         self.remote.segments().first().is_some_and(|first| first.next_offset() <= self.log_start)
