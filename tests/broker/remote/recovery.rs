@@ -92,6 +92,9 @@ fn a_replica_that_is_added_after_a_recovery_hides_the_aborted_records() {
     transact(&producer, &["archive"], "aborted", None).unwrap();
     fill(&site, "archive", 0..100);
     producer.abort_transaction(PATIENCE).unwrap();
+    // A stop writes the records into segments, which are then due for their upload.
+    cluster.node(3).stop();
+    cluster.node(3).restart();
     await_stored(&site, "archive", 79);
 
     cluster.node(3).kill9();
