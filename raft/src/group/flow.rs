@@ -162,6 +162,10 @@ impl Group {
             self.make_sole_voter(id);
         } else {
             let Ok(change) = MembershipChange::decode(&entry.data) else { return };
+            // Only a forced sole voter proposes this in a joint configuration, which it has left without an entry.
+            if !change.changes.is_empty() {
+                self.leave_joint_locally();
+            }
             if self.node.apply_conf_change(&change.library()).is_err() {
                 return;
             }

@@ -26,10 +26,8 @@ impl Group {
     /// Makes `voter` the only member of the configuration. Returns the removed members, voters first.
     pub(super) fn make_sole_voter(&mut self, voter: u64) -> Vec<u64> {
         let current = Membership::from_library(&self.node.raft.prs().conf().to_conf_state());
-        if !current.voters_outgoing.is_empty() {
-            // Leave the joint configuration, which can no longer reach its quorums.
-            self.apply_change_locally(Vec::new());
-        }
+        self.leave_joint_locally();
+
         let all = [current.voters, current.voters_outgoing, current.learners, current.learners_next];
         let mut others: Vec<u64> = Vec::new();
         for id in all.into_iter().flatten().filter(|id| *id != voter) {
@@ -42,6 +40,13 @@ impl Group {
             self.apply_change_locally(vec![MemberChange { id: *id, to: Member::Remove }]);
         }
         others
+    }
+
+    /// Leaves a joint configuration that can no longer reach its quorums.
+    pub(super) fn leave_joint_locally(&mut self) {
+        if !self.node.raft.prs().conf().to_conf_state().voters_outgoing.is_empty() {
+            self.apply_change_locally(Vec::new());
+        }
     }
 
     fn apply_change_locally(&mut self, changes: Vec<MemberChange>) {

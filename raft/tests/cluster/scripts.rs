@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use thalweg_raft::{Member, MemberChange, Membership, MembershipChange};
-use thalweg_raft_types::RaftIndex;
+use thalweg_raft_types::{RaftIndex, Term};
 
 use crate::harness::{Cluster, GROUP};
 
@@ -45,6 +45,7 @@ fn run_command(cluster: &mut Cluster, line: &str) -> String {
             let change = change(&words[2..]);
             return format_result(cluster.with(id(), |raft| raft.propose_membership(GROUP, &change)));
         }
+        "force" => return format_result(cluster.with(id(), |raft| raft.force_sole_voter(GROUP, Term::ZERO))),
         "node_down" => _ = cluster.with(id(), |raft| raft.node_down(number(words[2]))),
         "run" => {
             let ids: Vec<_> = cluster.nodes.keys().copied().collect();
@@ -197,6 +198,6 @@ macro_rules! scripts {
 }
 
 scripts! {
-    check_quorum conflict durable_members election lagging leader_transfer learner membership node_down
+    check_quorum conflict durable_members election forced_in_joint lagging leader_transfer learner membership node_down
     persistence prevote quiesce quiesce_close quiesce_wake replication restart slow_disk snapshot snapshot_members
 }
