@@ -27,17 +27,19 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Records how far this core's write-ahead log reaches.
 pub async fn keep_reach(host: impl ReplicaHost, core: usize, mut writer: ReachWriter) {
     let Some(witness) = host.replicas().gate.witness() else { return };
-    let mut counted_state = None;
-    let mut has_sole_partitions = None;
+    let mut listed_version = None;
+    let mut sole_groups: Option<Vec<GroupId>> = None;
 
     loop {
         witness.note_durable(core, host.store().wal().durable());
 
-        // A migration changes the replicas of two cores, and not the metadata.
-        let state = (host.metadata().version, host.replicas().partitions.borrow().len());
-        if host.replicas().is_reconciled() && counted_state.replace(state) != Some(state) {
-            has_sole_partitions = Some(has_sole_complete_copy(&host, &host.metadata()));
+        let version = host.metadata().version;
+        if host.replicas().is_reconciled() && listed_version.replace(version) != Some(version) {
+            sole_groups = Some(sole_complete_copies(host.replicas().node, &host.metadata()));
         }
+
+        // A migration changes a group's core, and not the metadata.
+        let has_sole_partitions = sole_groups.as_ref().map(|groups| groups.iter().any(|group| host.owns(*group)));
         let has_sole_metadata = lifecycle::is_sole_voter(&host, GroupId::CONTROLLER);
         let has_sole_copies = if has_sole_metadata { Some(true) } else { has_sole_partitions };
 
@@ -51,13 +53,14 @@ pub async fn keep_reach(host: impl ReplicaHost, core: usize, mut writer: ReachWr
     }
 }
 
-/// Whether this core has a partition's only replica, apart from those that are still being added.
-fn has_sole_complete_copy(host: &impl ReplicaHost, image: &ClusterImage) -> bool {
-    let me = host.replicas().node.0;
-    image.topics.values().flat_map(|topic| &topic.partitions).any(|info| {
-        let complete = info.replicas.iter().copied().filter(|node| !info.adding.contains(node));
-        complete.eq([me]) && host.owns(info.group)
-    })
+/// The groups whose only replica is on this node, apart from replicas that are still being added.
+fn sole_complete_copies(node: NodeId, image: &ClusterImage) -> Vec<GroupId> {
+    let is_sole = |info: &&PartitionInfo| {
+        let complete = info.replicas.iter().copied().filter(|replica| !info.adding.contains(replica));
+        complete.eq([node.0])
+    };
+    let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
+    partitions.filter(is_sole).map(|info| info.group).collect()
 }
 
 /// The partitions whose only replica belongs on this core.
