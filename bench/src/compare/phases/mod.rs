@@ -32,7 +32,6 @@ pub(super) mod writes;
 use anyhow::Result;
 
 use super::launch::Setup;
-use super::results::Side;
 use super::session::{Bench, Deployment, Session};
 use super::systems::{Kind, Source, System};
 
@@ -123,7 +122,7 @@ impl Phase {
 
     fn applies_to(self, system: &System) -> bool {
         if matches!(self, Self::Registry | Self::Console | Self::Remote) {
-            return system.side() == Side::Ours;
+            return system.is_thalweg();
         }
         let needs_start =
             matches!(self, Self::Start | Self::Idle) || !matches!(self.stage(), Stage::Shared | Stage::Partitions);
