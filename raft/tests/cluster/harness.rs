@@ -73,7 +73,7 @@ pub(crate) struct Coverage {
 }
 
 impl Cluster {
-    pub(crate) fn new(seed: u64, voters: u64, fault: Fault) -> Self {
+    pub(crate) fn new(seed: u64, voters: u64, fault: Fault, trace: Option<DefaultHasher>) -> Self {
         let mut cluster = Self {
             seed,
             fault,
@@ -81,7 +81,7 @@ impl Cluster {
             network: VecDeque::new(),
             cut: BTreeSet::new(),
             checker: Checker::default(),
-            trace: std::env::var_os("RAFT_TRACE").map(|_| DefaultHasher::new()),
+            trace: trace.or_else(|| std::env::var_os("RAFT_TRACE").map(|_| DefaultHasher::new())),
             coverage: Coverage::default(),
             sent: 0,
         };

@@ -33,7 +33,7 @@ fn run_command(cluster: &mut Cluster, line: &str) -> String {
     let words: Vec<_> = line.split_whitespace().collect();
     let id = || number(words[1]);
     match words[0] {
-        "cluster" => *cluster = Cluster::new(1, id(), crate::fault::Fault::None),
+        "cluster" => *cluster = Cluster::new(1, id(), crate::fault::Fault::None, None),
         "add" => cluster.add(id(), Membership { voters: vec![1], ..Membership::default() }),
         "campaign" => return format_result(cluster.with(id(), |raft| raft.campaign(GROUP))),
         "tick" => (0..number(words[2])).for_each(|_| _ = cluster.with(id(), |raft| raft.tick())),
@@ -148,7 +148,7 @@ fn kind(bytes: &Bytes) -> String {
 
 /// Runs a script, and returns it with the actual output of each command.
 fn run_script(text: &str) -> String {
-    let mut cluster = Cluster::new(1, 3, crate::fault::Fault::None);
+    let mut cluster = Cluster::new(1, 3, crate::fault::Fault::None, None);
     let mut out = String::new();
     let mut lines = text.lines().peekable();
     while let Some(line) = lines.next() {

@@ -25,11 +25,11 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    fn new(seed: u64, fault: Fault) -> Self {
+    fn new(seed: u64, fault: Fault, trace: Option<DefaultHasher>) -> Self {
         let mut random = Random::new(seed);
         let voters = [1, 3, 3, 5][random.below(4)];
         let founders = Membership { voters: (1..=voters).collect(), ..Membership::default() };
-        Self { cluster: Cluster::new(seed, voters, fault), random, calm: 0, proposed: 0, founders }
+        Self { cluster: Cluster::new(seed, voters, fault, trace), random, calm: 0, proposed: 0, founders }
     }
 
     fn any(&mut self) -> u64 {
@@ -211,7 +211,7 @@ impl Run {
 
 /// Runs one seed. Returns the number of committed entries, and its coverage.
 pub(crate) fn run(seed: u64, fault: Fault) -> (u64, Coverage) {
-    play(&mut Run::new(seed, fault))
+    play(&mut Run::new(seed, fault, None))
 }
 
 fn play(run: &mut Run) -> (u64, Coverage) {
@@ -283,8 +283,7 @@ fn more_random_runs_keep_the_invariants() {
 #[test]
 fn a_seed_is_deterministic() {
     let trace = |seed| {
-        let mut run = Run::new(seed, Fault::None);
-        run.cluster.trace = Some(DefaultHasher::new());
+        let mut run = Run::new(seed, Fault::None, Some(DefaultHasher::new()));
         play(&mut run);
         run.cluster.trace.unwrap().finish()
     };

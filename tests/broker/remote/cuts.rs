@@ -195,7 +195,7 @@ fn many_sole_replicas_on_a_hanging_drive_delay_a_cut_once() {
     let _hang = drive.hang();
     cluster.get(1).await_metric("thalweg_metadata_leader", 0);
     site.run("config set broker default thalweg.remote.upload.interval.ms=500");
-    site.says("remote status --json", "a drive of the node hangs");
+    site.says("remote status --json", &format!("hangs, and holds up {}", drive.path().display()));
 }
 
 #[test]

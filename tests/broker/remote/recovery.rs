@@ -40,6 +40,12 @@ fn await_stored(site: &Site, topic: &str, least: i64) -> i64 {
     })
 }
 
+fn restart_empty(node: &mut Broker) {
+    node.kill9();
+    fs::remove_dir_all(node.data_dir()).unwrap();
+    node.restart();
+}
+
 /// A cluster whose tiered topic `archive` has lost its only replica. The store has its 100 records.
 fn with_lost_archive(store: &Path) -> (Cluster, Site) {
     let (mut cluster, site) = three_with(in_dir(store));
@@ -48,9 +54,7 @@ fn with_lost_archive(store: &Path) -> (Cluster, Site) {
     await_local_start(&site, "archive", 60);
     await_stored(&site, "archive", 100);
 
-    cluster.node(3).kill9();
-    fs::remove_dir_all(cluster.node(3).data_dir()).unwrap();
-    cluster.node(3).restart();
+    restart_empty(cluster.node(3));
     site.says(RECOVER, "the remote store has the records of archive:0 from offset 0 up to 100");
     (cluster, site)
 }
@@ -97,9 +101,7 @@ fn a_replica_that_is_added_after_a_recovery_hides_the_aborted_records() {
     cluster.node(3).restart();
     await_stored(&site, "archive", 79);
 
-    cluster.node(3).kill9();
-    fs::remove_dir_all(cluster.node(3).data_dir()).unwrap();
-    cluster.node(3).restart();
+    restart_empty(cluster.node(3));
     site.says(RECOVER, "the remote store has the records");
     if let Err(refusal) = site.try_run(&format!("{RECOVER} --execute")) {
         assert!(refusal.contains("the recovery has begun"), "{refusal}");
@@ -163,9 +165,7 @@ fn a_recovery_finds_an_earlier_cut_and_can_give_up_a_restored_topics_seed() {
     site.run("topic restore plain --as copy");
     eventually(|| site.try_run("reassign start --topic copy --replicas 3"));
 
-    cluster.node(3).kill9();
-    fs::remove_dir_all(cluster.node(3).data_dir()).unwrap();
-    cluster.node(3).restart();
+    restart_empty(cluster.node(3));
     for is_backed_up in [false, true] {
         eventually(|| site.try_run(&format!("config set topic plain thalweg.backup.enable={is_backed_up}")));
         await_cut(&site);

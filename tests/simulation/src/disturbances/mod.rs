@@ -80,6 +80,10 @@ impl Run {
         self.end_process(at, power_cut)
     }
 
+    pub(super) fn end_processes(&mut self, power_cut: bool) -> Verdict {
+        (0..self.machines.len()).try_for_each(|at| self.end_process(at, power_cut))
+    }
+
     pub(super) fn end_process(&mut self, at: usize, power_cut: bool) -> Verdict {
         for core in self.machines[at].live.iter().flat_map(|process| &process.cores) {
             core.observe_dropped();

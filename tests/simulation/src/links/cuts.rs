@@ -7,7 +7,7 @@ use super::restores::Backup;
 use super::sites::Sites;
 use super::{EAST, RESTORED_CUT, TOPICS};
 use crate::model::{Records, Verdict};
-use crate::run::{HOSTS, current_history};
+use crate::run::current_history;
 use crate::seen::Count;
 
 /// Cuts are due each ten rounds. This leaves time for elections and repeated attempts.
@@ -89,7 +89,7 @@ impl Sites {
             self.runs[site].produce(&mut client)?;
             self.calm_rounds(1)?;
         }
-        (0..HOSTS.len()).try_for_each(|at| self.runs[site].end_process(at, false))?;
+        self.runs[site].end_processes(false)?;
 
         let replayed = self.read_restored(site, topic)?;
         if replayed.from != restored.from || !replayed.batches.starts_with(&restored.batches) {

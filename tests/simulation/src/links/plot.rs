@@ -302,7 +302,7 @@ impl Sites {
             self.runs[WEST].calm_round()?;
             self.connect(WEST);
         }
-        (0..HOSTS.len()).try_for_each(|at| self.runs[EAST].end_process(at, true))
+        self.runs[EAST].end_processes(true)
     }
 
     fn heal(&mut self) -> Verdict {

@@ -35,7 +35,7 @@ async fn pack(host: impl ReplicaHost, group: GroupId, incarnation: Incarnation) 
     match packed {
         Ok(Some(shipment)) => {
             tracing::info!(%group, index = %shipment.end.index, offset = %shipment.end.next_offset, size_bytes = shipment.size_bytes(),
-                "a follower lags into the compacted log, and is offered the segments");
+                "a follower needs more than entries and a snapshot, and is offered the segments");
             outgoing.borrow_mut().packed(group, incarnation, host.unique_id(), Rc::new(shipment), host.instant());
             offer(&host, group);
         }

@@ -116,7 +116,7 @@ fn a_restarted_leader_commits_its_log_start_during_a_pause() -> Verdict {
         sites.runs[EAST].on_cores(at, async |core| core.store.checkpoint().await.unwrap());
     }
     sites.calm_rounds(20)?;
-    (0..HOSTS.len()).try_for_each(|at| sites.runs[EAST].end_process(at, false))?;
+    sites.runs[EAST].end_processes(false)?;
 
     let group = sites.partition(TOPICS[0]).group;
     let mut was_pending = false;

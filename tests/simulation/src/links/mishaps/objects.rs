@@ -5,7 +5,6 @@ use crate::links::sites::{Sites, seed_of};
 use crate::links::{EAST, TOPICS, WEST, leader_of};
 use crate::machine::Machine;
 use crate::model::Verdict;
-use crate::run::HOSTS;
 
 /// Enough for several collections, and for unnamed objects to outlast their retention.
 const RIVALRY_ROUNDS: usize = 100;
@@ -16,7 +15,7 @@ const AUDIT_ROUNDS_MAX: usize = 400;
 /// records of the earlier ones.
 pub(super) fn older_copy(sites: &mut Sites, draw: &Draw) -> Verdict {
     let copied_end = sites.await_upload(TOPICS[0])?;
-    end_processes(sites)?;
+    sites.runs[EAST].end_processes(false)?;
     let mut copy = draw.cluster(seed_of(draw, WEST));
     copy.machines = sites.runs[EAST].machines.iter().map(Machine::copy).collect();
     copy.model = sites.runs[EAST].model.clone();
@@ -60,7 +59,7 @@ pub(super) fn lost_object(sites: &mut Sites) -> Verdict {
 
     let lost = sites.runs[EAST].any(&listed).unwrap();
     store.contents.borrow_mut().remove(&lost.to_string());
-    end_processes(sites)?;
+    sites.runs[EAST].end_processes(false)?;
     sites.within(AUDIT_ROUNDS_MAX, &format!("the lost {lost} of {topic} is not uploaded again"), &mut |sites| {
         sites.list(topic).is_some_and(|list| store.contents.borrow().objects_of(&list).is_ok())
     })?;
@@ -87,9 +86,4 @@ pub(super) fn lagging_bucket(sites: &mut Sites) -> Verdict {
         return Err(format!("the restore takes the cuts of {dates_ms:?}, although {whole:?} is whole"));
     }
     Ok(())
-}
-
-/// The next round starts them again.
-fn end_processes(sites: &mut Sites) -> Verdict {
-    (0..HOSTS.len()).try_for_each(|at| sites.runs[EAST].end_process(at, false))
 }
