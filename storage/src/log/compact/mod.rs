@@ -143,9 +143,10 @@ pub(crate) async fn compact(
     let end = survey.decisions.first_undecided();
     let dirty: Vec<SegmentView> =
         parts.dirty.into_iter().take_while(|view| end.is_none_or(|end| view.next_offset <= end)).collect();
-    if dirty.is_empty() {
+    let Some(dirty_end) = dirty.last().map(|view| view.next_offset) else {
+        log.borrow_mut().compaction.passes += 1;
         return Ok(None);
-    }
+    };
     let mut keys = KeyMap::new(survey.records, budget.key_map_bytes, budget.key_map_load_factor);
     keys.set_up_to(cleanable.first_dirty);
     map_keys(&mut keys, &dirty, cleanable.first_dirty, &survey.decisions, &mut pace).await?;
@@ -177,7 +178,9 @@ pub(crate) async fn compact(
         }
     }
     log.borrow_mut().compaction.mapped_up_to = keys.up_to();
-    log.borrow_mut().compaction.passes += 1;
+    if keys.up_to() >= dirty_end {
+        log.borrow_mut().compaction.passes += 1;
+    }
     Ok((done.segments_before > 0).then_some(done))
 }
 

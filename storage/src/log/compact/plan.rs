@@ -105,7 +105,7 @@ impl PartitionLog {
         may_seal || cleanable.is_some_and(|cleanable| self.is_worth_compacting(&cleanable))
     }
 
-    /// The number of passes that have run to their end, while this log is open.
+    /// The number of passes that have compacted all that open transactions allow, while this log is open.
     pub fn compaction_passes(&self) -> u64 {
         self.compaction.passes
     }
