@@ -15,7 +15,7 @@ impl PartitionLog {
     /// the segments' files.
     pub fn snapshot_point(&self) -> Option<(LogPoint, Option<(RaftIndex, Bytes)>)> {
         let start = self.compacted;
-        let needs_files = self.has_records_before_entries() || self.has_undecided_remote_records();
+        let needs_files = self.has_records_before_entries() || self.may_abort_remote_records();
         (start.index > RaftIndex::ZERO && !needs_files).then(|| (start, self.members_at(start.index)))
     }
 

@@ -85,6 +85,29 @@ fn a_topic_that_is_only_tiered_ends_at_the_cut() {
 }
 
 #[test]
+fn a_topic_that_ends_before_the_cut_keeps_an_abort_that_spans_its_end() {
+    let dir = scratch_dir();
+    let (_old_node, old) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    old.run("topic create frozen -c remote.storage.enable=true -c internal.segment.bytes=20000 -c retention.ms=-1");
+
+    // The backup ends where the open transaction begins, and so before the abort's marker.
+    let [failing, slow] = ["failing", "slow"].map(|id| old.transactional(id));
+    transact(&failing, &["frozen"], "committed", Some(true)).unwrap();
+    transact(&failing, &["frozen"], "aborted", None).unwrap();
+    transact(&slow, &["frozen"], "open", None).unwrap();
+    failing.abort_transaction(PATIENCE).unwrap();
+    becomes(5, || lookup(&old, "frozen", LATEST).0);
+
+    fill(&old, "frozen", 0..30);
+    becomes(true, || lookup(&old, "frozen", LATEST_TIERED).0 > 5);
+    old.run("topic alter frozen --set remote.log.copy.disable=true");
+    old.run("backup create nightly");
+
+    let (_node, site) = restore_backup(dir.path());
+    assert_eq!(site.read("frozen", 0), ["committed"]);
+}
+
+#[test]
 fn a_backup_of_mirrors_has_their_links_cut() {
     let dir = scratch_dir();
     let (_source_node, source) = one_with(crate::links::options());

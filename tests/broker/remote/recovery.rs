@@ -9,7 +9,7 @@ use thalweg_testkit::scratch_dir;
 
 use super::*;
 use crate::cluster::moves::maintenance::ask;
-use crate::links::site::transact;
+use crate::links::site::{send, transact};
 
 const PLAIN: &str = "-c cleanup.policy=delete";
 const RECOVER: &str = "cluster recover archive:0 --keep 3";
@@ -38,6 +38,13 @@ fn await_stored(site: &Site, topic: &str, least: i64) -> i64 {
         }
         Err(format!("{reply:?}"))
     })
+}
+
+fn recover_archive(site: &Site) {
+    site.says(RECOVER, "the remote store has the records");
+    if let Err(refusal) = site.try_run(&format!("{RECOVER} --execute")) {
+        assert!(refusal.contains("the recovery has begun"), "{refusal}");
+    }
 }
 
 fn restart_empty(node: &mut Broker) {
@@ -73,9 +80,7 @@ fn accept_loss_of(node: &mut Broker, directories: &[&str]) {
 fn a_partition_without_any_replica_continues_from_the_store() {
     let store = scratch_dir();
     let (mut cluster, site) = with_lost_archive(store.path());
-    if let Err(refusal) = site.try_run(&format!("{RECOVER} --execute")) {
-        assert!(refusal.contains("the recovery has begun"), "{refusal}");
-    }
+    recover_archive(&site);
     fill(&site, "archive", 100..140);
 
     // The records outlast the cuts from before the recovery, and a crash.
@@ -102,16 +107,64 @@ fn a_replica_that_is_added_after_a_recovery_hides_the_aborted_records() {
     await_stored(&site, "archive", 79);
 
     restart_empty(cluster.node(3));
-    site.says(RECOVER, "the remote store has the records");
-    if let Err(refusal) = site.try_run(&format!("{RECOVER} --execute")) {
-        assert!(refusal.contains("the recovery has begun"), "{refusal}");
-    }
+    recover_archive(&site);
     let recovered = site.read("archive", 0);
     assert_eq!(recovered[..78], values(0..78));
 
     eventually(|| site.try_run("reassign start --topic archive --replicas 1"));
     becomes(Some(vec![1]), || site.leaders("archive"));
     assert_eq!(site.read("archive", 0), recovered);
+}
+
+#[test]
+fn a_replica_that_begins_between_a_record_and_its_uploaded_abort_gets_the_transaction_index() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    create_on(&site, "archive", "3", PLAIN);
+
+    let producer = site.transactional("unfinished");
+    transact(&producer, &["archive"], "committed", Some(true)).unwrap();
+    transact(&producer, &["archive"], "aborted", None).unwrap();
+    site.run("backup create nightly");
+    restart_empty(cluster.node(3));
+    recover_archive(&site);
+
+    // Tiering puts the marker into the list, and deletes nothing here.
+    site.run("topic alter archive --set remote.storage.enable=true --set internal.segment.bytes=20000");
+    fill(&site, "archive", 0..60);
+    await_stored(&site, "archive", 10);
+    eventually(|| site.try_run("reassign start --topic archive --replicas 1"));
+    becomes(Some(vec![1]), || site.leaders("archive"));
+
+    cluster.get(1).await_log("installing shipped segments");
+    assert_eq!(site.read("archive", 0), [vec!["committed".to_owned()], values(0..60)].concat());
+}
+
+#[test]
+fn a_recovery_decides_each_unfinished_transaction_whole() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    create_on(&site, "archive", "3", "-c internal.segment.bytes=20000");
+
+    let [bank, failing, late] = ["bank", "failing", "late"].map(|id| site.transactional(id));
+    transact(&bank, &["archive"], "debit", None).unwrap();
+    transact(&failing, &["archive"], "aborted", None).unwrap();
+    send(&bank, "archive", 0, "credit").unwrap();
+    transact(&late, &["archive"], "late", None).unwrap();
+
+    // The markers stay in the active segment, which is not uploaded.
+    fill(&site, "archive", 0..30);
+    bank.commit_transaction(PATIENCE).unwrap();
+    late.commit_transaction(PATIENCE).unwrap();
+    failing.abort_transaction(PATIENCE).unwrap();
+    becomes(37, || lookup(&site, "archive", LATEST).0);
+    site.run("topic alter archive --set remote.storage.enable=true");
+    let stored_end = await_stored(&site, "archive", 5);
+
+    restart_empty(cluster.node(3));
+    recover_archive(&site);
+    assert_eq!(site.read("archive", 0)[..3], ["debit", "credit", "late"]);
+    assert_eq!(lookup(&site, "archive", LATEST).0, stored_end + 3, "each has a marker");
 }
 
 #[test]

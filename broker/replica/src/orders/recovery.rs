@@ -1,7 +1,7 @@
 //! The orders by which a recovered partition continues from the remote store (ADR 0060).
 
-use thalweg_protocol::records::BatchHeader;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_protocol::records::{BatchHeader, Marker};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, ProducerId};
 use thalweg_raft_types::RaftIndex;
 use thalweg_raft_types::remote::SegmentList;
 
@@ -15,9 +15,16 @@ pub enum Order {
     /// An empty log after the store's records replaces the log.
     Restart {
         stored: Box<LogState>,
-        /// The first batch of each transaction that is open at their end.
-        open: Vec<BatchHeader>,
+        unfinished: Vec<Unfinished>,
     },
+}
+
+/// A transaction whose marker the store lacks.
+#[derive(Debug)]
+pub struct Unfinished {
+    /// Its first batch. For a commit it may be a later one.
+    pub first: BatchHeader,
+    pub outcome: Marker,
 }
 
 /// A partition's records, as a replica or the store has them.
@@ -32,6 +39,9 @@ pub struct LogState {
     pub list: SegmentList,
     /// The last entry that the list includes. It is zero without any, and in a cut.
     pub list_index: RaftIndex,
+    /// The transactions that are open at the list's end, with their first offsets. Committed ones may be left out.
+    /// A kept replica names none.
+    pub open: Vec<(ProducerId, KafkaOffset)>,
     /// `start` is that of the first file that an accepted loss has found, and no decision.
     pub starts_with_stray: bool,
 }

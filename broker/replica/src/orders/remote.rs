@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use thalweg_model::metadata::Topic;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerId};
 use thalweg_raft_types::remote::{RemoteChange, SegmentList};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_storage::log::{AbortedTransaction, ListShape};
@@ -26,6 +26,8 @@ pub enum Order {
         from: KafkaOffset,
         up_to: KafkaOffset,
     },
+    /// Gives the transactions that are open at this offset, and have not committed after it.
+    Uncommitted(KafkaOffset),
     /// Gives the standing after the commit.
     Record(RemoteChange),
     /// Like [`Self::Record`], for the log start.
@@ -49,6 +51,8 @@ pub enum Done {
     Recovery(Box<super::recovery::LogState>),
     /// With [`thalweg_raft_types::remote::RemoteSegment::stable_offset`].
     Aborts(Vec<AbortedTransaction>, KafkaOffset),
+    /// With their first offsets.
+    Uncommitted(Vec<(ProducerId, KafkaOffset)>),
 }
 
 /// The consequences of a topic's settings.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::{KafkaOffset, ProducerId};
 use thalweg_raft_types::remote::{RemoteChange, SegmentList};
 use thalweg_raft_types::{EntryKind, GroupId, Limit, LogEntry, RaftIndex, Term};
 use thalweg_storage::StorageError;
@@ -123,6 +123,10 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
             let stable = later.fold(stable, KafkaOffset::min);
             return check().map(|()| Done::Aborts(aborted, stable));
         }
+        Order::Uncommitted(offset) => {
+            let transactions = uncommitted_at(host, &log, offset).await?;
+            return check().map(|()| Done::Uncommitted(transactions));
+        }
         Order::Record(change) => propose(host, group, &change)?,
         Order::List => return Ok(Done::List(log.borrow().remote().segments().clone())),
         Order::Reshape { seen, mut reshaped } => {
@@ -142,6 +146,24 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
     check()?;
     let standing = standing(host, &host.metadata(), &partition.borrow()).ok_or(OrderError::Moved)?;
     Ok(Done::Standing(Box::new(standing)))
+}
+
+/// As [`Order::Uncommitted`].
+pub(super) async fn uncommitted_at(
+    host: &impl ReplicaHost,
+    log: &LogRef,
+    offset: KafkaOffset,
+) -> Result<Vec<(ProducerId, KafkaOffset)>> {
+    // The open ones come first, so an abort during the read is not missed.
+    let mut found = log.borrow().open_transactions();
+    found.retain(|(_, first)| *first < offset);
+
+    let reading = async move |log: &LogRef| aborted_transactions(log, offset, offset).await;
+    let aborted = unless_hanging(host, log, reading).await?.map_err(failed)?;
+    found.extend(aborted.iter().map(|aborted| (aborted.producer, aborted.first_offset)));
+    found.sort_unstable();
+    found.dedup();
+    Ok(found)
 }
 
 /// Also ends with the term.

@@ -35,6 +35,11 @@ pub enum Error {
 pub(crate) struct Lost(pub(crate) Error);
 
 impl Error {
+    /// Whether the error is about the object, and not about the way to it.
+    pub(crate) const fn is_fault(&self) -> bool {
+        matches!(self, Self::Missing(_) | Self::Unreadable { .. })
+    }
+
     /// Whether a later attempt may succeed.
     pub const fn is_passing(&self) -> bool {
         match self {

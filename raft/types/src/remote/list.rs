@@ -262,6 +262,11 @@ impl SegmentList {
         }
     }
 
+    /// Whether every transaction that is open at the list's end is known to have committed.
+    pub fn ends_stable(&self) -> bool {
+        self.last().is_none_or(|last| last.stable_offset() >= last.next_offset())
+    }
+
     /// Notes that a transaction from `offset` on may yet be aborted.
     pub fn cap_stable_offsets(&mut self, offset: KafkaOffset) {
         for extent in self.extents.range_mut(self.count_before(offset)..) {

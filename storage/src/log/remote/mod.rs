@@ -85,11 +85,13 @@ impl PartitionLog {
         self.remote.segments().after(offset).next().filter(|extent| offset.max(extent.base_offset()) < local)
     }
 
-    /// Whether the store lacks the marker of a transaction that began before the drive's first record, as after a
-    /// recovery. Only the local index then knows of its abort: the marker alone does not tell which records it aborts.
-    pub(super) fn has_undecided_remote_records(&self) -> bool {
-        let Some(last) = self.remote.segments().last() else { return false };
-        last.stable_offset().max(self.log_start) < self.first_local_offset()
+    /// Whether a transaction that began before the drive's first record may have its abort marker after it. A replica
+    /// that replays that marker cannot tell which records it aborts, so it needs this one's transaction index.
+    pub(super) fn may_abort_remote_records(&self) -> bool {
+        let local = self.first_local_offset();
+        let list = self.remote.segments();
+        let is_undecided = list.last().is_some_and(|last| last.stable_offset() < local);
+        self.log_start < local && (is_undecided || list.after(local).any(|extent| extent.aborts_from() < local))
     }
 
     /// Whether a change has left extents before the log start. They leave the list when that start is committed again.

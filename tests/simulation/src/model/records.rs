@@ -51,6 +51,8 @@ pub(crate) struct Records {
     batches: BTreeMap<i64, Bytes>,
     /// The base offsets of committed batches whose markers a recovery from the remote store has lost.
     unmarked_commits: BTreeSet<i64>,
+    /// The same for aborted batches, which that recovery's own markers must not commit.
+    unmarked_aborts: BTreeSet<i64>,
 }
 
 impl Records {
@@ -122,9 +124,10 @@ impl Records {
     pub(super) fn stored_before(&self, end: i64) -> Self {
         let mut stored = self.before(end);
         for (offset, batch) in self.batches.range(..end) {
-            let is_committed = self.marker_after(header(batch).producer_id, *offset) == Some(Marker::Commit);
-            if is_committed && stored.has_undecided(batch) {
-                stored.unmarked_commits.insert(*offset);
+            match self.marker_after(header(batch).producer_id, *offset).filter(|_| stored.has_undecided(batch)) {
+                Some(Marker::Commit) => drop(stored.unmarked_commits.insert(*offset)),
+                Some(Marker::Abort) => drop(stored.unmarked_aborts.insert(*offset)),
+                None => {}
             }
         }
         stored
@@ -143,7 +146,7 @@ impl Records {
 
         let mut unmarked_commits = self.unmarked_commits.clone();
         unmarked_commits.retain(|offset| batches.contains_key(offset));
-        Self { batches, unmarked_commits }
+        Self { batches, unmarked_commits, ..Self::default() }
     }
 
     pub(super) fn contains(&self, batch: &[u8]) -> bool {
@@ -238,6 +241,9 @@ impl Records {
         let served = if read.aborted.iter().any(covers) { Marker::Abort } else { Marker::Commit };
         if served == Marker::Commit && self.unmarked_commits.contains(&header.base_offset.0) {
             return Ok(());
+        }
+        if served == Marker::Commit && self.unmarked_aborts.contains(&header.base_offset.0) {
+            return Err(format!("offset {offset} as Commit, although it was aborted before the recovery"));
         }
         match self.marker_after(producer, offset) {
             Some(marker) if marker == served => Ok(()),

@@ -7,22 +7,23 @@ use bytes::{Bytes, BytesMut};
 use thalweg_model::metadata::Topic;
 use thalweg_protocol::LeaderEpoch;
 use thalweg_protocol::link::Stage;
-use thalweg_protocol::records::{BatchHeader, Marker, control, stamp};
+use thalweg_protocol::records::{control, stamp};
 use thalweg_raft::{Membership, raft_id};
 use thalweg_raft_types::remote::RemoteChange;
 use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::{LogPoint, LogRef, ProducerState, RemoteList};
 
-use crate::orders::recovery::{LogState, Order};
+use crate::orders::recovery::{LogState, Order, Unfinished};
 use crate::orders::{OrderError, Result};
 use crate::replication::ReplicaHost;
+use crate::replication::remote::uncommitted_at;
 
 /// As after a restore, the indexes below are left for the segments that a compacted log downloads.
 const RESTART_INDEX_MIN: RaftIndex = RaftIndex(1 << 32);
 /// Clients may have seen this many elections after the store's last record.
 const EPOCH_MARGIN: i32 = 1000;
 const EXTENTS_PER_ENTRY_MAX: usize = 4096;
-/// Every coordinator's epoch is at least this, so the abort markers fence none.
+/// Every coordinator's epoch is at least this, so the markers fence none.
 const COORDINATOR_EPOCH: i32 = 0;
 
 /// Returns once the change is durable.
@@ -33,14 +34,14 @@ pub(in crate::replication) async fn execute(
     order: Order,
 ) -> Result<LogState> {
     let log = match order {
-        Order::LookAtLeader => return led_log(host, group, term).map(|log| state_of(&log)),
+        Order::LookAtLeader => return leaders_state(host, group, term).await,
         Order::LookAtKept => kept_log(host, group, term)?,
         Order::Relist(stored) => {
             let log = kept_log(host, group, term)?;
             relist(host, &log, &stored);
             log
         }
-        Order::Restart { stored, open } => restart(host, &kept_log(host, group, term)?, *stored, &open)?,
+        Order::Restart { stored, unfinished } => restart(host, &kept_log(host, group, term)?, *stored, &unfinished)?,
     };
 
     host.store().sync().await.map_err(|error| OrderError::Unavailable(error.to_string()))?;
@@ -51,6 +52,18 @@ pub(in crate::replication) async fn execute(
 pub(in crate::replication) fn forgo_seed(host: &impl ReplicaHost, log: &LogRef) {
     let change = RemoteChange::Restored { log_start: log.borrow().log_start_offset(), epochs: Vec::new() };
     append(host, log, EntryKind::Remote, change.encode());
+}
+
+async fn leaders_state(host: &impl ReplicaHost, group: GroupId, term: Term) -> Result<LogState> {
+    let log = led_log(host, group, term)?;
+    let mut state = state_of(&log);
+    if !state.list.ends_stable() {
+        state.open = uncommitted_at(host, &log, state.list.end()).await?;
+    }
+
+    // Retention may have deleted an abort marker during the read.
+    let has_moved = led_log(host, group, term)?.borrow().log_start_offset() > state.list.end().max(state.start);
+    if has_moved { Err(OrderError::Moved) } else { Ok(state) }
 }
 
 fn led_log(host: &impl ReplicaHost, group: GroupId, term: Term) -> Result<LogRef> {
@@ -82,6 +95,7 @@ fn state_of(log: &LogRef) -> LogState {
         epochs: log.epochs(),
         list: log.remote().segments().clone(),
         list_index: log.remote().applied(),
+        open: Vec::new(),
         starts_with_stray: log.starts_with_stray(),
     }
 }
@@ -101,7 +115,7 @@ fn relist(host: &impl ReplicaHost, log: &LogRef, stored: &LogState) {
     }
 }
 
-fn restart(host: &impl ReplicaHost, old: &LogRef, stored: LogState, open: &[BatchHeader]) -> Result<LogRef> {
+fn restart(host: &impl ReplicaHost, old: &LogRef, stored: LogState, unfinished: &[Unfinished]) -> Result<LogRef> {
     let group = old.borrow().group();
     let image = host.metadata();
     let topic = image.groups.get(&group).and_then(|(name, _)| image.topic(name)).ok_or(OrderError::Moved)?;
@@ -112,7 +126,7 @@ fn restart(host: &impl ReplicaHost, old: &LogRef, stored: LogState, open: &[Batc
     assert!(stored.list.covers(stored.start, stored.end), "the store must have the records that the log gives up");
 
     let mut producers = ProducerState::default();
-    for first in open {
+    for Unfinished { first, .. } in unfinished {
         if is_mirror(topic) {
             producers.record_mirrored(first, None, host.timestamp());
         } else {
@@ -129,7 +143,7 @@ fn restart(host: &impl ReplicaHost, old: &LogRef, stored: LogState, open: &[Batc
 
     // A mirror gets the markers from its source. Any other partition may have lost them.
     if !is_mirror(topic) {
-        open.iter().for_each(|first| abort(host, &log, first));
+        unfinished.iter().for_each(|transaction| finish(host, &log, transaction));
     }
     Ok(log)
 }
@@ -148,9 +162,9 @@ fn restart_point(log: &LogRef, stored: &LogState) -> LogPoint {
     LogPoint { index, term: log.hard_state().term.next().max(term_min), next_offset: stored.end }
 }
 
-fn abort(host: &impl ReplicaHost, log: &LogRef, first: &BatchHeader) {
+fn finish(host: &impl ReplicaHost, log: &LogRef, Unfinished { first, outcome }: &Unfinished) {
     let now = host.timestamp();
-    let marker = control::marker_batch(Marker::Abort, COORDINATOR_EPOCH, first.producer_id, first.producer_epoch, now);
+    let marker = control::marker_batch(*outcome, COORDINATOR_EPOCH, first.producer_id, first.producer_epoch, now);
     let mut marker = BytesMut::from(marker.expect("one small record fits a batch"));
     stamp(&mut marker, log.borrow().next_offset(), log.borrow().hard_state().term.leader_epoch());
     append(host, log, EntryKind::Batch, marker.freeze());

@@ -1,7 +1,7 @@
 //! A *head* has a tiered partition's list, as its leader of one term had it last (`docs/formats/remote.md`). Sans-IO.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use thalweg_protocol::{KafkaOffset, PartitionIndex, TimestampMs};
+use thalweg_protocol::{KafkaOffset, PartitionIndex, ProducerId, TimestampMs};
 use thalweg_raft_types::remote::{ObjectId, SegmentList, Span, put_epochs, take_epochs};
 use thalweg_raft_types::{RaftIndex, Term};
 use thalweg_replica::orders::recovery::LogState;
@@ -71,6 +71,11 @@ pub(super) fn seal(leader: &LogState, keys: &Keys, salt: ObjectId) -> Vec<Bytes>
     content.put_i64_le(leader.start.0);
     put_epochs(&leader.epochs_before(leader.list.end()), &mut content);
     leader.list.put(&mut content);
+    content.put_u32_le(leader.open.len() as u32);
+    for (producer, first) in &leader.open {
+        content.put_i64_le(producer.0);
+        content.put_i64_le(first.0);
+    }
 
     let cipher = keys.for_writing(salt);
     let (span, sealed) = cipher.seal(content, 0);
@@ -99,9 +104,14 @@ fn decode(mut content: &[u8]) -> Option<LogState> {
     let start = KafkaOffset(content.try_get_i64_le().ok().filter(|start| *start >= 0)?);
     let epochs = take_epochs(&mut content)?;
     let list = SegmentList::take(&mut content)?;
+    let mut open = Vec::new();
+    for _ in 0..content.try_get_u32_le().ok()? {
+        let producer = ProducerId(content.try_get_i64_le().ok()?);
+        open.push((producer, KafkaOffset(content.try_get_i64_le().ok()?)));
+    }
 
     let end = list.end().max(start);
-    Some(LogState { start, local_start: end, end, epochs, list, list_index, starts_with_stray: false })
+    Some(LogState { start, local_start: end, end, epochs, list, list_index, open, starts_with_stray: false })
 }
 
 #[cfg(test)]
@@ -116,19 +126,25 @@ mod tests {
         ListedHead::parse(&Stored { name, size_bytes: 0, modified: TimestampMs(modified) })
     }
 
+    fn leader() -> LogState {
+        LogState { open: vec![(ProducerId(7), KafkaOffset(4))], ..head(3..9, 2, 5) }
+    }
+
     #[test]
     fn the_stored_bytes_stay_the_same() {
-        let file = seal(&head(3..9, 2, 5), &Keys::default(), ObjectId::default()).concat();
+        let file = seal(&leader(), &Keys::default(), ObjectId::default()).concat();
         let fields = b"\x05\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0";
         assert!(file.starts_with(fields) && file.ends_with(b"\x01\0THALWEGH"));
-        assert_eq!(file.len(), fields.len() + 92 + 50);
+
+        let transactions = b"\x01\0\0\0\x07\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0";
+        assert_eq!(file.get(fields.len() + 92..file.len() - 50), Some(transactions.as_slice()));
     }
 
     #[test]
     fn a_head_opens_only_whole_and_with_its_key() {
         let keys = Keys::parse(&"a".repeat(64)).unwrap();
-        let file = seal(&head(3..9, 2, 5), &keys, ObjectId::default()).concat();
-        assert_eq!(open(&keys, &file), Ok(head(3..9, 2, 5)));
+        let file = seal(&leader(), &keys, ObjectId::default()).concat();
+        assert_eq!(open(&keys, &file), Ok(leader()));
         assert!(matches!(open(&Keys::default(), &file), Err(ObjectError::UnknownKey(_))));
 
         for at in 1..file.len() {

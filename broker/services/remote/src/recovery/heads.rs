@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::Stage;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_replica::orders::recovery::Order;
 use thalweg_replica::orders::remote::Standing;
@@ -47,6 +48,9 @@ struct Version {
     term: Term,
     list_index: RaftIndex,
     log_start: KafkaOffset,
+    /// A mirror's rewind changes the list and the open transactions without an entry of the list.
+    remote_end: KafkaOffset,
+    stage: Option<Stage>,
     /// Before a claim, a copy of the cluster may have overwritten or superseded the head.
     claimed_round: Option<u64>,
 }
@@ -59,7 +63,8 @@ pub(super) fn note_scan<S: Site>(shared: &Rc<Shared<S>>, led: &[Standing]) {
 
 /// Has the partition's head written, unless it is current.
 pub(crate) fn note_change<S: Site>(shared: &Rc<Shared<S>>, leader: &Standing) {
-    if !leader.may_have_sole_copies || shared.site.image().level < ClusterLevel::IDENTITIES {
+    let image = shared.site.image();
+    if !leader.may_have_sole_copies || image.level < ClusterLevel::IDENTITIES {
         return;
     }
     let Ok(owner) = shared.owner() else { return };
@@ -72,7 +77,9 @@ pub(crate) fn note_change<S: Site>(shared: &Rc<Shared<S>>, leader: &Standing) {
         term: leader.term,
         list_index: leader.list_index,
         log_start: leader.log_start,
-        claimed_round: shared.site.image().remote.claimed_round,
+        remote_end: leader.remote_end,
+        stage: image.topic_by_id(partition.topic).and_then(|topic| Some(topic.mirror.as_ref()?.stage)),
+        claimed_round: image.remote.claimed_round,
     };
     let is_known = heads.wanted.borrow_mut().insert(leader.group, version) == Some(version);
     if is_known || !heads.pending.borrow_mut().insert(leader.group) {

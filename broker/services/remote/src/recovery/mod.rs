@@ -5,6 +5,7 @@
 //! | `head`, `heads` | the file with a tiered partition's list; its writing, listing and deletion |
 //! | `search` | finds a partition in its heads and in the newest cut |
 //! | `decide` | compares those with the kept replica |
+//! | `transactions` | decides the transactions whose markers the store lacks |
 //! | `resume` | checks the store's records, hands them to the replica, and ends its wait |
 
 mod decide;
@@ -12,10 +13,13 @@ mod head;
 mod heads;
 mod resume;
 mod search;
+mod transactions;
 
 use std::cell::Cell;
 use std::rc::Rc;
 
+use thalweg_protocol::KafkaOffset;
+use thalweg_raft_types::remote::RemoteSegment;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::recovery::{LogState, Order};
 use thalweg_replica::orders::remote::{self, Done, Standing};
@@ -44,4 +48,9 @@ async fn ask_replica<S: Site>(shared: &Shared<S>, group: GroupId, term: Term, or
         Done::Recovery(state) => Ok(*state),
         _ => Err(Error::unexpected_reply()),
     }
+}
+
+async fn stored_segment<S: Site>(shared: &Shared<S>, stored: &LogState, offset: KafkaOffset) -> Result<RemoteSegment> {
+    let segment = shared.pages.segment_at(&stored.list, offset).await?;
+    segment.ok_or_else(|| Error::Invalid(format!("the store's list has no segment for offset {offset}")))
 }

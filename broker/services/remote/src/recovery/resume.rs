@@ -1,20 +1,18 @@
 //! Works on this node's kept replicas that wait for the store. Every step can be repeated.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
 use thalweg_model::metadata::{ClusterImage, Command, Recovery, Topic};
-use thalweg_protocol::records::{BatchHeader, batches};
-use thalweg_protocol::{KafkaOffset, PartitionIndex};
+use thalweg_protocol::PartitionIndex;
 use thalweg_raft_types::{GroupId, RaftIndex};
 use thalweg_replica::orders::recovery::{LogState, Order};
 use thalweg_service::cluster::Cluster as _;
 
-use super::ask_replica;
 use super::decide::{Decision, decide};
 use super::search::Search;
+use super::{ask_replica, stored_segment, transactions};
 use crate::limits::{CONCURRENCY, RETRY_MAX, RETRY_MIN, SCAN_INTERVAL};
 use crate::node::Shared;
 use crate::{Error, Result, Site};
@@ -104,8 +102,8 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
         Decision::Trim(start) => Some(Order::Relist(Box::new(LogState { start, end: start, ..LogState::default() }))),
         Decision::Restart(stored) => {
             check_replacements(shared, &kept, &stored).await?;
-            let open = open_transactions(shared, &stored).await?;
-            Some(Order::Restart { stored: Box::new(stored), open })
+            let unfinished = transactions::unfinished(shared, &stored, config.cleanup_policy.compact).await?;
+            Some(Order::Restart { stored: Box::new(stored), unfinished })
         }
     };
     if let Some(order) = order {
@@ -122,38 +120,9 @@ async fn resume<S: Site>(shared: &Shared<S>, search: &Search, waiting: &Waiting)
 async fn check_replacements<S: Site>(shared: &Shared<S>, kept: &LogState, stored: &LogState) -> Result<()> {
     let mut next = kept.local_start.max(stored.start);
     while next < kept.end {
-        let segment = shared.pages.segment_at(&stored.list, next).await?.ok_or_else(|| no_segment(next))?;
+        let segment = stored_segment(shared, stored, next).await?;
         shared.bucket.index(&segment).await?;
         next = segment.next_offset;
     }
     Ok(())
-}
-
-/// The first batch of each transaction that has no marker in the store, unless it is known to be committed.
-async fn open_transactions<S: Site>(shared: &Shared<S>, stored: &LogState) -> Result<Vec<BatchHeader>> {
-    let mut open = BTreeMap::new();
-    let mut next = stored.list.last().map_or(stored.end, |last| last.stable_offset()).max(stored.start);
-    while next < stored.end {
-        let segment = shared.pages.segment_at(&stored.list, next).await?.ok_or_else(|| no_segment(next))?;
-        let index = shared.bucket.index(&segment).await?;
-
-        for block in index.blocks.iter().filter(|block| block.next_offset > next) {
-            let bytes = shared.bucket.open(&segment, &[block.span]).await?;
-            for batch in bytes.iter().flat_map(|bytes| batches(bytes)) {
-                let header = batch.map_err(Error::unreadable(&segment.object))?.header;
-                let is_listed = next < header.next_offset() && header.base_offset < segment.next_offset;
-                if is_listed && header.attributes.is_control() {
-                    open.remove(&header.producer_id);
-                } else if is_listed && header.attributes.is_transactional() {
-                    open.entry(header.producer_id).or_insert(header);
-                }
-            }
-        }
-        next = segment.next_offset;
-    }
-    Ok(open.into_values().collect())
-}
-
-fn no_segment(offset: KafkaOffset) -> Error {
-    Error::Invalid(format!("the store's list has no segment for offset {offset}"))
 }

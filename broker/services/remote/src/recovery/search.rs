@@ -7,7 +7,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_model::metadata::Topic;
 use thalweg_protocol::admin::StoredPartition;
 use thalweg_protocol::lean::LeanSort as _;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerId};
 use thalweg_replica::orders::recovery::LogState;
 use thalweg_replica::replication::recovery::Sources;
 use thalweg_service::cluster::Cluster as _;
@@ -127,6 +127,7 @@ fn state_of(saved: &SavedPartition) -> LogState {
         end: KafkaOffset(saved.end),
         epochs: saved.epochs.iter().map(|(epoch, first)| (LeaderEpoch(*epoch), KafkaOffset(*first))).collect(),
         list: saved.segments.clone(),
+        open: saved.open.iter().map(|(producer, first)| (ProducerId(*producer), KafkaOffset(*first))).collect(),
         ..LogState::default()
     }
 }

@@ -11,7 +11,7 @@ use thalweg_protocol::link::End;
 use thalweg_protocol::remote::{SavedEnd, StoreReply};
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{Extent, SegmentList};
-use thalweg_replica::orders::remote::{Holding, Standing};
+use thalweg_replica::orders::remote::{Done, Holding, Order, Standing};
 use thalweg_service::tasks::Task;
 
 use super::Uploader;
@@ -92,18 +92,35 @@ impl<S: Site> Uploader<S> {
         }
         let inventory = self.shared.site.inventory().await?;
         catalog.terms = inventory.terms;
-        for holding in &inventory.led {
+        let pieces: Vec<_> = inventory.led.iter().map(|holding| self.pieces(&holding.standing, owner)).collect();
+
+        for (holding, pieces) in inventory.led.iter().zip(pieces) {
             let leader = &holding.standing;
-            let pieces = self.pieces(leader, owner);
             let outcome = match (failures.remove(&leader.group), &ends) {
                 (Some(error), _) => Err(error),
                 _ if leader.awaits_seed() => Err(Error::Unavailable("the partition is being restored".to_owned())),
-                (None, Some(ends)) => saved(holding, &pieces, ends.of(leader)),
+                (None, Some(ends)) => self.in_cut(holding, &pieces, ends.of(leader)).await,
                 (None, None) => whole(holding),
             };
             enter(&mut catalog, holding, &pieces, outcome);
         }
         Ok(catalog)
+    }
+
+    /// The controller's leader knows the transactions that are open at `end`, but not those at another offset.
+    async fn in_cut(&self, holding: &Holding, pieces: &[Piece], end: Option<End>) -> Result<SavedPartition> {
+        let saved = saved(holding, pieces, end)?;
+        if end.is_some() || saved.segments.ends_stable() {
+            return Ok(saved);
+        }
+
+        let Standing { group, term, .. } = holding.standing;
+        let order = Order::Uncommitted(KafkaOffset(saved.end));
+        let Done::Uncommitted(open) = self.shared.site.ask_leader(group, term, order).await? else {
+            return Err(Error::unexpected_reply());
+        };
+        let open = open.into_iter().map(|(producer, first)| (producer.0, first.0)).collect();
+        Ok(SavedPartition { open, ..saved })
     }
 }
 

@@ -18,7 +18,6 @@ use thalweg_service::tasks::unless;
 use thalweg_storage::object::{Block, Cipher};
 
 use super::Uploader;
-use super::audit::is_fault;
 use crate::{Error, Result, Site};
 
 /// A smaller segment is uploaded again with a changed neighbour, so that small ones do not pile up.
@@ -133,7 +132,7 @@ impl<S: Site> Uploader<S> {
                 }
             };
             // An unreadable object is replaced like a changed one.
-            if !outcome.as_ref().is_err_and(is_fault) {
+            if !outcome.as_ref().is_err_and(Error::is_fault) {
                 outcome?;
             }
         }

@@ -105,7 +105,7 @@ impl Wanted {
         // A mirror may still have records that its source had deleted at the cut.
         saved.start = saved.start.max(self.bounds.start).min(saved.end);
         saved.segments = saved.segments.slice(KafkaOffset(saved.start), KafkaOffset(saved.end));
-        let open = if is_up_to_cut { self.open } else { Vec::new() };
+        let open = if is_up_to_cut { self.open } else { saved.open };
         Ok(SavedPartition { open, stale: self.stale, ..saved })
     }
 }

@@ -11,11 +11,6 @@ use crate::Error;
 /// An audit stops looking for a partition's lost segments at this number.
 const LOSSES_MAX: u64 = 100;
 
-/// Whether the error is about the object, and not about the way to it.
-pub(in crate::upload) const fn is_fault(error: &Error) -> bool {
-    matches!(error, Error::Missing(_) | Error::Unreadable { .. })
-}
-
 pub(super) struct Fault {
     pub(super) extent: Extent,
     pub(super) error: Error,

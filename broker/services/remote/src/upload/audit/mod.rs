@@ -14,7 +14,7 @@ use thalweg_replica::orders::remote::Standing;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::io::PlantedBug;
 
-pub(super) use self::faults::{Losses, is_fault};
+pub(super) use self::faults::Losses;
 use self::pass::Pass;
 use super::Uploader;
 use crate::limits::{RETRY_MAX, RETRY_MIN};

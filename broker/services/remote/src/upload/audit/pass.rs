@@ -12,7 +12,7 @@ use thalweg_raft_types::remote::{Extent, ObjectId, RemoteSegment, SegmentList};
 use thalweg_replica::orders::remote::{Order, Standing};
 use thalweg_service::cluster::Cluster as _;
 
-use super::faults::{Fault, Losses, Remedy, is_fault};
+use super::faults::{Fault, Losses, Remedy};
 use super::listed::Listed;
 use crate::limits::CONCURRENCY;
 use crate::node::Shared;
@@ -121,7 +121,7 @@ impl<'a, S: Site> Pass<'a, S> {
             match &extent {
                 Extent::Page(page) => match self.shared.pages.read(page).await {
                     Ok(below) => walk.enter(&below),
-                    Err(error) if is_fault(&error) => {
+                    Err(error) if error.is_fault() => {
                         self.mend(leader, vec![Fault { extent, error }], &mut losses).await?;
                     }
                     Err(error) => return Err(error),
@@ -171,7 +171,7 @@ impl<'a, S: Site> Pass<'a, S> {
     async fn find_fault(&self, trial: Trial) -> Result<Option<Fault>> {
         match self.read(&trial).await {
             Ok(()) => Ok(None),
-            Err(error) if is_fault(&error) => Ok(Some(Fault { extent: Extent::Segment(trial.segment), error })),
+            Err(error) if error.is_fault() => Ok(Some(Fault { extent: Extent::Segment(trial.segment), error })),
             Err(error) => Err(error),
         }
     }
