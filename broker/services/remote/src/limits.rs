@@ -13,6 +13,8 @@ pub(crate) const RETRY_MAX: Duration = Duration::from_secs(30);
 pub(crate) const UPLOADS_PER_PARTITION_MAX: usize = 4;
 /// The requests that one job, or one node's save, has in flight.
 pub(crate) const CONCURRENCY: usize = 8;
+/// The same for indexes, which are small.
+pub(crate) const INDEX_LOADS_MAX: usize = 64;
 
 /// This many pieces of one level are packed again as one piece of the next.
 pub(crate) const PIECES_PER_LEVEL: usize = 4;

@@ -20,29 +20,27 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::bucket::Bucket;
 use crate::depth::{blocks_per_request, next_depth};
-use crate::limits::{AHEAD_TIME_MAX, Sizes};
+use crate::limits::{AHEAD_TIME_MAX, INDEX_LOADS_MAX, Sizes};
 use crate::pages::Cache;
 use crate::{Error, Result, Site};
 
 /// An index counts as this large while it loads.
 const INDEX_BYTES_MIN: usize = 1024;
-/// The requests for indexes that are in flight together.
-const INDEX_LOADS_MAX: usize = 64;
 
 /// An object, and a position in it.
 type Key = (ObjectId, u32);
 type Load<T> = Shared<LocalBoxFuture<'static, Result<Rc<T>>>>;
 
-/// The blocks of one request, with their memory.
-struct Run {
-    blocks: Vec<Bytes>,
+/// Each block of a request has its own share of the memory. A reader skips those that its core has cached, and they
+/// must not keep the others' shares until they expire.
+struct Block {
+    bytes: Option<Bytes>,
     _memory: OwnedSemaphorePermit,
 }
 
 #[derive(Clone)]
 struct Pending {
-    run: Load<Run>,
-    slot: usize,
+    load: Load<Block>,
     began: Instant,
 }
 
@@ -81,7 +79,7 @@ impl<S: Site> Reader<S> {
     /// Frees the blocks of readers that have left.
     pub(crate) fn tidy(&self) {
         let is_recent = |at: Instant| self.site.now() - at < AHEAD_TIME_MAX;
-        self.blocks.borrow_mut().retain(|_, pending| is_recent(pending.began) || pending.run.peek().is_none());
+        self.blocks.borrow_mut().retain(|_, pending| is_recent(pending.began) || pending.load.peek().is_none());
         self.streams.borrow_mut().retain(|_, (_, at)| is_recent(*at));
     }
 
@@ -115,21 +113,21 @@ impl<S: Site> Reader<S> {
         let mut blocks = index.blocks.iter().enumerate().skip_while(|(_, block)| block.next_offset <= from);
         let Some((number, block)) = blocks.find(|(_, block)| block.max_timestamp >= at) else { return Ok(None) };
         let key = (segment.object, block.span.position);
-        let has_failed = |pending: &Pending| matches!(pending.run.peek(), Some(Err(_)));
+        let has_failed = |pending: &Pending| matches!(pending.load.peek(), Some(Err(_)));
         if self.blocks.borrow().get(&key).is_none_or(has_failed) {
             let memory = self.reserve(block.span).await?;
             if self.blocks.borrow().get(&key).is_none_or(has_failed) {
                 self.load(segment, vec![block.span], memory);
             }
         }
-        let Pending { run, slot, began } = self.blocks.borrow().get(&key).cloned().ok_or(Error::Moved)?;
+        let Pending { load, began } = self.blocks.borrow().get(&key).cloned().ok_or(Error::Moved)?;
         if let Some(following) = following {
-            let room = self.room_ahead(group, run.peek().map(|_| self.site.now() - began));
+            let room = self.room_ahead(group, load.peek().map(|_| self.site.now() - began));
             self.read_ahead(room, (segment, number + 1), following);
         }
-        let run = run.await;
+        let loaded = load.await;
         self.blocks.borrow_mut().remove(&key);
-        Ok(run?.blocks.get(slot).cloned())
+        Ok(loaded?.bytes.clone())
     }
 
     /// A block above half of the memory displaces those that were read ahead. It would otherwise wait until they expire.
@@ -148,16 +146,17 @@ impl<S: Site> Reader<S> {
 
     /// A response and its opened blocks are in memory together for a moment, which the reserve of the budget covers.
     fn cost(&self, spans: &[Span]) -> u32 {
-        let bytes: usize = spans.iter().map(|span| span.len as usize).sum();
-        (bytes.div_ceil(1024).min(self.sizes.blocks_bytes >> 10)) as u32
+        let total_kib: usize = spans.iter().map(size_kib).sum();
+        total_kib.min(self.sizes.blocks_bytes >> 10) as u32
     }
 
     fn load(&self, segment: RemoteSegment, spans: Vec<Span>, memory: OwnedSemaphorePermit) {
-        let (bucket, wanted) = (Rc::clone(&self.bucket), spans.clone());
-        let run = self
-            .start(async move { Ok(Rc::new(Run { blocks: bucket.open(&segment, &wanted).await?, _memory: memory })) });
-        for (slot, span) in spans.into_iter().enumerate() {
-            let pending = Pending { run: run.clone(), slot, began: self.site.now() };
+        let bucket = Rc::clone(&self.bucket);
+        let wanted = spans.clone();
+        let request = async move { bucket.open(&segment, &wanted).await };
+
+        for (span, block) in spans.iter().zip(divide(request, &spans, memory)) {
+            let pending = Pending { load: self.start(block), began: self.site.now() };
             self.blocks.borrow_mut().insert((segment.object, span.position), pending);
         }
     }
@@ -203,5 +202,49 @@ impl<S: Site> Reader<S> {
                 }
             }
         }
+    }
+}
+
+const fn size_kib(span: &Span) -> usize {
+    (span.len as usize).div_ceil(1024)
+}
+
+/// A future for each block of a request.
+fn divide(
+    request: impl Future<Output = Result<Vec<Bytes>>> + 'static,
+    spans: &[Span],
+    mut memory: OwnedSemaphorePermit,
+) -> Vec<LocalBoxFuture<'static, Result<Rc<Block>>>> {
+    let response = async { Ok::<_, Error>(Rc::new(RefCell::new(request.await?))) }.shared();
+
+    let blocks = spans.iter().enumerate().map(|(slot, span)| {
+        let share = memory.split(size_kib(span).min(memory.num_permits())).expect("the share is at most the rest");
+        let response = response.clone();
+        let block = async move {
+            let bytes = response.await?.borrow_mut().get_mut(slot).map(std::mem::take);
+            Ok(Rc::new(Block { bytes, _memory: share }))
+        };
+        block.boxed_local()
+    });
+    blocks.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use super::*;
+
+    #[test]
+    fn a_skipped_block_keeps_only_its_own_memory() {
+        let memory = Arc::new(Semaphore::new(7));
+        let spans = [1024, 2000, 4096].map(|len| Span { len, ..Span::default() });
+        let request = async { Ok(["taken", "skipped", "taken"].map(Bytes::from).to_vec()) };
+        let loads = divide(request, &spans, Arc::clone(&memory).try_acquire_many_owned(7).unwrap());
+
+        let mut blocks: Vec<_> = loads.into_iter().map(|load| load.now_or_never().unwrap().unwrap()).collect();
+        assert_eq!(memory.available_permits(), 0);
+        blocks.retain(|block| block.bytes == Some("skipped".into()));
+        assert_eq!(memory.available_permits(), 5);
     }
 }

@@ -9,7 +9,7 @@ use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{Extent, ObjectId, RemoteSegment};
 
 use crate::lead::Lead;
-use crate::limits::{BLOCKS_PER_REQUEST_MIN, CONCURRENCY};
+use crate::limits::{BLOCKS_PER_REQUEST_MIN, CONCURRENCY, INDEX_LOADS_MAX};
 use crate::point::{Point, SavedPartition};
 use crate::{Error, Result, Site};
 
@@ -156,7 +156,8 @@ impl<'a, S: Site> Inspector<'a, S> {
         let queued = std::mem::take(&mut inspection.queued);
         let reads = stream::iter(&queued)
             .map(async |(_, segment)| self.lead.patiently(async || self.read(segment).await).await);
-        let mut reads = reads.buffered(Limit::StoreRequests.of(CONCURRENCY));
+        let at_once = if self.depth == Depth::Records { CONCURRENCY } else { INDEX_LOADS_MAX };
+        let mut reads = reads.buffered(Limit::StoreRequests.of(at_once));
 
         let checked_before = inspection.seen_count - queued.len() as u64;
         for (checked, (name, segment)) in (checked_before..).zip(&queued) {
