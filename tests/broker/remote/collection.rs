@@ -124,6 +124,9 @@ fn the_last_cut_before_a_claim_stays() {
     let options = in_dir(dir.path()).cores(1).settings(&["thalweg.remote.cut.retention.ms=86400000"]);
     let (mut original, site) = one_with(options.clone());
     site.run("topic create orders");
+    // An earlier copy would take a folder of its own.
+    await_signs(dir.path(), 1);
+
     let mut copy = Broker::prepare(options);
     original.stop();
     assert!(Command::new("cp").arg("-a").arg(original.data_dir()).arg(copy.dir()).status().unwrap().success());
