@@ -113,6 +113,7 @@ fn phases_are_measured_saved_and_tabulated() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full slow"]
 fn the_registry_is_measured() {
     let run = Run::new();
     let done = wait(run.start(Program::Broker.path(), &["registry", "--measure", "1"]));
@@ -127,6 +128,7 @@ fn the_registry_is_measured() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full slow"]
 fn a_link_is_measured() {
     assert_eq!(Program::CommandLine.path().parent(), Program::Broker.path().parent());
     let run = Run::new();
@@ -141,6 +143,7 @@ fn a_link_is_measured() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full slow"]
 fn the_remote_store_is_measured() {
     if !stores().join("minio").exists() {
         return thalweg_testkit::skip("remote", "without MinIO, which .ci/toolchains.sh installs");
@@ -159,6 +162,7 @@ fn the_remote_store_is_measured() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full slow"]
 fn the_console_is_measured() {
     let run = Run::new();
     let done = wait(run.start(Program::Broker.path(), &["console", "--measure", "1"]));

@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from cluster import PASSWORD, eventually
 
 AXE = Path(os.environ["KEPT"]) / "node_modules/axe-core/axe.min.js"
+AUDITS_ACCESSIBILITY = os.environ["CONSOLE_FORM"] == "long"
 
 
 def log_in(page, user="admin", password=PASSWORD):
@@ -75,18 +76,24 @@ def token(page):
     return page.locator("[name=token]").first.get_attribute("value")
 
 
+def audit(page, name, look):
+    only = {"light": "{}", "dark": "{runOnly: ['color-contrast', 'link-in-text-block']}"}
+    options = only.get(look, "{runOnly: ['target-size', 'scrollable-region-focusable']}")
+    found = page.evaluate(f"axe.run(document, {{...{options}, preload: false, resultTypes: ['violations']}})")
+    flaws = [(it["id"], it["nodes"][0]["html"], it["nodes"][0]["failureSummary"]) for it in found["violations"]]
+    assert not flaws, f"{name}, {look}: {flaws}"
+
+
 def inspect(page, name):
     """Checks the accessibility and the width of a page in three looks, and saves their pictures."""
-    page.evaluate(AXE.read_text())
+    if AUDITS_ACCESSIBILITY:
+        page.evaluate(AXE.read_text())
     for look, scheme, width in [("light", "light", 1280), ("dark", "dark", 1280), ("narrow", "light", 360)]:
         page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
         page.set_viewport_size({"width": width, "height": 800})
         if folder := os.environ.get("CONSOLE_PICTURES"):
             page.screenshot(path=f"{folder}/{name}-{look}.png", full_page=True, caret="initial")
-        only = {"light": "{}", "dark": "{runOnly: ['color-contrast', 'link-in-text-block']}"}
-        options = only.get(look, "{runOnly: ['target-size', 'scrollable-region-focusable']}")
-        found = page.evaluate(f"axe.run(document, {{...{options}, preload: false, resultTypes: ['violations']}})")
-        flaws = [(it["id"], it["nodes"][0]["html"], it["nodes"][0]["failureSummary"]) for it in found["violations"]]
-        assert not flaws, f"{name}, {look}: {flaws}"
+        if AUDITS_ACCESSIBILITY:
+            audit(page, name, look)
         assert page.evaluate("document.documentElement.scrollWidth") <= width, f"{name}, {look}: it is too wide"
     page.set_viewport_size({"width": 1280, "height": 800})

@@ -2,11 +2,18 @@
 # Checks the console's scripts and stylesheet, then tests its pages in Chromium on three real nodes.
 #
 #   broker/services/console/tests/run.sh FOLDER [ARGUMENT…]    FOLDER has thalwegd and thalweg; the arguments are pytest's
+#   broker/services/console/tests/run.sh --short FOLDER        leaves out the long tests, and the audits of accessibility
 #   broker/services/console/tests/run.sh --prepare             only installs the tools
 #
 # With CONSOLE_PICTURES=DIR, it saves a picture of every page there. Needs root and Debian. The packages are kept in the
 # cache (.ci/cache.sh).
 set -euo pipefail
+
+export CONSOLE_FORM=long
+if [ "${1:-}" = --short ]; then
+  CONSOLE_FORM=short
+  set -- "${@:2}" -m 'not long'
+fi
 
 die() { echo "$*" >&2; exit 1; }
 
