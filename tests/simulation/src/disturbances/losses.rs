@@ -10,6 +10,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_replica::replication::recovery::{self, Refusal};
 
+use crate::links::READ_TOPIC_ID;
 use crate::machine::Machine;
 use crate::model::Verdict;
 use crate::operator::INTERNAL;
@@ -101,6 +102,8 @@ impl Run {
         let image = leader.controller.image();
         let topics: Vec<_> = image.topics.values().filter(|topic| !topic.internal).map(|topic| topic.id).collect();
         let command = match self.any(&topics).filter(|_| self.random.one_in(3)) {
+            // The deletion may outlast the loss, and a link needs a topic.
+            Some(READ_TOPIC_ID) => None,
             Some(id) => Some(Command::DeleteTopic { id }),
             None => self.operator.next(&image, self.hazards, &mut self.random),
         };
