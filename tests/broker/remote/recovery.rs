@@ -168,6 +168,24 @@ fn a_recovery_decides_each_unfinished_transaction_whole() {
 }
 
 #[test]
+fn a_recovery_aborts_an_open_transaction_whose_first_record_is_trimmed() {
+    let store = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(store.path()).settings(&[NO_CUTS]));
+    create_on(&site, "archive", "3", PLAIN);
+
+    let producer = site.transactional("unfinished");
+    transact(&producer, &["archive"], "trimmed", None).unwrap();
+    send(&producer, "archive", 0, "aborted").unwrap();
+    fill(&site, "archive", 0..1);
+    site.run("topic trim archive:0 --before 1");
+    site.run("backup create nightly");
+
+    restart_empty(cluster.node(3));
+    recover_archive(&site);
+    assert_eq!(site.read("archive", 0), values(0..1));
+}
+
+#[test]
 fn an_accepted_loss_continues_from_the_store_without_cuts() {
     let store = scratch_dir();
     let (mut node, site) = one_with(in_dir(store.path()).settings(&[NO_CUTS]));

@@ -39,9 +39,10 @@ pub struct LogState {
     pub list: SegmentList,
     /// The last entry that the list includes. It is zero without any, and in a cut.
     pub list_index: RaftIndex,
-    /// The transactions that are open at the list's end, with their first offsets. Committed ones may be left out.
-    /// A kept replica names none.
+    /// Some transactions that are open at the list's end, with their first offsets.
     pub open: Vec<(ProducerId, KafkaOffset)>,
+    /// `open` has exactly those that have not committed after that end.
+    pub names_the_uncommitted: bool,
     /// `start` is that of the first file that an accepted loss has found, and no decision.
     pub starts_with_stray: bool,
 }

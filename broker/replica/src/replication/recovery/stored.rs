@@ -57,13 +57,18 @@ pub(in crate::replication) fn forgo_seed(host: &impl ReplicaHost, log: &LogRef) 
 async fn leaders_state(host: &impl ReplicaHost, group: GroupId, term: Term) -> Result<LogState> {
     let log = led_log(host, group, term)?;
     let mut state = state_of(&log);
-    if !state.list.ends_stable() {
-        state.open = uncommitted_at(host, &log, state.list.end()).await?;
+    if state.list.ends_stable() {
+        return Ok(state);
     }
 
-    // Retention may have deleted an abort marker during the read.
-    let has_moved = led_log(host, group, term)?.borrow().log_start_offset() > state.list.end().max(state.start);
-    if has_moved { Err(OrderError::Moved) } else { Ok(state) }
+    let end = state.list.end();
+    state.open = uncommitted_at(host, &log, end).await?;
+
+    // Retention and compaction remove abort markers, also during that read.
+    let log = led_log(host, group, term)?;
+    let log = log.borrow();
+    state.names_the_uncommitted = log.log_start_offset() <= end && log.rewritten_up_to() <= Some(end);
+    Ok(state)
 }
 
 fn led_log(host: &impl ReplicaHost, group: GroupId, term: Term) -> Result<LogRef> {
@@ -96,6 +101,7 @@ fn state_of(log: &LogRef) -> LogState {
         list: log.remote().segments().clone(),
         list_index: log.remote().applied(),
         open: Vec::new(),
+        names_the_uncommitted: false,
         starts_with_stray: log.starts_with_stray(),
     }
 }

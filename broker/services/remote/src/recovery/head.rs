@@ -71,10 +71,12 @@ pub(super) fn seal(leader: &LogState, keys: &Keys, salt: ObjectId) -> Vec<Bytes>
     content.put_i64_le(leader.start.0);
     put_epochs(&leader.epochs_before(leader.list.end()), &mut content);
     leader.list.put(&mut content);
-    content.put_u32_le(leader.open.len() as u32);
-    for (producer, first) in &leader.open {
-        content.put_i64_le(producer.0);
-        content.put_i64_le(first.0);
+    if leader.names_the_uncommitted {
+        content.put_u32_le(leader.open.len() as u32);
+        for (producer, first) in &leader.open {
+            content.put_i64_le(producer.0);
+            content.put_i64_le(first.0);
+        }
     }
 
     let cipher = keys.for_writing(salt);
@@ -104,14 +106,27 @@ fn decode(mut content: &[u8]) -> Option<LogState> {
     let start = KafkaOffset(content.try_get_i64_le().ok().filter(|start| *start >= 0)?);
     let epochs = take_epochs(&mut content)?;
     let list = SegmentList::take(&mut content)?;
+
+    let names_the_uncommitted = content.has_remaining();
+    let count = if names_the_uncommitted { content.try_get_u32_le().ok()? } else { 0 };
     let mut open = Vec::new();
-    for _ in 0..content.try_get_u32_le().ok()? {
+    for _ in 0..count {
         let producer = ProducerId(content.try_get_i64_le().ok()?);
         open.push((producer, KafkaOffset(content.try_get_i64_le().ok()?)));
     }
 
     let end = list.end().max(start);
-    Some(LogState { start, local_start: end, end, epochs, list, list_index, open, starts_with_stray: false })
+    Some(LogState {
+        start,
+        local_start: end,
+        end,
+        epochs,
+        list,
+        list_index,
+        open,
+        names_the_uncommitted,
+        starts_with_stray: false,
+    })
 }
 
 #[cfg(test)]
@@ -127,7 +142,7 @@ mod tests {
     }
 
     fn leader() -> LogState {
-        LogState { open: vec![(ProducerId(7), KafkaOffset(4))], ..head(3..9, 2, 5) }
+        LogState { open: vec![(ProducerId(7), KafkaOffset(4))], names_the_uncommitted: true, ..head(3..9, 2, 5) }
     }
 
     #[test]
@@ -138,6 +153,15 @@ mod tests {
 
         let transactions = b"\x01\0\0\0\x07\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0";
         assert_eq!(file.get(fields.len() + 92..file.len() - 50), Some(transactions.as_slice()));
+    }
+
+    #[test]
+    fn no_list_of_transactions_differs_from_an_empty_one() {
+        for names_the_uncommitted in [false, true] {
+            let state = LogState { names_the_uncommitted, ..head(3..9, 2, 5) };
+            let file = seal(&state, &Keys::default(), ObjectId::default()).concat();
+            assert_eq!(open(&Keys::default(), &file), Ok(state));
+        }
     }
 
     #[test]

@@ -10,6 +10,7 @@ use thalweg_raft_types::remote::Extent;
 use thalweg_replica::orders::recovery::{LogState, Unfinished};
 
 use super::stored_segment;
+use crate::limits::BLOCKS_PER_REQUEST_MIN;
 use crate::node::Shared;
 use crate::{Error, Result, Site};
 
@@ -26,16 +27,20 @@ pub(super) async fn unfinished<S: Site>(
 
     // These transactions have committed. Their markers are not worth a recovery that waits for a lost object.
     match scan(shared, stored, scan_start(stored, is_compacted)..stable, &mut found).await {
-        Err(error) if error.is_fault() => found.clear(),
+        Err(error) if error.is_fault() => {
+            tracing::warn!(%error, "committed transactions of a recovered partition may stay without markers");
+            found.clear();
+        }
         outcome => outcome?,
     }
     scan(shared, stored, stable..stored.end, &mut found).await?;
 
-    let decide = |first: BatchHeader| Unfinished { first, outcome: outcome(stored, first.producer_id) };
+    let decide =
+        |first: BatchHeader| Unfinished { first, outcome: outcome(stored, first.producer_id, first.base_offset) };
     Ok(found.into_values().map(decide).collect())
 }
 
-/// A transaction that began before this offset, and has no marker in the store, has committed.
+/// A transaction with a record between the log start and this offset, and no marker in the store, has committed.
 fn stable_offset(stored: &LogState) -> KafkaOffset {
     stored.list.last().map_or(stored.end, Extent::stable_offset)
 }
@@ -51,10 +56,15 @@ fn scan_start(stored: &LogState, is_compacted: bool) -> KafkaOffset {
     firsts.fold(stable_offset(stored), KafkaOffset::min).max(stored.start)
 }
 
-fn outcome(stored: &LogState, producer: ProducerId) -> Marker {
-    let stable = stable_offset(stored);
-    let may_have_aborted = stored.open.iter().any(|(open, first)| *open == producer && *first >= stable);
-    if may_have_aborted { Marker::Abort } else { Marker::Commit }
+/// A commit needs proof. `seen` is the offset at which the scan has met the transaction.
+fn outcome(stored: &LogState, producer: ProducerId, seen: KafkaOffset) -> Marker {
+    let named = stored.open.iter().find(|(open, _)| *open == producer).map(|(_, first)| *first);
+    let has_committed = if stored.names_the_uncommitted {
+        named.is_none()
+    } else {
+        named.unwrap_or(seen).max(stored.start) < stable_offset(stored)
+    };
+    if has_committed { Marker::Commit } else { Marker::Abort }
 }
 
 async fn scan<S: Site>(
@@ -69,8 +79,10 @@ async fn scan<S: Site>(
         let end = segment.next_offset.min(offsets.end);
         let index = shared.bucket.index(&segment).await?;
 
-        for block in index.blocks.iter().filter(|block| block.next_offset > next) {
-            let bytes = shared.bucket.open(&segment, &[block.span]).await?;
+        let blocks = index.blocks.iter().filter(|block| block.next_offset > next);
+        let spans: Vec<_> = blocks.map(|block| block.span).collect();
+        for run in spans.chunks(BLOCKS_PER_REQUEST_MIN) {
+            let bytes = shared.bucket.open(&segment, run).await?;
             for batch in bytes.iter().flat_map(|bytes| batches(bytes)) {
                 let header = batch.map_err(Error::unreadable(&segment.object))?.header;
                 let is_listed = next < header.next_offset() && header.base_offset < end;
@@ -106,10 +118,26 @@ mod tests {
         LogState { list: vec![segment].into(), open, ..log }
     }
 
+    fn outcomes<const N: usize>(stored: &LogState, producers: [i64; N]) -> [Marker; N] {
+        producers.map(|producer| outcome(stored, ProducerId(producer), KafkaOffset(producer)))
+    }
+
     #[test]
-    fn a_transaction_is_aborted_unless_its_commit_is_known() {
-        let outcomes = [9, 10, 15].map(|producer| outcome(&stored(0, &[9, 10]), ProducerId(producer)));
-        assert_eq!(outcomes, [Marker::Commit, Marker::Abort, Marker::Commit]);
+    fn a_transaction_is_aborted_unless_it_began_before_the_stable_offset() {
+        let expected = [Marker::Commit, Marker::Commit, Marker::Abort, Marker::Abort];
+        assert_eq!(outcomes(&stored(0, &[9, 10]), [8, 9, 10, 15]), expected);
+    }
+
+    #[test]
+    fn a_stable_offset_at_the_log_start_proves_nothing() {
+        let trimmed = LogState { start: KafkaOffset(10), ..stored(0, &[9]) };
+        assert_eq!(outcomes(&trimmed, [8, 9]), [Marker::Abort; 2]);
+    }
+
+    #[test]
+    fn a_list_of_the_uncommitted_decides_alone() {
+        let head = LogState { names_the_uncommitted: true, ..stored(7, &[9]) };
+        assert_eq!(outcomes(&head, [9, 15]), [Marker::Abort, Marker::Commit]);
     }
 
     #[test]
