@@ -1,16 +1,13 @@
 //! Records on stdout.
 
-use std::borrow::Cow;
 use std::io::{self, IsTerminal as _};
 
-use serde::Serialize;
-use serde::ser::{Error as _, SerializeMap, Serializer};
 use serde_json::json;
-use serde_json::value::RawValue;
 use thalweg_protocol::{TimestampMs, records};
 use thalweg_schema::wire::{KEY_HEADER, SchemaKey, VALUE_HEADER};
+use thalweg_text::json_line::{Decoding, Header, Payload, Record, Side};
 
-use crate::encoding::{Encoding, base64, hex};
+use crate::encoding::Encoding;
 use crate::escape::{printable_json, printable_lines};
 
 use super::Arguments;
@@ -107,124 +104,40 @@ impl Show {
             parts.iter().any(|(header, part)| name == header.as_bytes() && part.is_some_and(|it| it.json.is_some()))
         };
         let headers = message.record.headers.iter().filter(|(name, _)| !is_spent(name));
-        let field = |name, bytes| Field { name, bytes, encoding: self.appearance.encoding };
         let record = Record {
             topic: message.topic,
             partition: message.partition,
             offset: message.record.offset.0,
             timestamp: Some(message.record.timestamp.0).filter(|ms| *ms != TimestampMs::NONE.0),
-            key: Side { field: field("key", message.record.key.as_deref()), decoded: key },
-            value: Side { field: field("value", message.record.value.as_deref()), decoded: value },
-            headers: headers
-                .map(|(key, value)| RecordHeader {
-                    key: String::from_utf8_lossy(key),
-                    key_base64: std::str::from_utf8(key).is_err().then(|| base64(key)),
-                    value: field("value", value.as_deref()),
-                })
-                .collect(),
+            key: self.side(message.record.key.as_deref(), key),
+            value: self.side(message.record.value.as_deref(), value),
+            headers: headers.map(|(key, value)| Header { key, value: self.payload(value.as_deref()) }).collect(),
         };
-        // Neither step of writing strings and numbers to memory can fail.
-        if let Ok(line) = serde_json::to_string(&record) {
+        // The decoder's JSON is valid.
+        if let Ok(line) = record.to_line() {
             self.appearance.put_json(&line, out);
         }
     }
-}
 
-#[derive(Serialize)]
-struct Record<'a> {
-    topic: &'a str,
-    partition: i32,
-    offset: i64,
-    timestamp: Option<i64>,
-    #[serde(flatten)]
-    key: Side<'a>,
-    #[serde(flatten)]
-    value: Side<'a>,
-    headers: Vec<RecordHeader<'a>>,
-}
+    fn side<'a>(&self, bytes: Option<&'a [u8]>, decoded: Option<&'a Part>) -> Side<'a> {
+        let Some(Part { schema, json, error }) = decoded else {
+            return Side { payload: self.payload(bytes), decoding: None };
+        };
 
-#[derive(Serialize)]
-struct RecordHeader<'a> {
-    key: Cow<'a, str>,
-    /// The exact name, if it is not UTF-8.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_base64: Option<String>,
-    #[serde(flatten)]
-    value: Field<'a>,
-}
-
-/// A key or value. `--decode` adds its schema, and the reason if it stays as bytes.
-struct Side<'a> {
-    field: Field<'a>,
-    decoded: Option<&'a Part>,
-}
-
-impl Serialize for Side<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Some(Part { schema, json, error }) = self.decoded else { return self.field.serialize(serializer) };
-        let name = self.field.name;
-        let mut map = serializer.serialize_map(None)?;
-        match json {
-            // Raw, so that numbers keep their digits.
-            Some(json) => {
-                map.serialize_entry(name, &RawValue::from_string(json.to_string()).map_err(S::Error::custom)?)?
-            }
-            None => self.field.put(&mut map)?,
-        }
+        let payload = json.as_ref().map_or_else(|| self.payload(bytes), |json| Payload::Json(json.to_string()));
         let schema = schema.map(|schema| match schema {
             SchemaKey::Id(id) => json!({"id": id, "guid": null}),
             SchemaKey::Guid(guid) => json!({"id": null, "guid": guid.to_string()}),
         });
-        map.serialize_entry(&format!("{name}_schema"), &schema)?;
-        map.serialize_entry(&format!("{name}_error"), error)?;
-        map.end()
+        Side { payload, decoding: Some(Decoding { schema, error: error.as_deref() }) }
     }
-}
 
-/// Bytes under their name. Those that are not UTF-8 cannot be a JSON string, so they go under `name_base64`.
-struct Field<'a> {
-    name: &'static str,
-    bytes: Option<&'a [u8]>,
-    encoding: Encoding,
-}
-
-impl Field<'_> {
-    fn put<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-        match (self.bytes, self.encoding) {
-            (None, _) => map.serialize_entry(self.name, &None::<&str>),
-            (Some(bytes), Encoding::Hex) => map.serialize_entry(&format!("{}_hex", self.name), &hex(bytes)),
-            (Some(bytes), encoding) => match std::str::from_utf8(bytes) {
-                Ok(text) if encoding == Encoding::Text => map.serialize_entry(self.name, text),
-                _ => map.serialize_entry(&format!("{}_base64", self.name), &base64(bytes)),
-            },
-        }
-    }
-}
-
-impl Serialize for Field<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(1))?;
-        self.put(&mut map)?;
-        map.end()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Field;
-    use crate::encoding::Encoding;
-    use serde_json::json;
-
-    #[test]
-    fn bytes_become_json_without_loss() {
-        for (bytes, encoding, expected) in [
-            (Some(&b"a"[..]), Encoding::Text, json!({"v": "a"})),
-            (Some(&[0xff][..]), Encoding::Text, json!({"v_base64": "/w=="})),
-            (Some(&b"a"[..]), Encoding::Base64, json!({"v_base64": "YQ=="})),
-            (Some(&b"a"[..]), Encoding::Hex, json!({"v_hex": "61"})),
-            (None, Encoding::Base64, json!({"v": null})),
-        ] {
-            assert_eq!(json!(Field { name: "v", bytes, encoding }), expected);
+    const fn payload<'a>(&self, bytes: Option<&'a [u8]>) -> Payload<'a> {
+        match (bytes, self.appearance.encoding) {
+            (None, _) => Payload::Null,
+            (Some(bytes), Encoding::Text) => Payload::Text(bytes),
+            (Some(bytes), Encoding::Base64) => Payload::Base64(bytes),
+            (Some(bytes), Encoding::Hex) => Payload::Hex(bytes),
         }
     }
 }
