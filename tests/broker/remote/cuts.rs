@@ -139,6 +139,24 @@ fn a_backup_of_mirrors_has_their_links_cut() {
 }
 
 #[test]
+#[ignore = "long form: .ci/full remote"]
+fn a_backup_waits_for_a_links_first_cut() {
+    let dir = scratch_dir();
+    let (_source_node, source) = one_with(crate::links::options());
+    let (_standby_node, standby) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    source.run("topic create credits");
+    load(&source, "credits", 100);
+
+    // The copy takes 25 s.
+    standby.run(&format!("link create east --from {} --topics .* --bandwidth 400kB", source.bootstrap));
+    becomes(true, || standby.run("topic list").contains("credits"));
+    standby.run("backup create nightly");
+
+    let (_node, site) = restore_backup(dir.path());
+    assert_eq!(site.read("credits", 0).len(), 100);
+}
+
+#[test]
 fn an_offline_partition_is_carried_forward_with_those_that_are_tied_to_it() {
     let dir = scratch_dir();
     let (mut cluster, old) = three_with(in_dir(dir.path()));

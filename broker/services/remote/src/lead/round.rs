@@ -5,17 +5,18 @@
 //! | `draft` | one attempt: each partition's bounds or trouble, and then its segments. Sans-IO. |
 //! | `moment` | asks the nodes for starts, offsets, ends and ties |
 //! | `mirrors` | moves mirrors to their link's cut |
+//! | `patience` | how long attempts are repeated. Sans-IO. |
 //! | `carry` | makes the file's content, with troubled and tied partitions from the previous cut. Sans-IO. |
 
 mod carry;
 mod draft;
 mod mirrors;
 mod moment;
+mod patience;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::join_all;
@@ -32,6 +33,8 @@ use tokio::sync::OnceCell;
 
 use self::carry::RecentTies;
 use self::draft::Draft;
+pub(super) use self::patience::{BACKUP_PATIENCE, CUT_PATIENCE};
+use self::patience::{Patience, Wait};
 use super::collect::Lineage;
 use super::{Lead, Turn, signs};
 use crate::bucket::{File, Kind};
@@ -40,16 +43,6 @@ use crate::point::{Catalog, Format, Point};
 use crate::surroundings::Surroundings;
 use crate::{Error, Result, Site};
 
-/// How long a partition in trouble may take to recover, as by an election, before it is carried forward.
-#[derive(Clone, Copy)]
-pub(super) struct Patience {
-    time: Duration,
-    /// Also for a partition that was in trouble at the previous cut.
-    is_for_known_trouble: bool,
-}
-
-pub(super) const CUT_PATIENCE: Patience = Patience { time: Duration::from_secs(4), is_for_known_trouble: false };
-pub(super) const BACKUP_PATIENCE: Patience = Patience { time: Duration::from_secs(15), is_for_known_trouble: true };
 /// The further attempts after deletions have overtaken the uploads. Each uploads only what the one before it has not.
 const PAUSED_ATTEMPTS_MAX: usize = 2;
 /// One attempt so pauses deletions for about five minutes at most.
@@ -190,18 +183,19 @@ impl<S: Site> Round<'_, S> {
     /// Makes attempts until one has no trouble that a further one could avoid.
     async fn best_draft(&self) -> Result<Draft> {
         let site = &*self.lead.shared.site;
-        let mut deadline = None;
+        let mut wait: Option<Wait> = None;
         let mut overtaken = BTreeSet::new();
         let mut paused_attempts = 0;
         loop {
-            let is_patient = deadline.is_none_or(|deadline| site.now() < deadline);
+            let is_patient = wait.as_ref().is_none_or(|wait| !wait.is_over(site.now()));
             let draft = self.attempt_with_pause(&overtaken, is_patient).await?;
 
             if draft.overtaken().next().is_some() && paused_attempts < PAUSED_ATTEMPTS_MAX {
                 overtaken.extend(draft.overtaken());
                 paused_attempts += 1;
             } else if is_patient && self.waits_for_trouble(&draft).await? {
-                deadline.get_or_insert(site.now() + self.patience.time);
+                let wait = wait.get_or_insert(Wait::new(self.patience, site.now()));
+                wait.note_progress(draft.copy_progress, site.now());
                 site.sleep(RETRY_MIN).await;
             } else {
                 return Ok(draft);

@@ -80,6 +80,8 @@ pub(super) struct Draft {
     pub(super) saved: BTreeMap<GroupId, SavedPartition>,
     /// Also those of the coordinators' partitions.
     pub(super) troubles: BTreeMap<GroupId, Trouble>,
+    /// The sum of the ends of the mirrors whose links have no cut.
+    pub(super) copy_progress: i64,
     pub(super) groups: GroupOffsets,
     /// The groups that have members.
     pub(super) active_groups: BTreeSet<String>,

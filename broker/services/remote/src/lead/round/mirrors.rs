@@ -45,7 +45,11 @@ pub(super) async fn move_to_link_cuts(cluster: &impl Cluster, draft: &mut Draft)
                 adopt_bounds(draft, link, &cut);
                 adopt_offsets(draft, link, &cut);
             }
-            Err(trouble) => groups.iter().for_each(|group| draft.add_trouble(*group, trouble.clone())),
+            Err(trouble) => {
+                let copied = groups.iter().filter_map(|group| Some(draft.wanted.get(group)?.bounds.end.offset));
+                draft.copy_progress = copied.fold(draft.copy_progress, i64::saturating_add);
+                groups.iter().for_each(|group| draft.add_trouble(*group, trouble.clone()));
+            }
         }
         ends.extend(groups.iter().filter_map(|group| Some(draft.wanted.get(group)?.end(*group))));
     }
