@@ -1,5 +1,6 @@
 //! Requests between nodes, other than Raft messages. They are infrequent, so they use JSON.
 
+pub mod admin;
 pub mod lag;
 pub mod share;
 pub mod transactions;

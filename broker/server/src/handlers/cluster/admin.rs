@@ -9,6 +9,7 @@ use thalweg_cluster::balance::report::ask_balancer;
 use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_cluster::leadership::last_resort;
 use thalweg_cluster::membership::lost_majority;
+use thalweg_cluster::question::admin::{decode_request, encode_reply};
 use thalweg_model::limits::ELECTIONS_TIME_MAX;
 use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command};
 use thalweg_model::security::acl::Operation;
@@ -34,7 +35,7 @@ impl From<Refused> for AdminReply {
 }
 
 pub async fn answer(context: Context, body: Bytes) -> Answer {
-    let reply = match serde_json::from_slice(&body) {
+    let reply = match decode_request(&body) {
         Ok(request) => audited(&context, request).await.unwrap_or_else(AdminReply::from),
         // A newer `thalweg` may send a request that this release does not know.
         Err(error) => Refused::new(ErrorCode::InvalidRequest, format!("unreadable admin request: {error}")).into(),
@@ -46,7 +47,7 @@ pub async fn answer(context: Context, body: Bytes) -> Answer {
 }
 
 fn encode(correlation_id: i32, reply: &AdminReply) -> Option<Bytes> {
-    let text = serde_json::to_vec(reply).ok()?;
+    let text = encode_reply(reply).ok()?;
     let mut frame = BytesMut::with_capacity(text.len() + 8);
     frame.put_i32(i32::try_from(text.len() + 4).ok()?);
     frame.put_i32(correlation_id);
