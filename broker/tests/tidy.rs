@@ -35,7 +35,8 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/services/registry", "client model protocol schema service version"),
     ("broker/services/remote", "client model protocol raft-types replica service storage text"),
     ("broker", "cluster console link model registry remote replica server service storage transport version"),
-    ("tools", "admin client host protocol schema storage text version"),
+    ("tools/base", "admin client protocol schema storage text"),
+    ("tools", "admin client host protocol schema text tools-base version"),
     ("bench", "client host protocol version"),
     ("tests/testkit", "client protocol version"),
 ];

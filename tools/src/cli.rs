@@ -1,18 +1,15 @@
 //! The command-line grammar. Each command defines its arguments in its own module.
 
-use std::path::PathBuf;
-use std::time::Duration;
-
 use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+pub(crate) use thalweg_tools_base::global::{Global, Source, Sources};
 
 use crate::commands::access::{acl, quota, role, token, user};
 use crate::commands::{
     audit, cert, cluster, completion, config, consume, debug, drive, elect, group, host, kubernetes, link, log, manual,
     node, produce, profile, reassign, remote, schema, top, topic, txn,
 };
-use crate::output::Output;
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
 #[derive(Debug, Parser)]
@@ -79,67 +76,6 @@ fn without_harmful_tip(mut error: clap::Error) -> clap::Error {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(similar));
     }
     error
-}
-
-/// The origin of an option's value, in rising precedence.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Source {
-    #[default]
-    Default,
-    Environment,
-    Flag,
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Sources {
-    pub(crate) bootstrap: Source,
-    pub(crate) command_config: Source,
-    pub(crate) profile: Source,
-}
-
-/// Options that all commands accept.
-#[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Global options")]
-pub(crate) struct Global {
-    /// Bootstrap brokers: HOST:PORT, separated by commas
-    #[arg(
-        short,
-        long,
-        global = true,
-        value_name = "HOST:PORT",
-        env = "THALWEG_BOOTSTRAP",
-        default_value = "127.0.0.1:9092"
-    )]
-    pub(crate) bootstrap: String,
-    /// A client properties file with TLS and SASL settings, as for Kafka's tools
-    #[arg(long, global = true, value_name = "FILE", env = "THALWEG_COMMAND_CONFIG")]
-    pub(crate) command_config: Option<PathBuf>,
-    /// A saved address and login, from `thalweg profile`
-    #[arg(long, global = true, value_name = "NAME", env = "THALWEG_PROFILE", value_parser = crate::profiles::parse_name)]
-    pub(crate) profile: Option<String>,
-    #[arg(skip)]
-    pub(crate) sources: Sources,
-    /// Print JSON
-    #[arg(long, global = true)]
-    pub(crate) json: bool,
-    /// Seconds to wait for a broker
-    #[arg(long, global = true, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3600))]
-    pub(crate) timeout: u64,
-}
-
-impl Global {
-    pub(crate) fn timeout(&self) -> Duration {
-        Duration::from_secs(self.timeout)
-    }
-
-    /// The timeout as Kafka's requests carry it.
-    pub(crate) fn timeout_ms(&self) -> i32 {
-        i32::try_from(self.timeout().as_millis()).unwrap_or(i32::MAX)
-    }
-
-    pub(crate) fn output(&self) -> Output {
-        Output { json: self.json }
-    }
 }
 
 #[derive(Debug, Subcommand)]

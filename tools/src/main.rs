@@ -1,29 +1,20 @@
 //! `thalweg`: the command line for operators and developers.
 //!
-//! All traffic goes through `thalweg-client`. This crate adds the flags, the output and the hints for errors.
+//! All traffic goes through `thalweg-client`. This crate has the commands that administer a cluster, and
+//! `base/` has the rest.
 
 mod cli;
-mod client;
-mod cluster;
 mod commands;
-mod diagnostics;
-mod encoding;
-mod failure;
-mod files;
-mod hints;
-mod metrics;
-mod near;
-mod output;
 mod password;
-mod profiles;
-mod progress;
-mod registry;
 mod repeat;
 mod watch;
 
 use std::process::ExitCode;
 
 use thalweg_text::{escape, rate, time};
+use thalweg_tools_base::{
+    client, cluster, diagnostics, encoding, failure, files, metrics, near, output, profiles, progress, registry,
+};
 
 fn main() -> ExitCode {
     #[cfg(panic = "abort")]

@@ -6,7 +6,6 @@ pub(crate) mod cert;
 pub(crate) mod cluster;
 pub(crate) mod completion;
 pub(crate) mod config;
-pub(crate) mod consume;
 pub(crate) mod debug;
 pub(crate) mod drive;
 pub(crate) mod elect;
@@ -14,10 +13,8 @@ pub(crate) mod group;
 pub(crate) mod host;
 pub(crate) mod kubernetes;
 pub(crate) mod link;
-pub(crate) mod log;
 pub(crate) mod manual;
 pub(crate) mod node;
-pub(crate) mod produce;
 pub(crate) mod profile;
 pub(crate) mod reassign;
 pub(crate) mod remote;
@@ -25,6 +22,8 @@ pub(crate) mod schema;
 pub(crate) mod top;
 pub(crate) mod topic;
 pub(crate) mod txn;
+
+pub(crate) use thalweg_tools_base::commands::{consume, log, produce};
 
 use crate::cli::{Cli, Command};
 use crate::failure::Failure;

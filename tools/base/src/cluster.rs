@@ -1,0 +1,154 @@
+//! The client's view of the cluster, with Thalweg's admin calls and with hints in its errors.
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use thalweg_admin::{nodes, scope};
+use thalweg_client::metadata::Topic;
+use thalweg_client::offsets::TopicOffsets;
+use thalweg_client::{Brokers as _, Connection, block_on};
+use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeState};
+use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
+use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;
+
+use crate::client::{self, Overrides};
+use crate::failure::Failure;
+use crate::global::Global;
+use crate::progress;
+
+/// The interval at which a command checks whether its change is visible.
+const METADATA_POLL: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+pub struct Cluster(thalweg_client::Cluster);
+
+impl Deref for Cluster {
+    type Target = thalweg_client::Cluster;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Cluster {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.0
+    }
+}
+
+impl Cluster {
+    pub fn connect(global: &Global) -> Result<Self, Failure> {
+        Self::connect_with(global, &Overrides::default())
+    }
+
+    pub fn connect_with(global: &Global, overrides: &Overrides) -> Result<Self, Failure> {
+        client::connect(global, overrides).map(Self)
+    }
+
+    pub fn into_client(self) -> thalweg_client::Cluster {
+        self.0
+    }
+
+    /// For the functions of `thalweg_admin`, which [`wait`] runs.
+    pub const fn brokers(&mut self) -> &mut thalweg_client::Cluster {
+        &mut self.0
+    }
+
+    /// Calls Thalweg's admin API on any node.
+    pub fn admin(&mut self, request: &AdminRequest) -> Result<AdminReply, Failure> {
+        wait(nodes::call_admin(&mut self.0, request))?.ok_or_else(|| {
+            Failure::new("the broker does not support this request")
+                .hint("this command needs a Thalweg broker at least as recent as `thalweg`")
+        })
+    }
+
+    /// The cluster's id and all registered nodes, including those that are down.
+    pub fn nodes(&mut self) -> Result<(String, Vec<DescribeClusterBroker>), Failure> {
+        wait(nodes::all(&mut self.0))
+    }
+
+    /// The administrative state of each node.
+    pub fn states(&mut self) -> Result<BTreeMap<i32, NodeState>, Failure> {
+        wait(nodes::states(&mut self.0))
+    }
+
+    /// One node's administrative state, or an error that lists the nodes.
+    pub fn state_of(&mut self, node: i32) -> Result<NodeState, Failure> {
+        let AdminReply::Nodes(nodes) = self.admin(&AdminRequest::Nodes)? else {
+            return Err(Failure::new("cannot list the nodes"));
+        };
+        let unknown = || unknown_node(node, &nodes.iter().map(|duty| duty.node).collect::<Vec<_>>());
+        nodes.iter().find(|duty| duty.node == node).map(|duty| duty.state).ok_or_else(unknown)
+    }
+
+    /// Every topic, by name.
+    pub fn topics(&mut self) -> Result<Vec<Topic>, Failure> {
+        wait(self.0.topics())
+    }
+
+    /// One topic, or an error that names those with a similar name.
+    pub fn topic(&mut self, name: &str) -> Result<Topic, Failure> {
+        wait(scope::topic(&mut self.0, name))
+    }
+
+    /// Waits until the metadata shows a change, which brokers learn shortly after the controller. A timeout is no
+    /// error, because the change is made.
+    pub fn await_topic(&mut self, name: &str, changed: impl Fn(&MetadataResponseTopic) -> bool) -> Result<(), Failure> {
+        let deadline = Instant::now() + self.timeout();
+        while !self.metadata(Some(&[name]))?.topics.first().is_some_and(&changed) && Instant::now() < deadline {
+            thread::sleep(METADATA_POLL);
+        }
+        Ok(())
+    }
+
+    /// The ids of the nodes that are up, in order.
+    pub fn running_nodes(&mut self) -> Result<Vec<i32>, Failure> {
+        wait(self.0.running_nodes())
+    }
+
+    /// The nodes of a repeated `--node`, or without one those that are up.
+    pub fn named_or_running(&mut self, named: &[i32]) -> Result<Vec<i32>, Failure> {
+        if named.is_empty() { self.running_nodes() } else { Ok(named.to_vec()) }
+    }
+
+    /// Waits until every running node shows a change, so that a script's next command finds it on any node.
+    /// The change itself is done, so this gives up quietly on a node that fails, and after the timeout.
+    pub fn await_all(&mut self, has_changed: impl Fn(&mut Connection) -> Result<bool, Failure>) {
+        let deadline = Instant::now() + self.timeout();
+        for node in self.running_nodes().unwrap_or_default() {
+            while Instant::now() < deadline && self.node(node).is_ok_and(|node| has_changed(node) == Ok(false)) {
+                thread::sleep(METADATA_POLL);
+            }
+        }
+    }
+
+    /// The error for a missing topic, with similar names.
+    pub fn unknown_topic(&mut self, name: &str) -> Failure {
+        scope::unknown_topic(name, &self.topics().unwrap_or_default()).into()
+    }
+}
+
+/// Runs a future on [`Cluster::brokers`] to its end.
+pub fn wait<T, E: Into<Failure>>(future: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
+    block_on(future).map_err(Into::into)
+}
+
+pub fn unknown_node(node: i32, known: &[i32]) -> Failure {
+    thalweg_admin::Error::UnknownNode { node, known: known.to_vec() }.into()
+}
+
+/// A partition's offset for a report. A failed lookup is a warning, unless the partition was deleted.
+pub fn offset_or_warn(offsets: &TopicOffsets, topic: &str, partition: i32) -> Option<i64> {
+    let found = offsets.get(partition);
+    if let Some(error) = found.as_ref().err().filter(|error| error.code() != Some(ErrorCode::UnknownTopicOrPartition)) {
+        warn_of_unknown_offset(topic, error);
+    }
+    found.ok()
+}
+
+pub fn warn_of_unknown_offset(topic: &str, error: &thalweg_client::Error) {
+    progress::note(format!("warning: an offset of topic `{topic}` is unknown: {error}"));
+}

@@ -1,0 +1,22 @@
+//! What the commands of `thalweg` share, and the commands that touch each record.
+//!
+//! A release build optimises this crate, and not the one above it (ADR 0009). So a loop over records, bytes or the
+//! series of a scrape belongs here.
+
+pub mod client;
+pub mod cluster;
+pub mod commands;
+pub mod diagnostics;
+pub mod encoding;
+pub mod failure;
+pub mod files;
+pub mod global;
+mod hints;
+pub mod metrics;
+pub mod near;
+pub mod output;
+pub mod profiles;
+pub mod progress;
+pub mod registry;
+
+use thalweg_text::{escape, time};
