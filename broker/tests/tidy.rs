@@ -409,13 +409,18 @@ fn programs_share_the_builds_of_their_dependencies() {
 #[test]
 fn no_crate_at_level_s_has_an_unoptimised_dependency() {
     let manifest = read("Cargo.toml");
-    let small: Vec<_> = manifest.lines().filter_map(|line| line.split_once(r#" = { opt-level = "s""#)).collect();
-    assert!(!small.is_empty());
+    let release = manifest.split("[profile.release.package]").nth(1).unwrap().split("\n[").next().unwrap();
+    let levels: BTreeMap<_, _> = release.lines().filter_map(|line| line.split_once(".opt-level = ")).collect();
 
-    let packages: String = small.iter().flat_map(|(name, _)| [" --package ", name]).collect();
-    for dependency in cargo(&format!("tree --edges normal,no-proc-macro --prefix none{packages}")) {
-        let name = dependency.split(' ').next().unwrap();
-        let is_unoptimised = manifest.contains(&format!("\n{name}.opt-level = 0"));
-        assert!(!is_unoptimised || name.ends_with("-sys"), "{name} needs another opt-level than 0");
+    let unoptimised = levels.iter().filter(|(_, level)| **level == "0");
+    let roots: String = unoptimised.flat_map(|(name, _)| [" --invert ", name]).collect();
+    assert!(!roots.is_empty());
+
+    // The tree is that of all programs, because one crate's features can add a dependency to another.
+    let users = cargo(&format!("tree --edges normal,no-proc-macro --prefix none{roots}"));
+    for user in &users {
+        let name = user.split(' ').next().unwrap();
+        let is_built = CRATES.iter().any(|(folder, _)| user.ends_with(&format!("/{folder})")));
+        assert!(!is_built || levels.contains_key(name), "{name} is at level \"s\", above a crate at level 0");
     }
 }
