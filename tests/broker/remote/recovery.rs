@@ -152,19 +152,19 @@ fn a_recovery_decides_each_unfinished_transaction_whole() {
     send(&bank, "archive", 0, "credit").unwrap();
     transact(&late, &["archive"], "late", None).unwrap();
 
-    // The markers stay in the active segment, which is not uploaded.
+    // These records are dated 1970, so the first marker rolls a segment. The active one is not uploaded.
     fill(&site, "archive", 0..30);
     bank.commit_transaction(PATIENCE).unwrap();
     late.commit_transaction(PATIENCE).unwrap();
     failing.abort_transaction(PATIENCE).unwrap();
     becomes(37, || lookup(&site, "archive", LATEST).0);
     site.run("topic alter archive --set remote.storage.enable=true");
-    let stored_end = await_stored(&site, "archive", 5);
+    assert_eq!(await_stored(&site, "archive", 34), 34, "the store has all records and no marker");
 
     restart_empty(cluster.node(3));
     recover_archive(&site);
     assert_eq!(site.read("archive", 0)[..3], ["debit", "credit", "late"]);
-    assert_eq!(lookup(&site, "archive", LATEST).0, stored_end + 3, "each has a marker");
+    assert_eq!(lookup(&site, "archive", LATEST).0, 37, "each has a marker");
 }
 
 #[test]
