@@ -421,6 +421,7 @@ fn no_crate_at_level_s_has_an_unoptimised_dependency() {
     for user in &users {
         let name = user.split(' ').next().unwrap();
         let is_built = CRATES.iter().any(|(folder, _)| user.ends_with(&format!("/{folder})")));
-        assert!(!is_built || levels.contains_key(name), "{name} is at level \"s\", above a crate at level 0");
+        let is_at_s = levels.get(name).is_none_or(|level| *level == "\"s\"");
+        assert!(!(is_built && is_at_s), "{name} is at level \"s\", above a crate at level 0");
     }
 }
