@@ -1,4 +1,4 @@
-//! What the commands of `thalweg` share, and the commands that touch each record.
+//! The shared modules of `thalweg`, and the commands `produce`, `consume` and `log`.
 //!
 //! A release build optimises this crate, and not the one above it (ADR 0009). So a loop over records, bytes or the
 //! series of a scrape belongs here.
