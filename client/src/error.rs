@@ -28,6 +28,8 @@ pub enum Error {
     Scram { user: String, error: ScramError },
     #[error("`{user}` cannot log in: {error}")]
     Kerberos { user: String, error: Box<thalweg_kerberos::Error> },
+    #[error("`{user}` gets no token from its provider: {problem}")]
+    Provider { user: String, problem: String, is_retriable: bool },
     #[error("the connection to {peer}: no answer came to {request}: {}", io_reason(error))]
     NoResponse { peer: String, request: String, error: Arc<io::Error> },
     #[error("{peer} does not serve {request} in versions {ours:?}{}", only_in(theirs.as_ref()))]
@@ -82,6 +84,7 @@ impl Error {
             // rustls reports a rejected certificate as invalid data. Other kinds come from the socket.
             Self::Tls { error, .. } => error.kind() != io::ErrorKind::InvalidData,
             Self::Kerberos { error, .. } => error.is_retriable(),
+            Self::Provider { is_retriable, .. } => *is_retriable,
             _ => self.code().is_some_and(ErrorCode::is_retriable),
         }
     }

@@ -23,6 +23,7 @@ mod error;
 pub mod fetch;
 pub mod frame;
 pub mod group;
+pub mod http;
 pub mod metadata;
 pub mod offsets;
 pub mod producer;

@@ -14,6 +14,7 @@ pub mod fetch_response;
 pub mod fetch_view;
 pub mod frame;
 pub mod header;
+pub mod jaas;
 pub mod java_text;
 pub mod lean;
 pub mod link;

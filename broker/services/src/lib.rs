@@ -12,7 +12,6 @@ pub mod figures;
 pub mod hooks;
 mod host;
 pub mod http;
-pub mod http_client;
 mod jobs;
 pub mod jwt;
 mod listener;
@@ -35,6 +34,8 @@ use thalweg_model::security::Principal;
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::KafkaOffset;
 use tokio::sync::{mpsc, oneshot};
+
+pub use thalweg_client::http as http_client;
 
 pub use self::body_memory::{BodyMemory, Transfer};
 pub use self::host::{Credentials, Denial, Event, Host, Login};

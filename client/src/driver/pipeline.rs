@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::{BufMut as _, Bytes};
-use thalweg_kerberos::Credential;
 use thalweg_protocol::Request;
 use thalweg_protocol::messages::ApiKey;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, ReadHalf, WriteHalf};
@@ -18,7 +17,7 @@ use tokio::time::{sleep_until, timeout_at};
 
 use super::{Stream, lock};
 use crate::frame::{self, PREFIX_BYTES, RESPONSE_SIZE_MAX_BYTES};
-use crate::security::{Login, Step, nonce, renewal_time};
+use crate::security::{Login, Step, Ticket, nonce, renewal_time};
 use crate::{Connector, Error, Result, Versions};
 
 /// Further requests wait before they are written.
@@ -189,7 +188,7 @@ impl Writer<'_> {
         self.call_in(request, versions.newest::<Q>()?).await
     }
 
-    async fn ticket(&mut self, login: &Login) -> Result<Option<Credential>> {
+    async fn ticket(&mut self, login: &Login) -> Result<Option<Ticket>> {
         let (login, peer) = (login.clone(), self.line.peer.clone());
         let ticket = tokio::task::spawn_blocking(move || login.ticket(&peer)).await;
         ticket.map_err(|_| self.line.failure(ApiKey::SaslAuthenticate as i16))?

@@ -24,8 +24,8 @@ impl UnsignedToken {
     pub(super) fn read(properties: &Properties) -> Result<Self> {
         if properties.get(&["enable.sasl.oauthbearer.unsecure.jwt"]) != Some("true") {
             return Err(properties.invalid_with_hint(
-                "OAUTHBEARER needs enable.sasl.oauthbearer.unsecure.jwt=true",
-                "this client cannot request tokens from a provider",
+                "OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url",
+                "or enable.sasl.oauthbearer.unsecure.jwt=true for an unsigned token",
             ));
         }
         Self::parse(properties.get(&[CONFIG]).unwrap_or_default()).ok_or_else(|| {
@@ -62,6 +62,11 @@ impl UnsignedToken {
         claims.insert("exp".to_owned(), (issued + u64::from(self.lifetime_seconds)).into());
         let header = URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);
         let claims = URL_SAFE_NO_PAD.encode(Value::Object(claims).to_string());
-        format!("n,,\x01auth=Bearer {header}.{claims}.\x01{}\x01", self.extensions).into_bytes()
+        first_message(&format!("{header}.{claims}."), &self.extensions)
     }
+}
+
+/// Each of the extensions ends in `\x01`.
+pub(super) fn first_message(token: &str, extensions: &str) -> Vec<u8> {
+    format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01").into_bytes()
 }

@@ -1,4 +1,4 @@
-//! SASL authentication with PLAIN, SCRAM, OAUTHBEARER or GSSAPI. Sans-IO, but for [`Login::ticket`].
+//! SASL authentication with PLAIN, SCRAM, OAUTHBEARER, GSSAPI or AWS_MSK_IAM. Sans-IO, but for [`Login::ticket`].
 
 use std::fmt;
 use std::ops::Range;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use thalweg_kerberos::Credential;
-use thalweg_protocol::java_text::quoted;
+use thalweg_protocol::jaas::Entry;
 use thalweg_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
@@ -16,16 +16,18 @@ use thalweg_protocol::{StrBytes, uuid_text};
 use super::Properties;
 use super::bearer::UnsignedToken;
 use super::kerberos::Kerberos;
+use super::msk_iam::{self, AwsKeys};
+use super::provider::Provider;
 use crate::error::{Error, Result, check, check_with_message};
 
-const MECHANISMS: &str = "this client knows PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI";
+const MECHANISMS: &str = "this client knows PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI and AWS_MSK_IAM";
 /// The part of a SASL session after which the connection authenticates again (KIP-368). A request that is held up for
 /// the rest of the session ends the connection.
 const SESSION_USED_MAX: f64 = 0.5;
 /// Brokers refuse two renewals within this time (`KafkaChannel.maybeBeginServerReauthentication`).
 const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
-/// A name and a password, a delegation token's id and secret, a bearer token, or a source of Kerberos tickets.
+/// A name and a password, a delegation token's id and secret, a source of tokens or tickets, or keys of AWS.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Login {
     method: Method,
@@ -39,7 +41,16 @@ enum Method {
     Plain,
     Scram(Mechanism),
     Bearer(Box<UnsignedToken>),
+    Provider(Arc<Provider>),
     Kerberos(Arc<Kerberos>),
+    MskIam(Box<AwsKeys>),
+}
+
+/// The part of a login that depends on the broker, or comes from a third party.
+pub enum Ticket {
+    Kerberos(Box<Credential>),
+    /// The whole first message.
+    Message(Vec<u8>),
 }
 
 /// The mechanism's name, in capitals.
@@ -63,6 +74,14 @@ impl Login {
             "PLAIN" => Method::Plain,
             "SCRAM-SHA-256" => Method::Scram(Mechanism::Sha256),
             "SCRAM-SHA-512" => Method::Scram(Mechanism::Sha512),
+            "OAUTHBEARER" if Provider::is_named(properties) => {
+                let provider = Provider::read(properties)?;
+                return Ok(Self::without_password(provider.client_id.clone(), Method::Provider(Arc::new(provider))));
+            }
+            msk_iam::MECHANISM => {
+                let keys = AwsKeys::read(properties)?;
+                return Ok(Self::without_password(keys.id.clone(), Method::MskIam(Box::new(keys))));
+            }
             "OAUTHBEARER" => {
                 let token = UnsignedToken::read(properties)?;
                 return Ok(Self::without_password(token.principal.clone(), Method::Bearer(Box::new(token))));
@@ -99,20 +118,28 @@ impl Login {
         match self.method {
             Method::Plain => "PLAIN",
             Method::Scram(mechanism) => mechanism.name(),
-            Method::Bearer(_) => "OAUTHBEARER",
+            Method::Bearer(_) | Method::Provider(_) => "OAUTHBEARER",
+            Method::MskIam(_) => msk_iam::MECHANISM,
             Method::Kerberos(_) => "GSSAPI",
         }
     }
 
     pub const fn needs_tickets(&self) -> bool {
-        matches!(self.method, Method::Kerberos(_))
+        matches!(self.method, Method::Kerberos(_) | Method::Provider(_) | Method::MskIam(_))
     }
 
-    /// The Kerberos ticket for the broker at `host:port`, if the mechanism needs one. It may ask a KDC, and blocks.
-    pub fn ticket(&self, peer: &str) -> Result<Option<Credential>> {
-        let Method::Kerberos(kerberos) = &self.method else { return Ok(None) };
+    /// The ticket for the broker at `host:port`, if the mechanism needs one. It may ask a KDC or a provider, and blocks.
+    pub fn ticket(&self, peer: &str) -> Result<Option<Ticket>> {
         let host = peer.rsplit_once(':').map_or(peer, |(host, _)| host).trim_matches(['[', ']']);
-        kerberos.tickets.for_service(&kerberos.service, host).map(Some).map_err(|error| self.failure(error))
+        Ok(Some(match &self.method {
+            Method::Kerberos(kerberos) => {
+                let credential = kerberos.tickets.for_service(&kerberos.service, host);
+                Ticket::Kerberos(Box::new(credential.map_err(|error| self.failure(error))?))
+            }
+            Method::Provider(provider) => Ticket::Message(provider.first_message()?),
+            Method::MskIam(keys) => Ticket::Message(keys.first_message(host, SystemTime::now())?),
+            Method::Plain | Method::Scram(_) | Method::Bearer(_) => return Ok(None),
+        }))
     }
 
     fn failure(&self, error: thalweg_kerberos::Error) -> Error {
@@ -128,7 +155,7 @@ impl Login {
     pub fn start(
         &self,
         response: &SaslHandshakeResponse,
-        ticket: Option<Credential>,
+        ticket: Option<Ticket>,
         nonce: &str,
         now: SystemTime,
     ) -> Result<Step<'_>> {
@@ -138,16 +165,22 @@ impl Login {
             false => format!("the broker takes no {}, but {}", self.mechanism(), offered.join(", ")),
         };
         check(&refusal, response.error_code)?;
-        Ok(match &self.method {
-            Method::Plain => self.send(format!("\0{}\0{}", self.user, self.password).into_bytes(), Awaiting::Verdict),
-            Method::Bearer(token) => self.send(token.first_message(now), Awaiting::TokenVerdict),
-            Method::Kerberos(_) => {
-                let ticket = ticket.expect("the caller passes the result of `Login::ticket`");
+        Ok(match (&self.method, ticket) {
+            (Method::Plain, _) => {
+                self.send(format!("\0{}\0{}", self.user, self.password).into_bytes(), Awaiting::Verdict)
+            }
+            (Method::Bearer(token), _) => self.send(token.first_message(now), Awaiting::TokenVerdict),
+            (Method::Provider(_), Some(Ticket::Message(message))) => self.send(message, Awaiting::TokenVerdict),
+            (Method::MskIam(_), Some(Ticket::Message(message))) => self.send(message, Awaiting::Verdict),
+            (Method::Kerberos(_), Some(Ticket::Kerberos(credential))) => {
                 let now = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-                let (client, message) = thalweg_kerberos::Client::start(&ticket, now);
+                let (client, message) = thalweg_kerberos::Client::start(&credential, now);
                 self.send(message, Awaiting::Kerberos(client))
             }
-            Method::Scram(mechanism) => {
+            (Method::Provider(_) | Method::MskIam(_) | Method::Kerberos(_), _) => {
+                unreachable!("the caller passes the result of `Login::ticket`")
+            }
+            (Method::Scram(mechanism), _) => {
                 let new_client = if self.is_token { Client::with_token } else { Client::new };
                 let client = new_client(*mechanism, &self.user, &self.password, nonce);
                 self.send(client.first_message(), Awaiting::Challenge(client))
@@ -186,9 +219,11 @@ enum Awaiting {
 impl<'a> Exchange<'a> {
     pub fn handle(self, response: &SaslAuthenticateResponse) -> Result<Step<'a>> {
         let user = &self.login.user;
-        // The broker's key may have changed.
-        if let (Method::Kerberos(kerberos), 1..) = (&self.login.method, response.error_code) {
-            kerberos.tickets.forget();
+        // The broker's key may have changed, or the token may be revoked.
+        match &self.login.method {
+            Method::Kerberos(kerberos) if response.error_code > 0 => kerberos.tickets.forget(),
+            Method::Provider(provider) if response.error_code > 0 => provider.forget(),
+            _ => {}
         }
         check_with_message(&format!("`{user}` cannot log in"), response.error_code, response.error_message.as_deref())?;
         let failed = |error| Error::Scram { user: user.clone(), error };
@@ -228,30 +263,7 @@ pub fn renewal_time(login: Range<Instant>, session_lifetime: Option<Duration>) -
 
 /// The value of `option="value"` after a login module's name, as Java's login configuration has it.
 pub fn jaas_option(jaas: &str, option: &str) -> Option<String> {
-    let mut rest = jaas;
-    loop {
-        let (before, after) = rest.split_once('=')?;
-        let name = before.rsplit(|letter: char| letter.is_whitespace() || letter == ';').next().unwrap_or_default();
-        let (value, behind) = jaas_value(after.trim_start());
-        if name == option {
-            return Some(value);
-        }
-        rest = behind;
-    }
-}
-
-/// A value, in quotes or until the next space, and the rest of the text.
-fn jaas_value(text: &str) -> (String, &str) {
-    let Some(quote) = text.chars().next().filter(|quote| matches!(quote, '"' | '\'')) else {
-        let end = text.find(|letter: char| letter.is_whitespace() || letter == ';').unwrap_or(text.len());
-        let (value, rest) = text.split_at(end);
-        return (value.to_owned(), rest);
-    };
-    let mut letters = text.chars().peekable();
-    letters.next();
-    let value = quoted(&mut letters, quote).unwrap_or_default();
-    let left: usize = letters.map(char::len_utf8).sum();
-    (value, text.get(text.len() - left..).unwrap_or_default())
+    Entry::salvage(jaas).0.options.remove(option)
 }
 
 #[cfg(test)]
@@ -271,5 +283,11 @@ mod tests {
         let jaas = r#"org.Module required  username="a=b" password="x \"username=c\" y" tokenauth=true;"#;
         let found = ["username", "password", "tokenauth", "required"].map(|option| jaas_option(jaas, option));
         assert_eq!(found.map(Option::unwrap_or_default), ["a=b", "x \"username=c\" y", "true", ""]);
+
+        for jaas in
+            ["a.B required password = 'x==' /* password=y */;", "a.B required password=x==", "a.B password=x==;"]
+        {
+            assert_eq!(jaas_option(jaas, "password").as_deref(), Some("x=="), "{jaas}");
+        }
     }
 }

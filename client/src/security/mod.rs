@@ -3,13 +3,15 @@
 mod bearer;
 mod kerberos;
 mod login;
+mod msk_iam;
 mod properties;
+mod provider;
 pub mod stores;
 mod tls;
 
 use std::sync::Arc;
 
-pub use login::{Exchange, Login, Step, jaas_option, nonce, renewal_time};
+pub use login::{Exchange, Login, Step, Ticket, jaas_option, nonce, renewal_time};
 pub use properties::Properties;
 
 use crate::Result;
@@ -109,7 +111,7 @@ mod tests {
             ("security.protocol=SSL\nssl.endpoint.identification.algorithm=\"https\"", "expected https or none"),
             ("security.protocol=SSL\nssl.truststore.type=PEN", "=PEN is unknown"),
             ("security.protocol=SSL\nssl.enabled.protocols=TLSv1.2,TLS1.3", "TLS1.3 is unknown"),
-            ("security.protocol=SSL", "ssl.truststore.location"),
+            ("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url"),
             ("security.protocol=SSL\nssl.truststore.location=/nowhere", "/nowhere"),
             ("security.protocol=SSL\nssl.truststore.certificates=nothing", "ssl.truststore.certificates"),
         ] {

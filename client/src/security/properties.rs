@@ -8,7 +8,11 @@ use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::Login;
 
 use super::kerberos::Kerberos;
+use super::msk_iam::{self, AwsKeys};
 use crate::{Error, Result};
+
+/// The value of `ssl.ca.location` that stands for the certificates which the host trusts.
+pub(super) const SYSTEM_STORE: &str = "probe";
 
 /// It holds passwords, so it has no `Debug`.
 #[derive(Default)]
@@ -45,13 +49,16 @@ impl Properties {
     pub fn export(&self) -> Result<Login> {
         let is_wanted = |key: &str| ["security.", "ssl.", "sasl."].iter().any(|it| key.starts_with(it));
         let all = self.values.iter().chain(&self.overrides).filter(|(key, _)| is_wanted(key));
-        let values: BTreeMap<_, _> = all.map(|(key, value)| (key.clone(), value.clone())).lean_collect();
+        let mut values: BTreeMap<_, _> = all.map(|(key, value)| (key.clone(), value.clone())).lean_collect();
+
         let mut files = BTreeMap::new();
-        for key in values.keys().filter(|key| key.ends_with("location")) {
+        for (key, _) in values.iter().filter(|(key, value)| key.ends_with("location") && *value != SYSTEM_STORE) {
             files.extend(self.contents(&[key])?.map(|(_, bytes)| (key.clone(), bytes)));
         }
-        if super::login::mechanism(self).as_deref() == Some("GSSAPI") && self.has_sasl() {
-            files.extend(Kerberos::export(self)?);
+        match super::login::mechanism(self).as_deref() {
+            Some("GSSAPI") if self.has_sasl() => files.extend(Kerberos::export(self)?),
+            Some(msk_iam::MECHANISM) if self.has_sasl() => values.extend(AwsKeys::read(self)?.export()),
+            _ => {}
         }
         Ok(Login { values, files })
     }

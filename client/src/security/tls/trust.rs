@@ -9,12 +9,13 @@ use rustls_native_certs::{load_certs_from_paths, load_native_certs};
 
 use super::{Properties, certificates};
 use crate::Result;
+use crate::security::properties::SYSTEM_STORE;
 
 pub(super) const CRL: &str = "ssl.crl.location";
 const TEXTS: [&str; 2] = ["ssl.truststore.certificates", "ssl.ca.pem"];
 const LOCATIONS: [&str; 2] = ["ssl.truststore.location", "ssl.ca.location"];
 
-/// In a file, a text replaces a location. Overrides follow librdkafka: both count, and the default is the system's store.
+/// In a file, a text replaces a location. With overrides both count, as in librdkafka. The default is the system's store.
 pub(super) fn roots(properties: &Properties) -> Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
     add_pem(&mut roots, properties, &TEXTS)?;
@@ -22,8 +23,8 @@ pub(super) fn roots(properties: &Properties) -> Result<RootCertStore> {
         return Ok(roots);
     }
     match properties.get(&LOCATIONS) {
-        None if !roots.is_empty() || !properties.is_overridden("security.protocol") => {}
-        None | Some("probe") => {
+        None if !roots.is_empty() => {}
+        None | Some(SYSTEM_STORE) => {
             roots.add_parsable_certificates(load_native_certs().certs);
         }
         Some(path) if !properties.is_imported() && Path::new(path).is_dir() => {
