@@ -31,7 +31,7 @@ const CRATES: &[(&str, &str)] = &[
         "admin cluster coordinator host kerberos model protocol raft raft-types reactor replica service storage transport version",
     ),
     ("broker/services/console", "admin client model protocol schema service text version"),
-    ("broker/services/link", "admin client model protocol raft-types replica service"),
+    ("broker/services/link", "admin client coordinator model protocol raft-types replica service"),
     ("broker/services/registry", "client model protocol schema service version"),
     ("broker/services/remote", "client model protocol raft-types replica service storage text"),
     ("broker", "cluster console link model registry remote replica server service storage transport version"),

@@ -1,12 +1,14 @@
 //! A cut: one moment of a cluster, at which each transaction is committed in all its partitions or in none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::{Marks, MetadataVersion, Tie};
 use crate::remote::SavedEnd;
 
+/// A link's stored cut. A topic in trouble stays at an earlier moment, with all that transactions tie to it.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Cut {
     /// By the clock of the cluster that asked for it.
@@ -14,12 +16,53 @@ pub struct Cut {
     /// By name at the source.
     pub topics: BTreeMap<String, CutTopic>,
     pub groups: GroupOffsets,
+    /// The start offsets of share groups.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shares: GroupOffsets,
+    /// The selection of topics. One that matches, and is neither in `topics` nor in `uncovered`, was created later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expression: Option<String>,
+    /// The source's topics that have no cut.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub uncovered: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub marks: Marks,
+    /// The ties of the commits before `marks` that this cut lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ties: Vec<Tie>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CutTopic {
     pub id: Uuid,
+    /// A partition that is not listed was created later.
     pub partitions: Vec<Bounds>,
+    /// The topic's moment, if it is earlier than the cut's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub as_of_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "CutKind::is_exact")]
+    pub kind: CutKind,
+    /// The beginning of the copy that has reached these bounds. They say nothing about a later copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<MetadataVersion>,
+}
+
+/// The meaning of a topic's bounds. A failover rewinds only to exact ones.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CutKind {
+    #[default]
+    Exact,
+    /// The source's topic mirrors a cluster that gives no cuts, so a transaction may be there in part.
+    Loose,
+    /// The source has deleted the topic.
+    Deleted,
+}
+
+impl CutKind {
+    pub const fn is_exact(&self) -> bool {
+        matches!(self, Self::Exact)
+    }
 }
 
 /// The offsets of one partition at a cut.
@@ -51,8 +94,8 @@ pub struct GroupOffset {
     pub has_epoch: bool,
 }
 
-/// The rounds of a cut, which go to every node, and the question before a rewind. Those after `Compaction` serve the
-/// remote store, and need cluster level 6.
+/// The rounds of a cut, which go to every node, and the question before a rewind. Those after `Compaction` need cluster
+/// level 6.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CutStep {
@@ -133,6 +176,12 @@ pub struct Survey {
     /// The partitions whose leaders know no transactional producer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without_transactions: Vec<u64>,
+    /// The partitions in `led` that only a link may change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mirrored: Vec<u64>,
+    /// The partitions in `led` that refuse producers, and have committed all that they took before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fenced: Vec<u64>,
 }
 
 impl Survey {
@@ -148,5 +197,7 @@ impl Survey {
         self.unmarked.extend(other.unmarked);
         self.ties.extend(other.ties);
         self.without_transactions.extend(other.without_transactions);
+        self.mirrored.extend(other.mirrored);
+        self.fenced.extend(other.fenced);
     }
 }

@@ -1,17 +1,25 @@
 //! The admin API's requests for cluster links: from operators, from the cluster at the other end, and between nodes.
 
 mod cut;
+mod offer;
 mod status;
+mod switch;
 mod ties;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-pub use self::cut::{Bounds, Cut, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Quorum, Survey};
+pub use self::cut::{Bounds, Cut, CutKind, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Quorum, Survey};
+pub use self::offer::{History, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie};
 pub use self::status::{
-    Drill, LinkState, LinkStatus, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress, Stage, Stop,
+    CutHold, Drill, LinkState, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress,
+    Stage, Stop,
+};
+pub use self::switch::{
+    Claim, ClaimRequest, FenceOwner, FencedEnds, Follow, LeftBehind, MetadataVersion, Mirrored, Role, Roles, Switch,
+    SwitchKind, SwitchPlan, SwitchedTopic, TopicGeneration,
 };
 pub use self::ties::TiedSets;
 
@@ -109,8 +117,12 @@ pub struct SharedTopic {
     pub id: Uuid,
     /// Where the shared part of each partition ends.
     pub ends: Vec<End>,
+    /// At the promoted site. The first stands for an unknown one.
+    #[serde(default, skip_serializing_if = "TopicGeneration::is_first")]
+    pub generation: TopicGeneration,
 }
 
+/// An earlier release ignores unknown fields, so a request with another effect is a variant of its own.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LinkRequest {
@@ -131,7 +143,9 @@ pub enum LinkRequest {
         name: String,
         with_mirrors: bool,
     },
-    /// Promotes the matching mirrors, or all, once the source has been quiet for this long.
+    Switch(Switch),
+    Follow(Follow),
+    /// A [`Switch`] as release 0.3.0 asks for it.
     Promote {
         name: String,
         topics: Option<String>,
@@ -141,7 +155,7 @@ pub enum LinkRequest {
     Cancel {
         name: String,
     },
-    /// With `is_forced`, a link that should have a cut does without one.
+    /// The same for a failover.
     Failover {
         name: String,
         is_forced: bool,
@@ -174,11 +188,23 @@ pub enum LinkRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RemoteRequest {
-    /// The expressions select topics and groups.
+    Offer(OfferRequest),
+    Roles {
+        with_ends: bool,
+    },
+    Claim(ClaimRequest),
+    /// Asks for the ends of those of these topics that the link has fenced.
+    Fenced {
+        name: String,
+        link: Uuid,
+        topics: Vec<String>,
+    },
+    /// The offer of release 0.3.0, which has all topics or fails. The expressions select topics and groups.
     Cut {
         topics: String,
         groups: Option<String>,
     },
+    /// The claim of release 0.3.0, and of a source below cluster level 6.
     Fence {
         link: String,
         topics: Vec<String>,
@@ -190,6 +216,9 @@ pub enum RemoteRequest {
         login: Login,
         cluster: String,
         topics: Vec<SharedTopic>,
+        /// The rules, quotas and groups' settings that the sender has from the receiver.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        shared_entries: BTreeSet<String>,
         is_dry: bool,
     },
 }
@@ -223,6 +252,12 @@ pub enum LinkReply {
     /// The topics that a request has changed.
     Topics(Vec<String>),
     Drill(Drill),
+    Switch(SwitchPlan),
+    Offer(Offer),
+    Roles(Roles),
+    Fenced(FencedEnds),
+    /// The source's release or cluster level lacks the request.
+    Unsupported,
     Cut(Cut),
     Progress(Progress),
     Survey(Survey),

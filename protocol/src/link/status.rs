@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{End, LinkSpec};
+use super::{CutKind, End, LeftBehind, LinkSpec};
 
 /// A mirror's place on its way to a topic of this cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -64,10 +64,33 @@ pub struct Progress {
     pub problems: Vec<String>,
     /// The last answer of the source, by this node's clock.
     pub heard_ms: Option<i64>,
-    /// The time of the newest cut that has arrived whole. Only the controller's leader reports it, and the next field.
+    /// The time of the oldest mirror's cut, if all have one. Only the controller's leader reports it, and the rest.
     pub cut_ms: Option<i64>,
     /// The offsets that the source has added to each promoted topic.
     pub stranded: BTreeMap<String, i64>,
+    /// By the mirror's name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub cuts: BTreeMap<String, MirrorCut>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_behind: BTreeMap<String, LeftBehind>,
+}
+
+/// The cut at which a failover ends a mirror.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct MirrorCut {
+    /// `None` if the mirror has no cut, or lacks some of its records.
+    pub age_ms: Option<u64>,
+    pub kind: CutKind,
+    pub hold: Option<CutHold>,
+}
+
+/// The reason why a mirror's cut is older than the source's last.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CutHold {
+    /// The topic in trouble. Transactions tie any other held one to it.
+    pub topic: String,
+    pub reason: String,
+    pub for_ms: u64,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -85,6 +108,15 @@ pub struct PartitionStatus {
     pub stop: Option<Stop>,
     /// The latest failure, while it lasts.
     pub problem: Option<String>,
+    #[serde(default)]
+    pub log_start: i64,
+    /// The source's leader epoch in which the copy was last seen to continue the source's log.
+    #[serde(default)]
+    pub confirmed_epoch: Option<i32>,
+    /// The copy lacks records of any cut that ends before this offset and has not arrived yet. The source has removed
+    /// them first, by compaction or retention.
+    #[serde(default)]
+    pub whole_from: i64,
 }
 
 impl PartitionStatus {
@@ -101,6 +133,8 @@ pub struct MirrorStatus {
     pub partitions: Vec<PartitionStatus>,
     /// The offsets that the source has beyond the promoted copy.
     pub stranded: i64,
+    #[serde(default)]
+    pub cut: Option<MirrorCut>,
 }
 
 impl MirrorStatus {
@@ -127,11 +161,14 @@ pub struct LinkStatus {
     pub source_cluster: String,
     /// The source gives consistent cuts.
     pub has_cuts: bool,
-    /// The ages of the source's last answer, and of the newest cut that has arrived whole.
+    /// The ages of the source's last answer, and of the oldest mirror's cut if all have one.
     pub silent_ms: Option<u64>,
     pub cut_age_ms: Option<u64>,
     pub problems: Vec<String>,
     pub mirrors: Vec<MirrorStatus>,
+    /// The source's matching topics without a mirror.
+    #[serde(default)]
+    pub left_behind: BTreeMap<String, LeftBehind>,
 }
 
 impl LinkStatus {
@@ -197,13 +234,19 @@ pub struct PlannedTopic {
     pub beyond: Vec<(i32, i64, i64)>,
 }
 
-/// The result of a failover on a topic of its own.
+/// The result of a failover on a topic of its own, beside the state of the real link.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Drill {
     /// From the order to fail over until a record is acknowledged here.
     pub recovery_time_ms: u64,
-    /// The time for which the source had acknowledged records that had not arrived when that order was given.
+    /// The time for which the source had acknowledged records that had not arrived when that order was given, or
+    /// `link_behind_ms` if that is more.
     pub recovery_point_ms: u64,
     pub written: u64,
     pub lost: u64,
+    /// The real link's longest lag, or the age of its oldest cut.
+    #[serde(default)]
+    pub link_behind_ms: u64,
+    #[serde(default)]
+    pub problems: Vec<String>,
 }

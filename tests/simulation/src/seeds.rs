@@ -7,10 +7,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use super::draw::known::KnownFailure;
 use super::draw::{Draw, Outcome};
 use super::faults::Fault;
-use super::seen::{Count, Seen};
+use super::seen::Seen;
 
 /// The seeds of `cargo test`, however slow the machine is. `.ci/run` adds those below them.
 const FIXED_SEEDS: Range<u64> = 50..60;
@@ -73,12 +72,8 @@ impl Findings {
         self.seen = outcome.seen.and(&self.seen);
 
         let Err(failure) = outcome.verdict else { return };
-        if let Some(known) = KnownFailure::find(draw, &failure) {
-            self.seen.note(Count::Known(known.defect));
-        } else {
-            eprintln!("seed {} failed: {failure}\n{draw}", draw.seed);
-            self.failures.push(again(draw.seed, draw.fault));
-        }
+        eprintln!("seed {} failed: {failure}\n{draw}", draw.seed);
+        self.failures.push(again(draw.seed, draw.fault));
     }
 }
 

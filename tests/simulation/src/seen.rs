@@ -68,8 +68,6 @@ pub(super) enum Count {
     ShareReads,
     /// Runs in which this limit was lowered and reached.
     Overflowed(Limit),
-    /// Runs that ended with this known defect.
-    Known(&'static str),
     /// Backups that were restored and compared.
     Restores,
     /// Cuts that were chosen at random, restored and compared.
@@ -77,6 +75,17 @@ pub(super) enum Count {
     /// Recovered partitions that continued after the records of the remote store.
     StoreRecoveries,
     Failovers,
+    /// Mirrors that had stopped at a fork, and were sent back to it.
+    Repairs,
+    /// The commands of the operator of three clusters.
+    LinkCommands,
+    /// Under that operator: the mirrors that were sealed, and the topics that went back to a fork.
+    Seals,
+    Returns,
+    /// Switches after which the transactions were compared.
+    WholeSwitches,
+    /// Cuts of a healthy topic that advanced while another topic's was held.
+    CutsBesideTrouble,
     /// Rewinds of one partition, in a failover or a failback.
     Rewinds,
     /// Records that a failback has set aside.

@@ -19,7 +19,7 @@ use super::model::{Model, Transaction, Verdict};
 use super::process::SimCore;
 use super::staged::StagedOffsets;
 
-const TIMEOUT_MS: i32 = 900_000;
+pub(super) const TIMEOUT_MS: i32 = 900_000;
 const VERSION: TransactionVersion = TransactionVersion::V2;
 
 pub(super) struct Transactor {
@@ -32,6 +32,7 @@ pub(super) struct Transactor {
     waits: Option<Receiver<Response>>,
     parts: Vec<Part>,
     offsets: StagedOffsets,
+    fetches_offsets: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,6 +55,7 @@ impl Transactor {
     pub(super) fn new(id: String, is_linked: bool) -> Self {
         Self {
             is_linked,
+            fetches_offsets: true,
             offsets: StagedOffsets::new(&id),
             id,
             producer: None,
@@ -61,6 +63,10 @@ impl Transactor {
             waits: None,
             parts: Vec::new(),
         }
+    }
+
+    pub(super) fn without_fetches(self) -> Self {
+        Self { fetches_offsets: false, ..self }
     }
 
     /// The same application after a restart. Its offsets continue.
@@ -82,7 +88,9 @@ impl Transactor {
         random: &mut SimRandom,
         model: &mut Model,
     ) -> Verdict {
-        self.offsets.verify(cores, random, model)?;
+        if self.fetches_offsets {
+            self.offsets.verify(cores, random, model)?;
+        }
         if let Some(mut answer) = self.waits.take() {
             match answer.try_recv() {
                 Ok(Some(response)) => self.hear(response, model),

@@ -267,7 +267,17 @@ impl ClusterImage {
         self.topics_version = self.version;
         self.topics.insert(
             Arc::clone(&name),
-            Arc::new(Topic { id, name, internal, partitions, configs, mirror: None, fence: None, origin: None }),
+            Arc::new(Topic {
+                id,
+                name,
+                internal,
+                partitions,
+                configs,
+                mirror: None,
+                fence: None,
+                succession: super::Succession::default(),
+                origin: None,
+            }),
         );
         Ok(Outcome::Done)
     }

@@ -26,7 +26,10 @@ pub use generation::{Fork, Generation};
 use imbl::{HashMap, OrdMap};
 pub use leadership::{Leader, Leadership};
 pub use level::{ClusterLevel, KnownLevels};
-pub use links::{Fence, Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, SealedLogin};
+pub use links::{
+    Fence, Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, Reservations, SealedLogin,
+    Succession, is_local_setting, is_mirrorable,
+};
 pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
 pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};
@@ -90,6 +93,7 @@ pub struct Topic {
     /// Present if a link copies this topic, or has promoted it.
     pub mirror: Option<Arc<Mirror>>,
     pub fence: Option<Arc<Fence>>,
+    pub succession: Succession,
     /// Present if the topic was restored from the remote store.
     pub origin: Option<Arc<Origin>>,
 }

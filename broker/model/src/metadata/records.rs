@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::{
     Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Mirror, Origin, PartitionInfo,
-    Recovery, RemoteImage, Seat, SecurityChange, Topic,
+    Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
 };
 
 type Configs = BTreeMap<String, String>;
@@ -65,6 +65,8 @@ pub enum ImageRecord {
         mirror: Option<Mirror>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         fence: Option<Fence>,
+        #[serde(default, skip_serializing_if = "Succession::is_empty")]
+        succession: Succession,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         origin: Option<Origin>,
     },
@@ -192,12 +194,13 @@ impl ClusterImage {
             }
         });
         let topics = topics.values().map(|topic| {
-            let Topic { id, name, internal, partitions, configs, mirror, fence, origin } = topic.as_ref();
+            let Topic { id, name, internal, partitions, configs, mirror, fence, succession, origin } = topic.as_ref();
             let partitions = partitions.iter().map(PartitionRecord::of).collect();
             let (name, configs) = (name.to_string(), configs.clone());
             let (mirror, fence) = (mirror.as_deref().cloned(), fence.as_deref().cloned());
             let origin = origin.as_deref().cloned();
-            ImageRecord::Topic { name, id: *id, internal: *internal, configs, partitions, mirror, fence, origin }
+            let (id, internal, succession) = (*id, *internal, *succession);
+            ImageRecord::Topic { name, id, internal, configs, partitions, mirror, fence, succession, origin }
         });
         let broker_configs = broker_configs
             .iter()
@@ -255,7 +258,7 @@ impl ClusterImage {
                     Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote, absent_after };
                 self.brokers.insert(node_id, Arc::new(broker));
             }
-            ImageRecord::Topic { name, id, internal, configs, partitions, mirror, fence, origin } => {
+            ImageRecord::Topic { name, id, internal, configs, partitions, mirror, fence, succession, origin } => {
                 let name: Arc<str> = name.into();
                 for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
                     self.groups.insert(GroupId(partition.group), (Arc::clone(&name), index));
@@ -263,8 +266,8 @@ impl ClusterImage {
                 self.names.insert(id, Arc::clone(&name));
                 let partitions = partitions.into_iter().map(PartitionRecord::into_info).collect();
                 let (mirror, fence, origin) = (mirror.map(Arc::new), fence.map(Arc::new), origin.map(Arc::new));
-                let topic = Topic { id, name: Arc::clone(&name), internal, partitions, configs, mirror, fence, origin };
-                self.topics.insert(name, Arc::new(topic));
+                let topic = Topic { id, name, internal, partitions, configs, mirror, fence, succession, origin };
+                self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
             ImageRecord::Remote { remote } => self.remote = remote,
             ImageRecord::Link { link } => {

@@ -39,6 +39,12 @@ impl Partition {
         self.stage().is_some_and(|stage| stage != Stage::Promoted)
     }
 
+    /// Whether a fence keeps producers out, and all their earlier records are committed.
+    pub(crate) fn is_fenced_off(&self) -> bool {
+        let log = self.log.borrow();
+        self.fence.is_some() && log.committed_offset() == log.next_offset()
+    }
+
     /// A mirror keeps what its source keeps, and what a rewind may need.
     pub(super) fn held_for_link(&self, mut config: LogConfig) -> LogConfig {
         if let Some(mirror) = self.mirror.as_ref().filter(|_| self.is_mirror()) {

@@ -196,6 +196,12 @@ fn report(host: &impl ReplicaHost, group: GroupId, is_done: bool, survey: &mut S
         let end = End { offset: end.0, stable: log.last_stable_offset().min(end).0 };
         survey.led.push((group.0, status.term.0, Bounds { start: log.log_start_offset().0, end }));
         survey.open.extend(log.open_transactions().iter().map(|(id, first)| (group.0, status.term.0, id.0, first.0)));
+        if partition.is_mirror() {
+            survey.mirrored.push(group.0);
+        }
+        if partition.is_fenced_off() {
+            survey.fenced.push(group.0);
+        }
         if !info.adding.is_empty() || !info.removing.is_empty() {
             report_voters(host, info, survey);
         }

@@ -1,6 +1,10 @@
 //! The metrics of links.
 
-use thalweg_protocol::link::{PartitionStatus, Stage};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{PartitionStatus, Progress, Stage};
 use thalweg_service::figures::LinkFigures;
 
 use crate::cores::Shared;
@@ -23,7 +27,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared) {
                     partitions.iter().filter_map(PartitionStatus::lag).sum::<i64>(),
                 );
                 series.add(Metric::link_lag_bytes, labels, partitions.iter().map(|it| it.lag_bytes).sum::<u64>());
-                series.add(Metric::link_lag_seconds, labels, std::time::Duration::from_millis(lag_ms));
+                series.add(Metric::link_lag_seconds, labels, Duration::from_millis(lag_ms));
             }
         }
         if *is_leading {
@@ -32,10 +36,23 @@ pub(super) fn report(series: &mut Series, shared: &Shared) {
             series.add(Metric::link_stopped_partitions, own, stopped.count());
             series.add(Metric::link_problems, own, progress.problems.len());
             series.add(Metric::link_stranded_records, own, progress.stranded.values().sum::<i64>());
-            if let Some(cut_ms) = progress.cut_ms.filter(|_| *is_copying) {
-                let age_ms = shared.clock.date().0.abs_diff(cut_ms);
-                series.add(Metric::link_cut_age_seconds, own, std::time::Duration::from_millis(age_ms));
+            if *is_copying {
+                let is_mirror = |name: &str| image.topic(name).is_some_and(|topic| topic.active_mirror().is_some());
+                report_cuts(series, link, progress, &is_mirror);
             }
         }
+    }
+}
+
+fn report_cuts(series: &mut Series, link: &str, progress: &Progress, is_mirror: &dyn Fn(&str) -> bool) {
+    let cuts = || progress.cuts.iter().filter(|(name, _)| is_mirror(name)).map(|(_, cut)| cut);
+    if let Some(age_ms) = cuts().filter_map(|cut| cut.age_ms).max() {
+        series.add(Metric::link_cut_age_seconds, &[link.into()], Duration::from_millis(age_ms));
+    }
+
+    let holds = cuts().filter_map(|cut| cut.hold.as_ref());
+    let holds: BTreeMap<&str, u64> = holds.map(|hold| (hold.topic.as_str(), hold.for_ms)).lean_collect();
+    for (topic, for_ms) in holds {
+        series.add(Metric::link_cut_held_seconds, &[link.into(), topic.into()], Duration::from_millis(for_ms));
     }
 }

@@ -29,6 +29,7 @@ pub(crate) const OFFSETS_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const OFFSETS_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) const SWITCH_INTERVAL: Duration = Duration::from_millis(25);
+pub(crate) const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) const GROUPS_IN_FLIGHT_MAX: usize = 16;
 
 /// A failed cut has held transactions up, so the next one waits.
@@ -36,3 +37,12 @@ pub(crate) const CUT_RETRY: Duration = Duration::from_secs(3);
 pub(crate) const PENDING_CUTS_MAX: usize = 16;
 /// Each settling is a command of the controller, so compaction follows the cuts only this often.
 pub(crate) const SETTLE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The other topics' cuts wait this long for a topic in trouble, as for an election.
+pub(crate) const TROUBLE_PATIENCE: Duration = Duration::from_secs(3);
+/// They wait longer for one that is only behind. It may have results of records that a group has read elsewhere.
+pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(30);
+/// A switch waits this long for a group or a leader, and then goes on without it.
+pub(crate) const SWITCH_PATIENCE: Duration = Duration::from_secs(10);
+/// A promotion is cancelled after this time with an obstacle, so that its source takes writes again.
+pub(crate) const OBSTACLE_PATIENCE: Duration = Duration::from_secs(30);

@@ -11,6 +11,7 @@ use thalweg_protocol::link::Progress;
 use thalweg_service::tasks::Task;
 
 use crate::copy::Copier;
+use crate::notes::Notes;
 use crate::{Result, Site, lead};
 
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -41,17 +42,6 @@ pub(crate) struct Running<S: Site> {
     pub(crate) notes: RefCell<Notes>,
 }
 
-/// The findings of a link's tasks, for its status.
-#[derive(Default)]
-pub(crate) struct Notes {
-    /// By subject.
-    problems: BTreeMap<&'static str, String>,
-    /// The matching topics at the source without a mirror, each with the reason if it is worth telling.
-    pub(crate) skipped: BTreeMap<String, Option<String>>,
-    pub(crate) cut_ms: Option<i64>,
-    pub(crate) stranded: BTreeMap<String, i64>,
-}
-
 impl<S: Site> Node<S> {
     pub fn new(site: S) -> Self {
         Self { site, links: RefCell::default(), large_fetches: Rc::default() }
@@ -67,14 +57,17 @@ impl<S: Site> Node<S> {
     }
 
     fn reconcile(&self, leads: bool) {
-        let (image, mut links) = (self.site.image(), self.links.borrow_mut());
+        let image = self.site.image();
+        let mut links = self.links.borrow_mut();
         links.retain(|name, _| image.links.contains_key(name));
+
         for (name, link) in &image.links {
             let old = links.get(name).map(|started| Rc::clone(&started.run)).filter(|run| run.link.id == link.id);
             if old.as_ref().is_none_or(|run| Link { state: link.state, ..Link::clone(&run.link) } != **link) {
                 links.insert(Arc::clone(name), self.start(link, old.and_then(|run| run.heard_ms.get())));
             }
         }
+
         for started in links.values_mut().filter(|started| started.leading.is_some() != leads) {
             started.run.notes.take();
             started.leading = leads.then(|| Task::spawn(&self.site, lead::run(Rc::clone(&started.run))));
@@ -82,8 +75,13 @@ impl<S: Site> Node<S> {
     }
 
     fn start(&self, link: &Arc<Link>, heard_ms: Option<i64>) -> Started<S> {
-        let (site, source, link) = (self.site.clone(), self.site.source(link), Arc::clone(link));
-        let run = Rc::new(Running { site, source, link, heard_ms: Cell::new(heard_ms), notes: RefCell::default() });
+        let run = Rc::new(Running {
+            site: self.site.clone(),
+            source: self.site.source(link),
+            link: Arc::clone(link),
+            heard_ms: Cell::new(heard_ms),
+            notes: RefCell::default(),
+        });
         let copier = Rc::new(Copier::new(Rc::clone(&run), Rc::clone(&self.large_fetches)));
         Started { _copying: Task::spawn(&self.site, Rc::clone(&copier).run()), run, copier, leading: None }
     }
@@ -92,23 +90,9 @@ impl<S: Site> Node<S> {
     pub fn progress(&self, link: &str) -> Progress {
         let links = self.links.borrow();
         let Some(Started { run, copier, .. }) = links.get(link) else { return Progress::default() };
-        let notes = run.notes.borrow();
-        let skipped = notes.skipped.iter().filter_map(|(topic, why)| Some((topic, why.as_ref()?)));
-        let skipped = skipped.map(|(topic, why)| format!("topic `{topic}` is not mirrored: {why}"));
-        Progress {
-            partitions: copier.partitions(),
-            problems: notes.problems.iter().map(|(subject, why)| format!("{subject}: {why}")).chain(skipped).collect(),
-            heard_ms: run.heard_ms.get(),
-            cut_ms: notes.cut_ms,
-            stranded: notes.stranded.clone(),
-        }
-    }
 
-    /// Reports the outcome of a periodic task that the host runs for a link.
-    pub fn note(&self, link: &str, subject: &'static str, outcome: Result<()>) {
-        if let Some(started) = self.links.borrow().get(link) {
-            started.run.note(subject, outcome);
-        }
+        let noted = run.notes.borrow().progress(&run.link, &self.site.image(), self.site.now(), self.site.date_ms());
+        Progress { partitions: copier.partitions(), heard_ms: run.heard_ms.get(), ..noted }
     }
 
     /// The bytes that each link has received on this node.

@@ -168,7 +168,7 @@ impl Service {
     }
 
     fn decide_here(&self, asked: &Asked, snapshot: &Snapshot) -> Result<Outcome> {
-        self.with_setting(&asked.caller, |setting| api::answer(&asked.request, &snapshot.state, setting))
+        self.with_setting(&asked.caller, snapshot, |setting| api::answer(&asked.request, &snapshot.state, setting))
     }
 
     /// The schema that a request by id or GUID responds with.
@@ -177,12 +177,13 @@ impl Service {
         self.read(&asked).await?;
         let parse = move || {
             let snapshot = service.store.snapshot();
-            service.with_setting(&asked.caller, |setting| api::parsed(&asked.request, &snapshot.state, setting))
+            service
+                .with_setting(&asked.caller, &snapshot, |setting| api::parsed(&asked.request, &snapshot.state, setting))
         };
         self.workers.run(parse).await
     }
 
-    fn with_setting<T>(&self, caller: &Caller, run: impl FnOnce(&Setting<'_>) -> T) -> T {
+    fn with_setting<T>(&self, caller: &Caller, snapshot: &Snapshot, run: impl FnOnce(&Setting<'_>) -> T) -> T {
         let host = self.broker.host();
         run(&Setting {
             parser: &self.parser,
@@ -190,6 +191,7 @@ impl Service {
             cluster_id: host.cluster_id(),
             now_ms: host.date_ms(),
             state_bytes_max: self.store.state_bytes_max,
+            is_after_failover: self.store.is_after_failover(snapshot),
         })
     }
 

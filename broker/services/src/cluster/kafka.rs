@@ -24,6 +24,9 @@ pub fn whole_topics(response: &MetadataResponse) -> Vec<Topic> {
 }
 
 /// An offset of each partition, by topic. A partition without an answer has `None`.
+///
+/// # Errors
+/// When no leader responds.
 pub async fn bounds(client: &Client, topics: &[Topic], moment: Moment) -> Result<Vec<Vec<Option<i64>>>> {
     let mut by_leader = BTreeMap::<i32, Vec<(usize, i32)>>::new();
     for (at, topic) in topics.iter().enumerate() {
@@ -36,9 +39,15 @@ pub async fn bounds(client: &Client, topics: &[Topic], moment: Moment) -> Result
     let ask = async |(leader, partitions): (&i32, &Vec<(usize, i32)>)| {
         offsets::on_leader(&mut client.clone(), *leader, &named, partitions, moment).await
     };
+    let answers = join_all(by_leader.iter().map(ask)).await;
+    if let Some(Err(error)) = answers.first()
+        && answers.iter().all(Result::is_err)
+    {
+        return Err(error.clone().into());
+    }
     let mut found = BTreeMap::new();
-    for answer in join_all(by_leader.iter().map(ask)).await {
-        found.extend(answer?);
+    for answer in answers.into_iter().flatten() {
+        found.extend(answer);
     }
 
     let of_topic = |(at, topic): (usize, &Topic)| {

@@ -4,7 +4,6 @@ pub(super) mod choices;
 mod coverage;
 pub(super) mod crowd;
 mod features;
-pub(super) mod known;
 mod limits;
 mod needs;
 mod openings;
@@ -18,7 +17,7 @@ use thalweg_storage::io::sim::SimRandom;
 pub(super) use self::features::{Feature, Features};
 use self::limits::Limits;
 use crate::faults::Fault;
-use crate::links::{self, Mishap, Plot};
+use crate::links::{self, Mishap, Plot, Twist};
 use crate::model::Verdict;
 use crate::run::{Run, run};
 use crate::seeds::text_of;
@@ -72,11 +71,15 @@ impl Draw {
         Self { seed, fault: Fault::None, features, plot: Plot::default(), limits: Limits::default() }
     }
 
-    /// Applies `SIMULATION_MISHAP`, `SIMULATION_FEATURES` and `SIMULATION_LIMITS`.
+    /// Applies `SIMULATION_MISHAP`, `SIMULATION_OPERATOR`, `SIMULATION_FEATURES` and `SIMULATION_LIMITS`.
     pub(super) fn forced(mut self) -> Self {
         if let Ok(name) = std::env::var("SIMULATION_MISHAP") {
             let mishap = Mishap::named(&name, self.seed);
             self = self.with_mishap(mishap);
+        }
+        if std::env::var_os("SIMULATION_OPERATOR").is_some() {
+            self.features = self.features.with(Feature::Link, true);
+            self.plot = Plot { twist: Twist::Operator, ..Plot::default() };
         }
         if let Ok(text) = std::env::var("SIMULATION_FEATURES") {
             self.features = self.features.forced(&text);
@@ -92,7 +95,10 @@ impl Draw {
     /// The assignments of those variables, for a shell.
     pub(super) fn forcing() -> String {
         let assignment = |name| Some(format!("{name}={} ", std::env::var(name).ok()?));
-        ["SIMULATION_MISHAP", "SIMULATION_FEATURES", "SIMULATION_LIMITS"].into_iter().filter_map(assignment).collect()
+        ["SIMULATION_MISHAP", "SIMULATION_OPERATOR", "SIMULATION_FEATURES", "SIMULATION_LIMITS"]
+            .into_iter()
+            .filter_map(assignment)
+            .collect()
     }
 
     /// A cluster with the drawn features.

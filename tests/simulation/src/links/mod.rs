@@ -1,10 +1,14 @@
 //! Two clusters with a link, a store or both. `plot` has the course of a run, this file its steps with the link, and
-//! `restores` and `cuts` those with the store. `mishaps` has shorter courses, each for one rule of the store.
+//! `restores` and `cuts` those with the store. `mishaps` has shorter courses, each for one rule of the store, and
+//! `operator` one with three clusters.
 //! The links' and the store's own code runs on every process.
 
 mod contents;
 mod cuts;
+mod entries;
 mod mishaps;
+mod operator;
+mod planted;
 mod plot;
 mod restores;
 mod shares;
@@ -18,13 +22,15 @@ use std::collections::BTreeSet;
 
 use thalweg_cluster::controller::GROUP;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
-use thalweg_link::{Site as _, operate};
-use thalweg_model::metadata::{Command, Link, Topic};
+use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::link::{Follows, LinkSpec, LinkState, SET_ASIDE_SUFFIX, Stage};
+use thalweg_protocol::link::{
+    Follow, Follows, LinkRequest, LinkSpec, LinkState, Login, SET_ASIDE_SUFFIX, Stage, Stop, Switch, SwitchKind,
+};
 use uuid::Uuid;
 
 pub(super) use self::mishaps::Mishap;
+pub(super) use self::planted::LinkFault;
 pub(super) use self::plot::{Plot, Twist, run};
 pub(super) use self::site::{leader_of, offsets_on};
 pub(super) use self::sites::Services;
@@ -43,21 +49,11 @@ const RESTORED_CUT: [&str; 2] = ["restored-cut-read", "restored-cut-table"];
 pub(super) const READ_TOPIC_ID: Uuid = Uuid::from_u64_pair(1, 0);
 const EAST: usize = 0;
 const WEST: usize = 1;
+const SITES_MAX: usize = 3;
+const REPAIRS_MAX: usize = 5;
 const STORM_STEPS_MAX: usize = 1500;
 /// The codes of a mirror and of a fenced topic.
 pub(super) const REFUSALS: [ErrorCode; 2] = [ErrorCode::LeaderNotAvailable, ErrorCode::PolicyViolation];
-
-/// A planted bug, which the checks must find.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) enum LinkFault {
-    #[default]
-    None,
-    /// Fetches begin after the mirror's end.
-    SkippedOffsets,
-    /// A failover keeps whatever has arrived.
-    NoCut,
-    NothingSetAside,
-}
 
 pub(super) fn is_linked(topic: &Topic) -> bool {
     TOPICS.contains(&&*topic.name)
@@ -65,24 +61,35 @@ pub(super) fn is_linked(topic: &Topic) -> bool {
 
 /// Whether the usual workloads and the operator may use the topic.
 pub(super) fn is_unlinked(topic: &Topic) -> bool {
-    !topic.internal && !is_linked(topic) && topic.origin.is_none() && !topic.name.ends_with(SET_ASIDE_SUFFIX)
+    let is_reserved = topic.name.starts_with(operator::SIDE) || topic.name.ends_with(SET_ASIDE_SUFFIX);
+    !topic.internal && !is_linked(topic) && topic.origin.is_none() && !is_reserved
 }
 
-/// The link at this site.
-fn link(site: usize, fault: LinkFault) -> Link {
+fn creation(source: usize, topics: &str) -> LinkRequest {
     let spec = LinkSpec {
         name: LINK.to_owned(),
-        from: String::new(),
-        topics: TOPICS.join(","),
-        groups: "linked-.*".to_owned(),
+        from: source.to_string(),
+        topics: topics.to_owned(),
+        groups: "linked-.*,sharer-.*".to_owned(),
         prefix: String::new(),
-        follows: Follows::default(),
+        follows: Follows { rules: true, ..Follows::default() },
         bandwidth: None,
         replication_factor: Some(3),
     };
-    let (id, source_cluster, has_cuts) =
-        (Uuid::from_u128(site as u128), (1 - site).to_string(), fault != LinkFault::NoCut);
-    Link { id, spec, login: None, source_cluster, is_thalweg: true, has_cuts, state: LinkState::Active }
+    LinkRequest::Create { spec, login: Login::default(), is_dry: false }
+}
+
+fn switch(kind: SwitchKind) -> Switch {
+    Switch { name: LINK.to_owned(), kind, topics: None, is_forced: false, is_dry: false }
+}
+
+/// The request for the promoted `site`.
+fn failback(site: usize) -> LinkRequest {
+    LinkRequest::Failback { name: LINK.to_owned(), from: site.to_string(), login: Login::default(), is_dry: false }
+}
+
+fn following() -> Follow {
+    Follow { name: LINK.to_owned(), from: None, login: None, topics: None, is_forced: false, is_dry: false }
 }
 
 impl Sites {
@@ -141,11 +148,36 @@ impl Sites {
     }
 
     fn create_link(&mut self) -> Verdict {
-        let link = link(WEST, self.wire.fault);
-        self.operate(WEST, move |site| {
-            let link = link.clone();
-            async move { operate::put(&site, &site.source(&link), &link, false).await.map(drop) }
-        })
+        let request = creation(EAST, &TOPICS.join(","));
+        self.request(WEST, &request, |image| image.links.contains_key(LINK))
+    }
+
+    fn has_cut(&self, site: usize) -> bool {
+        let image = self.runs[site].model.image();
+        let cut = image.links.get(LINK).and_then(|link| self.wire.cut_of(link.id));
+        cut.is_some_and(|cut| TOPICS.iter().all(|topic| cut.topics.contains_key(*topic)))
+    }
+
+    /// Whether a mirror has stopped at a cached batch that its source has lost.
+    fn has_stopped_at_fork(&self, site: usize) -> bool {
+        let image = self.runs[site].model.image();
+        let mut stops = image.mirrors(LINK).filter_map(|(_, mirror)| mirror.partitions[0].stop.as_ref());
+        self.features.has(Feature::Caching)
+            && stops.any(|stop| matches!(stop, Stop::Diverged { .. } | Stop::Truncated { .. }))
+    }
+
+    /// Waits for `is_done`, and sends the mirrors that stop at a fork back to it, as an operator does.
+    fn repair_until(&mut self, site: usize, failure: &str, is_done: impl Fn(&Self) -> bool) -> Verdict {
+        for _ in 0..REPAIRS_MAX {
+            self.until(failure, |sites| is_done(sites) || sites.has_stopped_at_fork(site))?;
+            if !self.has_stopped_at_fork(site) {
+                return Ok(());
+            }
+            let has_no_stop = |image: &ClusterImage| image.mirrors(LINK).all(|(_, it)| it.partitions[0].stop.is_none());
+            self.request(site, &LinkRequest::Follow(following()), has_no_stop)?;
+            self.runs[site].model.seen.note(Count::Repairs);
+        }
+        Err(format!("{failure}, because the mirrors keep stopping"))
     }
 
     /// Deletes records at the source that the mirror has.
@@ -236,16 +268,9 @@ impl Sites {
                 !kept.contains(record) && aside.iter().all(|other| other.value != record.value)
             };
 
-            // The last one is reported, because a known failure excuses losses before the end of the copy.
-            if let Some(CommittedRecord { offset, .. }) =
-                before.committed().into_iter().filter(must_stay).rfind(is_lost)
+            if let Some(CommittedRecord { offset, .. }) = before.committed().into_iter().filter(must_stay).find(is_lost)
             {
-                let image = self.runs[WEST].model.image();
-                let copy_end = image.topic(topic).unwrap().mirror.as_ref().unwrap().partitions[0].end.offset;
-                let place = if offset < copy_end { "before" } else { "after" };
-                return Err(format!(
-                    "the failback has dropped offset {offset} of {topic}, {place} the end of the copy"
-                ));
+                return Err(format!("the failback has dropped offset {offset} of {topic}"));
             }
         }
         Ok(())
@@ -259,8 +284,8 @@ impl Sites {
     /// Copies until the mirrors have a cut, and somewhat further.
     fn follow(&mut self) -> Verdict {
         let needs_cut = self.wire.fault != LinkFault::NoCut;
-        self.until("no cut arrives", |sites| {
-            sites.is_in(WEST, Stage::Following) && sites.wire.cuts.borrow().is_empty() != needs_cut
+        self.repair_until(WEST, "no cut arrives", |sites| {
+            sites.is_in(WEST, Stage::Following) && sites.has_cut(WEST) == needs_cut
         })?;
         self.calm(60)?;
         self.delete_records();
@@ -270,10 +295,35 @@ impl Sites {
 
     fn fail_over(&mut self) -> Verdict {
         self.wire.is_cut.set(true);
-        self.operate(WEST, |site| async move { operate::fail_over(&site, LINK, false).await.map(drop) })?;
+        self.request(WEST, &LinkRequest::Switch(switch(SwitchKind::Failover { max_age_ms: None })), |_| false)?;
         self.await_promoted(WEST)?;
         self.runs[WEST].model.seen.note(Count::Failovers);
         self.check_cut(WEST, TOPICS[0], TOPICS.map(|topic| self.records(WEST, topic)))
+    }
+
+    /// A storm may cancel the promotion. It is then given again.
+    fn promote(&mut self, site: usize) -> Verdict {
+        let promotion = LinkRequest::Switch(switch(SwitchKind::Promotion { quiet_ms: 0 }));
+        let is_stopped = |image: &ClusterImage| image.mirrors(LINK).any(|(_, it)| it.partitions[0].stop.is_some());
+        for attempt in 0..REPAIRS_MAX {
+            self.repair_until(site, "the mirrors do not follow", |sites| sites.is_in(site, Stage::Following))?;
+            self.request(site, &promotion, is_stopped)?;
+            if attempt == 0 {
+                self.storm(STORM_STEPS_MAX)?;
+            }
+
+            let is_cancelled = |sites: &Self| {
+                sites.runs[site].model.image().links[LINK].state == LinkState::Active
+                    && sites.is_in(site, Stage::Following)
+            };
+            self.until("the mirrors are not promoted", |sites| {
+                sites.is_in(site, Stage::Promoted) || is_cancelled(sites)
+            })?;
+            if !is_cancelled(self) {
+                return Ok(());
+            }
+        }
+        Err(format!("each promotion is cancelled{}", self.standing()))
     }
 
     fn fail_back(&mut self) -> Verdict {
@@ -281,24 +331,14 @@ impl Sites {
         self.wire.is_cut.set(false);
 
         let before = TOPICS.map(|topic| self.records(EAST, topic));
-        let image = self.runs[WEST].model.image();
         let deleted_end = self.deleted_end();
-        let shared = operate::shared_topics(&image, &image.links[LINK]).map_err(|error| error.to_string())?;
-        let link = link(EAST, self.wire.fault);
-        self.operate(EAST, move |site| {
-            let (link, shared) = (link.clone(), shared.clone());
-            async move {
-                operate::turn_around(&site, &site.source(&link), &link, &shared, (false, async |_| Vec::new()))
-                    .await
-                    .map(drop)
-            }
-        })?;
+        self.request(WEST, &failback(WEST), |_| false)?;
         self.storm(STORM_STEPS_MAX)?;
         self.until("the failback does not finish", |sites| sites.is_in(EAST, Stage::Following))?;
         self.storm(STORM_STEPS_MAX)?;
+
         self.workloads[WEST].iter_mut().for_each(|workload| workload.is_ending = true);
-        self.operate(EAST, |site| async move { operate::promote(&site, LINK, None, 0).await.map(drop) })?;
-        self.await_promoted(EAST)?;
+        self.promote(EAST)?;
         self.check_offsets(EAST)?;
         for topic in TOPICS {
             let [east, west] = [EAST, WEST].map(|site| self.records(site, topic).committed().last().cloned());

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use thalweg_coordinator::share::{Response, STATE_TOPIC as SHARE_TOPIC};
-use thalweg_protocol::link::{Stage, Stop};
+use thalweg_protocol::link::Stage;
 use thalweg_storage::io::PlantedBug;
 use thalweg_storage::io::sim::SimRandom;
 
@@ -14,7 +14,7 @@ use super::restores::Backup;
 use super::sites::{Sites, seed_of};
 use super::store::StoreBug;
 use super::wire::Periods;
-use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST};
+use super::{EAST, LinkFault, Mishap, RESTORED, STORM_STEPS_MAX, TOPICS, WEST, operator};
 use crate::draw::{Draw, Feature, Features};
 use crate::model::Verdict;
 use crate::run::{HOSTS, Run, current_history};
@@ -46,21 +46,30 @@ pub(crate) enum Twist {
     BackupOfMirrors,
     /// With a link and write caching, the source loses power right before the failover, while it serves a cached batch.
     LostCache,
-    /// The same happens to the compacted topic before the link begins. Only a known failure asks for it.
+    /// The same happens to the compacted topic before the link begins.
     EarlyLostCache,
-    /// The same happens while the link follows, and a later cut is awaited. Only a known failure asks for it.
+    /// The same happens while the link follows.
     ForkedMirror,
+    /// With a link, three clusters run under an operator who gives any command at any time.
+    Operator,
 }
 
 impl Plot {
     pub(crate) fn draw(random: &mut SimRandom) -> Self {
-        let twist = match random.below(6) {
+        let twist = match random.below(8) {
             0 => Twist::LostMajorities,
             1 => Twist::BackupOfMirrors,
             2 => Twist::LostCache,
+            3 => Twist::EarlyLostCache,
+            4 => Twist::ForkedMirror,
+            5 => Twist::Operator,
             _ => Twist::None,
         };
         Self { twist, ..Self::default() }
+    }
+
+    pub(super) fn has_operator(self, features: Features) -> bool {
+        self.twist == Twist::Operator && features.has(Feature::Link)
     }
 
     pub(super) fn periods(self) -> Periods {
@@ -73,11 +82,12 @@ impl Plot {
     }
 }
 
-/// Gives the counts also after a failure, which may be a known one.
+/// Gives the counts also after a failure.
 pub(crate) fn run(draw: &Draw, seen: &mut Seen) -> Verdict {
     let mut sites = Sites::new(draw);
     let verdict = match draw.plot.mishap {
         Some(mishap) => mishap.play(&mut sites, draw),
+        None if draw.plot.has_operator(draw.features) => operator::play(&mut sites),
         None => sites.play(draw),
     };
 
@@ -134,10 +144,9 @@ impl Sites {
             self.check_restored(backup)?;
         }
 
-        // The positions are read before a month passes. Their known failures must not keep the clocks from their turn.
-        let positions = self.check_share_positions(backup.as_ref());
-        self.outlast_wrong_clocks()?;
-        positions
+        // A month may pass afterwards.
+        self.check_share_positions(backup.as_ref())?;
+        self.outlast_wrong_clocks()
     }
 
     pub(super) fn set_up(&mut self, twist: Twist) -> Verdict {
@@ -150,7 +159,7 @@ impl Sites {
             })?;
         }
 
-        if twist == Twist::EarlyLostCache {
+        if twist == Twist::EarlyLostCache && self.features.has(Feature::Caching) {
             self.calm(20)?;
             self.lose_cache(TOPICS[1])?;
         }
@@ -194,19 +203,12 @@ impl Sites {
     }
 
     fn fail_over_and_back(&mut self, twist: Twist) -> Verdict {
-        if twist == Twist::ForkedMirror {
+        if twist == Twist::ForkedMirror && self.features.has(Feature::Caching) {
             self.follow()?;
             self.lose_cache(TOPICS[1])?;
             self.calm(100)?;
-            self.wire.cuts.borrow_mut().clear();
         }
-        self.follow().map_err(|what| {
-            if TOPICS.into_iter().any(|topic| self.has_stopped_at_fork(topic)) {
-                format!("a mirror has stopped at a cached batch that its source has lost, and {what}")
-            } else {
-                what
-            }
-        })?;
+        self.follow()?;
         if twist == Twist::LostCache && self.features.has(Feature::Caching) {
             self.lose_cache(TOPICS[0])?;
         }
@@ -217,66 +219,8 @@ impl Sites {
         self.calm(60)?;
         self.storm(STORM_STEPS_MAX)?;
 
-        self.fail_back().map_err(|what| {
-            if TOPICS.into_iter().any(|topic| self.is_forked(topic) && self.is_sign_of_fork(topic, &what)) {
-                format!("in a failback, a mirror has a cached batch that its source has lost, and {what}")
-            } else {
-                what
-            }
-        })?;
+        self.fail_back()?;
         self.check_lists()
-    }
-
-    /// Whether either site has copied a cached batch of the topic that the other has not committed.
-    fn is_forked(&self, topic: &str) -> bool {
-        [EAST, WEST].into_iter().any(|site| {
-            let source = &self.runs[1 - site].model;
-            let group = source.image().topic(topic).unwrap().partitions[0].group;
-            self.records(site, topic).batches().any(|batch| source.is_only_cached(group, batch))
-        })
-    }
-
-    fn stop_of(&self, site: usize, topic: &str) -> Option<Stop> {
-        let image = self.runs[site].model.image();
-        image.topic(topic)?.mirror.as_ref()?.partitions[0].stop.clone()
-    }
-
-    fn has_stopped_at_fork(&self, topic: &str) -> bool {
-        matches!(self.stop_of(WEST, topic), Some(Stop::Diverged { .. } | Stop::Truncated { .. }))
-            && self.is_forked(topic)
-    }
-
-    /// A mirror that notices a fork stops, and cannot be promoted. Otherwise the old site keeps its own records between
-    /// the fork and the end of the copy, or drops them when it copies the whole topic again.
-    /// A transaction among the kept records can also lose its marker.
-    fn is_sign_of_fork(&self, topic: &str, failure: &str) -> bool {
-        let image = self.runs[EAST].model.image();
-        let history = current_history(&image, image.topic(topic).unwrap().partitions[0].group).unwrap();
-
-        let signs = match self.stop_of(EAST, topic) {
-            Some(Stop::Diverged { .. } | Stop::Truncated { .. }) => {
-                [format!("{topic}-0 is stopped"), "the mirrors are not promoted".to_owned()]
-            }
-            Some(_) => return false,
-            None => [format!("the promoted {topic} ends with"), format!("of {topic}, before the end of the copy")],
-        };
-
-        let first_line = failure.lines().next().unwrap_or_default();
-        if let Some(offset) = offset_without_marker(first_line) {
-            return first_line.contains(&format!("in {history:?}")) && self.may_lose_marker_to_fork(topic, offset);
-        }
-        signs.iter().any(|sign| first_line.contains(sign.as_str()))
-    }
-
-    /// The failback keeps the old site's records up to the end of the copy. A transaction among them that is also open
-    /// in the copy must get its marker from the other site, whether or not the topic has forked.
-    fn may_lose_marker_to_fork(&self, topic: &str, offset: i64) -> bool {
-        let image = self.runs[WEST].model.image();
-        let copy_end = image.topic(topic).unwrap().mirror.as_ref().unwrap().partitions[0].end.offset;
-        let copy = self.records(WEST, topic).before(copy_end);
-        let kept = self.records(EAST, topic);
-
-        offset < copy_end && kept.batch_at(offset).is_some_and(|batch| !copy.has_undecided(batch))
     }
 
     fn lose_cache(&mut self, topic: &str) -> Verdict {
@@ -306,7 +250,7 @@ impl Sites {
     }
 
     fn heal(&mut self) -> Verdict {
-        self.workloads = [None, None];
+        self.workloads = Default::default();
         self.wire.is_cut.set(true);
         for site in self.active.clone() {
             // Healing starts processes, and reads from the store.
@@ -364,23 +308,6 @@ impl Sites {
     }
 }
 
-/// The offset that a failure names as committed without a marker.
-fn offset_without_marker(failure: &str) -> Option<i64> {
-    let (head, _) = failure.split_once(" as Commit, although its marker is None")?;
-    head.rsplit(' ').next()?.parse().ok()
-}
-
-#[test]
-fn a_wrong_marker_is_not_taken_for_a_missing_one() {
-    for (failure, expected) in [
-        ("host 2 serves offset 17 as Commit, although its marker is None, in", Some(17)),
-        ("host 2 serves offset 17 as Commit, although its marker is Some(Abort), in", None),
-        ("host 2 serves offset 17 as Abort, although its marker is None, in", None),
-    ] {
-        assert_eq!(offset_without_marker(failure), expected);
-    }
-}
-
 fn assert_found(plot: Plot, features: &[Feature], sign: &str) {
     let finds = |seed| {
         let mut draw = Draw::plain(seed, Features::of(features));
@@ -400,6 +327,23 @@ fn the_checks_find_planted_bugs_of_links() {
         (LinkFault::NothingSetAside, "the failback has dropped"),
     ] {
         assert_found(Plot { link_bug, ..Plot::default() }, &[Feature::Link, Feature::Transactions], sign);
+    }
+}
+
+#[test]
+#[ignore = "long form: .ci/full planted"]
+fn the_checks_find_planted_bugs_under_an_operator() {
+    for (link_bug, sign) in [
+        (LinkFault::NoTies, "the cut of a healthy topic is held back"),
+        (LinkFault::NoCut, "in only one topic"),
+        (LinkFault::NoFence, "whose source takes writes"),
+        (LinkFault::NoDiscovery, "and has not said so"),
+        (LinkFault::GroupsStayAhead, "a group stays beyond the fork"),
+        (LinkFault::NothingSetAside, "has dropped"),
+        (LinkFault::ForgottenRules, "has brought the revoked"),
+    ] {
+        let plot = Plot { link_bug, twist: Twist::Operator, ..Plot::default() };
+        assert_found(plot, &[Feature::Link, Feature::Transactions], sign);
     }
 }
 

@@ -1,12 +1,13 @@
-//! Stands for the admin requests with which a cut reads share groups' positions, and a restore sets them.
+//! Stands for the admin requests with which a cut reads share groups' positions, and a restore or a link sets them.
 
 use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, StateKey};
-use thalweg_link::Result;
+use thalweg_link::{Error, Result};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::link::GroupOffset;
 use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_service::cluster::{Cluster as _, TopicOffsets};
 
+use super::READ_TOPIC_ID;
 use super::site::{SimSite, leader_of};
 use super::wire::unanswered;
 use crate::process::SimCore;
@@ -17,10 +18,10 @@ pub(super) fn groups(site: &SimSite, node: i32) -> Vec<String> {
     if node == site.node() { vec![sharer::group_of(site.site)] } else { Vec::new() }
 }
 
-pub(super) async fn offsets(site: &SimSite, group: &str) -> Result<TopicOffsets> {
+pub(super) async fn offsets(asker: &SimSite, site: usize, group: &str) -> Result<TopicOffsets> {
     let group = group.to_owned();
     let work = move |core: SimCore, _| std::future::ready(offsets_on(&core, &group).ok_or_else(unanswered));
-    site.call(site.site, |run| leader_of(run, STATE_TOPIC), work).await
+    asker.call(site, |run| leader_of(run, STATE_TOPIC), work).await
 }
 
 fn offsets_on(core: &SimCore, group: &str) -> Option<TopicOffsets> {
@@ -41,6 +42,9 @@ fn offsets_on(core: &SimCore, group: &str) -> Option<TopicOffsets> {
 pub(super) async fn set_offsets(site: &SimSite, group: &str, offsets: &TopicOffsets) -> Result<()> {
     for (name, starts) in offsets {
         let topic = site.image().topic(name).ok_or_else(unanswered)?.id;
+        if topic == READ_TOPIC_ID && group == sharer::group_of(site.site) {
+            return Err(Error::Invalid("the group has members".to_owned()));
+        }
         for (partition, start) in starts {
             let key = StateKey { group: StrBytes::from_string(group.to_owned()), topic, partition: *partition };
             let start_offset = start.offset;

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::channel::oneshot;
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC, Response};
-use thalweg_coordinator::transaction::TransactionShard;
-use thalweg_link::{Error, Result, Site};
+use thalweg_coordinator::transaction::{self, STATE_TOPIC, State, TransactionShard};
+use thalweg_link::{Edit, Error, Record, Result, Site, Subject};
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, Command, Link};
-use thalweg_protocol::link::{Cut, CutStep, GroupOffsets, Progress, Survey};
+use thalweg_model::metadata::{ClusterImage, Command, Link, SealedLogin};
+use thalweg_protocol::link::{Cut, CutStep, GroupOffsets, LinkSpec, LinkState, Login, Progress, Survey};
 use thalweg_protocol::messages::OffsetCommitRequest;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use thalweg_protocol::{LeaderEpoch, NodeId, StrBytes};
+use thalweg_protocol::{ErrorCode, LeaderEpoch, NodeId, StrBytes};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order};
 use thalweg_replica::partition::{Produced, Sent};
@@ -24,12 +24,14 @@ use thalweg_replica::shards::Hosted;
 use thalweg_service::cluster::{Cluster, Members, Placing, TopicOffsets};
 use uuid::Uuid;
 
+use super::operator::READER;
 use super::source::SimSource;
 use super::wire::{Wire, unanswered};
-use super::{EAST, LinkFault, shares};
+use super::{EAST, LINK, LinkFault, shares};
 use crate::committer::caller;
 use crate::process::SimCore;
-use crate::run::Run;
+use crate::run::{HOSTS, Run};
+use crate::transactor::TIMEOUT_MS;
 
 const CALL_TIME_MAX: Duration = Duration::from_secs(3);
 
@@ -69,6 +71,16 @@ impl SimSite {
         &self.cores[0]
     }
 
+    /// Whether it has the metadata.
+    pub(super) fn is_ready(&self) -> bool {
+        self.image().topics.values().any(|topic| super::is_linked(topic))
+            || self.site != EAST && self.image().brokers.len() == HOSTS.len()
+    }
+
+    fn source_at(&self, address: &str) -> SimSource {
+        SimSource { asker: self.clone(), site: address.parse().unwrap() }
+    }
+
     pub(super) fn owner(&self, group: GroupId) -> SimCore {
         self.cores[self.core().owners.borrow().of(group, self.cores.len())].clone()
     }
@@ -81,6 +93,43 @@ impl SimSite {
     ) -> Result<T> {
         let answer = self.wire.call((self.site, to), find, work);
         self.core().within(CALL_TIME_MAX, answer).await.unwrap_or_else(|| Err(unanswered()))
+    }
+
+    pub(super) async fn produce(&self, topic: &str, batch: Bytes) -> Result<()> {
+        let group = self.image().topic(topic).ok_or(Error::Moved)?.partitions[0].group;
+        let work = move |core: SimCore, _| async move {
+            let produced =
+                core.replicas.with(group, |it| it.produce(&core, Sent::new(&batch), core.now_dated(core.timestamp())));
+            let Some(Produced::Pending(_, committed)) = produced else { return Err(unanswered()) };
+            committed.await.ok().and_then(Result::ok).ok_or_else(unanswered)
+        };
+        self.call(self.site, move |run| run.leader(group), work).await
+    }
+
+    pub(super) async fn store_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<()> {
+        let topics = offsets.iter().map(|(topic, offsets)| {
+            let partitions = offsets.iter().map(|(index, at)| {
+                OffsetCommitRequestPartition::default().with_partition_index(*index).with_committed_offset(at.offset)
+            });
+            let topic = OffsetCommitRequestTopic::default().with_name(StrBytes::from_string(topic.clone()).into());
+            topic.with_partitions(partitions.collect())
+        });
+        let request = OffsetCommitRequest::default()
+            .with_group_id(StrBytes::from_string(group.to_owned()).into())
+            .with_generation_id_or_member_epoch(-1)
+            .with_retention_time_ms(-1)
+            .with_topics(topics.collect());
+        let work = move |core: SimCore, _| async move {
+            let group = core.internal(OFFSETS_TOPIC).ok_or_else(unanswered)?;
+            let asked =
+                core.ask(&core.shards.groups, group, move |it, token, now| it.commit(&request, &caller(token, 8), now));
+            let Ok(Response::OffsetCommit(response)) = asked.ok_or_else(unanswered)?.await else {
+                return Err(unanswered());
+            };
+            let is_done = response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0);
+            is_done.then_some(()).ok_or_else(unanswered)
+        };
+        self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
     }
 
     /// A request that needs no particular node.
@@ -162,7 +211,8 @@ impl Cluster for SimSite {
     }
 
     async fn link_cut(&self, link: &Link) -> Result<Option<Cut>> {
-        self.stored_cut(link).await
+        let stored = self.load(link.id, Record::Cut).await?;
+        Ok(stored.map(|bytes| serde_json::from_slice(&bytes).unwrap()))
     }
 
     async fn share_groups(&self, node: i32) -> Result<Vec<String>> {
@@ -170,7 +220,7 @@ impl Cluster for SimSite {
     }
 
     async fn share_offsets(&self, group: &str) -> Result<TopicOffsets> {
-        shares::offsets(self, group).await
+        shares::offsets(self, self.site, group).await
     }
 
     async fn set_share_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<()> {
@@ -183,32 +233,13 @@ impl Cluster for SimSite {
 
     async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
         // The other groups are in use at both sites.
-        if !group.starts_with("linked-") {
+        if !group.starts_with("linked-") && group != READER {
             return Ok(false);
         }
-        let topics = offsets.iter().map(|(topic, offsets)| {
-            let partitions = offsets.iter().map(|(index, at)| {
-                OffsetCommitRequestPartition::default().with_partition_index(*index).with_committed_offset(at.offset)
-            });
-            let topic = OffsetCommitRequestTopic::default().with_name(StrBytes::from_string(topic.clone()).into());
-            topic.with_partitions(partitions.collect())
-        });
-        let request = OffsetCommitRequest::default()
-            .with_group_id(StrBytes::from_string(group.to_owned()).into())
-            .with_generation_id_or_member_epoch(-1)
-            .with_retention_time_ms(-1)
-            .with_topics(topics.collect());
-        let work = move |core: SimCore, _| async move {
-            let group = core.internal(OFFSETS_TOPIC).ok_or_else(unanswered)?;
-            let asked =
-                core.ask(&core.shards.groups, group, move |it, token, now| it.commit(&request, &caller(token, 8), now));
-            let Ok(Response::OffsetCommit(response)) = asked.ok_or_else(unanswered)?.await else {
-                return Err(unanswered());
-            };
-            let is_done = response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0);
-            is_done.then_some(true).ok_or_else(unanswered)
-        };
-        self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
+        if group != READER || self.wire.fault != LinkFault::GroupsStayAhead {
+            self.store_offsets(group, offsets).await?;
+        }
+        Ok(true)
     }
 }
 
@@ -223,8 +254,36 @@ impl Site for SimSite {
         }
     }
 
-    fn source(&self, _: &Link) -> SimSource {
-        SimSource(self.clone())
+    fn source(&self, link: &Link) -> SimSource {
+        self.source_at(&link.spec.from)
+    }
+
+    fn own(&self) -> SimSource {
+        SimSource { asker: self.clone(), site: self.site }
+    }
+
+    /// A site's address and its cluster's id are its number.
+    async fn probe(&self, spec: LinkSpec, _: &Login) -> Result<(Link, SimSource)> {
+        let source = self.source_at(&spec.from);
+        source.image().await?;
+        let link = Link {
+            id: self.unique_id(),
+            source_cluster: spec.from.clone(),
+            spec,
+            login: None,
+            is_thalweg: true,
+            has_cuts: self.wire.fault != LinkFault::NoCut,
+            state: LinkState::Active,
+        };
+        Ok((link, source))
+    }
+
+    async fn seal(&self, _: &Login) -> Result<Option<SealedLogin>> {
+        Ok(None)
+    }
+
+    async fn unseal(&self, _: &Link) -> Result<Login> {
+        Ok(Login::default())
     }
 
     async fn order(&self, group: GroupId, epoch: LeaderEpoch, order: Order) -> Result<Done> {
@@ -247,31 +306,54 @@ impl Site for SimSite {
         if self.wire.fault == LinkFault::NothingSetAside {
             return Ok(());
         }
-        let group = self.image().topic(topic).ok_or(Error::Moved)?.partitions[0].group;
+        self.produce(topic, batch).await
+    }
+
+    /// Fences the transactors of the linked topics, as their successors would.
+    async fn abort_transactions(&self, topics: &[String]) -> Result<()> {
+        let (id, topics) = (format!("linked-{}", self.site), topics.to_vec());
         let work = move |core: SimCore, _| async move {
-            let produced =
-                core.replicas.with(group, |it| it.produce(&core, Sent::new(&batch), core.now_dated(core.timestamp())));
-            let Some(Produced::Pending(_, committed)) = produced else { return Err(unanswered()) };
-            committed.await.ok().and_then(Result::ok).ok_or_else(unanswered)
+            let group = core.internal(STATE_TOPIC).ok_or_else(unanswered)?;
+            let described = core.shards.transactions.get(group).ok_or_else(unanswered)?.shard.borrow().describe(&id);
+            let is_open = match described {
+                Ok(it) => {
+                    it.state == State::Ongoing
+                        && it.partitions.iter().any(|at| topics.iter().any(|name| *name == *at.topic))
+                }
+                Err(ErrorCode::TransactionalIdNotFound) => false,
+                Err(_) => return Err(unanswered()),
+            };
+            if !is_open {
+                return Ok(());
+            }
+
+            let fence = move |shard: &mut TransactionShard, token, now| {
+                shard.init_producer_id(&id, TIMEOUT_MS, None, token, now)
+            };
+            match core.ask(&core.shards.transactions, group, fence).ok_or_else(unanswered)?.await {
+                Ok(transaction::Response::Init(Ok(_))) => Ok(()),
+                _ => Err(unanswered()),
+            }
         };
-        self.call(self.site, move |run| run.leader(group), work).await
+        self.call(self.site, |run| leader_of(run, STATE_TOPIC), work).await
     }
 
-    async fn offsets(&self, group: &str) -> Result<TopicOffsets> {
-        let group = group.to_owned();
-        let work = move |core: SimCore, _| async move {
-            Ok(offsets_on(&core, |id| id == group).ok_or_else(unanswered)?.remove(&group).unwrap_or_default())
+    async fn edit(&self, subject: Subject, edits: &[Edit]) -> Result<()> {
+        let (site, edits) = (self.site, edits.to_vec());
+        let link = self.image().links.get(LINK).cloned().ok_or(Error::Moved)?;
+        self.with_wire(move |wire| wire.entries.borrow_mut().copy(site, &link, subject, &edits)).await
+    }
+
+    async fn store(&self, link: Uuid, record: Record, value: Option<Vec<u8>>) -> Result<()> {
+        let store = move |wire: &Wire| match value {
+            Some(value) => wire.records.borrow_mut().insert((link, record), value.into()),
+            None => wire.records.borrow_mut().remove(&(link, record)),
         };
-        self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
+        self.with_wire(store).await.map(drop)
     }
 
-    async fn store_cut(&self, link: &Link, cut: &Cut) -> Result<()> {
-        let (id, cut) = (link.id, cut.clone());
-        self.with_wire(move |wire| drop(wire.cuts.borrow_mut().insert(id, cut))).await
-    }
-
-    async fn stored_cut(&self, link: &Link) -> Result<Option<Cut>> {
-        let id = link.id;
-        self.with_wire(move |wire| wire.cuts.borrow().get(&id).cloned()).await
+    async fn load(&self, link: Uuid, record: Record) -> Result<Option<Bytes>> {
+        let is_forgotten = self.wire.fault == LinkFault::ForgottenRules && record == Record::Entries;
+        self.with_wire(move |wire| wire.records.borrow().get(&(link, record)).cloned().filter(|_| !is_forgotten)).await
     }
 }

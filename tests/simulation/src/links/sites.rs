@@ -1,17 +1,20 @@
-//! Two runs side by side, with the workloads of the linked topics.
+//! Two or three runs side by side, with the workloads of the linked topics.
 
 use std::ops::Range;
 use std::rc::Rc;
 
 use futures::FutureExt as _;
-use thalweg_link::{Node, Result, operate};
-use thalweg_model::metadata::ClusterLevel;
+use thalweg_link::{Node, Result, answer};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
+use thalweg_protocol::link::LinkRequest;
+use thalweg_service::cluster::Cluster as _;
 
+use super::operator::Watch;
 use super::site::SimSite;
 use super::source::any_core;
 use super::store::SimStore;
 use super::wire::Wire;
-use super::{EAST, TOPICS, Twist, WEST};
+use super::{EAST, SITES_MAX, TOPICS, Twist, WEST};
 use crate::client::Client;
 use crate::disturbances::{Hazards, WrongClocks};
 use crate::draw::{Draw, Feature, Features};
@@ -23,11 +26,11 @@ use crate::transactor::Transactor;
 /// The limit for a wait without faults.
 const ROUNDS_MAX: usize = 3000;
 const SCRUB_ROUNDS: usize = 100;
-/// The clients of the second site have their ids from here on.
-const SECOND_PRODUCERS: i64 = 1 << 20;
+/// The ids of each site's clients.
+const PRODUCERS_PER_SITE: i64 = 1 << 20;
 
 pub(super) struct Sites {
-    pub(super) runs: [Run; 2],
+    pub(super) runs: Vec<Run>,
     pub(super) features: Features,
     /// The sites that run. Time stands still at any other.
     pub(super) active: Range<usize>,
@@ -35,8 +38,10 @@ pub(super) struct Sites {
     pub(super) is_sheltered: bool,
     pub(super) wire: Rc<Wire>,
     pub(super) store: Option<Rc<SimStore>>,
-    pub(super) workloads: [Option<Workload>; 2],
-    pub(super) clocks: [Option<WrongClocks>; 2],
+    pub(super) workloads: [Option<Workload>; SITES_MAX],
+    pub(super) clocks: Vec<Option<WrongClocks>>,
+    /// Set while three sites run under an operator.
+    pub(super) watch: Option<Watch>,
 }
 
 pub(super) struct Workload {
@@ -81,13 +86,14 @@ impl Services {
 }
 
 pub(super) const fn seed_of(draw: &Draw, site: usize) -> u64 {
-    2 * draw.seed + site as u64
+    if site <= WEST { 2 * draw.seed + site as u64 } else { !draw.seed }
 }
 
 impl Sites {
     pub(super) fn new(draw: &Draw) -> Self {
         let Draw { seed, features, plot, .. } = *draw;
-        let mut runs = [EAST, WEST].map(|site| draw.cluster(seed_of(draw, site)));
+        let count = if plot.has_operator(features) { SITES_MAX } else { 2 };
+        let mut runs: Vec<Run> = (0..count).map(|site| draw.cluster(seed_of(draw, site))).collect();
         for (site, run) in runs.iter_mut().enumerate() {
             let suits = |hazards: Hazards| match plot.twist {
                 Twist::LostMajorities => hazards.loses_majorities || site != EAST,
@@ -97,20 +103,22 @@ impl Sites {
             while !suits(run.hazards) || run.hazards.first_level < ClusterLevel::INCARNATIONS {
                 run.hazards = Hazards::choose(&mut run.random);
             }
+            run.next_producer = run.next_producer.max(PRODUCERS_PER_SITE * site as i64);
+            run.sharer.site = site;
         }
-        runs[1].next_producer = SECOND_PRODUCERS;
-        runs[1].sharer.site = 1;
-        let clocks = [EAST, WEST].map(|site| WrongClocks::draw(seed_of(draw, site), draw.fault, runs[site].hazards));
+        let clocks =
+            (0..count).map(|site| WrongClocks::draw(seed_of(draw, site), draw.fault, runs[site].hazards)).collect();
 
         Self {
             runs,
             features,
             // Tiering alone leaves the second cluster nothing to do.
-            active: if features.has(Feature::Link) || features.has(Feature::Backups) { 0..2 } else { 0..1 },
+            active: if features.has(Feature::Link) || features.has(Feature::Backups) { 0..count } else { 0..1 },
             is_sheltered: false,
             wire: Wire::new(plot.link_bug, features.has(Feature::Backups), plot.periods()),
             store: features.has_store().then(|| SimStore::new(seed, plot.store_bug)),
-            workloads: [None, None],
+            workloads: Default::default(),
+            watch: None,
             clocks,
         }
     }
@@ -130,6 +138,12 @@ impl Sites {
         self.workloads[site] = Some(Workload { clients, transactor, is_ending: false });
     }
 
+    /// Links may move its group, so its offsets are not checked.
+    pub(super) fn start_transactor(&mut self, site: usize) {
+        let transactor = Transactor::new(format!("linked-{site}"), true).without_fetches();
+        self.workloads[site] = Some(Workload { clients: Vec::new(), transactor, is_ending: true });
+    }
+
     /// Starts other clients, and the stopped workload's transactor again.
     pub(super) fn restart_workload(&mut self, site: usize, stopped: Workload) {
         self.start_workload(site);
@@ -137,9 +151,12 @@ impl Sites {
     }
 
     fn work(&mut self, site: usize) -> Verdict {
+        if self.watch.is_some() {
+            self.work_anywhere(site);
+        }
         let Some(workload) = &mut self.workloads[site] else { return Ok(()) };
         let run = &mut self.runs[site];
-        if run.random.one_in(4) {
+        if run.random.one_in(4) && !workload.clients.is_empty() {
             let at = run.below(workload.clients.len());
             // A client that loses a cached batch is replaced.
             run.skip_transactional_producer();
@@ -160,6 +177,10 @@ impl Sites {
 
     pub(super) fn connect(&mut self, site: usize) {
         self.services(site).connect(&mut self.runs[site]);
+    }
+
+    fn observe(&mut self, site: usize) -> Verdict {
+        self.watch.as_mut().map_or(Ok(()), |watch| watch.observe(&mut self.runs, site))
     }
 
     /// Runs one site with its link's and its store's tasks, while the other stands still.
@@ -201,6 +222,7 @@ impl Sites {
                 }
                 self.runs[site].step().map_err(|what| format!("at site {site}, {what}"))?;
                 self.connect(site);
+                self.observe(site)?;
                 if self.runs[site].random.one_in(6) {
                     self.work(site)?;
                 }
@@ -231,6 +253,7 @@ impl Sites {
             for site in self.active.clone() {
                 self.runs[site].calm_round().map_err(|what| format!("at site {site}, {what}"))?;
                 self.connect(site);
+                self.observe(site)?;
                 (0..2).try_for_each(|_| self.work(site))?;
                 if round.is_multiple_of(SCRUB_ROUNDS) {
                     (0..HOSTS.len()).try_for_each(|at| self.runs[site].scrub(at))?;
@@ -268,7 +291,7 @@ impl Sites {
                     .wire
                     .call((site, site), any_core, move |_, cores| async move {
                         let site = SimSite { site, cores, wire };
-                        operate::catch_up(&site).await?;
+                        site.submit(vec![Command::nothing()]).await?;
                         request(site).await
                     })
                     .boxed_local()
@@ -280,14 +303,34 @@ impl Sites {
         outcome.map_err(|what| format!("{last}: {what}"))
     }
 
-    fn standing(&self) -> String {
+    /// Repeats a request until it succeeds, or until the site's metadata makes it needless.
+    pub(super) fn request(
+        &mut self,
+        site: usize,
+        request: &LinkRequest,
+        is_needless: impl Fn(&ClusterImage) -> bool + Clone + 'static,
+    ) -> Verdict {
+        let request = request.clone();
+        self.operate(site, move |site| {
+            let (request, is_needless) = (request.clone(), is_needless(&site.image()));
+            async move { if is_needless { Ok(()) } else { answer(&site, request).await.map(drop) } }
+        })
+    }
+
+    pub(super) fn standing(&self) -> String {
         let mut text = self.store.as_ref().map(|store| store.standing()).unwrap_or_default();
         for (key, node) in self.wire.nodes.borrow().iter() {
             text += &format!("\n links of {key:?}: {:?}", node.upgrade().map(|node| node.progress(super::LINK)));
         }
-        for run in &self.runs {
-            run.model.image().mirrors(super::LINK).for_each(|(_, mirror)| text += &format!("\n {mirror:?}"));
+        for (site, image) in self.runs.iter().map(|run| run.model.image()).enumerate() {
+            text += &format!(
+                "\n site {site}: {:?}",
+                image.links.get(super::LINK).map(|link| (link.state, &link.spec.from))
+            );
+            for topic in image.topics.values().filter(|topic| topic.mirror.is_some() || topic.fence.is_some()) {
+                text += &format!("\n  {}: {:?} {:?} {:?}", topic.name, topic.fence, topic.succession, topic.mirror);
+            }
         }
-        text + &self.runs[0].standing() + &self.runs[1].standing()
+        text + &self.runs.iter().map(Run::standing).collect::<String>()
     }
 }

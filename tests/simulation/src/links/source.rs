@@ -1,4 +1,4 @@
-//! The other simulated cluster as a link's source.
+//! A simulated cluster as a link's source. It stands for Kafka's requests, and passes those of links on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,26 +8,36 @@ use futures::future::join_all;
 use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
-use thalweg_link::{Fetched, Lane, Result, Setting, Settings, Source, Wanted, cut, operate};
+use thalweg_link::{
+    Entries, EpochEnd, Error, Fetched, GroupKind, Groups, Lane, Resource, Result, Setting, Settings, SettingsError,
+    SourceCluster, Subject, Wanted, answer,
+};
 use thalweg_model::metadata::ClusterImage;
-use thalweg_model::selection::Selection;
-use thalweg_protocol::link::{Cut, GroupOffsets};
-use thalweg_protocol::records::without_fillers;
-use thalweg_protocol::{ErrorCode, KafkaOffset};
+use thalweg_protocol::link::{GroupOffsets, LinkReply, LinkRequest, RemoteRequest};
+use thalweg_protocol::records::{BatchHeader, without_fillers};
+use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_replica::replication::ReplicaHost as _;
-use thalweg_service::cluster::Cluster as _;
-use thalweg_storage::log::read;
+use thalweg_service::cluster::{Cluster as _, TopicOffsets};
+use thalweg_storage::log::{PartitionLog, read};
 
-use super::LinkFault;
 use super::site::{SimSite, first_core, leader_of, offsets_on};
 use super::wire::unanswered;
+use super::{LinkFault, SITES_MAX, shares};
 use crate::process::SimCore;
 use crate::run::Run;
+use crate::sharer;
 
 #[derive(Clone)]
-pub(super) struct SimSource(pub(super) SimSite);
+pub(super) struct SimSource {
+    /// The process that asks.
+    pub(super) asker: SimSite,
+    pub(super) site: usize,
+}
 
-pub(super) struct SimLane(SimSite, i32);
+pub(super) struct SimLane {
+    source: SimSource,
+    broker: i32,
+}
 
 /// Small, so that partitions lag by different amounts.
 const FETCH_BYTES_MAX: usize = 2000;
@@ -43,24 +53,71 @@ impl SimSource {
         &self,
         work: impl FnOnce(SimSite) -> F + 'static,
     ) -> Result<T> {
-        let (site, wire) = (1 - self.0.site, self.0.wire.clone());
-        self.0.call(site, any_core, move |_, cores| work(SimSite { site, cores, wire })).await
+        let (site, wire) = (self.site, self.asker.wire.clone());
+        self.asker.call(site, any_core, move |_, cores| work(SimSite { site, cores, wire })).await
     }
 
-    async fn image(&self) -> Result<Arc<ClusterImage>> {
-        // A node serves clients only once it has the metadata.
-        let is_ready = |image: &Arc<ClusterImage>| image.topics.values().any(|topic| super::is_linked(topic));
-        self.there(move |site| async move { Some(site.image()).filter(is_ready).ok_or_else(unanswered) }).await
+    /// A node serves clients only once it has the metadata.
+    pub(super) async fn image(&self) -> Result<Arc<ClusterImage>> {
+        self.there(async |site| site.is_ready().then(|| site.image()).ok_or_else(unanswered)).await
+    }
+
+    fn is_own(&self) -> bool {
+        self.site == self.asker.site
+    }
+
+    fn is_hidden(&self, topic: &str) -> bool {
+        let wire = &self.asker.wire;
+        !self.is_own() && (wire.hidden.borrow().contains(&(self.site, topic.to_owned())) || wire.fault.hides(topic))
+    }
+
+    /// Reads the log of a partition's leader, in the epoch that the asker knows.
+    async fn of_log<T: 'static>(
+        &self,
+        topic: &str,
+        partition: &Partition,
+        read: impl FnOnce(&PartitionLog) -> T + 'static,
+    ) -> Result<T> {
+        let (name, index, epoch) = (topic.to_owned(), partition.index as usize, partition.leader_epoch);
+        let leader = partition.leader.ok_or(Error::Moved)?;
+        let work = move |first: SimCore, cores: Vec<SimCore>| async move {
+            let group = first.metadata().topic(&name).ok_or(Error::Moved)?.partitions[index].group;
+            let serving = cores.iter().find(|core| core.serves(group)).and_then(|core| core.partition(group));
+            let partition = serving.filter(|it| epoch == Some(it.borrow().leader_epoch().0)).ok_or(Error::Moved)?;
+            Ok(read(&partition.borrow().log.borrow()))
+        };
+        self.asker.call(self.site, move |run| first_core(run, leader), work).await
+    }
+
+    async fn committed_offsets(&self) -> Result<GroupOffsets> {
+        let work = |core, _| async move { offsets_on(&core, |_| true).ok_or_else(unanswered) };
+        self.asker.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
+    }
+
+    async fn entries(&self, subject: Subject) -> Result<Entries> {
+        self.there(async move |site| Ok(site.wire.entries.borrow().of(site.site, subject))).await
+    }
+
+    async fn fetch(&self, broker: i32, asked: Vec<Asked>) -> Result<Vec<Fetched>> {
+        let hidden: Vec<bool> = asked.iter().map(|(topic, ..)| self.is_hidden(topic)).collect();
+        let work = move |_, cores: Vec<SimCore>| async move {
+            let one = async |(at, asked): (usize, Asked)| match hidden[at] {
+                true => failed(at, ErrorCode::TopicAuthorizationFailed),
+                false => fetch(&cores, at, asked).await,
+            };
+            Ok(join_all(asked.into_iter().enumerate().map(one)).await)
+        };
+        self.asker.call(self.site, move |run| first_core(run, broker), work).await
     }
 }
 
-impl Source for SimSource {
+impl SourceCluster for SimSource {
     type Lane = SimLane;
 
     async fn topics(&self, names: Option<&[&str]>) -> Result<Vec<Topic>> {
         let image = self.image().await?;
-        let topics = image.topics.values().filter(|topic| names.is_none_or(|names| names.contains(&&*topic.name)));
-        let described = topics.map(|topic| {
+        let is_listed = |name: &str| names.is_none_or(|names| names.contains(&name)) && !self.is_hidden(name);
+        let described = image.topics.values().filter(|topic| is_listed(&topic.name)).map(|topic| {
             let partitions = topic.partitions.iter().zip(0..).map(|(info, index)| {
                 let (leader, replicas) = (info.leadership.leader(), info.target().to_vec());
                 let (leader, leader_epoch) = (leader.node.map(|node| node.0), Some(leader.epoch.0));
@@ -76,69 +133,111 @@ impl Source for SimSource {
         Ok(described.collect())
     }
 
-    async fn settings(&self, names: &[&str]) -> Result<BTreeMap<String, Result<Settings, String>>> {
+    async fn is_deleted(&self, topic: &str) -> Result<bool> {
+        match self.image().await?.topic(topic) {
+            _ if self.is_hidden(topic) => Ok(false),
+            Some(_) => Err(Error::Moved),
+            None => Ok(true),
+        }
+    }
+
+    async fn settings(
+        &self,
+        resource: Resource,
+        names: &[&str],
+    ) -> Result<BTreeMap<String, Result<Settings, SettingsError>>> {
         let image = self.image().await?;
         let own = |(key, value): (&String, &String)| (key.clone(), Setting { value: value.clone(), is_own: true });
-        let topics = names.iter().filter_map(|name| image.topic(name));
+        let topics = names.iter().filter(|_| resource == Resource::Topic).filter_map(|name| image.topic(name));
         Ok(topics.map(|topic| (topic.name.to_string(), Ok(topic.configs.iter().map(own).collect()))).collect())
     }
 
+    async fn brokers(&self) -> Result<Vec<i32>> {
+        Ok(self.image().await?.brokers.keys().copied().collect())
+    }
+
     async fn bounds(&self, topics: &[Topic], moment: Moment) -> Result<Vec<Vec<Option<i64>>>> {
-        let ask = async |topic: &Topic, partition: &Partition| {
-            let (name, index, leader) = (topic.name.clone(), partition.index as usize, partition.leader?);
-            let work = move |first: SimCore, cores: Vec<SimCore>| async move {
-                let group = first.metadata().topic(&name).ok_or_else(unanswered)?.partitions[index].group;
-                let log = cores.iter().find(|core| core.serves(group)).and_then(|core| core.store.log(group));
-                Ok(log.map(|log| match moment {
-                    Moment::Earliest => log.borrow().log_start_offset().0,
-                    Moment::Latest { read_committed: true } => log.borrow().last_stable_offset().0,
-                    _ => log.borrow().high_watermark().0,
-                }))
-            };
-            self.0.call(1 - self.0.site, move |run| first_core(run, leader), work).await.ok()?
+        let bound = move |log: &PartitionLog| match moment {
+            Moment::Earliest => log.log_start_offset().0,
+            Moment::Latest { read_committed: true } => log.last_stable_offset().0,
+            _ => log.high_watermark().0,
         };
-        let of_topic = async |topic: &Topic| join_all(topic.partitions.iter().map(|it| ask(topic, it))).await;
+        let of_topic = async |topic: &Topic| {
+            let ask = async |partition| self.of_log(&topic.name, partition, bound).await.ok();
+            join_all(topic.partitions.iter().map(ask)).await
+        };
         Ok(join_all(topics.iter().map(of_topic)).await)
     }
 
-    async fn offsets(&self, groups: &Selection) -> Result<GroupOffsets> {
-        let work = |core, _| async move { offsets_on(&core, |_| true).ok_or_else(unanswered) };
-        let mut all = self.0.call(1 - self.0.site, |run| leader_of(run, OFFSETS_TOPIC), work).await?;
-        all.retain(|group, _| groups.has(group));
-        Ok(all)
+    async fn epoch_end(&self, topic: &str, partition: &Partition, epoch: LeaderEpoch) -> Result<Option<EpochEnd>> {
+        let (epoch, end) = self.of_log(topic, partition, move |log| log.end_offset_for_epoch(epoch)).await?;
+        Ok((end.0 >= 0).then_some(EpochEnd { epoch, end }))
     }
 
-    async fn cut(&self, topics: &str, groups: Option<&str>) -> Result<Cut> {
-        let (topics, groups) = (topics.to_owned(), groups.map(str::to_owned));
-        self.there(move |site| async move { cut::take(&site, &topics, groups.as_deref()).await }).await
-    }
-
-    async fn fence(&self, link: &str, topics: Vec<String>, is_on: bool) -> Result<()> {
-        let link = is_on.then(|| link.to_owned());
-        let is_named = move |name: &str| topics.iter().any(|it| it == name);
-        self.there(move |site| async move {
-            operate::catch_up(&site).await?;
-            operate::fence(&site, link.as_deref(), is_named).await.map(drop)
-        })
-        .await
+    async fn batch_at(&self, topic: &Topic, partition: &Partition, offset: KafkaOffset) -> Result<Option<BatchHeader>> {
+        let asked = (topic.name.clone(), partition.index as usize, offset.0, partition.leader_epoch);
+        let fetched = self.fetch(partition.leader.ok_or(Error::Moved)?, vec![asked]).await?.remove(0);
+        match ErrorCode::from_code(fetched.error_code) {
+            Some(ErrorCode::None | ErrorCode::OffsetOutOfRange) => Ok(BatchHeader::parse(&fetched.records).ok()),
+            _ => Err(Error::Moved),
+        }
     }
 
     fn lane(&self, broker: i32) -> SimLane {
-        SimLane(self.0.clone(), broker)
+        SimLane { source: self.clone(), broker }
     }
+
+    /// A site's own share group checks that its position only rises, so the site's rewinds do not see it.
+    async fn groups(&self) -> Result<Groups> {
+        let consumers = self.committed_offsets().await?.into_keys().map(|group| (GroupKind::Consumer, group));
+        let sharers = (0..SITES_MAX).filter(|site| (*site == self.site) != self.is_own());
+        let shares = sharers.map(|site| (GroupKind::Share, sharer::group_of(site)));
+        Ok(Groups { listed: consumers.chain(shares).collect(), gap: None })
+    }
+
+    async fn positions(&self, kind: GroupKind, group: &str) -> Result<TopicOffsets> {
+        match kind {
+            GroupKind::Consumer => Ok(self.committed_offsets().await?.remove(group).unwrap_or_default()),
+            GroupKind::Share => shares::offsets(&self.asker, self.site, group).await,
+        }
+    }
+
+    async fn configured_groups(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    async fn rules(&self) -> Result<Option<Entries>> {
+        self.entries(Subject::Rules).await.map(Some)
+    }
+
+    async fn quotas(&self) -> Result<Entries> {
+        self.entries(Subject::Quotas).await
+    }
+
+    async fn ask(&self, request: RemoteRequest) -> Result<LinkReply> {
+        let fault = self.asker.wire.fault;
+        let Some(request) = fault.alter_request(request) else { return Ok(LinkReply::Done) };
+        let work = async move |site: SimSite| match site.is_ready() {
+            true => answer(&site, LinkRequest::Remote(request)).await,
+            false => Err(unanswered()),
+        };
+        self.there(work).await.map(|reply| fault.alter_reply(reply))
+    }
+
+    fn received_bytes(&self) -> u64 {
+        0
+    }
+}
+
+fn failed(at: usize, code: ErrorCode) -> Fetched {
+    Fetched { at, error_code: code.code(), log_start: -1, high_watermark: -1, records: Default::default() }
 }
 
 /// A topic's name, a partition, an offset and a leader epoch.
 type Asked = (String, usize, i64, Option<i32>);
 
 async fn fetch(cores: &[SimCore], at: usize, (topic, index, offset, epoch): Asked) -> Fetched {
-    let failed = |code: ErrorCode| Fetched {
-        at,
-        error_code: code.code(),
-        log_start: -1,
-        high_watermark: -1,
-        records: Default::default(),
-    };
+    let failed = |code| failed(at, code);
     let group = cores[0].metadata().topic(&topic).map(|topic| topic.partitions[index].group);
     let serving = group.and_then(|group| cores.iter().find(|core| core.serves(group))?.partition(group));
     let Some(partition) = serving.filter(|it| epoch == Some(it.borrow().leader_epoch().0)) else {
@@ -163,15 +262,11 @@ async fn fetch(cores: &[SimCore], at: usize, (topic, index, offset, epoch): Aske
 
 impl Lane for SimLane {
     async fn fetch(&mut self, wanted: &[Wanted<'_>], _: usize, wait: Duration) -> Result<Vec<Fetched>> {
-        let Self(site, broker) = &*self;
+        let site = &self.source.asker;
         let skipped = if site.wire.fault == LinkFault::SkippedOffsets { 3 } else { 0 };
         let asked =
             |it: &Wanted<'_>| (it.topic.name.to_string(), it.partition as usize, it.offset + skipped, it.leader_epoch);
-        let (asked, broker): (Vec<Asked>, _) = (wanted.iter().map(asked).collect(), *broker);
-        let work = move |_, cores: Vec<SimCore>| async move {
-            Ok(join_all(asked.into_iter().enumerate().map(|(at, it)| fetch(&cores, at, it))).await)
-        };
-        let fetched = site.call(1 - site.site, move |run| first_core(run, broker), work).await?;
+        let fetched = self.source.fetch(self.broker, wanted.iter().map(asked).collect()).await?;
         if fetched.iter().all(|part| part.records.is_empty()) {
             site.sleep(wait.min(Duration::from_millis(1))).await;
         }

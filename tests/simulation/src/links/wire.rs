@@ -1,19 +1,21 @@
-//! Requests of links, to their own cluster and to the other. They are delayed, reordered and lost.
+//! Requests of links, to their own cluster and to others. They are delayed, reordered and lost.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::channel::oneshot;
-use thalweg_link::{Error, Node, Result};
+use thalweg_link::{Error, Node, Record, Result};
 use thalweg_model::config::Config;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::link::Cut;
 use uuid::Uuid;
 
 use super::LinkFault;
+use super::entries::SimEntries;
 use super::site::SimSite;
 use crate::process::SimCore;
 use crate::run::Run;
@@ -29,7 +31,7 @@ pub(super) struct Periods {
     pub(super) collection_interval: Option<Duration>,
 }
 
-/// The state that both sites share. It outlives their processes.
+/// The state that all sites share. It outlives their processes.
 #[derive(Default)]
 pub(super) struct Wire {
     pub(super) fault: LinkFault,
@@ -40,10 +42,15 @@ pub(super) struct Wire {
     pub(super) has_twins: Cell<bool>,
     /// Nothing passes between the sites.
     pub(super) is_cut: Cell<bool>,
-    /// Each with its target's site, and whether it comes from the other.
-    calls: RefCell<Vec<(usize, bool, Call)>>,
+    /// Nothing passes between this site and the others.
+    pub(super) isolated: Cell<Option<usize>>,
+    /// The topics of each site that links' users cannot see.
+    pub(super) hidden: RefCell<BTreeSet<(usize, String)>>,
+    pub(super) entries: RefCell<SimEntries>,
+    /// Each with the sites of its target and its sender.
+    calls: RefCell<Vec<(usize, usize, Call)>>,
     /// Stands for `__thalweg_links`.
-    pub(super) cuts: RefCell<BTreeMap<Uuid, Cut>>,
+    pub(super) records: RefCell<BTreeMap<(Uuid, Record), Bytes>>,
     /// The links of each site's hosts. They end with their processes.
     pub(super) nodes: RefCell<Nodes>,
 }
@@ -91,8 +98,16 @@ impl Wire {
             let work = work(core.clone(), cores);
             core.spawn_task(async move { drop(sender.send(work.await)) });
         };
-        self.calls.borrow_mut().push((to, from != to, Box::new(call)));
+        self.calls.borrow_mut().push((to, from, Box::new(call)));
         async move { answer.await.unwrap_or_else(|_| Err(unanswered())) }
+    }
+
+    pub(super) fn cut_of(&self, link: Uuid) -> Option<Cut> {
+        self.records.borrow().get(&(link, Record::Cut)).map(|bytes| serde_json::from_slice(bytes).unwrap())
+    }
+
+    fn separates(&self, from: usize, to: usize) -> bool {
+        from != to && (self.is_cut.get() || self.isolated.get().is_some_and(|site| site == from || site == to))
     }
 
     pub(super) fn drop_calls(&self, site: usize) {
@@ -101,10 +116,10 @@ impl Wire {
 
     /// Delivers all calls to a calm site, and some of those to another.
     pub(super) fn deliver(&self, site: usize, run: &mut Run) {
-        for (to, is_remote, call) in self.calls.take() {
+        for (to, from, call) in self.calls.take() {
             if to != site || !run.is_calm && !run.random.one_in(4) {
-                self.calls.borrow_mut().push((to, is_remote, call));
-            } else if !(is_remote && self.is_cut.get() || !run.is_calm && run.random.one_in(50)) {
+                self.calls.borrow_mut().push((to, from, call));
+            } else if !(self.separates(from, to) || !run.is_calm && run.random.one_in(50)) {
                 call(run);
             }
         }

@@ -1,14 +1,16 @@
-//! `thalweg link create`, `alter` and `failback`, which print a plan.
+//! `thalweg link create`, `alter`, `failback` and `follow`, which print a plan.
 
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use thalweg_client::security::{Properties, Security};
-use thalweg_protocol::link::{Alteration, Follows, LinkReply, LinkRequest, LinkSpec, Login, Plan, SET_ASIDE_SUFFIX};
+use thalweg_protocol::link::{
+    self, Alteration, Follows, LinkReply, LinkRequest, LinkSpec, Login, Plan, SET_ASIDE_SUFFIX,
+};
 use thalweg_text::escape::printable;
 use thalweg_text::rate;
 
-use super::{ask, connect, lines, status, unexpected};
+use super::{ask, connect, lines, status, too_old, unexpected};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -67,6 +69,27 @@ pub(crate) struct Failback {
     /// The TLS and SASL settings with which the old site logs in to this cluster
     #[arg(long, value_name = "FILE")]
     from_config: Option<PathBuf>,
+    /// Show the plan, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Follow {
+    /// The link's name
+    name: String,
+    /// The bootstrap brokers of the cluster to follow [default: the link's source]
+    #[arg(long, value_name = "HOST:PORT")]
+    from: Option<String>,
+    /// The TLS and SASL settings for that cluster [default: the link's]
+    #[arg(long, value_name = "FILE")]
+    from_config: Option<PathBuf>,
+    /// Only these topics of this cluster
+    #[arg(long, value_name = "EXPRESSION")]
+    topics: Option<String>,
+    /// Set records aside that producers have written to this cluster
+    #[arg(long)]
+    force: bool,
     /// Show the plan, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -187,13 +210,28 @@ pub(super) fn fail_back(
     show(global, &mut cluster, request, (!dry_run).then_some(done))
 }
 
-fn show(global: &Global, cluster: &mut Cluster, request: LinkRequest, done: Option<String>) -> Result<(), Failure> {
-    let LinkReply::Plan(plan) = ask(cluster, request)? else { return Err(unexpected()) };
-    let last = done.unwrap_or_else(|| "this is only the plan: nothing was changed".to_owned());
-    global.output().emit(&plan, |plan| format!("{}{last}\n", text_of(plan)))
+pub(super) fn follow(global: &Global, arguments: &Follow) -> Result<(), Failure> {
+    let Follow { name, from, from_config, topics, force, dry_run } = arguments;
+    let request = LinkRequest::Follow(link::Follow {
+        name: name.clone(),
+        from: from.clone(),
+        login: login(from_config.as_deref())?,
+        topics: topics.clone(),
+        is_forced: *force,
+        is_dry: *dry_run,
+    });
+    let done = format!("this cluster follows its source; `thalweg link status {name}` shows the progress");
+    show(global, &mut connect(global)?, request, (!dry_run).then_some(done)).map_err(too_old)
 }
 
-fn text_of(plan: &Plan) -> String {
+fn show(global: &Global, cluster: &mut Cluster, request: LinkRequest, done: Option<String>) -> Result<(), Failure> {
+    let follower = if matches!(request, LinkRequest::Failback { .. }) { "the old site" } else { "this cluster" };
+    let LinkReply::Plan(plan) = ask(cluster, request)? else { return Err(unexpected()) };
+    let last = done.unwrap_or_else(|| "this is only the plan: nothing was changed".to_owned());
+    global.output().emit(&plan, |plan| format!("{}{last}\n", text_of(plan, follower)))
+}
+
+fn text_of(plan: &Plan, follower: &str) -> String {
     let (mut table, mut remarks) =
         (Table::new(["MIRROR", "PARTITIONS", "REPLICAS", "OFFSETS TO COPY", "SETTINGS"]), Vec::new());
     for topic in &plan.topics {
@@ -207,7 +245,7 @@ fn text_of(plan: &Plan) -> String {
         }
         remarks.extend(topic.beyond.iter().map(|(partition, from, end)| {
             let offsets = count((end - from).unsigned_abs(), "offset");
-            format!("{name}-{partition}: only the old site has {offsets} from {from} on; their records go to `{name}{SET_ASIDE_SUFFIX}` there")
+            format!("{name}-{partition}: only {follower} has {offsets} from {from} on; their records go to `{name}{SET_ASIDE_SUFFIX}` there")
         }));
     }
     remarks.extend(plan.skipped.iter().map(|(topic, reason)| format!("`{topic}` is not mirrored: {reason}")));

@@ -1,6 +1,8 @@
 //! `thalweg link`: mirrors of another cluster's topics, and the switch to them.
 
 mod define;
+mod drill;
+mod outcome;
 mod status;
 mod switch;
 
@@ -35,7 +37,9 @@ pub(crate) enum Command {
     Failover(switch::Failover),
     /// Make the old source a mirror of this cluster, after a promotion or a failover
     Failback(define::Failback),
-    /// Measure the recovery time and the recovery point on a topic of its own
+    /// Make topics of this cluster mirrors again, from the prefix that they have in common with a source
+    Follow(define::Follow),
+    /// Measure the recovery time on a topic of its own, and the recovery point there and on the link
     Drill(Named),
     /// Go on with partitions whose records the source has deleted before they were copied
     Resume(Selected),
@@ -92,7 +96,8 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         Command::Promote(arguments) => switch::promote(global, arguments),
         Command::Failover(arguments) => switch::fail_over(global, arguments),
         Command::Failback(arguments) => define::fail_back(global, arguments),
-        Command::Drill(Named { name }) => switch::drill(global, name),
+        Command::Follow(arguments) => define::follow(global, arguments),
+        Command::Drill(Named { name }) => drill::run(global, name),
         Command::Resume(Selected { name, topics }) => {
             let request = LinkRequest::Resume { name: name.clone(), topics: topics.topics.clone() };
             change(request, |topics| format!("resumed {topics}; the records that the source has deleted are skipped"))
@@ -126,6 +131,18 @@ fn ask(cluster: &mut Cluster, request: LinkRequest) -> Result<LinkReply, Failure
 
 fn topics_of(cluster: &mut Cluster, request: LinkRequest) -> Result<Vec<String>, Failure> {
     if let LinkReply::Topics(topics) = ask(cluster, request)? { Ok(topics) } else { Err(unexpected()) }
+}
+
+/// Whether the broker's release lacks the request.
+fn is_unknown(failure: &Failure) -> bool {
+    failure.to_string().contains("unreadable admin request")
+}
+
+fn too_old(failure: Failure) -> Failure {
+    if !is_unknown(&failure) {
+        return failure;
+    }
+    Failure::new("the broker does not support this request").hint("upgrade the cluster first")
 }
 
 pub(super) fn unexpected() -> Failure {

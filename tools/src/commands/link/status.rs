@@ -1,7 +1,9 @@
 //! `thalweg link status`
 
 use clap::Args;
-use thalweg_protocol::link::{LinkReply, LinkRequest, LinkStatus, MirrorStatus, PartitionStatus, Stage};
+use thalweg_protocol::link::{
+    CutKind, LinkReply, LinkRequest, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Stage,
+};
 use thalweg_text::escape::printable;
 use thalweg_text::units::bytes;
 
@@ -76,11 +78,18 @@ fn state(mirror: &MirrorStatus, partitions: &[PartitionStatus]) -> String {
     if is_stopped { "stopped" } else { mirror.stage.name() }.to_owned()
 }
 
+pub(super) fn cut_age(cut: Option<&MirrorCut>) -> String {
+    let Some(cut) = cut else { return "-".to_owned() };
+    let age = cut.age_ms.filter(|_| cut.kind == CutKind::Exact).map_or("none".to_owned(), time);
+    if cut.hold.is_some() { format!("{age}, held") } else { age }
+}
+
 fn by_topic(link: &LinkStatus) -> Table {
-    let mut table = Table::new(["TOPIC", "STATE", "PARTITIONS", "LAG", "BYTES", "TIME"]);
+    let mut table = Table::new(["TOPIC", "STATE", "PARTITIONS", "LAG", "BYTES", "TIME", "CUT'S AGE"]);
     for mirror in &link.mirrors {
         let cells = [mirror.name.clone(), state(mirror, &mirror.partitions), mirror.partitions.len().to_string()];
-        table.row(cells.into_iter().chain(lag(mirror, &mirror.partitions)));
+        let cut = cut_age(mirror.cut.as_ref().filter(|_| mirror.stage != Stage::Promoted));
+        table.row(cells.into_iter().chain(lag(mirror, &mirror.partitions)).chain([cut]));
     }
     table
 }

@@ -1,24 +1,25 @@
-//! `thalweg link promote`, `failover` and `drill`. The cluster carries them out, and the command waits.
+//! `thalweg link promote` and `failover`. The cluster carries them out, and the command waits.
 
-use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use serde::Serialize;
-use thalweg_client::offsets::Moment;
-use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{LinkReply, LinkRequest, LinkStatus, SET_ASIDE_SUFFIX, Stage};
+use thalweg_protocol::link::{
+    LinkReply, LinkRequest, LinkState, LinkStatus, Stage, Switch, SwitchKind, SwitchPlan, SwitchedTopic,
+};
+use thalweg_text::escape::printable;
 use thalweg_text::time::duration_of;
 
-use super::{ask, connect, lines, status, time, topics_of, unexpected};
+use super::outcome::{self, Switched};
+use super::{ask, connect, status, topics_of, unexpected};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
-use crate::output::{Table, count, or_dash};
+use crate::output::count;
 use crate::progress;
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const CANCELLED: &str = "the promotion was cancelled";
 
 #[derive(Debug, Args)]
 pub(crate) struct Promote {
@@ -30,163 +31,142 @@ pub(crate) struct Promote {
     /// The source counts as quiet after this time without a record
     #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = duration_of)]
     quiet: i64,
+    /// Promote although a matching topic of the source has no mirror
+    #[arg(long)]
+    force: bool,
     /// End a promotion that still waits, and lift the source's fence
-    #[arg(long, conflicts_with_all = ["topics", "quiet", "wait"])]
+    #[arg(long, conflicts_with_all = ["topics", "quiet", "force", "dry_run", "wait"])]
     cancel: bool,
     #[command(flatten)]
-    patience: Patience,
+    manner: Manner,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Failover {
     /// The link's name
     name: String,
-    /// Fail over although no consistent cut has arrived yet
+    /// Fail over only these mirrors; the link goes on with the others
+    #[arg(long, value_name = "EXPRESSION")]
+    topics: Option<String>,
+    /// Refuse if a topic's cut is older than this
+    #[arg(long, value_name = "DURATION", value_parser = duration_of)]
+    max_age: Option<i64>,
+    /// Fail over although a mirror has no consistent cut yet
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    patience: Patience,
+    manner: Manner,
 }
 
 #[derive(Debug, Args)]
-struct Patience {
+struct Manner {
+    /// Show the plan, and change nothing; fails if the command itself would be refused
+    #[arg(long)]
+    dry_run: bool,
     /// The longest time to wait; the cluster goes on afterwards
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration_of)]
     wait: i64,
 }
 
-/// The result of a switch.
-#[derive(Serialize)]
-struct Switched {
-    link: String,
-    took_ms: u64,
-    /// The ages of the source's last answer and of the cut, when the command began.
-    silent_ms: Option<u64>,
-    cut_age_ms: Option<u64>,
-    /// An earlier command had promoted every mirror.
-    was_finished: bool,
-    partitions: Vec<Ended>,
-    /// The number of records in each topic that holds what a failover has removed.
-    set_aside: BTreeMap<String, i64>,
-    problems: Vec<String>,
-}
-
-#[derive(Serialize)]
-struct Ended {
-    topic: String,
-    partition: i32,
-    /// The first offset that is not from the source.
-    end: i64,
-    /// The last known one.
-    source_end: Option<i64>,
-}
-
 pub(super) fn promote(global: &Global, arguments: &Promote) -> Result<(), Failure> {
-    let (mut cluster, name) = (connect(global)?, arguments.name.clone());
-    if arguments.cancel {
-        let topics = topics_of(&mut cluster, LinkRequest::Cancel { name })?;
-        return global
-            .output()
-            .emit(&topics, |it| format!("the link goes on with {}\n", count(it.len() as u64, "mirror")));
+    let Promote { name, topics, quiet, force, cancel, manner } = arguments;
+    if *cancel {
+        let topics = topics_of(&mut connect(global)?, LinkRequest::Cancel { name: name.clone() })?;
+        let text = |topics: &Vec<String>| format!("the link goes on with {}\n", count(topics.len() as u64, "mirror"));
+        return global.output().emit(&topics, text);
     }
+
+    let kind = SwitchKind::Promotion { quiet_ms: quiet.unsigned_abs() };
     let request =
-        LinkRequest::Promote { name, topics: arguments.topics.clone(), quiet_ms: arguments.quiet.unsigned_abs() };
-    let switched = switch(&mut cluster, &arguments.name, request, &arguments.patience)?;
-    global.output().emit(&switched, |it| text_of(it, "promoted", String::new()))
+        Switch { name: name.clone(), kind, topics: topics.clone(), is_forced: *force, is_dry: manner.dry_run };
+    run(global, &request, manner)
 }
 
-pub(super) fn fail_over(global: &Global, Failover { name, force, patience }: &Failover) -> Result<(), Failure> {
-    let request = LinkRequest::Failover { name: name.clone(), is_forced: *force };
-    global.output().emit(&switch(&mut connect(global)?, name, request, patience)?, |it| {
-        if it.was_finished {
-            return text_of(it, "found", "every mirror was promoted before this command\n".to_owned());
+pub(super) fn fail_over(global: &Global, arguments: &Failover) -> Result<(), Failure> {
+    let Failover { name, topics, max_age, force, manner } = arguments;
+    let kind = SwitchKind::Failover { max_age_ms: max_age.map(i64::unsigned_abs) };
+    let request =
+        Switch { name: name.clone(), kind, topics: topics.clone(), is_forced: *force, is_dry: manner.dry_run };
+    run(global, &request, manner)
+}
+
+fn run(global: &Global, request: &Switch, manner: &Manner) -> Result<(), Failure> {
+    let mut cluster = connect(global)?;
+    let began = Instant::now();
+    let before = status::of(&mut cluster, &request.name)?;
+    let plan = begin(&mut cluster, request)?;
+    if request.is_dry {
+        global.output().emit(&plan, |plan| outcome::plan_text(plan, request.kind))?;
+        return plan.refusal.map_or(Ok(()), |refusal| Err(Failure::new(refusal).context("it would be refused")));
+    }
+
+    let deadline = began + Duration::from_millis(manner.wait.unsigned_abs());
+    let after = await_promoted(&mut cluster, request, &plan, deadline)?;
+    let switched = Switched::read(&mut cluster, plan, &before, &after, began.elapsed())?;
+    global.output().emit(&switched, |switched| switched.text(request.kind))?;
+
+    let may_leave =
+        request.is_forced || request.topics.is_some() || matches!(request.kind, SwitchKind::Failover { .. });
+    match switched.unintended().filter(|_| !may_leave) {
+        Some(topic) => {
+            Err(Failure::new(format!("the mirrors are promoted, but the source's `{topic}` has stayed behind"))
+                .hint("copy it with another link"))
         }
-        let heard = it.silent_ms.map_or("is unknown".to_owned(), |ms| format!("was {} old", time(ms)));
-        let cut = it.cut_age_ms.map_or("there is no cut, so a transaction may be here in part".to_owned(), |ms| {
-            format!("transactions and group offsets are as of a cut that was {} old", time(ms))
-        });
-        text_of(it, "failed over", format!("the last sign of the source {heard}\n{cut}\n"))
-    })
+        None => Ok(()),
+    }
 }
 
-fn switch(cluster: &mut Cluster, name: &str, request: LinkRequest, patience: &Patience) -> Result<Switched, Failure> {
-    let (began, before) = (Instant::now(), status::of(cluster, name)?);
-    let topics = topics_of(cluster, request)?;
-    let after = loop {
+/// A broker of release 0.3.0 gets its own request, if that says the same.
+fn begin(cluster: &mut Cluster, request: &Switch) -> Result<SwitchPlan, Failure> {
+    let failure = match ask(cluster, LinkRequest::Switch(request.clone())) {
+        Ok(LinkReply::Switch(plan)) => return Ok(plan),
+        Ok(_) => return Err(unexpected()),
+        Err(failure) if super::is_unknown(&failure) => failure,
+        Err(failure) => return Err(failure),
+    };
+
+    let Switch { name, kind, topics, is_forced, is_dry } = request.clone();
+    let older = match (kind, is_dry) {
+        (SwitchKind::Promotion { quiet_ms }, false) => LinkRequest::Promote { name, topics, quiet_ms },
+        (SwitchKind::Failover { max_age_ms: None }, false) if topics.is_none() => {
+            LinkRequest::Failover { name, is_forced }
+        }
+        _ => return Err(super::too_old(failure)),
+    };
+    let topics = topics_of(cluster, older)?.into_iter().map(|name| SwitchedTopic { name, ..SwitchedTopic::default() });
+    Ok(SwitchPlan { topics: topics.collect(), ..SwitchPlan::default() })
+}
+
+/// Returns the status of the switched mirrors. A promotion of the whole link includes those that are found meanwhile.
+fn await_promoted(
+    cluster: &mut Cluster,
+    request: &Switch,
+    plan: &SwitchPlan,
+    deadline: Instant,
+) -> Result<LinkStatus, Failure> {
+    let name = &request.name;
+    let is_whole = request.topics.is_none();
+    loop {
         let mut status = status::of(cluster, name)?;
-        status.mirrors.retain(|mirror| topics.contains(&mirror.name));
-        if is_promoted(&status) {
-            break status;
+        status.mirrors.retain(|mirror| is_whole || plan.topics.iter().any(|topic| topic.name == mirror.name));
+        if outcome::is_promoted(&status) {
+            return Ok(status);
         }
-        if status.mirrors.iter().any(|mirror| mirror.stage == Stage::Following) {
-            return Err(Failure::new("the promotion was cancelled"));
+
+        let follows = status.mirrors.iter().any(|mirror| matches!(mirror.stage, Stage::Following | Stage::Returning));
+        let problems = status.all_problems();
+        if follows && (!is_whole || status.state == LinkState::Active) {
+            let reason = problems.into_iter().find(|problem| problem.starts_with(CANCELLED));
+            return Err(Failure::new(reason.unwrap_or_else(|| CANCELLED.to_owned())));
         }
-        let reason = status.all_problems().into_iter().next().unwrap_or_else(|| status.state_name().to_owned());
-        if began.elapsed().as_millis() > patience.wait.unsigned_abs().into() {
+
+        let wait = problems.iter().find(|problem| problem.contains(" waits: ")).or(problems.first());
+        let reason = wait.map_or(status.state_name(), String::as_str);
+        if Instant::now() > deadline {
             let hint = format!("it goes on; see `thalweg link status {name}`, or end a promotion with --cancel");
             return Err(Failure::new(format!("the switch is not finished: {reason}")).hint(hint));
         }
-        progress::show(thalweg_text::escape::printable(&reason));
+        progress::show(printable(reason));
         thread::sleep(LOOK_INTERVAL);
-    };
-    let known: BTreeMap<_, _> =
-        before.partitions().map(|(mirror, it)| ((&mirror.name, it.partition), it.source_end)).lean_collect();
-    let partitions = after.partitions().map(|(mirror, it)| {
-        let (end, known) =
-            (it.end.unwrap_or_default().offset, known.get(&(&mirror.name, it.partition)).copied().flatten());
-        let source_end = known.max(it.source_end).map(|source_end| source_end.max(end));
-        Ended { topic: mirror.name.clone(), partition: it.partition, end, source_end }
-    });
-    Ok(Switched {
-        link: name.to_owned(),
-        took_ms: began.elapsed().as_millis() as u64,
-        silent_ms: before.silent_ms,
-        cut_age_ms: before.cut_age_ms,
-        was_finished: !before.mirrors.is_empty() && is_promoted(&before),
-        partitions: partitions.collect(),
-        set_aside: set_aside(cluster, &after)?,
-        problems: after.problems.iter().filter(|problem| problem.starts_with("groups")).cloned().collect(),
-    })
-}
-
-fn is_promoted(status: &LinkStatus) -> bool {
-    status.partitions().all(|(mirror, it)| mirror.stage == Stage::Promoted && it.finished == Some(mirror.stage))
-}
-
-fn set_aside(cluster: &mut Cluster, status: &LinkStatus) -> Result<BTreeMap<String, i64>, Failure> {
-    let mut counts = BTreeMap::new();
-    for topic in cluster.topics()? {
-        let mirror = topic.name.strip_suffix(SET_ASIDE_SUFFIX);
-        if status.mirrors.iter().any(|it| Some(it.name.as_str()) == mirror) {
-            let ends = cluster.offsets(&topic, Moment::Latest { read_committed: false })?;
-            counts.insert(topic.name, ends.get(0).unwrap_or_default());
-        }
     }
-    Ok(counts)
-}
-
-fn text_of(switched: &Switched, verb: &str, remarks: String) -> String {
-    let mut table = Table::new(["TOPIC", "PARTITION", "COPIED UP TO", "SOURCE'S LAST KNOWN END"]);
-    for it in &switched.partitions {
-        table.row([it.topic.clone(), it.partition.to_string(), it.end.to_string(), or_dash(it.source_end)]);
-    }
-    let aside = switched.set_aside.iter().map(|(topic, records)| {
-        format!("`{topic}` has {} that were removed at a cut", count(records.unsigned_abs(), "record"))
-    });
-    let (aside, partitions) = (aside.collect::<Vec<_>>(), count(switched.partitions.len() as u64, "partition"));
-    let last = format!("{verb} {partitions} in {}; producers can write here\n", time(switched.took_ms));
-    [table.render(), "\n".to_owned(), remarks, lines("", &aside), lines("! ", &switched.problems), last].concat()
-}
-
-pub(super) fn drill(global: &Global, name: &str) -> Result<(), Failure> {
-    let mut cluster = connect(global)?;
-    progress::show("failing over a topic of the drill's own");
-    let LinkReply::Drill(drill) = ask(&mut cluster, LinkRequest::Drill { name: name.to_owned() })? else {
-        return Err(unexpected());
-    };
-    global.output().emit(&drill, |it| {
-        let (recovery_time, recovery_point) = (time(it.recovery_time_ms), time(it.recovery_point_ms));
-        let records = format!("{} of {} had not arrived", it.lost, count(it.written, "record"));
-        format!("recovery time:  {recovery_time}\nrecovery point: {recovery_point}; {records}\nthe drill's link and topic are deleted\n")
-    })
 }

@@ -1,16 +1,17 @@
 //! Applies the changes of links to the image. Each may be applied twice.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use thalweg_protocol::link::{End, LinkState, Stage};
+use thalweg_protocol::link::{LinkState, Stage};
 use uuid::Uuid;
 
-use super::{Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS};
-use crate::metadata::{ClusterImage, Rejection};
+use super::{Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, Succession, is_local_setting};
+use crate::metadata::{ClusterImage, Rejection, Topic};
 
-type Applied = Result<(), Rejection>;
+pub(super) type Applied = Result<(), Rejection>;
 
-fn refuse(reason: String) -> Applied {
+pub(super) fn refuse(reason: String) -> Applied {
     Err(Rejection::Link(reason))
 }
 
@@ -41,15 +42,17 @@ impl ClusterImage {
                     mirror.partitions.resize(count, MirrorPartition::default());
                 })
             }
-            LinkChange::Advance { link, topics, from, to, quiet_ms } => {
-                let is_due = |mirror: &Mirror| mirror.link == link && from.contains(&mirror.stage);
-                topics.into_iter().try_for_each(|(id, ends)| {
-                    self.change_mirror(id, |mirror| {
-                        if is_due(mirror) {
-                            mirror.advance(to, quiet_ms, &ends);
-                        }
-                    })
-                })
+            LinkChange::Advance { link, topics, from, to, quiet_ms, as_of } => {
+                if as_of.is_some_and(|as_of| self.has_link_changed(&link, as_of)) {
+                    return Ok(());
+                }
+                for (id, ends) in topics {
+                    let mirror = self.topic_by_id(id).and_then(|topic| topic.mirror.as_ref());
+                    if mirror.is_some_and(|mirror| mirror.link == link && from.contains(&mirror.stage)) {
+                        self.advance_mirror(id, to, quiet_ms, &ends)?;
+                    }
+                }
+                Ok(())
             }
             LinkChange::Stop { id, partition, stop } => self.change_mirror(id, |mirror| {
                 let is_copying = mirror.stage.is_copying();
@@ -58,13 +61,17 @@ impl ClusterImage {
                     partition.stop = Some(stop);
                 }
             }),
-            LinkChange::Resume { id, source_ends } => self.change_mirror(id, |mirror| {
-                for (partition, end) in mirror.partitions.iter_mut().zip(source_ends) {
-                    if partition.stop.take().is_some() {
-                        partition.may_skip_to = end;
+            LinkChange::Resume { id, source_ends } => {
+                let is_recorded = self.version_for_links().is_some();
+                self.change_mirror(id, |mirror| {
+                    for (partition, end) in mirror.partitions.iter_mut().zip(source_ends) {
+                        if partition.stop.take().is_some() {
+                            partition.may_skip_to = end;
+                            partition.is_resumed = is_recorded;
+                        }
                     }
-                }
-            }),
+                })
+            }
             LinkChange::Settle { id, offsets } => self.change_mirror(id, |mirror| {
                 let is_copying = mirror.stage.is_copying();
                 for (partition, offsets) in mirror.partitions.iter_mut().zip(offsets).filter(|_| is_copying) {
@@ -72,17 +79,23 @@ impl ClusterImage {
                 }
             }),
             LinkChange::Fence { topics, fence } => {
-                let fence = fence.map(Arc::new);
-                for id in topics {
-                    // A deleted topic needs no fence.
-                    let _ = self.change_topic(id, |topic| topic.fence.clone_from(&fence));
-                }
+                self.set_fence(topics, fence);
                 Ok(())
             }
+            LinkChange::Claim { claim, topics, fence: Some(fence) } => self.claim_topics(claim, &topics, fence),
+            LinkChange::Claim { claim, topics, fence: None } => {
+                self.release_topics(claim, &topics);
+                Ok(())
+            }
+            LinkChange::Learn { id, generation } => self.change_active_mirror(id, |topic| {
+                topic.succession.generation = topic.succession.generation.max(generation);
+            }),
+            LinkChange::Configure { id, settings } => self.change_active_mirror(id, |topic| configure(topic, settings)),
+            LinkChange::Follow { link, mirrors, as_of } => self.follow_source(link, mirrors, as_of),
         }
     }
 
-    fn link(&self, name: &str) -> Result<&Arc<Link>, Rejection> {
+    pub(super) fn link(&self, name: &str) -> Result<&Arc<Link>, Rejection> {
         self.links.get(name).ok_or_else(|| Rejection::Link(format!("there is no link `{name}`")))
     }
 
@@ -130,28 +143,39 @@ impl ClusterImage {
         Ok(())
     }
 
-    fn add_mirror(&mut self, link: &str, new: NewMirror) -> Applied {
-        let NewMirror { name, id, source_id, assignments, configs, mut partitions, is_returning } = new;
+    fn add_mirror(&mut self, link: &str, mut new: NewMirror) -> Applied {
         let link = Arc::clone(self.link(link)?);
-        let there = self.topic_by_id(id);
+        let name = new.name.clone();
+        let assignments = std::mem::take(&mut new.assignments);
+
+        let there = self.topic_by_id(new.id);
         match there.and_then(|topic| topic.mirror.as_ref()) {
             // A retry must not undo a promotion.
             Some(mirror) if mirror.link == link.spec.name => return Ok(()),
             Some(mirror) if mirror.stage != Stage::Promoted => {
                 return refuse(format!("topic `{name}` is a mirror of link `{}`", mirror.link));
             }
-            _ if link.state != LinkState::Active => return refuse("the link takes no further topics".to_owned()),
+            _ if !self.takes_mirrors(&link) => return refuse("the link takes no further topics".to_owned()),
             _ if there.is_some_and(|topic| *topic.name != name) => {
                 return refuse(format!("another topic has the id of `{name}`"));
             }
             _ if assignments.is_empty() => {}
             _ if there.is_some() => return Err(Rejection::TopicExists(name)),
-            _ => _ = self.create_topic(name, id, false, assignments, configs.clone())?,
+            _ => _ = self.create_topic(name, new.id, false, assignments, new.configs.clone())?,
         }
-        self.change_topic(id, |topic| {
+        self.begin_mirror(&link, new)
+    }
+
+    /// Turns a topic into a mirror.
+    pub(super) fn begin_mirror(&mut self, link: &Link, new: NewMirror) -> Applied {
+        let NewMirror { id, source_id, configs, mut partitions, is_returning, generation, .. } = new;
+        let version = self.version_for_links();
+
+        let begin = |topic: &mut Topic| {
             partitions.resize(topic.partitions.len(), MirrorPartition::default());
-            topic.configs.extend(configs);
+            topic.configs.extend(configs.clone());
             topic.fence = None;
+            topic.succession = Succession { generation, failover_end: None, ..topic.succession };
             topic.mirror = Some(Arc::new(Mirror {
                 link: link.spec.name.clone(),
                 source_id,
@@ -161,9 +185,20 @@ impl ClusterImage {
                 follows_start: link.spec.follows.log_start,
                 has_cuts: link.has_cuts,
                 partitions,
+                began: version.unwrap_or_default(),
+                changed: version.unwrap_or_default(),
+                settings: (version.is_some() && !is_returning).then_some(configs),
             }));
-        })
-        .map(drop)
+        };
+        self.change_topic(id, begin).map(drop)
+    }
+
+    /// Does nothing for a topic that is deleted, promoted or no mirror.
+    fn change_active_mirror(&mut self, id: Uuid, change: impl FnOnce(&mut Topic)) -> Applied {
+        if self.topic_by_id(id).is_some_and(|topic| topic.active_mirror().is_some()) {
+            self.change_topic(id, change)?;
+        }
+        Ok(())
     }
 
     fn mirror_ids(&self, link: &str, is_wanted: impl Fn(&Mirror) -> bool) -> Vec<Uuid> {
@@ -182,9 +217,17 @@ impl ClusterImage {
     }
 }
 
-impl Mirror {
-    fn advance(&mut self, to: Stage, quiet_ms: u64, ends: &[End]) {
-        (self.stage, self.quiet_ms) = (to, quiet_ms);
-        self.partitions.iter_mut().zip(ends).for_each(|(partition, end)| partition.end = *end);
+/// An operator's change of a mirror's setting lasts until the source changes that setting.
+fn configure(topic: &mut Topic, settings: BTreeMap<String, String>) {
+    let Some(mirror) = topic.mirror.as_mut().map(Arc::make_mut) else { return };
+    // The first time, the source's settings replace all of the topic's.
+    let before = mirror.settings.take().unwrap_or_else(|| topic.configs.clone());
+
+    topic.configs.retain(|key, _| is_local_setting(key) || settings.contains_key(key) || !before.contains_key(key));
+    for (key, value) in &settings {
+        if before.get(key) != Some(value) {
+            topic.configs.insert(key.clone(), value.clone());
+        }
     }
+    mirror.settings = Some(settings);
 }

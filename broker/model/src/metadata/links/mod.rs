@@ -1,6 +1,8 @@
 //! Cluster links and their mirrors in the metadata (ADR 0041).
 
 mod apply;
+mod names;
+mod switches;
 #[cfg(test)]
 mod tests;
 
@@ -9,10 +11,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::link::{End, LinkSpec, LinkState, Stage, Stop};
+use thalweg_protocol::link::{Claim, End, LinkSpec, LinkState, MetadataVersion, Stage, Stop, TopicGeneration};
 use uuid::Uuid;
 
-use super::{ClusterImage, Command, Topic};
+pub use self::names::{Reservations, is_local_setting, is_mirrorable};
+use super::{ClusterImage, ClusterLevel, Command, Topic};
 
 /// With its first link, a cluster continues its producer ids at a random place in this range. They then differ from
 /// those of every other cluster, and fit a JSON number.
@@ -59,6 +62,32 @@ pub struct Mirror {
     /// A failover may rewind it to a cut.
     pub has_cuts: bool,
     pub partitions: Vec<MirrorPartition>,
+    /// The version at which this copy began. This field and those after it need cluster level 6.
+    #[serde(default, skip_serializing_if = "MetadataVersion::is_unknown")]
+    pub began: MetadataVersion,
+    /// The version at which it entered its stage.
+    #[serde(default, skip_serializing_if = "MetadataVersion::is_unknown")]
+    pub changed: MetadataVersion,
+    /// The source's settings, as the link last wrote them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<BTreeMap<String, String>>,
+}
+
+/// The switches that a topic has been through. It outlasts the links, and needs cluster level 6.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Succession {
+    pub generation: TopicGeneration,
+    /// If the last switch was a failover: the end of the first partition's copy.
+    pub failover_end: Option<i64>,
+    /// The last word of a link on the topic's fence.
+    pub claim: Option<Claim>,
+}
+
+impl Succession {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -74,6 +103,9 @@ pub struct MirrorPartition {
     pub end: End,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop: Option<Stop>,
+    /// An operator has accepted a gap before `may_skip_to`. Needs cluster level 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_resumed: bool,
 }
 
 /// Keeps producers from a topic that another cluster takes over.
@@ -86,7 +118,7 @@ pub struct Fence {
 }
 
 /// A mirror to create, or a topic to turn into one.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewMirror {
     pub name: String,
@@ -97,9 +129,12 @@ pub struct NewMirror {
     pub configs: BTreeMap<String, String>,
     pub partitions: Vec<MirrorPartition>,
     pub is_returning: bool,
+    /// The source's. Needs cluster level 6.
+    #[serde(default, skip_serializing_if = "TopicGeneration::is_first")]
+    pub generation: TopicGeneration,
 }
 
-/// Topics are named by their ids.
+/// Topics are named by their ids. The changes after `Fence` need cluster level 6.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum LinkChange {
@@ -139,6 +174,9 @@ pub enum LinkChange {
         from: Vec<Stage>,
         to: Stage,
         quiet_ms: u64,
+        /// Nothing moves if a mirror of the link has entered its stage after this version. Needs cluster level 6.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        as_of: Option<MetadataVersion>,
     },
     Stop {
         id: Uuid,
@@ -157,6 +195,29 @@ pub enum LinkChange {
     Fence {
         topics: Vec<Uuid>,
         fence: Option<Fence>,
+    },
+    /// Fences all topics or none, or lifts the link's own fences.
+    Claim {
+        claim: Claim,
+        topics: Vec<(Uuid, TopicGeneration)>,
+        fence: Option<Fence>,
+    },
+    /// Raises a mirror's generation to its source's.
+    Learn {
+        id: Uuid,
+        generation: TopicGeneration,
+    },
+    /// Writes those of the source's settings that have changed since the last time.
+    Configure {
+        id: Uuid,
+        settings: BTreeMap<String, String>,
+    },
+    /// Replaces a link by an active one, and makes topics its returning mirrors. It does nothing if a mirror of the
+    /// link has entered its stage after `as_of`.
+    Follow {
+        link: Link,
+        mirrors: Vec<NewMirror>,
+        as_of: MetadataVersion,
     },
 }
 
@@ -199,6 +260,22 @@ impl ClusterImage {
     /// The topics of a link, also the promoted ones.
     pub fn mirrors<'a>(&'a self, link: &'a str) -> impl Iterator<Item = (&'a Arc<Topic>, &'a Arc<Mirror>)> {
         self.topics.values().filter_map(move |topic| Some((topic, topic.mirror.as_ref().filter(|it| it.link == link)?)))
+    }
+
+    /// This version, if the cluster level lets links record versions and generations.
+    pub fn version_for_links(&self) -> Option<MetadataVersion> {
+        (self.level >= ClusterLevel::IDENTITIES).then_some(MetadataVersion(self.version))
+    }
+
+    /// Whether the link adds mirrors. A promotion does so until it seals the others.
+    pub fn takes_mirrors(&self, link: &Link) -> bool {
+        match link.state {
+            LinkState::Active => true,
+            LinkState::Promoted if self.version_for_links().is_some() => {
+                self.mirrors(&link.spec.name).any(|(_, mirror)| mirror.stage.is_copying())
+            }
+            _ => false,
+        }
     }
 
     /// Whether the cluster has ever had a link. Its clients may then have come from another cluster.

@@ -23,22 +23,22 @@ fn create(id: u128) -> LinkChange {
     LinkChange::Create { link, producer_ids: 1 << 50 }
 }
 
+fn new_mirror() -> NewMirror {
+    NewMirror { name: "t".to_owned(), id: TOPIC, source_id: TOPIC, ..NewMirror::default() }
+}
+
 fn add() -> LinkChange {
-    let mirror = NewMirror {
-        name: "t".to_owned(),
-        id: TOPIC,
-        source_id: TOPIC,
-        assignments: vec![vec![1]],
-        configs: BTreeMap::new(),
-        partitions: Vec::new(),
-        is_returning: false,
-    };
+    let mirror = NewMirror { assignments: vec![vec![1]], ..new_mirror() };
     LinkChange::AddMirror { link: "east".to_owned(), mirror }
 }
 
 fn advance(from: Stage, to: Stage) -> LinkChange {
+    advance_as_of(from, to, None)
+}
+
+fn advance_as_of(from: Stage, to: Stage, as_of: Option<MetadataVersion>) -> LinkChange {
     let topics = vec![(TOPIC, vec![End { offset: 9, stable: 4 }])];
-    LinkChange::Advance { link: "east".to_owned(), topics, from: vec![from], to, quiet_ms: 0 }
+    LinkChange::Advance { link: "east".to_owned(), topics, from: vec![from], to, quiet_ms: 0, as_of }
 }
 
 fn history() -> [LinkChange; 7] {
@@ -86,4 +86,104 @@ fn a_link_keeps_its_name_and_goes_only_with_its_mirrors() {
     let delete = |with_mirrors| LinkChange::Delete { link: "east".to_owned(), with_mirrors }.into();
     assert!(image.apply(delete(false)).is_err());
     assert!(image.apply(delete(true)).is_ok() && image.topics.is_empty() && image.links.is_empty());
+}
+
+fn at_level_6(changes: impl IntoIterator<Item = LinkChange>) -> ClusterImage {
+    let mut image = ClusterImage { level: ClusterLevel::IDENTITIES, ..ClusterImage::default() };
+    apply_all(&mut image, changes);
+    image
+}
+
+fn apply_all(image: &mut ClusterImage, changes: impl IntoIterator<Item = LinkChange>) {
+    for change in changes {
+        assert_eq!(image.apply(as_stored(&change.into())), Ok(Outcome::Done));
+    }
+}
+
+fn stage(image: &ClusterImage) -> Stage {
+    image.topic("t").unwrap().mirror.as_ref().unwrap().stage
+}
+
+#[test]
+fn below_level_6_a_snapshot_has_only_the_fields_of_release_0_3() {
+    let mut image = ClusterImage::default();
+    apply_all(&mut image, history());
+
+    let text = serde_json::to_string(&image.records().collect::<Vec<_>>()).unwrap();
+    for field in ["succession", "began", "changed", "is_resumed", r#""settings":{"#] {
+        assert!(!text.contains(field), "{field} in {text}");
+    }
+}
+
+#[test]
+fn a_verdict_on_a_cancelled_promotion_does_not_seal_the_next() {
+    let mut image = at_level_6([create(1), add(), advance(Stage::Following, Stage::Draining)]);
+    let seal = |image: &ClusterImage| advance_as_of(Stage::Draining, Stage::Sealed, image.version_for_links());
+    let late = seal(&image);
+
+    apply_all(&mut image, [advance(Stage::Draining, Stage::Following), advance(Stage::Following, Stage::Draining)]);
+    apply_all(&mut image, [late]);
+    assert_eq!(stage(&image), Stage::Draining);
+
+    let timely = seal(&image);
+    apply_all(&mut image, [timely]);
+    assert_eq!(stage(&image), Stage::Sealed);
+}
+
+#[test]
+fn a_generation_outlasts_its_link_and_a_late_follow_undoes_no_failover() {
+    let mut image = at_level_6([create(1), add(), LinkChange::Learn { id: TOPIC, generation: TopicGeneration(4) }]);
+    let follow = LinkChange::Follow {
+        link: Link::clone(&image.links["east"]),
+        mirrors: vec![NewMirror { is_returning: true, ..new_mirror() }],
+        as_of: MetadataVersion(image.version),
+    };
+
+    apply_all(&mut image, [advance(Stage::Following, Stage::Cutting), advance(Stage::Cutting, Stage::Promoted)]);
+    apply_all(&mut image, [follow, LinkChange::Delete { link: "east".to_owned(), with_mirrors: false }]);
+
+    let expected = Succession { generation: TopicGeneration(5), failover_end: Some(9), claim: None };
+    assert_eq!(image.topic("t").unwrap().succession, expected);
+}
+
+#[test]
+fn a_fence_obeys_only_the_last_word_of_its_own_link() {
+    let mut image = at_level_6([]);
+    let (name, configs) = ("t".to_owned(), BTreeMap::new());
+    image
+        .apply(Command::CreateTopic { name, id: TOPIC, internal: false, assignments: vec![vec![1]], configs })
+        .unwrap();
+
+    // The link, its version, its generation, its wish, and the fence's owner afterwards.
+    for (link, as_of, generation, is_on, owner) in [
+        (1, 20, 0, false, None),
+        (1, 10, 0, true, None),
+        (1, 30, 1, true, None),
+        (1, 30, 0, true, Some(1)),
+        (1, 20, 0, false, Some(1)),
+        (2, 99, 0, true, Some(1)),
+        (2, 99, 0, false, Some(1)),
+        (1, 40, 0, false, None),
+        (2, 5, 0, true, Some(2)),
+    ] {
+        let claim = Claim { link: Uuid::from_u128(link), as_of: MetadataVersion(as_of) };
+        let fence = is_on.then(|| Fence { link: "east".to_owned(), at_ms: 0 });
+        let _ =
+            image.apply(LinkChange::Claim { claim, topics: vec![(TOPIC, TopicGeneration(generation))], fence }.into());
+
+        let found = image.topic("t").unwrap().fence_owner().and_then(|owner| owner.link);
+        assert_eq!(found, owner.map(Uuid::from_u128), "link {link} at version {as_of}");
+    }
+}
+
+#[test]
+fn a_mirrors_own_setting_lasts_until_the_source_changes_it() {
+    let pairs = |all: &[(&str, &str)]| all.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
+    let source = |all: &[(&str, &str)]| LinkChange::Configure { id: TOPIC, settings: pairs(all) };
+    let mut image = at_level_6([create(1), add(), source(&[("a", "1"), ("b", "1"), ("c", "1")])]);
+
+    let set = pairs(&[("a", "own"), ("b", "own"), ("d", "own")]);
+    image.apply(Command::SetTopicConfigs { id: TOPIC, set, unset: Vec::new() }).unwrap();
+    apply_all(&mut image, [source(&[("a", "1"), ("b", "2")])]);
+    assert_eq!(image.topic("t").unwrap().configs, pairs(&[("a", "own"), ("b", "2"), ("d", "own")]));
 }

@@ -4,7 +4,7 @@ use thalweg_model::security::acl::ResourceType;
 use thalweg_protocol::admin::AdminRequest;
 use thalweg_protocol::diagnostics::DiagnosticsRequest;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::link::{LinkRequest, LinkSpec, RemoteRequest};
+use thalweg_protocol::link::{LinkRequest, LinkSpec, RemoteRequest, SwitchKind};
 use thalweg_protocol::messages::{
     AddRaftVoterRequest, AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest,
     RemoveRaftVoterRequest, UnregisterBrokerRequest, UnregisterControllerRequest, UpdateFeaturesRequest,
@@ -58,6 +58,22 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
             changes.fold(link("link.alter", name), |entry, (key, value)| entry.with(key, value))
         }
         LinkRequest::Delete { name, with_mirrors } => link("link.delete", name).with("with_mirrors", with_mirrors),
+        LinkRequest::Switch(switch) if !switch.is_dry => {
+            let action = match switch.kind {
+                SwitchKind::Promotion { .. } => "link.promote",
+                SwitchKind::Failover { .. } => "link.failover",
+            };
+            let topics = switch.topics.as_deref().unwrap_or(".*");
+            link(action, &switch.name).with("topics", topics).with("forced", switch.is_forced)
+        }
+        LinkRequest::Follow(follow) if !follow.is_dry => {
+            let entry = link("link.follow", &follow.name).with("topics", follow.topics.as_deref().unwrap_or(".*"));
+            follow.from.iter().fold(entry.with("forced", follow.is_forced), |entry, from| entry.with("from", from))
+        }
+        LinkRequest::Remote(RemoteRequest::Claim(request)) => {
+            let action = if request.is_on { "link.fence" } else { "link.unfence" };
+            link(action, &request.name).with("count", request.topics.len())
+        }
         LinkRequest::Promote { name, topics, .. } => {
             link("link.promote", name).with("topics", topics.as_deref().unwrap_or(".*"))
         }

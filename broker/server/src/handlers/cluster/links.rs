@@ -12,8 +12,11 @@ use crate::request::Context;
 /// The right on the cluster that a request needs.
 pub(crate) const fn operation(request: &LinkRequest) -> Operation {
     match request {
-        LinkRequest::Status { .. } => Operation::Describe,
-        LinkRequest::Remote(RemoteRequest::Cut { .. }) | LinkRequest::Node(_) => Operation::ClusterAction,
+        LinkRequest::Status { .. }
+        | LinkRequest::Remote(RemoteRequest::Roles { .. } | RemoteRequest::Fenced { .. }) => Operation::Describe,
+        LinkRequest::Remote(RemoteRequest::Offer(_) | RemoteRequest::Cut { .. }) | LinkRequest::Node(_) => {
+            Operation::ClusterAction
+        }
         _ => Operation::Alter,
     }
 }

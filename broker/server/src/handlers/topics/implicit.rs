@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_cluster::balance::Placer;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
+use thalweg_model::metadata::Reservations;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
@@ -38,7 +39,12 @@ pub(crate) async fn auto_create(context: &Context, names: Vec<String>) -> BTreeM
     let image = core.image();
     let mut placer = Placer::new(core, &image);
     let mut room = PARTITIONS_PER_REQUEST_MAX;
+    let reservations = (!names.is_empty()).then(|| Reservations::of(&image));
     for name in names.into_iter().lean_collect::<BTreeSet<_>>() {
+        // The topic stays unknown until its link creates it.
+        if reservations.as_ref().is_some_and(|reserved| reserved.has(&name)) {
+            continue;
+        }
         match check_free(&image, &name).and_then(|()| by_default(core, &mut placer, &name)) {
             Ok(topic) if topic.assignments.len() <= room => {
                 room -= topic.assignments.len();

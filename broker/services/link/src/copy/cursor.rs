@@ -28,6 +28,10 @@ impl Cursor {
         self.end
     }
 
+    pub(super) const fn is_confirmed(&self) -> bool {
+        self.unconfirmed.is_none()
+    }
+
     pub(super) const fn position(&self) -> i64 {
         if self.unconfirmed.is_some() { self.end - 1 } else { self.from }
     }
@@ -84,7 +88,7 @@ impl Cursor {
 }
 
 /// Whether the source's first batch at the last offset of `last` fits it. Compaction removes records and whole batches.
-fn may_stand_for(found: &BatchHeader, last: &BatchHeader) -> bool {
+pub(crate) fn may_stand_for(found: &BatchHeader, last: &BatchHeader) -> bool {
     if found.base_offset >= last.next_offset() {
         return found.leader_epoch >= last.leader_epoch;
     }

@@ -8,17 +8,19 @@ use bytes::Bytes;
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::Moment;
 use thalweg_client::{error_name, topic_name};
+use thalweg_model::metadata::{Mirror, MirrorPartition};
 use thalweg_protocol::link::Stage;
-use thalweg_protocol::{ErrorCode, KafkaOffset};
+use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::Rewind;
 use thalweg_replica::orders::mirror::{Append, Done, Order};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::cursor::Cursor;
+use super::gaps;
 use super::lag::Gain;
 use super::{Copier, Replica};
-use crate::{Error, Fetched, Result, Site, Source as _, Wanted};
+use crate::{Error, Fetched, Result, Site, SourceCluster as _, Wanted};
 
 /// Where a partition is fetched. The source refuses a fetch in another epoch, after which the logs are compared again.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -26,7 +28,33 @@ pub(super) struct Route {
     pub(super) broker: i32,
     pub(super) epoch: Option<i32>,
     pub(super) topic_id: Uuid,
-    pub(super) may_skip_to: i64,
+    pub(super) skipping: Skipping,
+}
+
+/// The records that a copy may do without, if its source has deleted them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Skipping {
+    before: i64,
+    /// Only before its first record. The mirror would otherwise keep a hole.
+    is_only_at_start: bool,
+}
+
+/// Kafka Streams deletes the records of such topics as soon as it has read them.
+const PURGED_SUFFIXES: [&str; 3] = ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+
+impl Skipping {
+    /// Below cluster level 6, the metadata does not say whether an operator has accepted the gap.
+    pub(super) fn of(topic: &str, mirror: &Mirror, known: &MirrorPartition, knows_resumes: bool) -> Self {
+        let is_purged = mirror.follows_start && PURGED_SUFFIXES.iter().any(|suffix| topic.ends_with(suffix));
+        Self {
+            before: if is_purged { i64::MAX } else { known.may_skip_to },
+            is_only_at_start: knows_resumes && !mirror.follows_start && !known.is_resumed,
+        }
+    }
+
+    const fn limit(self, end: i64) -> i64 {
+        if self.is_only_at_start && end > 0 { 0 } else { self.before }
+    }
 }
 
 /// The state that a partition's task shares with its lane.
@@ -38,6 +66,9 @@ pub(super) struct Stream {
     queue: RefCell<Vec<Bytes>>,
     gain: RefCell<Gain>,
     source_start: Cell<i64>,
+    is_compacted: bool,
+    /// An earlier leader may have copied records from which compaction had removed some.
+    has_unknown_past: Cell<bool>,
     state: RefCell<State>,
     /// Raised when the queue was emptied, or the stream has ended.
     drained: Notify,
@@ -102,8 +133,11 @@ impl Stream {
     }
 
     fn take(&self, asked: i64, fetched: &Fetched, now: Instant) -> Result<()> {
-        let (mut cursor, mut lag) = (self.cursor.borrow_mut(), self.replica.lag.borrow_mut());
+        let mut cursor = self.cursor.borrow_mut();
+        let mut lag = self.replica.lag.borrow_mut();
         let before = cursor.position();
+        let end_before = cursor.end();
+
         let batches = cursor.take(asked, &fetched.records)?;
         if !batches.is_empty() {
             lag.note_size(batches.iter().map(Bytes::len).sum(), cursor.end() - before);
@@ -111,8 +145,19 @@ impl Stream {
         }
         lag.note_source(Some(fetched.high_watermark), now);
         self.source_start.set(self.source_start.get().max(fetched.log_start));
+
+        let mut status = self.replica.status.borrow_mut();
+        status.problem = None;
+        if cursor.is_confirmed() {
+            status.confirmed_epoch = self.epoch;
+        }
+        // A removed record's successor may lie anywhere before the source's end.
+        let lacks_records = self.is_compacted && gaps::lack_records(&batches, end_before..cursor.end());
+        let is_raised = self.has_unknown_past.replace(false) || lacks_records;
+        status.whole_from =
+            if is_raised { fetched.high_watermark } else { status.whole_from.min(fetched.high_watermark) };
+
         self.queue.borrow_mut().extend(batches);
-        self.replica.status.borrow_mut().problem = None;
         Ok(())
     }
 
@@ -128,6 +173,7 @@ impl Stream {
 pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica>, route: &Route) -> Result<()> {
     let (site, link) = (&copier.run.site, &copier.run.link);
     let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
+    let is_first = replica.status.borrow().confirmed_epoch.is_none();
     let open = Open(Rc::new(Stream {
         replica: Rc::clone(replica),
         topic: FetchedTopic { name: topic_name(link.source_name(&replica.topic)), id: route.topic_id },
@@ -136,14 +182,17 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         queue: RefCell::default(),
         gain: RefCell::default(),
         source_start: Cell::default(),
+        is_compacted: position.compacted_end.is_some(),
+        has_unknown_past: Cell::new(position.compacted_end.is_some() && position.end.offset > 0 && is_first),
         state: RefCell::new(State::Fetching),
         drained: Notify::new(),
     }));
     let stream = &open.0;
     copier.join_lane(route.broker, stream);
     let (mut end, mut log_start, mut first_start) = (position.end, position.log_start, 0);
+    let mut last_epoch = position.last.map_or(LeaderEpoch::NONE, |last| last.leader_epoch);
     loop {
-        let batches = stream.queue.take();
+        let mut batches = stream.queue.take();
         stream.drained.notify_one();
         let followed = match (link.spec.follows.log_start, link.has_cuts) {
             (false, _) => 0,
@@ -152,6 +201,11 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         };
         let (start, fill_to) = (followed.max(first_start), stream.cursor.borrow().end());
         if fill_to > end.offset || start.min(end.offset) > log_start {
+            let from = KafkaOffset(end.offset.max(stream.source_start.get()));
+            batches =
+                gaps::fill(&copier.run.source, &|| replica.source_of(copier, route), batches, from, &mut last_epoch)
+                    .await?;
+
             let may_yield = stream.gain.borrow().is_gaining;
             let append = Append { at: end.offset, batches, fill_to, log_start: start, may_yield };
             let Done::Appended(after) = replica.order(site, Order::Append(append)).await? else {
@@ -159,6 +213,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             };
             (end, log_start) = (after, log_start.max(start.min(after.offset)));
             replica.note_end(end);
+            replica.status.borrow_mut().log_start = log_start;
             continue;
         }
         if stream.is_fetching() {
@@ -170,7 +225,8 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             return Err(error);
         }
         let (source_start, source_end) = source_bounds(copier, replica, route).await?;
-        if stream.cursor.borrow_mut().relocate(source_start, source_end, route.may_skip_to)? {
+        if stream.cursor.borrow_mut().relocate(source_start, source_end, route.skipping.limit(end.offset))? {
+            replica.status.borrow_mut().whole_from = source_start;
             if end.stable < end.offset {
                 return restart(site, replica, end.offset).await;
             }
@@ -198,12 +254,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
 }
 
 async fn source_bounds<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route) -> Result<(i64, i64)> {
-    let sighted = copier.sighted.borrow().get(&replica.topic).and_then(|topic| {
-        let topic = topic.as_ref().filter(|topic| topic.id == route.topic_id)?;
-        let partitions = vec![topic.partitions.get(replica.index as usize)?.clone()];
-        Some(thalweg_client::metadata::Topic { name: topic.name.clone(), id: topic.id, internal: false, partitions })
-    });
-    let topics = [sighted.ok_or(Error::Moved)?];
+    let topics = [replica.source_of(copier, route)?];
     let find = async |moment| {
         let found = copier.run.source.bounds(&topics, moment).await?;
         found.concat().pop().flatten().ok_or(Error::Moved)

@@ -19,7 +19,7 @@ use crate::limits::{
     ECHO_BYTES_MAX, ECHO_ROUND_TRIP_MIN, FETCH_BYTES, FETCH_WAIT, LANES_PER_BROKER, LARGE_FETCH_BYTES,
     LARGE_FETCHES_MAX,
 };
-use crate::{Lane, Site, Source as _};
+use crate::{Lane, Site, SourceCluster as _};
 
 /// By the source's broker, and a number.
 pub(super) type Lanes = RefCell<BTreeMap<(i32, u64), (Rc<Riders>, Task)>>;

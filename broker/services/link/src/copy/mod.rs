@@ -2,6 +2,7 @@
 
 mod cursor;
 mod follow;
+mod gaps;
 mod lag;
 mod lane;
 mod scan;
@@ -17,7 +18,7 @@ use futures::future::join;
 use thalweg_client::metadata;
 use thalweg_model::metadata::{ClusterImage, Command, LinkChange, Mirror, MirrorPartition};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{End, PartitionStatus, Stage, Stop};
+use thalweg_protocol::link::{End, MetadataVersion, PartitionStatus, Stage, Stop};
 use thalweg_protocol::{LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order, Position};
@@ -25,12 +26,14 @@ use thalweg_service::tasks::{Task, unless};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+pub(crate) use self::cursor::may_stand_for;
 use self::lag::Lag;
 use self::lane::{Budget, Lanes};
-pub(crate) use self::scan::marker_of;
+pub(crate) use self::scan::{Scan, marker_of};
+use crate::life::is_other_topic;
 use crate::limits::{RETRY_MAX, RETRY_MIN, SOURCE_LEADERS_INTERVAL, SUPERVISION_INTERVAL};
 use crate::node::Running;
-use crate::{Error, Result, Site, Source as _};
+use crate::{Error, Result, Site, SourceCluster as _};
 
 pub(crate) struct Copier<S: Site> {
     run: Rc<Running<S>>,
@@ -71,7 +74,8 @@ enum Job {
     Wait(Option<&'static str>),
     Stop(Stop),
     Rest(Stage),
-    Trim(Stage, End),
+    /// With the beginning of the copy, because a later one may have the same end.
+    Trim(Stage, End, MetadataVersion),
 }
 
 impl<S: Site> Copier<S> {
@@ -158,7 +162,7 @@ impl<S: Site> Copier<S> {
             }
             let due = self.job(replica, mirror, known);
             if job.as_ref().is_none_or(|(job, _)| *job != due) {
-                replica.status.borrow_mut().finished = None;
+                replica.begin(&due);
                 let work = Rc::clone(self).work(Rc::clone(replica), due.clone());
                 *job = Some((due, Task::spawn(&self.run.site, work)));
             }
@@ -167,7 +171,7 @@ impl<S: Site> Copier<S> {
 
     fn job(&self, replica: &Replica, mirror: &Mirror, known: &MirrorPartition) -> Job {
         match mirror.stage {
-            Stage::Returning | Stage::Cutting => return Job::Trim(mirror.stage, known.end),
+            Stage::Returning | Stage::Cutting => return Job::Trim(mirror.stage, known.end, mirror.began),
             Stage::Sealed | Stage::Abandoned | Stage::Promoted => return Job::Rest(mirror.stage),
             Stage::Following | Stage::Draining if known.stop.is_some() => return Job::Wait(None),
             Stage::Following | Stage::Draining => {}
@@ -181,12 +185,18 @@ impl<S: Site> Copier<S> {
                 return Job::Wait(None);
             }
         };
-        if topic.id != mirror.source_id && !topic.id.is_nil() && !mirror.source_id.is_nil() {
+        if is_other_topic(topic.id, mirror.source_id) {
             return Job::Stop(Stop::Recreated);
         }
         match topic.partitions.get(replica.index as usize).map(|it| (it.leader, it.leader_epoch)) {
             Some((Some(broker), epoch)) => {
-                Job::Follow(follow::Route { broker, epoch, topic_id: topic.id, may_skip_to: known.may_skip_to })
+                let skipping = follow::Skipping::of(
+                    &topic.name,
+                    mirror,
+                    known,
+                    self.run.site.image().version_for_links().is_some(),
+                );
+                Job::Follow(follow::Route { broker, epoch, topic_id: topic.id, skipping })
             }
             // A partition that only the old site had stays empty after a failback.
             None if mirror.has_returned && known.may_skip_to < 0 => Job::Wait(None),
@@ -207,7 +217,7 @@ impl<S: Site> Copier<S> {
                 Job::Wait(_) => replica.look(site, Order::Follow { source_epoch: -1 }).await.map(drop),
                 Job::Stop(stop) => self.stop(&replica, stop).await,
                 Job::Rest(stage) => replica.look(site, Order::Rest(*stage)).await.map(drop),
-                Job::Trim(stage, end) => trim::trim(site, &replica, *stage, *end).await,
+                Job::Trim(stage, end, _) => trim::trim(site, &replica, *stage, *end).await,
             };
             match outcome {
                 Ok(()) => break,
@@ -220,7 +230,7 @@ impl<S: Site> Copier<S> {
         }
         let mut status = replica.status.borrow_mut();
         (status.finished, status.problem) = match job {
-            Job::Rest(stage) | Job::Trim(stage, _) => (Some(stage), None),
+            Job::Rest(stage) | Job::Trim(stage, ..) => (Some(stage), None),
             Job::Wait(reason) => (None, reason.map(str::to_owned)),
             Job::Follow(_) | Job::Stop(_) => (None, None),
         };
@@ -278,6 +288,35 @@ impl Replica {
         }
     }
 
+    fn begin(&self, job: &Job) {
+        let mut status = self.status.borrow_mut();
+        status.finished = None;
+        if matches!(job, Job::Rest(_) | Job::Trim(..)) {
+            status.problem = None;
+        }
+        if matches!(job, Job::Trim(..)) {
+            status.confirmed_epoch = None;
+        }
+    }
+
+    /// The partition as the source has described it last, if that is still on this route.
+    fn source_of<S: Site>(&self, copier: &Copier<S>, route: &follow::Route) -> Result<metadata::Topic> {
+        let sighted = copier.sighted.borrow();
+        let topic = sighted
+            .get(&self.topic)
+            .and_then(Option::as_ref)
+            .filter(|topic| topic.id == route.topic_id)
+            .ok_or(Error::Moved)?;
+        let partition =
+            topic.partitions.get(self.index as usize).filter(|partition| partition.leader_epoch == route.epoch);
+        Ok(metadata::Topic {
+            name: topic.name.clone(),
+            id: topic.id,
+            internal: false,
+            partitions: vec![partition.ok_or(Error::Moved)?.clone()],
+        })
+    }
+
     async fn order(&self, site: &impl Site, order: Order) -> Result<Done> {
         site.order(self.group, self.epoch, order).await
     }
@@ -285,6 +324,7 @@ impl Replica {
     async fn look(&self, site: &impl Site, order: Order) -> Result<Position> {
         let Done::Position(position) = self.order(site, order).await? else { return Err(Error::unexpected_reply()) };
         self.note_end(position.end);
+        self.status.borrow_mut().log_start = position.log_start;
         Ok(position)
     }
 

@@ -9,23 +9,23 @@ use thalweg_protocol::{KafkaOffset, ProducerId};
 type Open = BTreeMap<ProducerId, KafkaOffset>;
 
 /// Takes the batches in order, from an offset before which no transaction is open at `from`.
-pub(super) struct Scan {
+pub(crate) struct Scan {
     from: KafkaOffset,
     /// Records after a cut may stay, up to the first commit.
     ends_at_commit: bool,
     open: Open,
     /// The partition's future end, and the transactions that are open there.
-    pub(super) cut: Option<(KafkaOffset, Open)>,
+    pub(crate) cut: Option<(KafkaOffset, Open)>,
     /// The marker of each transaction that is aborted after the cut, by its producer and first offset.
     aborted: BTreeMap<(ProducerId, KafkaOffset), KafkaOffset>,
 }
 
 impl Scan {
-    pub(super) const fn new(from: KafkaOffset, ends_at_commit: bool) -> Self {
+    pub(crate) const fn new(from: KafkaOffset, ends_at_commit: bool) -> Self {
         Self { from, ends_at_commit, open: Open::new(), cut: None, aborted: BTreeMap::new() }
     }
 
-    pub(super) fn add(&mut self, batch: &BatchView<'_>) {
+    pub(crate) fn add(&mut self, batch: &BatchView<'_>) {
         let (header, marker) = (batch.header, marker_of(batch));
         let (producer, base) = (header.producer_id, header.base_offset);
         if self.cut.is_none() && header.next_offset() > self.from {
@@ -44,7 +44,7 @@ impl Scan {
     }
 
     /// After the last batch: the state of a batch's records, if consumers lose them by the cut.
-    pub(super) fn loss(&self, header: &BatchHeader) -> Option<&'static str> {
+    pub(crate) fn loss(&self, header: &BatchHeader) -> Option<&'static str> {
         let (offset, open_at_cut) = self.cut.as_ref().filter(|_| !header.attributes.is_control())?;
         let (producer, base) = (header.producer_id, header.base_offset);
         if !header.attributes.is_transactional() {

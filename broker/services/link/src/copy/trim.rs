@@ -53,6 +53,9 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, end:
         // The shared records may be incomplete, so all are copied again.
         rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
     }
+    assert!(rewind.offset.0 < position.end.offset, "a rewind to {} removes nothing", rewind.offset);
+    assert!(is_returning || rewind.offset.0 >= end.offset, "a failover removes records of its cut");
+
     let (topic, partition) = (&*replica.topic, replica.index);
     tracing::warn!(topic, partition, from = position.end.offset, to = %rewind.offset, "a link rewinds a partition");
     replica.order(site, Order::Rewind { stage, end: position.end.offset, rewind }).await?;

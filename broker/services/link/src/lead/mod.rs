@@ -1,55 +1,124 @@
 //! The part of a link that runs once in its cluster, on the controller's leader.
+//!
+//! | task | job |
+//! |---|---|
+//! | `switch` | drives [`crate::life`] |
+//! | `discover` | follows topics, partitions, settings and generations |
+//! | `cuts` | takes the source's cuts, and stores those that have arrived |
+//! | `positions` | follows the groups' positions |
+//! | `entries` | follows rules, quotas and the groups' settings |
+//! | `watch` | looks for writers at the source of promoted topics |
 
-pub(crate) mod discover;
-mod drain;
-mod offsets;
+pub(crate) mod cuts;
+mod discover;
+pub(crate) mod entries;
+pub(crate) mod inspect;
+pub(crate) mod missing;
+mod pace;
 pub(crate) mod plan;
+mod positions;
 mod switch;
 mod watch;
 
+use std::cell::{Cell, RefCell};
+use std::ops::Deref;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use futures::future::join3;
-use thalweg_service::tasks::unless;
+use futures::future::{FutureExt as _, join_all};
+use thalweg_model::metadata::Link;
+use thalweg_protocol::link::{Roles, Stage};
+use tokio::sync::Mutex;
 
-use self::drain::Drain;
-use self::offsets::Offsets;
-use crate::Site;
-use crate::limits::{OFFSETS_INTERVAL, SWITCH_INTERVAL};
+use self::cuts::Cuts;
+use self::entries::Baseline;
+use self::pace::Pace;
+use self::positions::Positions;
+use crate::limits::OFFSETS_INTERVAL;
 use crate::node::Running;
+use crate::status::View;
+use crate::{Site, SourceCluster as _};
 
-pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
-    join3(discover::run(&run), watch::run(&run), follow_and_switch(&run)).await;
+/// The state that a leader's tasks share.
+struct Lead<S: Site> {
+    run: Rc<Running<S>>,
+    /// Its connections carry no records.
+    control: S::Source,
+    pace: RefCell<Pace>,
+    /// Locked from a look at the mirrors until the commits that follow from it, so a late round cannot overwrite the
+    /// positions of a switch. The source is never asked meanwhile.
+    standby: Mutex<Standby>,
+    /// `None` until it is loaded.
+    baseline: Mutex<Option<Baseline>>,
+    /// The source's, from the last discovery.
+    roles: RefCell<Option<Roles>>,
+    /// The beginning of the last discovery that has listed the source's topics.
+    discovered_at: Cell<Option<Instant>>,
 }
 
-/// One task commits offsets, so that a late round cannot overwrite those of a switch.
-async fn follow_and_switch<S: Site>(run: &Running<S>) {
-    let (site, mut offsets, mut drain) = (&run.site, Offsets::default(), Drain::default());
-    loop {
-        if let Some(stage) = switch::due(run) {
-            // The source may be gone. A step of a promotion that waits for it gives way to a failover.
-            let changed = until(site, || switch::due(run) != Some(stage));
-            if let Some(outcome) = unless(changed, switch::step(run, stage, &mut offsets)).await {
-                run.note("the switch", outcome);
-            }
-            site.pause(SWITCH_INTERVAL).await;
-            continue;
-        }
-        run.tell("the switch", None);
-        let round = async {
-            let began = site.now();
-            let waits_for = drain.step(run).await.unwrap_or_else(|error| Some(error.to_string()));
-            run.tell("the promotion waits", waits_for);
-            offsets.follow(run).await;
-            // Thousands of groups take seconds, and must not keep the source busy.
-            site.sleep(OFFSETS_INTERVAL.max((site.now() - began).min(10 * OFFSETS_INTERVAL))).await;
-        };
-        unless(until(site, || switch::due(run).is_some()), round).await;
+#[derive(Default)]
+struct Standby {
+    /// `None` until the stored cut is loaded.
+    cuts: Option<Cuts>,
+    positions: Positions,
+}
+
+impl<S: Site> Deref for Lead<S> {
+    type Target = Running<S>;
+
+    fn deref(&self) -> &Running<S> {
+        &self.run
     }
 }
 
-async fn until(site: &impl Site, holds: impl Fn() -> bool) {
-    while !holds() {
-        site.pause(OFFSETS_INTERVAL).await;
+pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
+    let lead = &Lead {
+        control: run.site.source(&run.link),
+        pace: RefCell::new(Pace::new(run.link.spec.bandwidth, run.site.now())),
+        standby: Mutex::default(),
+        baseline: Mutex::default(),
+        roles: RefCell::default(),
+        discovered_at: Cell::default(),
+        run,
+    };
+    join_all([
+        switch::run(lead).boxed_local(),
+        discover::run(lead).boxed_local(),
+        cuts::run(lead).boxed_local(),
+        positions::run(lead).boxed_local(),
+        entries::run(lead).boxed_local(),
+        watch::run(lead).boxed_local(),
+    ])
+    .await;
+}
+
+impl<S: Site> Lead<S> {
+    async fn view(&self) -> View {
+        View::observe(&self.site, &self.link).await
+    }
+
+    /// The link with its present state.
+    fn current(&self) -> Option<Arc<Link>> {
+        self.site.image().links.get(self.name()).filter(|link| link.id == self.link.id).cloned()
+    }
+
+    fn has_mirror(&self, is_wanted: impl Fn(Stage) -> bool) -> bool {
+        self.site.image().mirrors(self.name()).any(|(_, mirror)| is_wanted(mirror.stage))
+    }
+
+    /// Waits between two rounds of a task, of which the last began at `began`.
+    async fn rest(&self, began: Instant, interval: Duration) {
+        // Thousands of groups take seconds, and must not keep the source busy.
+        self.site.sleep(interval.max((self.site.now() - began).min(10 * interval))).await;
+
+        // Producers wait for a promotion, so it is not paced.
+        while !self.has_mirror(|stage| stage == Stage::Draining) {
+            let wait = self.pace.borrow_mut().spend(self.control.received_bytes(), self.site.now());
+            if wait.is_zero() {
+                return;
+            }
+            self.site.sleep(wait.min(OFFSETS_INTERVAL)).await;
+        }
     }
 }

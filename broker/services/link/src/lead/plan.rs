@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use thalweg_client::metadata;
 use thalweg_model::config::{Config, alter};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
-use thalweg_model::metadata::{ClusterImage, Link, Topic};
+use thalweg_model::metadata::{ClusterImage, Link, Topic, is_local_setting, is_mirrorable};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::link::SET_ASIDE_SUFFIX;
+use thalweg_protocol::link::LeftBehind;
 
 use crate::Settings;
 
@@ -27,29 +27,59 @@ const VITAL: [&str; 9] = [
     "compression.type",
 ];
 
-/// These concern a cluster's own nodes and drives.
-fn is_local(key: &str) -> bool {
-    key.ends_with(".throttled.replicas")
-        || ["remote.", "local.", "thalweg.leader.", "thalweg.backup.", "thalweg.retention."]
-            .iter()
-            .any(|prefix| key.starts_with(prefix))
-        || ["min.insync.replicas", "unclean.leader.election.enable"].contains(&key)
-}
-
-pub(crate) fn is_mirrorable(name: &str) -> bool {
-    !name.starts_with("__") && !name.ends_with(SET_ASIDE_SUFFIX)
-}
-
 /// The expression for all topics of a link.
 pub(crate) fn expression(link: &Link) -> String {
     let topics = &link.spec.topics;
     if link.spec.follows.schemas { format!("{topics},{SCHEMAS_TOPIC}") } else { topics.clone() }
 }
 
+/// The reason why a matching topic has no mirror.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(crate) enum Skip {
+    /// Such as the other site's copy of this site's topic.
+    #[error("it is not meant to be copied")]
+    Unwanted,
+    #[error("the link ignores new topics")]
+    Ignored,
+    #[error("the link's user cannot see it")]
+    Hidden,
+    #[error("one of its partitions has no leader yet")]
+    Leaderless,
+    #[error("its settings cannot be read: {0}")]
+    Undescribed(String),
+    #[error("this cluster has a topic `{0}`; delete it, or use a prefix")]
+    Taken(String),
+    #[error("this cluster's registry has schemas")]
+    OwnSchemas,
+    #[error("it has more than {PARTITIONS_PER_REQUEST_MAX} partitions")]
+    TooLarge,
+    #[error("{0}")]
+    Unplaced(String),
+    #[error("it may be a mirror of this cluster, and the link's user may not read its settings")]
+    Unidentified,
+    #[error("it was found after the link's switch")]
+    Late,
+}
+
+impl Skip {
+    /// The next discovery is likely to mirror it.
+    pub(crate) const fn is_passing(&self) -> bool {
+        matches!(self, Self::Leaderless | Self::Undescribed(_))
+    }
+
+    pub(crate) const fn is_problem(&self) -> bool {
+        !matches!(self, Self::Unwanted | Self::Ignored)
+    }
+
+    pub(crate) fn left_behind(&self) -> Option<LeftBehind> {
+        let is_intended = matches!(self, Self::Ignored | Self::Hidden);
+        (*self != Self::Unwanted).then(|| LeftBehind { reason: self.to_string(), is_intended })
+    }
+}
+
 pub(crate) enum Verdict<'a> {
     Unselected,
-    /// With the reason, unless it is in order.
-    Skipped(Option<String>),
+    Skipped(Skip),
     Mirrored,
     New,
     /// The registry's own topic, which becomes the mirror if it is empty.
@@ -71,12 +101,10 @@ pub(crate) fn judge<'a>(
     match local {
         Some(_) if mirror.is_some_and(|it| it.link == link.spec.name) => Verdict::Mirrored,
         _ if !is_eligible || !selection.has(&topic.name) => Verdict::Unselected,
-        _ if topic.name == SCHEMAS_TOPIC && !link.spec.follows.schemas => Verdict::Skipped(None),
+        _ if topic.name == SCHEMAS_TOPIC && !link.spec.follows.schemas => Verdict::Skipped(Skip::Unwanted),
         Some(local) if name == SCHEMAS_TOPIC && mirror.is_none() => Verdict::Vacant(local),
-        Some(_) => Verdict::Skipped(Some(format!("this cluster has a topic `{name}`; delete it, or use a prefix"))),
-        None if topic.partitions.len() > PARTITIONS_PER_REQUEST_MAX => {
-            Verdict::Skipped(Some(format!("it has more than {PARTITIONS_PER_REQUEST_MAX} partitions")))
-        }
+        Some(_) => Verdict::Skipped(Skip::Taken(name)),
+        None if topic.partitions.len() > PARTITIONS_PER_REQUEST_MAX => Verdict::Skipped(Skip::TooLarge),
         // It is being created.
         None if topic.partitions.is_empty() => Verdict::Unselected,
         None => Verdict::New,
@@ -91,30 +119,36 @@ pub(crate) fn is_loop(link: &Link, own_cluster: &str, settings: &Settings) -> bo
 
 /// A mirror's settings, and the names of those that this cluster does not take.
 pub(crate) fn settings(link: &Link, config: &Config, source: &Settings) -> (BTreeMap<String, String>, Vec<String>) {
-    let (mut taken, mut dropped) = (BTreeMap::new(), Vec::new());
-    for (key, setting) in source.iter().filter(|(key, it)| it.is_own && !is_local(key) || VITAL.contains(&key.as_str()))
-    {
+    let mut taken = BTreeMap::new();
+    let mut dropped = Vec::new();
+    for (key, setting) in source {
+        let is_followed = setting.is_own && !is_local_setting(key) || VITAL.contains(&key.as_str());
+        if !is_followed {
+            continue;
+        }
+
         let pair = (key.clone(), setting.value.clone());
         let entries: Vec<_> =
-            taken.clone().into_iter().chain([pair.clone()]).map(|(key, it)| (key, Some(it))).collect();
+            taken.clone().into_iter().chain([pair.clone()]).map(|(key, value)| (key, Some(value))).collect();
         match alter::new_topic(&entries, &config.layers) {
             Ok(_) if !setting.is_own && config.topic_config(&[pair].into()) == config.topic_config_default() => {}
             Ok(all) => taken = all,
             Err(_) => dropped.push(key.clone()),
         }
     }
+
     if !link.spec.prefix.is_empty() {
         taken.insert(ORIGIN.to_owned(), link.source_cluster.clone());
     }
     (taken, dropped)
 }
 
-/// The settings to set and to unset, so that a mirror has `wanted` beside its local ones.
+/// Below cluster level 6: the settings to set and to unset, so that a mirror has `wanted` beside its local ones.
 pub(crate) fn difference(
     current: &BTreeMap<String, String>,
     mut wanted: BTreeMap<String, String>,
 ) -> (BTreeMap<String, String>, Vec<String>) {
-    let unset = current.keys().filter(|key| !is_local(key) && !wanted.contains_key(*key)).cloned().collect();
+    let unset = current.keys().filter(|key| !is_local_setting(key) && !wanted.contains_key(*key)).cloned().collect();
     wanted.retain(|key, value| current.get(key) != Some(value));
     (wanted, unset)
 }
@@ -122,4 +156,10 @@ pub(crate) fn difference(
 pub(crate) fn replication_factor(link: &Link, config: &Config, image: &ClusterImage, topic: &metadata::Topic) -> usize {
     let usual = topic.replication_factor().max(config.default_replication_factor.into()).min(image.brokers.len());
     link.spec.replication_factor.map_or(usual, usize::from)
+}
+
+pub(crate) fn is_tiered(settings: &Settings) -> bool {
+    ["remote.storage.enable", "redpanda.remote.write"]
+        .iter()
+        .any(|key| settings.get(*key).is_some_and(|it| it.value == "true"))
 }

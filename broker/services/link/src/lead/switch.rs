@@ -1,66 +1,87 @@
-//! Moves mirrors from one stage to the next, once all their leaders have finished it.
+//! The driver of [`Life`].
 
 use thalweg_model::metadata::LinkChange;
-use thalweg_protocol::link::{Cut, End, LinkStatus, Stage};
-use uuid::Uuid;
+use thalweg_protocol::link::Stage;
+use thalweg_service::tasks::unless;
 
-use super::offsets::Offsets;
-use crate::node::Running;
-use crate::{Error, Result, Site, status};
+use super::inspect::inspect;
+use super::{Lead, cuts, entries, positions};
+use crate::life::{Action, Event, Life};
+use crate::limits::{DRAIN_INTERVAL, OFFSETS_INTERVAL, SWITCH_INTERVAL};
+use crate::status::View;
+use crate::{Result, Site, remote};
 
-/// The stage that some mirrors are in only while they switch.
-pub(super) fn due<S: Site>(run: &Running<S>) -> Option<Stage> {
-    let image = run.site.image();
-    let mut stages = image.mirrors(run.name()).map(|(_, mirror)| mirror.stage);
-    stages.find(|stage| matches!(stage, Stage::Returning | Stage::Sealed | Stage::Abandoned | Stage::Cutting))
-}
+pub(super) async fn run<S: Site>(lead: &Lead<S>) {
+    let site = &lead.site;
+    let mut life = Life::default();
+    let mut idle_rounds = 0;
 
-pub(super) async fn step<S: Site>(run: &Running<S>, stage: Stage, offsets: &mut Offsets) -> Result<()> {
-    let status = status(&run.site, &run.link).await;
-    let image = run.site.image();
-    let mut topics = Vec::new();
-    for mirror in status.mirrors.iter().filter(|mirror| mirror.stage == stage) {
-        if let Some(late) = mirror.partitions.iter().find(|partition| partition.finished != Some(stage)) {
-            let problem = late.problem.as_ref().map(|why| format!("{}-{}: {why}", mirror.name, late.partition));
-            return problem.map_or(Ok(()), |problem| Err(Error::Unavailable(problem)));
+    loop {
+        let began = site.now();
+        let version = site.image().version;
+        if Life::is_due(&site.image(), lead.name()) {
+            let view = lead.view().await;
+            // The source may be gone. A round that waits for it gives way to a failover.
+            unless(await_failover(lead, &view), round(lead, &mut life, &view)).await;
+        } else {
+            life.rest();
         }
-        let ends = mirror.partitions.iter().map(|partition| partition.end.unwrap_or_default()).collect();
-        topics.extend(image.topic(&mirror.name).map(|topic| (topic.id, ends)));
-    }
-    match stage {
-        Stage::Returning => advance(run, topics, stage, Stage::Following).await,
-        Stage::Sealed => {
-            offsets.finish(run, &status).await?;
-            advance(run, topics, stage, Stage::Promoted).await
+        for (subject, text) in life.notes(site.now()) {
+            lead.tell(subject, text);
         }
-        Stage::Abandoned => match offsets.finish_at_cut(run, &status).await? {
-            Some(cut) => advance(run, ends_in(run, &cut, &status), stage, Stage::Cutting).await,
-            None => advance(run, topics, stage, Stage::Promoted).await,
-        },
-        _ => advance(run, topics, stage, Stage::Promoted).await,
+
+        // A switch that waits for an offline partition may do so for days.
+        idle_rounds = if site.image().version == version { idle_rounds + 1 } else { 0 };
+        let interval = match idle_rounds {
+            _ if !Life::is_due(&site.image(), lead.name()) => OFFSETS_INTERVAL,
+            0 => SWITCH_INTERVAL,
+            _ if lead.has_mirror(|stage| stage == Stage::Draining) => DRAIN_INTERVAL.max(site.now() - began),
+            _ => (SWITCH_INTERVAL * (1 + idle_rounds / 40).min(40)).min(OFFSETS_INTERVAL),
+        };
+        site.pause(interval).await;
     }
 }
 
-/// A partition that the cut lacks was created after it.
-fn ends_in<S: Site>(run: &Running<S>, cut: &Cut, status: &LinkStatus) -> Vec<(Uuid, Vec<End>)> {
-    let image = run.site.image();
-    let abandoned = status.mirrors.iter().filter(|mirror| mirror.stage == Stage::Abandoned);
-    let ends = abandoned.filter_map(|mirror| {
-        let topic = cut.topics.get(run.link.source_name(&mirror.name));
-        let end =
-            |index: usize| topic.and_then(|topic| topic.partitions.get(index)).map(|it| it.end).unwrap_or_default();
-        Some((image.topic(&mirror.name)?.id, (0..mirror.partitions.len()).map(end).collect()))
-    });
-    ends.collect()
+async fn await_failover<S: Site>(lead: &Lead<S>, view: &View) {
+    let abandoned =
+        || lead.site.image().mirrors(lead.name()).filter(|(_, mirror)| mirror.stage == Stage::Abandoned).count();
+    let known = view.in_stage(Stage::Abandoned).len();
+    while abandoned() <= known {
+        lead.site.pause(OFFSETS_INTERVAL).await;
+    }
 }
 
-pub(super) async fn advance<S: Site>(
-    run: &Running<S>,
-    topics: Vec<(Uuid, Vec<End>)>,
-    from: Stage,
-    to: Stage,
-) -> Result<()> {
-    tracing::info!(link = run.name(), topics = topics.len(), stage = ?to, "mirrors enter another stage");
-    let change = LinkChange::Advance { link: run.name().to_owned(), topics, from: vec![from], to, quiet_ms: 0 };
-    run.site.submit(vec![change.into()]).await
+async fn round<S: Site>(lead: &Lead<S>, life: &mut Life, view: &View) {
+    let mut next = life.begin(view);
+    while let Some(action) = next {
+        let event = execute(lead, view, action).await.unwrap_or_else(Event::Failed);
+        next = life.handle(view, event);
+    }
+}
+
+async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result<Event> {
+    let Lead { control, run, .. } = lead;
+    Ok(match action {
+        Action::Submit(changes) => {
+            for change in &changes {
+                if let LinkChange::Advance { topics, to, .. } = change {
+                    tracing::info!(link = run.name(), topics = topics.len(), stage = ?to, "mirrors enter another stage");
+                }
+            }
+            run.site.submit(changes.into_iter().map(Into::into).collect()).await.map(|()| Event::Done)?
+        }
+        Action::ChooseCut => Event::Cut(cuts::choose(lead, view).await?),
+        Action::CarryRest => {
+            let unfinished_entries = entries::follow(lead).await;
+            Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries))
+        }
+        Action::AbortTransactions(topics) => run.site.abort_transactions(&topics).await.map(|()| Event::Done)?,
+        Action::LowerPositions(ends) => Event::Lowered(positions::lower(lead, view, &ends).await?),
+        Action::Inspect { is_fenced } => {
+            let skipped = run.notes.borrow().skipped.clone();
+            Event::Inspected(inspect(control, view, &view.in_stage(Stage::Draining), &skipped, is_fenced).await?)
+        }
+        Action::Fence(order) => order.send(control, &view.link).await.map(|()| Event::Done)?,
+        Action::LiftFences => remote::lift_fences(&run.site, control, &view.link).await.map(|_| Event::Done)?,
+    })
 }

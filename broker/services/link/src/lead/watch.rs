@@ -9,58 +9,65 @@ use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{LinkState, Stage};
 use thalweg_protocol::records::{Marker, batches};
 
-use super::discover::LATEST;
+use super::Lead;
 use crate::copy::marker_of;
 use crate::limits::{FETCH_BYTES, WATCH_INTERVAL};
-use crate::node::Running;
-use crate::{Lane as _, Result, Site, Source as _, Wanted};
+use crate::remote::LATEST;
+use crate::{Lane as _, Result, Site, SourceCluster as _, Wanted};
 
 /// Up to this many offsets may be only the aborts of transactions that were open at the promotion.
 const ABORTS_MAX: i64 = 1000;
 
-pub(super) async fn run<S: Site>(run: &Running<S>) {
+pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     loop {
+        let began = lead.site.now();
         // A source that is switched off after a migration is in order.
-        if let Ok(stranded) = find(run).await {
-            let before = std::mem::replace(&mut run.notes.borrow_mut().stranded, stranded.clone());
+        if let Ok(stranded) = find(lead).await {
+            let before = std::mem::replace(&mut lead.notes.borrow_mut().stranded, stranded.clone());
             for (topic, offsets) in stranded.iter().filter(|(topic, _)| !before.contains_key(*topic)) {
-                tracing::warn!(link = run.name(), topic, offsets, "the source of a promoted topic has further records");
+                tracing::warn!(
+                    link = lead.name(),
+                    topic,
+                    offsets,
+                    "the source of a promoted topic has further records"
+                );
             }
         }
-        run.site.sleep(WATCH_INTERVAL).await;
+        lead.rest(began, WATCH_INTERVAL).await;
     }
 }
 
-async fn find<S: Site>(run: &Running<S>) -> Result<BTreeMap<String, i64>> {
-    let (image, mut stranded) = (run.site.image(), BTreeMap::new());
-    let is_turned = image.links.get(run.name()).is_none_or(|link| link.state == LinkState::Turned);
-    let promoted = image.mirrors(run.name()).filter(|(_, mirror)| mirror.stage == Stage::Promoted && !is_turned);
+async fn find<S: Site>(lead: &Lead<S>) -> Result<BTreeMap<String, i64>> {
+    let image = lead.site.image();
+    let mut stranded = BTreeMap::new();
+    let is_turned = image.links.get(lead.name()).is_none_or(|link| link.state == LinkState::Turned);
+    let promoted = image.mirrors(lead.name()).filter(|(_, mirror)| mirror.stage == Stage::Promoted && !is_turned);
     let promoted: BTreeMap<_, _> =
-        promoted.map(|(topic, mirror)| (run.link.source_name(&topic.name), mirror)).lean_collect();
+        promoted.map(|(topic, mirror)| (lead.link.source_name(&topic.name), mirror)).lean_collect();
     if promoted.is_empty() {
         return Ok(stranded);
     }
-    let topics = run.source.topics(Some(&promoted.keys().copied().collect::<Vec<_>>())).await?;
-    run.note_heard();
-    for (topic, ends) in topics.iter().zip(run.source.bounds(&topics, LATEST).await?) {
+    let topics = lead.control.topics(Some(&promoted.keys().copied().collect::<Vec<_>>())).await?;
+    lead.note_heard();
+    for (topic, ends) in topics.iter().zip(lead.control.bounds(&topics, LATEST).await?) {
         let Some(mirror) = promoted.get(topic.name.as_str()) else { continue };
         for (index, source_end) in ends.into_iter().enumerate() {
             let end = mirror.partitions.get(index).map_or(0, |partition| partition.end.offset);
             let beyond = source_end.map_or(0, |source_end| source_end - end);
-            if beyond > ABORTS_MAX || beyond > 0 && !has_only_aborts(run, topic, index, end).await {
-                *stranded.entry(run.link.mirror_name(&topic.name)).or_default() += beyond;
+            if beyond > ABORTS_MAX || beyond > 0 && !has_only_aborts(lead, topic, index, end).await {
+                *stranded.entry(lead.link.mirror_name(&topic.name)).or_default() += beyond;
             }
         }
     }
     Ok(stranded)
 }
 
-async fn has_only_aborts<S: Site>(run: &Running<S>, topic: &metadata::Topic, index: usize, offset: i64) -> bool {
+async fn has_only_aborts<S: Site>(lead: &Lead<S>, topic: &metadata::Topic, index: usize, offset: i64) -> bool {
     let Some((partition, leader)) = topic.partitions.get(index).and_then(|it| Some((it.index, it.leader?))) else {
         return false;
     };
     let wanted = [Wanted { topic: &FetchedTopic::from(topic), partition, offset, leader_epoch: None }];
-    let fetched = run.source.lane(leader).fetch(&wanted, FETCH_BYTES, Duration::ZERO).await;
+    let fetched = lead.control.lane(leader).fetch(&wanted, FETCH_BYTES, Duration::ZERO).await;
     let Some(part) = fetched.ok().and_then(|mut parts| parts.pop()) else { return false };
     let mut found = batches(&part.records);
     !part.records.is_empty() && found.all(|batch| batch.is_ok_and(|batch| marker_of(&batch) == Some(Marker::Abort)))

@@ -1,88 +1,109 @@
-//! Follows the source's access rules and quotas. A link removes only what it has added itself.
+//! Access rules, quotas and groups' settings as entries, over Kafka's protocol.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use thalweg_admin::access::quotas::{self, Entity};
-use thalweg_admin::access::rules::{self, Change, Rule};
-use thalweg_client::To;
+use thalweg_admin::access::rules::{self, Change, Operation, Pattern, Permission, Resource, ResourceType, Rule};
 use thalweg_client::driver::Client;
-use thalweg_model::metadata::Link;
+use thalweg_client::{Brokers as _, To, check_with_message, text};
+use thalweg_protocol::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::LinkState;
-use thalweg_service::cluster::Cluster as _;
+use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
+use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
-use super::kafka::Kafka;
-use super::local::Local;
-use super::store;
-use crate::limits::SETTINGS_INTERVAL;
-use crate::{Node, Result, Site as _};
+use super::source::resource_type;
+use crate::{Edit, Entries, Error, Result, Subject, remote};
 
-/// The rules and limits that a link has added, each as one text.
-type Added = BTreeSet<String>;
-type Limits = BTreeMap<(Entity, String), f64>;
+/// `AlterConfigOp.OpType`.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
 
-pub(super) async fn run(site: &Local, node: &Node<Local>) {
-    let mut known: Vec<(Link, Kafka, Option<Added>)> = Vec::new();
-    loop {
-        let image = site.image();
-        let follows =
-            |link: &Link| link.state == LinkState::Active && (link.spec.follows.rules || link.spec.follows.quotas);
-        let links: Vec<_> = image.links.values().filter(|link| follows(link)).collect();
-        let leads = !links.is_empty() && site.is_controller().await;
-        known.retain(|(link, ..)| leads && links.iter().any(|current| ***current == *link));
-        for link in links.iter().filter(|_| leads) {
-            if known.iter().all(|(other, ..)| *other != ***link) {
-                known.push((Link::clone(link), site.source(link), None));
-            }
-        }
-        for (link, source, added) in &mut known {
-            node.note(&link.spec.name, "access rules and quotas", follow(site, link, source, added).await);
-        }
-        if links.is_empty() { site.pause(Duration::from_secs(60)).await } else { site.sleep(SETTINGS_INTERVAL).await }
-    }
-}
-
-async fn limits(client: &mut Client) -> Result<Limits> {
-    let all = quotas::list(client, To::Any).await?.into_iter();
-    Ok(all
-        .flat_map(|quota| quota.limits.into_iter().map(move |(key, it)| ((quota.entity.clone(), key), it)))
-        .lean_collect())
-}
-
-async fn follow(site: &Local, link: &Link, source: &Kafka, known: &mut Option<Added>) -> Result<()> {
-    let added = match known.take() {
-        Some(added) => added,
-        None => store::get(site, link.id, store::ACCESS).await?.unwrap_or_default(),
+/// A rule's key has its resource as one text, which a literal name that ends in `*` shares with a prefix.
+pub(super) async fn rules(client: &mut Client) -> Result<Option<Entries>> {
+    let listed = match rules::list(client, To::Any).await.map_err(Error::from) {
+        Err(error) if remote::code_of(&error) == Some(ErrorCode::SecurityDisabled) => return Ok(None),
+        other => other?,
     };
-    let (mut theirs, mut ours) = (source.checked_client().await?, site.cluster.client().await?);
-    let of_rule = |rule: &Rule| serde_json::to_string(&rule.cells()).unwrap_or_default();
-    let of_limit = |key: &(Entity, String)| serde_json::to_string(key).unwrap_or_default();
-    let (mut change, mut altered) = (Change::default(), Vec::new());
-    if link.spec.follows.rules {
-        let (wanted, present) = (rules::list(&mut theirs, To::Any).await?, rules::list(&mut ours, To::Any).await?);
-        change.created = wanted.difference(&present).cloned().collect();
-        change.deleted = present.difference(&wanted).filter(|rule| added.contains(&of_rule(rule))).cloned().collect();
+    let entry = |rule: &Rule| {
+        let Resource { kind, name, pattern } = &rule.resource;
+        (
+            serde_json::json!(rule.cells()).to_string(),
+            serde_json::json!([kind.name(), name, pattern.name()]).to_string(),
+        )
+    };
+    Ok(Some(listed.iter().map(entry).lean_collect()))
+}
+
+pub(super) async fn quotas(client: &mut Client) -> Result<Entries> {
+    let mut entries = Entries::new();
+    for quota in quotas::list(client, To::Any).await? {
+        let limits = quota.limits.iter();
+        entries.extend(
+            limits.map(|(key, limit)| (serde_json::json!([&quota.entity, key]).to_string(), limit.to_string())),
+        );
     }
-    if link.spec.follows.quotas {
-        let (wanted, present) = (limits(&mut theirs).await?, limits(&mut ours).await?);
-        let set = wanted.iter().filter(|(key, limit)| present.get(key) != Some(limit));
-        let removed = present.keys().filter(|key| !wanted.contains_key(key) && added.contains(&of_limit(key)));
-        altered = set.map(|(key, it)| (key.clone(), Some(*it))).chain(removed.map(|key| (key.clone(), None))).collect();
+    Ok(entries)
+}
+
+pub(super) async fn edit(client: &mut Client, subject: Subject, edits: &[Edit]) -> Result<()> {
+    let unreadable = |edit: &Edit| Error::Invalid(format!("this cluster cannot take `{:.200}`", edit.key));
+    match subject {
+        Subject::Rules => {
+            let mut change = Change::default();
+            for edit in edits {
+                let list = if edit.is_removal { &mut change.deleted } else { &mut change.created };
+                list.push(rule_of(edit).ok_or_else(|| unreadable(edit))?);
+            }
+            Ok(change.apply(client).await?)
+        }
+        Subject::Quotas => {
+            for edit in edits {
+                let (entity, key): (Entity, String) = serde_json::from_str(&edit.key).map_err(|_| unreadable(edit))?;
+                let limit: f64 = edit.value.parse().map_err(|_| unreadable(edit))?;
+                quotas::alter(client, &entity, &[(&key, (!edit.is_removal).then_some(limit))]).await?;
+            }
+            Ok(())
+        }
+        Subject::GroupSettings => {
+            let mut by_group = BTreeMap::<String, Vec<AlterableConfig>>::new();
+            for edit in edits {
+                let (group, key): (String, String) = serde_json::from_str(&edit.key).map_err(|_| unreadable(edit))?;
+                let config = AlterableConfig::default().with_name(text(&key)).with_value(Some(text(&edit.value)));
+                by_group.entry(group).or_default().push(config.with_config_operation(if edit.is_removal {
+                    DELETE
+                } else {
+                    SET
+                }));
+            }
+            alter_groups(client, by_group).await
+        }
     }
-    if change.is_empty() && altered.is_empty() {
-        *known = Some(added);
-        return Ok(());
+}
+
+fn rule_of(edit: &Edit) -> Option<Rule> {
+    let [principal, permission, operation, _, host]: [String; 5] = serde_json::from_str(&edit.key).ok()?;
+    let [kind, name, pattern]: [String; 3] = serde_json::from_str(&edit.value).ok()?;
+
+    let resource = Resource { kind: ResourceType::named(&kind)?, name, pattern: Pattern::named(&pattern)? };
+    Some(Rule {
+        principal,
+        resource,
+        permission: Permission::named(&permission)?,
+        operation: Operation::named(&operation)?,
+        host,
+    })
+}
+
+async fn alter_groups(client: &mut Client, by_group: BTreeMap<String, Vec<AlterableConfig>>) -> Result<()> {
+    let resource = AlterConfigsResource::default().with_resource_type(resource_type(crate::Resource::Group));
+    let resources = by_group
+        .into_iter()
+        .map(|(group, configs)| resource.clone().with_resource_name(text(&group)).with_configs(configs));
+    let request = IncrementalAlterConfigsRequest::default().with_resources(resources.collect());
+
+    for result in client.call(To::Any, &request).await?.responses {
+        let context = format!("cannot set the settings of group `{:.100}`", &*result.resource_name);
+        check_with_message(&context, result.error_code, result.error_message.as_deref())?;
     }
-    // Stored before and after, so that no crash leaves an addition unrecorded.
-    let mut added = added;
-    added.extend(change.created.iter().map(of_rule).chain(altered.iter().map(|(key, _)| of_limit(key))));
-    store::put(site, link.id, store::ACCESS, Some(&added)).await?;
-    change.apply(&mut ours).await?;
-    for ((entity, key), limit) in &altered {
-        quotas::alter(&mut ours, entity, &[(key, *limit)]).await?;
-    }
-    let removed = altered.iter().filter(|(_, limit)| limit.is_none()).map(|(key, _)| of_limit(key));
-    change.deleted.iter().map(of_rule).chain(removed).for_each(|text| _ = added.remove(&text));
-    store::put(site, link.id, store::ACCESS, Some(&added)).await
+    Ok(())
 }

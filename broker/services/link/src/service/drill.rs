@@ -1,13 +1,15 @@
-//! A drill: a failover of a topic that exists only for it, over a link like the real one.
+//! A drill: a failover of a topic that exists only for it, over a link like the real one. The result also has the
+//! real link's state.
 
 use std::cell::RefCell;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_client::{Brokers as _, check_with_message, topic_name};
 use thalweg_model::metadata::{Command, Link};
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::link::{Drill, Follows, LinkSpec, LinkState};
+use thalweg_protocol::link::{CutKind, Drill, Follows, LinkRequest, LinkSpec, LinkState, LinkStatus, Stage};
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 use thalweg_protocol::records::BatchBuilder;
@@ -16,8 +18,8 @@ use thalweg_service::tasks::unless;
 
 use super::kafka::Kafka;
 use super::local::Local;
-use super::requests;
-use crate::{Error, Result, Site as _, operate, status};
+use crate::status::View;
+use crate::{Error, Result, Site as _, operate};
 
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// The records flow for this long before the failover.
@@ -28,12 +30,51 @@ const CLEAN_UP_TIME_MAX: Duration = Duration::from_secs(10);
 /// The last version that names topics in a plain list.
 const DELETE_VERSIONS: std::ops::RangeInclusive<i16> = 1..=5;
 
-pub(super) async fn run(site: &Local, real: &Link) -> Result<Drill> {
+pub(super) async fn run(site: &Local, link: &str) -> Result<Drill> {
+    site.submit(vec![Command::nothing()]).await?;
+    let real = operate::find(&site.image(), link)?;
+    let drill = rehearse(site, &real).await?;
+
+    let status = View::observe(site, &real).await.status;
+    let link_behind_ms = behind_ms(&status)?;
+    let recovery_point_ms = drill.recovery_point_ms.max(link_behind_ms);
+    Ok(Drill { recovery_point_ms, link_behind_ms, problems: status.all_problems(), ..drill })
+}
+
+/// The time of records that a failover of the real link would lose now. Fails if that is unknown.
+fn behind_ms(status: &LinkStatus) -> Result<u64> {
+    let unknown = |why: String| {
+        Err(Error::Unavailable(format!("the recovery point of link `{}` is unknown: {why}", status.spec.name)))
+    };
+    let mut behind_ms = 0;
+    for mirror in status.mirrors.iter().filter(|mirror| mirror.stage != Stage::Promoted) {
+        let name = &mirror.name;
+        if mirror.cut.as_ref().is_some_and(|cut| cut.kind == CutKind::Deleted) {
+            continue;
+        }
+        if let Some(partition) =
+            mirror.partitions.iter().find(|partition| partition.stop.is_some() || partition.end.is_none())
+        {
+            return unknown(format!("{name}-{} is stopped or has no leader", partition.partition));
+        }
+
+        // A leader of release 0.3.0 reports only the link's cut.
+        let cut_age_ms = mirror.cut.as_ref().map_or(status.cut_age_ms, |cut| cut.age_ms);
+        if status.has_cuts && cut_age_ms.is_none() {
+            return unknown(format!("`{name}` has no cut"));
+        }
+        behind_ms =
+            mirror.partitions.iter().map(|partition| partition.lag_ms).chain(cut_age_ms).fold(behind_ms, u64::max);
+    }
+    Ok(behind_ms)
+}
+
+async fn rehearse(site: &Local, real: &Link) -> Result<Drill> {
     let name = format!("__drill-{:08x}", site.unique_id().as_u64_pair().1 as u32);
     let follows = Follows { offsets: false, ..Follows::default() };
     let spec =
         LinkSpec { name: name.clone(), topics: name.clone(), prefix: String::new(), follows, ..real.spec.clone() };
-    let link = Link { id: site.unique_id(), spec, state: LinkState::Active, ..real.clone() };
+    let link = Arc::new(Link { id: site.unique_id(), spec, state: LinkState::Active, ..real.clone() });
     operate::check_free(&site.image(), &name)?;
     let source = site.source(&link);
     create_topic(&source, &name).await?;
@@ -50,7 +91,7 @@ fn record(date: TimestampMs) -> Result<Bytes> {
     built.map(Bytes::from).map_err(|error| Error::Unavailable(error.to_string()))
 }
 
-async fn measure(site: &Local, source: &Kafka, link: &Link) -> Result<Drill> {
+async fn measure(site: &Local, source: &Kafka, link: &Arc<Link>) -> Result<Drill> {
     let name = link.spec.name.as_str();
     while site.image().topic(name).is_none() {
         operate::put(site, source, link, false).await?;
@@ -69,7 +110,7 @@ async fn measure(site: &Local, source: &Kafka, link: &Link) -> Result<Drill> {
         }
     };
     let arrived = async || {
-        let status = status(site, link).await;
+        let status = View::observe(site, link).await.status;
         let end = status.partitions().next().and_then(|(_, partition)| partition.end).map_or(0, |end| end.offset);
         if link.has_cuts && status.cut_age_ms.is_none() { 0 } else { end }
     };
@@ -82,7 +123,7 @@ async fn measure(site: &Local, source: &Kafka, link: &Link) -> Result<Drill> {
     unless(write, flow).await;
     // The source counts as lost from here on.
     let (lost_at, end) = (Instant::now(), arrived().await);
-    operate::fail_over(site, name, false).await?;
+    operate::answer(site, LinkRequest::Failover { name: name.to_owned(), is_forced: false }).await?;
     while site.append(name, record(TimestampMs(site.date_ms()))?).await.is_err() {
         site.sleep(POLL_INTERVAL).await;
     }
@@ -93,13 +134,15 @@ async fn measure(site: &Local, source: &Kafka, link: &Link) -> Result<Drill> {
         recovery_point_ms: lost.first().map_or(0, |(_, at)| lost_at.duration_since(*at).as_millis() as u64),
         written: written.len() as u64,
         lost: lost.len() as u64,
+        link_behind_ms: 0,
+        problems: Vec::new(),
     })
 }
 
 async fn clean_up(site: &Local, name: &str) -> Result<()> {
     let deadline = Instant::now() + CLEAN_UP_TIME_MAX;
     while site.image().links.contains_key(name) {
-        match requests::delete(site, name, true).await {
+        match operate::answer(site, LinkRequest::Delete { name: name.to_owned(), with_mirrors: true }).await {
             Err(error) if Instant::now() > deadline => return Err(error),
             _ => site.sleep(POLL_INTERVAL).await,
         }

@@ -1,17 +1,20 @@
-//! Aborts the transactions that are open in fenced topics, so that none commits after another cluster has taken over.
+//! Aborts the transactions that are open in fenced or returning topics, so that none commits after another cluster has
+//! taken over.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use thalweg_admin::transactions;
-use thalweg_client::{Brokers as _, To, text};
+use thalweg_client::{Brokers as _, check, text};
+use thalweg_model::internal_topics::TRANSACTIONS_TOPIC;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_service::cluster::Cluster as _;
+use thalweg_service::cut::partitions;
 
 use super::local::Local;
-use crate::{Result, Site as _};
+use crate::{Error, Result, Site as _};
 
 /// A transaction that has written all its records gets this long to commit.
 const GRACE: Duration = Duration::from_secs(1);
@@ -48,11 +51,39 @@ async fn abort(site: &Local, image: &ClusterImage, sightings: &Sightings) -> Res
         let fence = image.topic(name).and_then(|topic| topic.fence.as_ref());
         fence.and_then(|fence| sightings.get(&fence.at_ms)).is_some_and(|seen| site.now() >= *seen + GRACE)
     };
+    abort_on(site, site.node(), &is_fenced).await
+}
+
+/// Fails if a coordinator has no leader, because its transactions are then unknown.
+pub(super) async fn abort_everywhere(site: &Local, topics: &[String]) -> Result<()> {
+    let image = site.image();
+    let up = site.members().await.up;
+    let mut leaders = BTreeSet::new();
+    let mut outcome = Ok(());
+    for (index, info) in partitions(&image, TRANSACTIONS_TOPIC).enumerate() {
+        match info.leadership.leader().node.filter(|node| up.contains(&node.0)) {
+            Some(node) => drop(leaders.insert(node.0)),
+            None => outcome = Err(Error::Unavailable(format!("for the leader of {TRANSACTIONS_TOPIC}-{index}"))),
+        }
+    }
+
+    for node in leaders {
+        outcome = outcome.and(abort_on(site, node, &|name| topics.iter().any(|topic| topic == name)).await);
+    }
+    outcome
+}
+
+async fn abort_on(site: &Local, node: i32, is_topic: &dyn Fn(&str) -> bool) -> Result<()> {
     let mut client = site.cluster.client().await?;
     let request = ListTransactionsRequest::default().with_state_filters(vec![text("Ongoing")]).with_duration_filter(-1);
-    for listed in client.call(To::Node(site.node()), &request).await?.transaction_states {
+    let response = client.call_loaded(node, &request, |response| response.error_code).await?;
+    check("cannot list the transactions", response.error_code)?;
+
+    for listed in response.transaction_states {
         let described = transactions::describe(&mut client, &listed.transactional_id).await?;
-        if described.transaction_state.as_str() == "Ongoing" && described.topics.iter().any(|it| is_fenced(&it.topic)) {
+        if described.transaction_state.as_str() == "Ongoing"
+            && described.topics.iter().any(|topic| is_topic(&topic.topic))
+        {
             transactions::abort(&mut client, &described).await?;
         }
     }

@@ -7,20 +7,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use thalweg_client::To;
-use thalweg_model::metadata::Link;
-use thalweg_protocol::LeaderEpoch;
-use thalweg_protocol::link::{Cut, LinkReply, LinkRequest, NodeRequest, Progress};
+use thalweg_client::{Brokers as _, To};
+use thalweg_model::metadata::{Link, SealedLogin};
+use thalweg_protocol::link::{
+    LinkReply, LinkRequest, LinkSpec, LinkState, Login, NodeRequest, Progress, RemoteRequest,
+};
+use thalweg_protocol::{ErrorCode, LeaderEpoch, admin};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order};
-use thalweg_service::cluster::{Cluster as _, LocalCluster, TopicOffsets};
+use thalweg_service::cluster::{Cluster as _, LocalCluster};
 use thalweg_service::tasks::unless;
 use thalweg_service::{Broker, Job};
+use uuid::Uuid;
 
-use super::kafka::Kafka;
-use super::{NAME, Shared, keys, store};
-use crate::lead::discover::LATEST;
-use crate::{Error, Node, Result, Site, Source as _};
+use super::kafka::{self, Kafka};
+use super::{NAME, Shared, access, fenced, keys, store};
+use crate::{Edit, Error, Node, Record, Result, Site, Subject};
+
+/// Less than the time for which the command line waits.
+const PROBE_TIME_MAX: Duration = Duration::from_secs(7);
 
 #[derive(Clone)]
 pub(crate) struct Local(Rc<State>);
@@ -30,6 +35,7 @@ pub(crate) struct State {
     pub(super) shared: Arc<Shared>,
     pub(super) cluster: Kafka,
     pub(super) keys: keys::Keys,
+    pub(super) values: tokio::sync::Mutex<store::Values>,
     nodes: Kafka,
     own: LocalCluster,
     node: OnceCell<Weak<Node<Local>>>,
@@ -54,7 +60,8 @@ impl Local {
         let own = LocalCluster::new(NAME, broker.clone());
         let cluster = Kafka::over(own.client.clone());
         let nodes = Kafka::over(own.nodes.clone());
-        Self(Rc::new(State { broker, shared, cluster, keys: keys::Keys::default(), nodes, own, node: OnceCell::new() }))
+        let (keys, values, node) = Default::default();
+        Self(Rc::new(State { broker, shared, cluster, keys, values, nodes, own, node }))
     }
 
     pub(super) fn adopt(&self, node: &Rc<Node<Self>>) {
@@ -73,7 +80,7 @@ impl Local {
             }
             NodeRequest::Cut(step) => LinkReply::Survey(self.survey_of(self.node(), step).await?),
             NodeRequest::StoredCut { link } => {
-                store::get(self, link, store::CUT).await?.map_or(LinkReply::Done, LinkReply::Cut)
+                Record::Cut.load(self, link).await?.map_or(LinkReply::Done, LinkReply::Cut)
             }
             NodeRequest::GetKey { id } => LinkReply::Key(keys::read(self, id)),
             NodeRequest::PutKey { id, key } => keys::write(self, id, &key).map(|()| LinkReply::Done)?,
@@ -84,14 +91,26 @@ impl Local {
         if node == self.node() {
             return self.answer_node(request).await;
         }
-        self.nodes.ask(To::Node(node), LinkRequest::Node(request)).await
+        self.nodes.ask_links(To::Node(node), LinkRequest::Node(request)).await
+    }
+}
+
+/// The source's cluster id, whether it is Thalweg, and whether it lets the user take cuts.
+async fn identify(source: &Kafka) -> Result<(String, bool, bool)> {
+    let mut client = source.client().await?;
+    let cluster = client.metadata(Some(&[])).await?.cluster_id.as_deref().unwrap_or_default().to_owned();
+    if !client.versions(To::Any).await?.serves(admin::API_KEY) {
+        return Ok((cluster, false, false));
     }
 
-    /// The ends of a topic's partitions, as far as they are known.
-    pub(super) async fn ends(&self, topic: &str) -> Result<Vec<i64>> {
-        let topics = self.cluster.topics(Some(&[topic])).await?;
-        Ok(self.cluster.bounds(&topics, LATEST).await?.concat().into_iter().map(Option::unwrap_or_default).collect())
-    }
+    // No topic has this name.
+    let request = LinkRequest::Remote(RemoteRequest::Cut { topics: "/".to_owned(), groups: None });
+    let refusal = match source.ask_links(To::Any, request).await {
+        Err(Error::Admin(thalweg_admin::Error::Refused { code, .. })) => code,
+        other => other.map(|_| ErrorCode::None)?,
+    };
+    let is_thalweg = !matches!(refusal, ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion);
+    Ok((cluster, is_thalweg, is_thalweg && refusal != ErrorCode::ClusterAuthorizationFailed))
 }
 
 impl Site for Local {
@@ -103,6 +122,43 @@ impl Site for Local {
 
     fn source(&self, link: &Link) -> Kafka {
         Kafka::of_link(self.clone(), link.clone())
+    }
+
+    fn own(&self) -> Kafka {
+        self.cluster.clone()
+    }
+
+    async fn probe(&self, spec: LinkSpec, login: &Login) -> Result<(Link, Kafka)> {
+        let source = Kafka::over(kafka::client(self, &spec.from, login.clone(), Arc::default())?);
+        let silent = || Err(Error::Unavailable("it does not answer".to_owned()));
+        let identified = unless(self.sleep(PROBE_TIME_MAX), identify(&source)).await.unwrap_or_else(silent);
+
+        let (source_cluster, is_thalweg, has_cuts) = identified.map_err(|error| {
+            let hint = "every node connects to it, with the TLS and SASL of --from-config";
+            Error::Unavailable(format!(
+                "node {} cannot read the source at {:.200}: {error}; {hint}",
+                self.node(),
+                spec.from
+            ))
+        })?;
+        let link = Link {
+            id: self.unique_id(),
+            spec,
+            login: None,
+            source_cluster,
+            is_thalweg,
+            has_cuts,
+            state: LinkState::Active,
+        };
+        Ok((link, source))
+    }
+
+    async fn seal(&self, login: &Login) -> Result<Option<SealedLogin>> {
+        keys::seal(self, login).await
+    }
+
+    async fn unseal(&self, link: &Link) -> Result<Login> {
+        keys::unseal(self, link).await
     }
 
     async fn order(&self, group: GroupId, epoch: LeaderEpoch, order: Order) -> Result<Done> {
@@ -120,15 +176,19 @@ impl Site for Local {
         self.cluster.append(topic, 0, batch).await.map(drop)
     }
 
-    async fn offsets(&self, group: &str) -> Result<TopicOffsets> {
-        self.cluster.group_offsets(group).await
+    async fn abort_transactions(&self, topics: &[String]) -> Result<()> {
+        fenced::abort_everywhere(self, topics).await
     }
 
-    async fn store_cut(&self, link: &Link, cut: &Cut) -> Result<()> {
-        store::put(self, link.id, store::CUT, Some(cut)).await
+    async fn edit(&self, subject: Subject, edits: &[Edit]) -> Result<()> {
+        access::edit(&mut self.cluster.client().await?, subject, edits).await
     }
 
-    async fn stored_cut(&self, link: &Link) -> Result<Option<Cut>> {
-        store::get(self, link.id, store::CUT).await
+    async fn store(&self, link: Uuid, record: Record, value: Option<Vec<u8>>) -> Result<()> {
+        store::put(self, &store::key(link, record), value).await
+    }
+
+    async fn load(&self, link: Uuid, record: Record) -> Result<Option<Bytes>> {
+        store::get(self, &store::key(link, record)).await
     }
 }

@@ -8,7 +8,7 @@ mod kafka;
 mod keys;
 mod lane;
 mod local;
-mod requests;
+mod source;
 mod store;
 
 use std::io;
@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::{LocalBoxFuture, join4};
+use futures::future::{LocalBoxFuture, join3};
 use thalweg_protocol::link::{LinkReply, LinkRequest, Stage};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::LinkFigures;
@@ -27,7 +27,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::LocalSet;
 
 use self::local::Local;
-use crate::{Error, Node, Result, Site as _};
+use crate::{Error, Node, Result, Site as _, operate};
 
 /// The client id, and the name in the audit log.
 pub(crate) const NAME: &str = "link";
@@ -98,16 +98,24 @@ async fn run(site: Local, mut requests: mpsc::Receiver<(LinkRequest, Reply<Resul
                 continue;
             }
             let (site, place) = (site.clone(), Rc::clone(&in_progress));
-            spawn_local(async move { drop((reply.send(requests::answer(&site, request).await), place)) });
+            spawn_local(async move { drop((reply.send(answer(&site, request).await), place)) });
         }
     };
     let work = async {
         while !site.broker.host().is_ready() {
             site.pause(Duration::from_millis(100)).await;
         }
-        join4(node.run(), upkeep(&site, &node), access::run(&site, &node), fenced::run(&site)).await;
+        join3(node.run(), upkeep(&site, &node), fenced::run(&site)).await;
     };
     futures::future::join(serve, work).await;
+}
+
+async fn answer(site: &Local, request: LinkRequest) -> Result<LinkReply> {
+    match request {
+        LinkRequest::Node(request) => site.answer_node(request).await,
+        LinkRequest::Drill { name } => drill::run(site, &name).await.map(LinkReply::Drill),
+        request => operate::answer(site, request).await,
+    }
 }
 
 /// Publishes the figures, and keeps the keys.

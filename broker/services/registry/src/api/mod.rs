@@ -37,7 +37,12 @@ pub(crate) struct Setting<'a> {
     pub(crate) cluster_id: &'a str,
     pub(crate) now_ms: i64,
     pub(crate) state_bytes_max: usize,
+    /// The state ends where a failover has ended its copy.
+    pub(crate) is_after_failover: bool,
 }
+
+/// The old site may have assigned ids that records name, and whose schemas have not arrived. A failover skips this many.
+const FAILOVER_ID_GAP: i32 = 100_000;
 
 pub(crate) struct Outcome {
     pub(crate) response: Response,
@@ -66,7 +71,13 @@ struct Call<'a> {
 
 pub(crate) fn answer(request: &Request, state: &State, setting: &Setting<'_>) -> Result<Outcome> {
     let mut call = Call::new(request, state, setting);
-    let response = (request.route.handler)(&mut call)?;
+    let mut response = (request.route.handler)(&mut call)?;
+    if setting.is_after_failover && !call.change.records.is_empty() {
+        // The first change also stores the gap, and is decided again after it.
+        call = Call::new(request, state, setting);
+        call.write(Record::HighestIds(state.highest_ids_after(FAILOVER_ID_GAP)));
+        response = (request.route.handler)(&mut call)?;
+    }
     if call.change.deletes {
         let ids = call.state.unused_highest_ids();
         if !ids.is_empty() {

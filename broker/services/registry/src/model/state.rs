@@ -288,6 +288,15 @@ impl State {
         self.highest_ids.get(&near.context()).copied().unwrap_or(0)
     }
 
+    /// The highest id of each context after a gap. The default context is always among them.
+    pub(crate) fn highest_ids_after(&self, gap: i32) -> BTreeMap<Subject, i32> {
+        let mut ids = BTreeMap::from([(Subject::default(), gap)]);
+        for (context, id) in &self.highest_ids {
+            ids.insert(context.clone(), id.saturating_add(gap));
+        }
+        ids
+    }
+
     /// The highest ids that no version has.
     pub(crate) fn unused_highest_ids(&self) -> BTreeMap<Subject, i32> {
         let unused = self.highest_ids.iter().filter(|(context, id)| self.owner_of_id(context, **id).is_none());

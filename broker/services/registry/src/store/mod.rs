@@ -121,6 +121,11 @@ impl Store {
     }
 
     /// The topic in this node's metadata.
+    /// Whether a failover has ended the topic's copy, and the snapshot has no later record.
+    pub(crate) fn is_after_failover(&self, snapshot: &Snapshot) -> bool {
+        self.topic().is_some_and(|topic| topic.succession.failover_end == Some(snapshot.end))
+    }
+
     fn topic(&self) -> Option<Arc<Topic>> {
         self.broker.host().image().topic(TOPIC).cloned()
     }

@@ -23,7 +23,14 @@ fn decide(state: &State, line: &str, body: &Value, state_bytes_max: usize) -> Ou
     let (method, target) = line.split_once(' ').unwrap();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let (parser, rights) = (Parser::default(), Rights::default());
-    let setting = Setting { parser: &parser, rights: &rights, cluster_id: "c", now_ms: NOW_MS, state_bytes_max };
+    let setting = Setting {
+        parser: &parser,
+        rights: &rights,
+        cluster_id: "c",
+        now_ms: NOW_MS,
+        state_bytes_max,
+        is_after_failover: false,
+    };
     let outcome = Request::new(method, path, query).and_then(|mut request| {
         request.body = body.to_string().into();
         api::answer(&request, state, &setting)

@@ -82,9 +82,7 @@ impl Mishap {
         let has_backups = needs_cuts || !has_tiering || random.one_in(2);
 
         let features = drawn.with(Feature::Tiering, has_tiering).with(Feature::Backups, has_backups);
-        // A link with write caching has known failures of its own.
-        let has_link = self == Self::Standby;
-        features.with(Feature::Link, has_link).with(Feature::Caching, drawn.has(Feature::Caching) && !has_link)
+        features.with(Feature::Link, self == Self::Standby)
     }
 
     pub(super) fn periods(self) -> Periods {
@@ -99,7 +97,7 @@ impl Mishap {
 
     pub(super) fn play(self, sites: &mut Sites, draw: &Draw) -> Verdict {
         sites.runs.iter_mut().for_each(|run| run.hazards = HAZARDS);
-        sites.clocks = [None, None];
+        sites.clocks.fill_with(|| None);
         if self != Self::Standby {
             sites.active = EAST..WEST;
         }

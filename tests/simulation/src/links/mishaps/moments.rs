@@ -61,8 +61,7 @@ fn trim(sites: &mut Sites) -> Verdict {
 /// The second site takes cuts of its mirrors, and the first restores one.
 pub(super) fn standby(sites: &mut Sites) -> Verdict {
     sites.create_link()?;
-    sites
-        .until("no cut arrives", |sites| sites.is_in(WEST, Stage::Following) && !sites.wire.cuts.borrow().is_empty())?;
+    sites.repair_until(WEST, "no cut arrives", |sites| sites.is_in(WEST, Stage::Following) && sites.has_cut(WEST))?;
     let since = sites.next_cut(WEST)?.written;
     if sites.runs[EAST].random.one_in(2) {
         sites.delete_records();

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic};
-use thalweg_protocol::link::{Bounds, Cut, CutStep, Stage};
+use thalweg_protocol::link::{Bounds, Cut, CutKind, CutStep, Stage};
 use thalweg_raft_types::GroupId;
 use thalweg_service::cluster::Cluster;
-use thalweg_service::cut::ask;
+use thalweg_service::cut::{Covers, ask};
 use thalweg_service::tasks::unless;
 
 use super::draft::{Draft, Trouble};
@@ -72,8 +72,8 @@ async fn await_cut(cluster: &impl Cluster, draft: &Draft, link: &Link) -> Result
     let deadline = cluster.now() + ARRIVAL_TIME_MAX;
     loop {
         let cut = match unless(cluster.sleep(READ_TIME_MAX), cluster.link_cut(link)).await {
-            Some(Ok(Some(cut))) => cut,
-            Some(Ok(None)) => return Err(Trouble::Link("none has arrived yet; see `thalweg link status`".to_owned())),
+            Some(Ok(Some(cut))) if covers_all(draft, link, &cut) => cut,
+            Some(Ok(_)) => return Err(Trouble::Link("none has arrived yet; see `thalweg link status`".to_owned())),
             Some(Err(error)) => return Err(Trouble::Link(error.to_string())),
             None => return Err(Trouble::Link("reading it takes too long".to_owned())),
         };
@@ -84,26 +84,30 @@ async fn await_cut(cluster: &impl Cluster, draft: &Draft, link: &Link) -> Result
     }
 }
 
-/// `None` for a partition that was created after the cut.
-fn bounds_in(cut: &Cut, link: &Link, topic: &Topic, index: usize) -> Option<Bounds> {
-    let source_id = topic.mirror.as_ref()?.source_id;
-    let source = cut.topics.get(link.source_name(&topic.name)).filter(|source| source.id == source_id)?;
-    source.partitions.get(index).copied()
+fn covers_all(draft: &Draft, link: &Link, cut: &Cut) -> bool {
+    let covers = Covers::new(cut, link);
+    mirrors(&draft.image, link).all(|(topic, _)| !draft.topics.contains_key(&*topic.name) || covers.of(topic).is_some())
 }
 
 fn has_all_records(draft: &Draft, link: &Link, cut: &Cut) -> bool {
+    let covers = Covers::new(cut, link);
     mirrors(&draft.image, link).all(|(topic, _)| {
+        let cover = covers.of(topic);
         topic.partitions.iter().enumerate().all(|(index, info)| {
-            let end = bounds_in(cut, link, topic, index).unwrap_or_default().end;
-            draft.wanted.get(&info.group).is_none_or(|wanted| wanted.bounds.end.offset <= end.offset)
+            let end = cover.map_or(0, |cover| cover.bounds(index).end.offset);
+            draft.wanted.get(&info.group).is_none_or(|wanted| wanted.bounds.end.offset <= end)
         })
     })
 }
 
 fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
     let image = draft.image.clone();
-    let is_old = draft.taken_ms - cut.taken_ms > CUT_AGE_MAX_MS;
+    let covers = Covers::new(cut, link);
     for (topic, mirror) in mirrors(&image, link) {
+        // A failover keeps all of a mirror whose source is deleted.
+        let Some(cover) = covers.of(topic).filter(|cover| cover.kind != CutKind::Deleted) else { continue };
+        let is_old = draft.taken_ms - cover.as_of_ms > CUT_AGE_MAX_MS;
+
         for (index, info) in topic.partitions.iter().enumerate() {
             let Some(wanted) = draft.wanted.get_mut(&info.group) else { continue };
             if mirror.stage == Stage::Returning {
@@ -111,10 +115,10 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
                 continue;
             }
 
-            let source = bounds_in(cut, link, topic, index).unwrap_or_default();
+            let source = cover.bounds(index);
             if is_old && wanted.bounds.end.offset > source.end.offset {
                 let reason = format!("no later cut of the link `{}` has arrived", link.spec.name);
-                wanted.stale = Some(Stale { as_of_ms: Some(cut.taken_ms), reason });
+                wanted.stale = Some(Stale { as_of_ms: Some(cover.as_of_ms), reason });
             }
 
             let followed_start = if mirror.follows_start { source.start } else { 0 };
@@ -124,18 +128,10 @@ fn adopt_bounds(draft: &mut Draft, link: &Link, cut: &Cut) {
     }
 }
 
-/// The link commits a cut's offsets only after storing it. As in a failover, a group with members keeps its own.
+/// As in a failover, a group with members keeps its own offsets.
 fn adopt_offsets(draft: &mut Draft, link: &Link, cut: &Cut) {
-    let covered = mirrors(&draft.image, link).filter(|(topic, _)| draft.topics.contains_key(&*topic.name));
-    for (topic, _) in covered {
-        for (group, topics) in cut.groups.iter().filter(|(group, _)| !draft.active_groups.contains(*group)) {
-            let Some(source) = topics.get(link.source_name(&topic.name)) else { continue };
-            let own = draft.groups.entry(group.clone()).or_default().entry(topic.name.to_string()).or_default();
-            for (index, committed) in source {
-                if own.get(index).is_none_or(|own| own.offset <= committed.offset) {
-                    own.insert(*index, committed.clone());
-                }
-            }
-        }
+    let covers = Covers::new(cut, link);
+    for (topic, _) in mirrors(&draft.image, link).filter(|(topic, _)| draft.topics.contains_key(&*topic.name)) {
+        covers.adopt_offsets(topic, &mut draft.groups, &|group| !draft.active_groups.contains(group));
     }
 }

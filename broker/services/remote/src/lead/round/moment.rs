@@ -1,28 +1,16 @@
-//! Reads one moment of the cluster: first the log starts, then the groups' offsets, then the ends.
-//!
-//! An application writes its results, commits its offsets, and then deletes its input. A cut that reads in the opposite
-//! order has the results before each offset, and the input after it.
+//! Reads one moment of the cluster into a draft, and the ties of the commits before it.
 
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-use thalweg_protocol::link::{Bounds, CutStep};
+use thalweg_protocol::link::CutStep;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cluster::Cluster;
-use thalweg_service::cut::{Findings, ask, partitions};
+use thalweg_service::cut::{Rounds, ask, partitions};
 
 use super::carry::RecentTies;
 use super::draft::{Coverage, Draft, Trouble, Wanted};
+use crate::Result;
 use crate::point::{Format, Mark, Point};
-use crate::{Error, Result};
-
-/// The answers to the steps, in their order.
-struct Steps {
-    starts: Findings,
-    held: Findings,
-    offsets: Findings,
-    ends: Findings,
-    released: Findings,
-}
 
 pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
     let image = cluster.image();
@@ -37,10 +25,9 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
         ..Draft::default()
     };
 
-    let up = cluster.members().await.up;
-    let topics = topics_with(&draft, Some(TRANSACTIONS_TOPIC));
-    let starts = ask(cluster, &image, &up, CutStep::Read { topics: topics.clone(), groups: None }).await;
-    for info in topics.iter().flat_map(|topic| partitions(&image, topic)) {
+    let topics = topics_with(&draft, None);
+    let starts = Rounds::read_starts(cluster, &image, &topics).await;
+    for info in topics_with(&draft, Some(TRANSACTIONS_TOPIC)).iter().flat_map(|topic| partitions(&image, topic)) {
         if starts.leader(info).is_none() {
             draft.add_trouble(info.group, Trouble::NoLeader);
         }
@@ -48,25 +35,11 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
     // A hold that cannot succeed would only delay transactions.
     draft.check_troubles()?;
 
-    // Waiting for a silent node again would outlast the hold.
     draft.nodes = starts.nodes.clone();
-    let ask_all = |step| ask(cluster, &image, &draft.nodes, step);
-    let id = cluster.unique_id().as_u64_pair().1;
-    let hold = if draft.format == Format::Paged { CutStep::HoldLeniently { id } } else { CutStep::Hold { id } };
-    let topics = topics_with(&draft, None);
-
-    let held = ask_all(hold).await;
-    let offsets = ask_all(CutStep::Read { topics: topics.clone(), groups: Some(".*".to_owned()) }).await;
-    let ends = ask_all(CutStep::Read { topics, groups: None }).await;
-    let released = ask_all(CutStep::Release { id }).await;
-
-    if !ends.has_topics_of(&image) || !released.has_topics_of(&image) {
-        return Err(Error::Unavailable("topics are being created or deleted".to_owned()));
-    }
-    let mut steps = Steps { starts, held, offsets, ends, released };
-    steps.judge_partitions(&mut draft);
-    steps.judge_groups(&mut draft);
-    steps.judge_transactions(&mut draft);
+    let mut rounds = Rounds::finish(cluster, &image, starts, &topics, Some(".*")).await?;
+    judge_partitions(&rounds, &mut draft);
+    judge_groups(&mut rounds, &mut draft);
+    judge_transactions(rounds, &mut draft);
     Ok(draft)
 }
 
@@ -77,67 +50,54 @@ fn topics_with(draft: &Draft, internal: Option<&str>) -> Vec<String> {
     names
 }
 
-impl Steps {
-    fn judge_partitions(&self, draft: &mut Draft) {
-        let image = draft.image.clone();
-        for (topic, coverage) in draft.topics.clone() {
-            for info in partitions(&image, &topic) {
-                let answers = self.starts.leader(info).zip(self.ends.leader(info));
-                let Some((first, last)) = answers.filter(|(first, last)| first.term == last.term) else {
-                    draft.add_trouble(info.group, Trouble::NoLeader);
-                    continue;
-                };
-
-                let wanted = Wanted {
-                    node: last.node,
-                    term: Term(last.term),
-                    coverage,
-                    bounds: Bounds { start: first.bounds.start, end: last.bounds.end },
-                    open: last.open.clone(),
-                    stale: None,
-                };
-                draft.wanted.insert(info.group, wanted);
-            }
-        }
-    }
-
-    fn judge_groups(&mut self, draft: &mut Draft) {
-        let image = draft.image.clone();
-        for info in partitions(&image, OFFSETS_TOPIC).filter(|info| self.offsets.leader(info).is_none()) {
-            draft.add_trouble(info.group, Trouble::NoLeader);
-        }
-
-        draft.groups = self.offsets.take_offsets(&image);
-        draft.active_groups = self.offsets.rest.active_groups.drain(..).lean_collect();
-    }
-
-    fn judge_transactions(self, draft: &mut Draft) {
-        let image = draft.image.clone();
-        for info in partitions(&image, TRANSACTIONS_TOPIC) {
-            // A coordinator that still leads after the reading has had no rival that wrote markers.
-            let has_held = |term| {
-                [&self.held, &self.released].iter().all(|step| step.leader(info).is_some_and(|led| led.term == term))
+fn judge_partitions(rounds: &Rounds, draft: &mut Draft) {
+    let image = draft.image.clone();
+    for (topic, coverage) in draft.topics.clone() {
+        for info in partitions(&image, &topic) {
+            let Some((led, bounds)) = rounds.partition(info) else {
+                draft.add_trouble(info.group, Trouble::NoLeader);
+                continue;
             };
-            match self.starts.leader(info).filter(|led| has_held(led.term)) {
-                Some(led) => {
-                    let mark = Mark { incarnation: info.recovery.incarnation.0, offset: led.bounds.end.offset };
-                    draft.ties.marks.insert(info.group.0, mark);
-                }
-                None => draft.add_trouble(info.group, Trouble::NoLeader),
-            }
-        }
 
-        for group in self.held.rest.unmarked {
-            if is_in_cut(draft, group) {
-                draft.add_trouble(GroupId(group), Trouble::Unmarked);
-            }
+            let open = led.open.clone();
+            let wanted = Wanted { node: led.node, term: Term(led.term), coverage, bounds, open, stale: None };
+            draft.wanted.insert(info.group, wanted);
         }
+    }
+}
 
-        // These decisions may precede the marks, while their markers follow the cut.
-        for mut set in self.held.rest.ties {
-            set.retain(|group| is_in_cut(draft, *group));
-            draft.ties.sets.push(set);
+fn judge_groups(rounds: &mut Rounds, draft: &mut Draft) {
+    let image = draft.image.clone();
+    for info in partitions(&image, OFFSETS_TOPIC).filter(|info| rounds.offsets.leader(info).is_none()) {
+        draft.add_trouble(info.group, Trouble::NoLeader);
+    }
+
+    draft.groups = rounds.offsets.take_offsets(&image);
+    draft.active_groups = rounds.offsets.rest.active_groups.drain(..).lean_collect();
+}
+
+fn judge_transactions(rounds: Rounds, draft: &mut Draft) {
+    let image = draft.image.clone();
+    for info in partitions(&image, TRANSACTIONS_TOPIC) {
+        match rounds.mark(info) {
+            Some(offset) => {
+                let mark = Mark { incarnation: info.recovery.incarnation.0, offset };
+                draft.ties.marks.insert(info.group.0, mark);
+            }
+            None => draft.add_trouble(info.group, Trouble::NoLeader),
         }
+    }
+
+    for group in rounds.held.rest.unmarked {
+        if is_in_cut(draft, group) {
+            draft.add_trouble(GroupId(group), Trouble::Unmarked);
+        }
+    }
+
+    // These decisions may precede the marks, while their markers follow the cut.
+    for mut set in rounds.held.rest.ties {
+        set.retain(|group| is_in_cut(draft, *group));
+        draft.ties.sets.push(set);
     }
 }
 

@@ -1,0 +1,35 @@
+//! The names of the topics and settings that links copy.
+
+use thalweg_protocol::link::SET_ASIDE_SUFFIX;
+
+use super::Link;
+use crate::metadata::ClusterImage;
+use crate::selection::Selection;
+
+pub fn is_mirrorable(topic: &str) -> bool {
+    !topic.starts_with("__") && !topic.ends_with(SET_ASIDE_SUFFIX)
+}
+
+/// Whether a topic's setting concerns a cluster's own nodes and drives.
+pub fn is_local_setting(key: &str) -> bool {
+    const PREFIXES: [&str; 5] = ["remote.", "local.", "thalweg.leader.", "thalweg.backup.", "thalweg.retention."];
+    const KEYS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
+
+    key.ends_with(".throttled.replicas") || PREFIXES.iter().any(|prefix| key.starts_with(prefix)) || KEYS.contains(&key)
+}
+
+/// The names that links may need for mirrors. A topic that a client's request creates automatically would take one.
+pub struct Reservations<'a>(Vec<(&'a Link, Selection)>);
+
+impl<'a> Reservations<'a> {
+    pub fn of(image: &'a ClusterImage) -> Self {
+        let links = image.links.values().filter(|link| link.spec.follows.topics && image.takes_mirrors(link));
+        Self(links.filter_map(|link| Some((&**link, Selection::parse(&link.spec.topics).ok()?))).collect())
+    }
+
+    pub fn has(&self, topic: &str) -> bool {
+        self.0.iter().any(|(link, selection)| {
+            topic.strip_prefix(&link.spec.prefix).is_some_and(|name| is_mirrorable(name) && selection.has(name))
+        })
+    }
+}

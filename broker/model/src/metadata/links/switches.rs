@@ -1,0 +1,142 @@
+//! Applies the changes that decide which site takes a topic's writes.
+//!
+//! **Invariant:** a change that was decided on outdated metadata, or that arrives late, does nothing.
+
+use std::sync::Arc;
+
+use thalweg_protocol::link::{Claim, End, FenceOwner, MetadataVersion, Stage, TopicGeneration};
+use uuid::Uuid;
+
+use super::apply::{Applied, refuse};
+use super::{Fence, Link, Mirror, NewMirror, Succession};
+use crate::metadata::{ClusterImage, Rejection, Topic};
+
+impl Topic {
+    pub fn fence_owner(&self) -> Option<FenceOwner> {
+        let name = self.fence.as_ref()?.link.clone();
+        Some(FenceOwner { name, link: self.succession.claim.map(|claim| claim.link) })
+    }
+
+    fn has_later_claim(&self, claim: Claim) -> bool {
+        self.succession.claim.is_some_and(|last| last.link == claim.link && last.as_of > claim.as_of)
+    }
+}
+
+impl ClusterImage {
+    pub(super) fn has_link_changed(&self, link: &str, as_of: MetadataVersion) -> bool {
+        self.mirrors(link).any(|(_, mirror)| mirror.changed > as_of)
+    }
+
+    pub(super) fn advance_mirror(&mut self, id: Uuid, to: Stage, quiet_ms: u64, ends: &[End]) -> Applied {
+        let version = self.version_for_links();
+        let advance = |topic: &mut Topic| {
+            let Some(before) = topic.mirror.take() else { return };
+            let mut mirror = Mirror { stage: to, quiet_ms, ..Mirror::clone(&before) };
+            for (partition, end) in mirror.partitions.iter_mut().zip(ends) {
+                partition.end = *end;
+            }
+
+            if let Some(version) = version
+                && before.stage != to
+            {
+                mirror.changed = version;
+                if to == Stage::Promoted {
+                    topic.succession = topic.succession.after_switch(before.stage, &mirror);
+                }
+            }
+            topic.mirror = Some(Arc::new(mirror));
+        };
+        self.change_topic(id, advance).map(drop)
+    }
+
+    /// The fence has no known owner afterwards.
+    pub(super) fn set_fence(&mut self, topics: Vec<Uuid>, fence: Option<Fence>) {
+        let fence = fence.map(Arc::new);
+        for id in topics {
+            // A deleted topic needs no fence.
+            let _ = self.change_topic(id, |topic| {
+                topic.fence.clone_from(&fence);
+                topic.succession.claim.take_if(|_| fence.is_some());
+            });
+        }
+    }
+
+    pub(super) fn claim_topics(&mut self, claim: Claim, topics: &[(Uuid, TopicGeneration)], fence: Fence) -> Applied {
+        for (id, generation) in topics {
+            let topic = self.topic_by_id(*id).ok_or(Rejection::UnknownTopic)?;
+            let name = &topic.name;
+            if topic.active_mirror().is_some() {
+                return refuse(format!("`{name}` is a mirror there"));
+            }
+            if topic.succession.generation != *generation || topic.has_later_claim(claim) {
+                return refuse(format!("`{name}` has been through a later switch"));
+            }
+            if let Some(owner) = topic.fence_owner().filter(|owner| !owner.is(claim.link, &fence.link)) {
+                return refuse(format!("another cluster's link `{}` has fenced `{name}`", owner.name));
+            }
+        }
+
+        let fence = Arc::new(fence);
+        for (id, _) in topics {
+            self.change_topic(*id, |topic| {
+                topic.fence.get_or_insert_with(|| Arc::clone(&fence));
+                topic.succession.claim = Some(claim);
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Also notes the claim of a topic without a fence, because an earlier one may still be on its way.
+    pub(super) fn release_topics(&mut self, claim: Claim, topics: &[(Uuid, TopicGeneration)]) {
+        for (id, generation) in topics {
+            let _ = self.change_topic(*id, |topic| {
+                let is_own = topic.fence_owner().is_none_or(|owner| owner.link == Some(claim.link));
+                if is_own && topic.succession.generation == *generation && !topic.has_later_claim(claim) {
+                    topic.fence = None;
+                    topic.succession.claim = Some(claim);
+                }
+            });
+        }
+    }
+
+    pub(super) fn follow_source(&mut self, link: Link, mirrors: Vec<NewMirror>, as_of: MetadataVersion) -> Applied {
+        let name = link.spec.name.clone();
+        let is_same_link = self.link(&name)?.id == link.id;
+        if self.has_link_changed(&name, as_of) {
+            return Ok(());
+        }
+
+        for new in &mirrors {
+            let topic = self.topic_by_id(new.id).ok_or(Rejection::UnknownTopic)?;
+            if let Some(other) = topic.active_mirror().filter(|mirror| mirror.link != name) {
+                return refuse(format!("topic `{}` is a mirror of link `{}`", topic.name, other.link));
+            }
+        }
+        if !is_same_link {
+            let is_left = |topic: &Topic| mirrors.iter().all(|new| new.id != topic.id);
+            let left: Vec<_> = self.mirrors(&name).map(|(topic, _)| topic).filter(|topic| is_left(topic)).collect();
+            if let Some(topic) = left.iter().find(|topic| topic.active_mirror().is_some()) {
+                return refuse(format!("`{}` would stay a mirror of the link's earlier source", topic.name));
+            }
+            for id in left.iter().map(|topic| topic.id).collect::<Vec<_>>() {
+                self.change_topic(id, |topic| topic.mirror = None)?;
+            }
+        }
+
+        for new in mirrors {
+            self.begin_mirror(&link, new)?;
+        }
+        self.links.insert(name.into(), Arc::new(link));
+        Ok(())
+    }
+}
+
+impl Succession {
+    fn after_switch(self, from: Stage, promoted: &Mirror) -> Self {
+        let failover_end = match from {
+            Stage::Abandoned | Stage::Cutting => promoted.partitions.first().map(|partition| partition.end.offset),
+            _ => None,
+        };
+        Self { generation: self.generation.next(), failover_end, ..self }
+    }
+}

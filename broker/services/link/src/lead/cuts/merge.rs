@@ -1,0 +1,507 @@
+//! Moves the parts of a link's cut to the source's offers, as their records arrive. Sans-IO.
+//!
+//! All parts move together, unless one has been in trouble for a while. That one then stays behind, with all that
+//! commits tie to it.
+//!
+//! **Invariant:** the cut has each commit in all of its parts, or in none.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::time::Instant;
+
+use thalweg_coordinator::partition_for;
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{Bounds, Cut, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Tie};
+use thalweg_raft_types::Limit;
+use thalweg_service::cut::Covers;
+
+use super::arrival::{self, Trouble};
+use super::ties::{Components, Part, parts_of};
+use crate::lead::plan::Skip;
+use crate::life::is_other_topic;
+use crate::limits::{PENDING_CUTS_MAX, SETTLE_INTERVAL};
+use crate::status::{Seen, View, age_ms};
+
+/// The order of the offers. The stored cut that a leader begins with comes before all.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct OfferNumber(u64);
+
+/// An offer that some part has not reached.
+pub(super) struct Pending {
+    number: OfferNumber,
+    asked_at: Instant,
+    asked_ms: i64,
+    /// The mirrors that existed before it, by their names at the source.
+    pub(super) copies: BTreeMap<String, MetadataVersion>,
+    pub(super) expression: String,
+    /// Its offsets are in `groups`, which offers share.
+    pub(super) offer: Offer,
+    pub(super) groups: Rc<GroupOffsets>,
+    pub(super) shares: Rc<GroupOffsets>,
+}
+
+/// The findings about the source's topics without a mirror.
+pub(super) struct Discovery<'a> {
+    pub(super) skipped: &'a BTreeMap<String, Skip>,
+    pub(super) began: Option<Instant>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Hold {
+    pub(crate) culprit: Part,
+    pub(crate) trouble: Trouble,
+    pub(crate) since: Instant,
+}
+
+pub(crate) struct Cuts {
+    cut: Option<Rc<Cut>>,
+    /// The last cut that was written, and the latest one that differs from it only in its dates and marks.
+    written: Option<Rc<Cut>>,
+    stored: Option<Rc<Cut>>,
+    /// Oldest first.
+    pending: VecDeque<Pending>,
+    last_number: OfferNumber,
+    /// The offer whose marks the cut has.
+    newest: OfferNumber,
+    reached: BTreeMap<Part, OfferNumber>,
+    /// The time of the first offer that each part has not reached.
+    behind_since: BTreeMap<Part, Instant>,
+    /// The parts that unknown commits before `newest` may tie together.
+    possible: Tie,
+    /// By the topic's name at the source.
+    holds: BTreeMap<String, Hold>,
+    wants_history: bool,
+    hidden: BTreeSet<String>,
+}
+
+/// The parts that have not reached an offer.
+#[derive(Default)]
+struct Judged {
+    /// With the entry that a topic gets.
+    ready: BTreeMap<Part, Option<CutTopic>>,
+    culprits: BTreeMap<Part, Trouble>,
+    /// The offered topics that the link does not copy.
+    left_out: BTreeSet<String>,
+}
+
+/// The parts that stay behind, each with the one in trouble.
+type Held = BTreeMap<Part, Part>;
+
+impl Pending {
+    pub(super) fn new(asked_at: Instant, asked_ms: i64, copies: BTreeMap<String, MetadataVersion>) -> Self {
+        let (number, expression, offer, groups, shares) = Default::default();
+        Self { number, asked_at, asked_ms, copies, expression, offer, groups, shares }
+    }
+
+    fn coordinator_of(&self, group: &str) -> Part {
+        Part::Coordinator(partition_for(group, self.offer.coordinators).0)
+    }
+
+    fn coordinators(&self) -> impl Iterator<Item = i32> + use<> {
+        0..self.offer.coordinators.max(1).cast_signed()
+    }
+
+    fn parts(&self) -> impl Iterator<Item = Part> {
+        self.offer.topics.keys().cloned().map(Part::Topic).chain(self.coordinators().map(Part::Coordinator))
+    }
+}
+
+impl Cuts {
+    pub(super) fn new(stored: Option<Cut>) -> Self {
+        let stored = stored.map(|mut cut| {
+            for topic in cut.topics.values_mut() {
+                topic.as_of_ms.get_or_insert(cut.taken_ms);
+            }
+            Rc::new(cut)
+        });
+
+        let (pending, last_number, newest, reached, behind_since, possible, holds, wants_history, hidden) =
+            Default::default();
+        let (cut, written) = (stored.clone(), stored.clone());
+        Self {
+            cut,
+            written,
+            stored,
+            pending,
+            last_number,
+            newest,
+            reached,
+            behind_since,
+            possible,
+            holds,
+            wants_history,
+            hidden,
+        }
+    }
+
+    pub(super) fn stored(&self) -> Option<Rc<Cut>> {
+        self.stored.clone()
+    }
+
+    pub(super) const fn holds(&self) -> &BTreeMap<String, Hold> {
+        &self.holds
+    }
+
+    /// The topics that the offers have, and that discovery does not find.
+    pub(super) const fn hidden(&self) -> &BTreeSet<String> {
+        &self.hidden
+    }
+
+    /// For the next request, if a part is in trouble. Reading the history costs the source time.
+    pub(super) fn since(&self, now_ms: i64) -> Option<Since> {
+        if !self.wants_history {
+            return None;
+        }
+        let Some(cut) = &self.cut else { return Some(Since::default()) };
+
+        let oldest_ms = cut.topics.values().filter_map(|topic| topic.as_of_ms).fold(cut.taken_ms, i64::min);
+        Some(Since { marks: cut.marks.clone(), age_ms: age_ms(oldest_ms, now_ms) })
+    }
+
+    /// The cut, if it must be written before anything follows it.
+    pub(super) fn unstored(&mut self) -> Option<Rc<Cut>> {
+        let cut = self.cut.clone()?;
+        if self.written.as_deref().is_some_and(|written| is_same_but_for_dates(written, &cut)) {
+            self.stored = Some(cut);
+            return None;
+        }
+        // A write that fails may still take effect.
+        self.written = None;
+        Some(cut)
+    }
+
+    pub(super) fn note_stored(&mut self, cut: Rc<Cut>) {
+        self.written = Some(Rc::clone(&cut));
+        self.stored = Some(cut);
+    }
+
+    pub(super) fn add(&mut self, mut pending: Pending) {
+        if Limit::PendingCuts.is_reached(self.pending.len(), PENDING_CUTS_MAX) {
+            self.pending = std::mem::take(&mut self.pending).into_iter().step_by(2).collect();
+        }
+        self.last_number.0 += 1;
+        pending.number = self.last_number;
+
+        let known = std::mem::take(&mut self.behind_since);
+        let since = |part: &Part| known.get(part).copied().unwrap_or(pending.asked_at);
+        self.behind_since = pending.parts().map(|part| (part.clone(), since(&part))).lean_collect();
+        self.pending.push_back(pending);
+    }
+
+    /// Moves each part to the newest offer that it can reach.
+    pub(super) fn merge(&mut self, view: &View, discovery: &Discovery<'_>) {
+        let mut pending = std::mem::take(&mut self.pending);
+        self.note_hidden(view, discovery, &pending);
+
+        let mut has_decided = false;
+        for at in (0..pending.len()).rev() {
+            let Some(offered) = pending.get(at) else { continue };
+            let judged = self.judge(view, discovery, offered);
+            let is_excused =
+                |(part, trouble): (&Part, &Trouble)| view.now >= self.since_of(part, view) + trouble.patience();
+            if !judged.culprits.iter().all(is_excused) {
+                continue;
+            }
+
+            let known = self.known_ties(offered).filter(|_| view.image.version_for_links().is_some());
+            let spread = known.map(|known| self.spread(offered, &judged, &known));
+            let may_split = spread.is_some();
+            let held = spread.unwrap_or_else(|| hold_all(&judged));
+            if !std::mem::replace(&mut has_decided, true) {
+                self.note_holds(view, &judged, &held);
+            }
+
+            let is_whole = held.is_empty();
+            if is_whole || may_split {
+                let next_at = pending.get(at + 1).map(|next| next.asked_at);
+                self.advance(view, offered, judged, &held, next_at);
+            }
+            if is_whole {
+                pending.drain(..=at);
+                break;
+            }
+        }
+        self.pending = pending;
+    }
+
+    fn since_of(&self, part: &Part, view: &View) -> Instant {
+        self.behind_since.get(part).copied().unwrap_or(view.now)
+    }
+
+    /// A topic is hidden if a discovery has missed it, and has begun after the source had offered it.
+    fn note_hidden(&mut self, view: &View, discovery: &Discovery<'_>, pending: &VecDeque<Pending>) {
+        let Some(last) = pending.back() else { return };
+        let is_unfound = |name: &String| {
+            let mirror = view.image.topic(&view.link.mirror_name(name)).and_then(|topic| topic.mirror.as_ref());
+            mirror.is_none_or(|mirror| mirror.link != view.link.spec.name) && !discovery.skipped.contains_key(name)
+        };
+        let was_missed = |name: &String| {
+            let first_offered = self.behind_since.get(&Part::Topic(name.clone()));
+            let second_offered = pending.iter().find(|later| Some(&later.asked_at) > first_offered);
+            second_offered.is_some_and(|second| discovery.began >= Some(second.asked_at))
+        };
+
+        let unfound = last.offer.topics.keys().filter(|name| is_unfound(name));
+        self.hidden = unfound.filter(|name| self.hidden.contains(*name) || was_missed(name)).cloned().lean_collect();
+    }
+
+    fn judge(&self, view: &View, discovery: &Discovery<'_>, pending: &Pending) -> Judged {
+        let covers = self.cut.as_deref().map(|cut| Covers::new(cut, &view.link));
+        let mirrors: BTreeMap<&str, Seen<'_>> = view.mirrors().map(|seen| (seen.source_name, seen)).lean_collect();
+        let mut judged = Judged::default();
+
+        for name in pending.offer.topics.keys().filter(|name| !mirrors.contains_key(name.as_str())) {
+            // The last offer lacks it.
+            let is_gone = !self.behind_since.contains_key(&Part::Topic(name.clone()));
+            let is_skipped = discovery.skipped.get(name).is_some_and(|skip| !skip.is_passing());
+            if is_skipped || self.hidden.contains(name) || is_gone {
+                judged.left_out.insert(name.clone());
+            } else {
+                judged.culprits.insert(Part::Topic(name.clone()), Trouble::Unmirrored);
+            }
+        }
+
+        // A failover has given the others their ends.
+        for (name, seen) in
+            mirrors.iter().filter(|(_, seen)| !matches!(seen.mirror.stage, Stage::Cutting | Stage::Promoted))
+        {
+            let part = Part::Topic((*name).to_owned());
+            let mut entry = CutTopic {
+                id: seen.mirror.source_id,
+                as_of_ms: Some(pending.asked_ms),
+                copy: Some(seen.mirror.began),
+                ..CutTopic::default()
+            };
+
+            match pending.offer.topics.get(*name).filter(|offered| !is_other_topic(offered.id, seen.mirror.source_id)) {
+                Some(offered) => {
+                    if let Err(trouble) =
+                        arrival::check(view, seen, offered, covers.as_ref().and_then(|covers| covers.of(seen.topic)))
+                    {
+                        judged.culprits.insert(part, trouble);
+                        continue;
+                    }
+                    entry.partitions.clone_from(&offered.partitions);
+                    entry.kind = offered.kind;
+                    entry.as_of_ms = Some(pending.asked_ms.saturating_sub_unsigned(offered.age_ms.unwrap_or(0)));
+                }
+                None if pending.copies.get(*name) == Some(&seen.mirror.began) => entry.kind = CutKind::Deleted,
+                // The source has created the topic after the offer.
+                None => continue,
+            }
+            judged.ready.insert(part, Some(entry));
+        }
+
+        for index in pending.coordinators() {
+            if pending.offer.silent_coordinators.contains(&index) {
+                judged.culprits.insert(Part::Coordinator(index), Trouble::Coordinator);
+            } else {
+                judged.ready.insert(Part::Coordinator(index), None);
+            }
+        }
+
+        let is_before = |part: &Part| self.reached.get(part).is_none_or(|number| *number < pending.number);
+        judged.ready.retain(|part, _| is_before(part));
+        judged.culprits.retain(|part, _| is_before(part));
+        judged
+    }
+
+    /// The ties of all commits up to an offer that the cut lacks, unless the source was not asked for them.
+    fn known_ties<'a>(&'a self, pending: &'a Pending) -> Option<Vec<&'a Tie>> {
+        let mut ties: Vec<&Tie> = self.cut.iter().flat_map(|cut| &cut.ties).collect();
+        if pending.number > self.newest {
+            ties.extend(pending.offer.ties.iter().chain(&pending.offer.history.as_ref()?.ties));
+        }
+        Some(ties)
+    }
+
+    /// Adds the parts that must stay with the ones in trouble.
+    fn spread(&self, pending: &Pending, judged: &Judged, known: &[&Tie]) -> Held {
+        let possible = match &pending.offer.history {
+            Some(history) if pending.number > self.newest => &history.possible,
+            _ => &self.possible,
+        };
+        let components = Components::of(&[known, &[possible]].concat());
+
+        let mut held = Held::new();
+        let mut fresh: Vec<(Part, Part)> = judged.culprits.keys().map(|part| (part.clone(), part.clone())).collect();
+        held.extend(fresh.clone());
+        while !fresh.is_empty() {
+            for (part, culprit) in std::mem::take(&mut fresh) {
+                for tied in components.tied_to(&part).filter(|tied| judged.ready.contains_key(tied)) {
+                    held.entry(tied.clone()).or_insert_with(|| culprit.clone());
+                }
+            }
+            fresh = self.readers_beyond(pending, &held, &components);
+            fresh.retain(|(coordinator, _)| judged.ready.contains_key(coordinator));
+            held.extend(fresh.clone());
+        }
+        held
+    }
+
+    /// The coordinators with a group that may have committed results of records which a held topic's cut lacks.
+    fn readers_beyond(&self, pending: &Pending, held: &Held, components: &Components) -> Vec<(Part, Part)> {
+        let stable_end = |topic: &str, index: i32| {
+            let bounds = self.cut.as_ref()?.topics.get(topic)?.partitions.get(usize::try_from(index).ok()?)?;
+            Some(bounds.end.stable)
+        };
+
+        let mut readers = Vec::new();
+        for (group, topics) in pending.groups.iter() {
+            let coordinator = pending.coordinator_of(group);
+            if held.contains_key(&coordinator) || !components.has(&coordinator) {
+                continue;
+            }
+
+            for (topic, offsets) in topics {
+                let Some(culprit) = held.get(&Part::Topic(topic.clone())) else { continue };
+                let earlier = self.cut.as_ref().and_then(|cut| cut.groups.get(group)?.get(topic));
+                let is_beyond = offsets.iter().any(|(index, at)| {
+                    earlier.and_then(|earlier| earlier.get(index)) != Some(at)
+                        && at.offset > stable_end(topic, *index).unwrap_or(0)
+                });
+                readers.extend(is_beyond.then(|| (coordinator.clone(), culprit.clone())));
+            }
+        }
+        readers
+    }
+
+    fn note_holds(&mut self, view: &View, judged: &Judged, held: &Held) {
+        self.wants_history = !held.is_empty() && view.image.version_for_links().is_some();
+        let mut holds = BTreeMap::new();
+        for (part, culprit) in held {
+            let (Part::Topic(name), Some(trouble)) = (part, judged.culprits.get(culprit)) else { continue };
+            let since = self.since_of(culprit, view);
+            holds.insert(name.clone(), Hold { culprit: culprit.clone(), trouble: trouble.clone(), since });
+        }
+        self.holds = holds;
+    }
+
+    /// `next_at` is the time of the offer after this one.
+    fn advance(&mut self, view: &View, pending: &Pending, mut judged: Judged, held: &Held, next_at: Option<Instant>) {
+        judged.ready.retain(|part, _| !held.contains_key(part));
+        let is_newest = pending.number > self.newest;
+        if judged.ready.is_empty() && !is_newest {
+            return;
+        }
+
+        let before = self.cut.clone();
+        let mut cut = before.as_deref().cloned().unwrap_or_default();
+        if is_newest {
+            note_uncovered(&mut cut, before.as_deref(), view, pending, &judged);
+            self.adopt_ties(&mut cut, pending, held);
+        }
+
+        let has_moved = |group: &String| judged.ready.contains_key(&pending.coordinator_of(group));
+        cut.groups.retain(|group, _| !has_moved(group));
+        cut.groups.extend(
+            pending
+                .groups
+                .iter()
+                .filter(|(group, _)| has_moved(group))
+                .map(|(group, topics)| (group.clone(), topics.clone())),
+        );
+
+        let needed = needed_starts(&cut, pending, held);
+        for (part, entry) in judged.ready {
+            if let (Part::Topic(name), Some(mut entry)) = (&part, entry) {
+                keep_needed(&mut entry.partitions, cut.topics.get(name), needed.get(name.as_str()));
+                cut.uncovered.remove(name);
+                cut.topics.insert(name.clone(), entry);
+            }
+
+            match next_at {
+                Some(next_at) => self.behind_since.get_mut(&part).into_iter().for_each(|since| *since = next_at),
+                None => drop(self.behind_since.remove(&part)),
+            }
+            self.reached.insert(part, pending.number);
+        }
+        self.cut = Some(Rc::new(cut));
+    }
+
+    fn adopt_ties(&mut self, cut: &mut Cut, pending: &Pending, held: &Held) {
+        let is_held = |part: &Part| held.contains_key(part);
+        let history = pending.offer.history.clone().unwrap_or_default();
+        let known: Vec<&Tie> = cut.ties.iter().chain(&pending.offer.ties).chain(&history.ties).collect();
+
+        let mut ties = Components::of(&known).ties_with(&is_held);
+        ties.extend(pending.offer.ties.iter().cloned());
+        cut.ties = ties;
+
+        // The next request asks for the unknown commits again, and so frees the parts that they do not tie.
+        let is_unknown_held = parts_of(&history.possible).any(|part| is_held(&part));
+        let marks = pending.offer.marks.iter().filter(|(group, _)| !is_unknown_held || !history.unread.contains(group));
+        cut.marks.extend(marks);
+
+        self.possible = if is_unknown_held { history.possible } else { Tie::default() };
+        self.newest = pending.number;
+        self.reached.retain(|part, _| !matches!(part, Part::Topic(name) if !cut.topics.contains_key(name)));
+    }
+}
+
+/// Without the ties, any commit may span all parts.
+fn hold_all(judged: &Judged) -> Held {
+    let Some(first) = judged.culprits.keys().next() else { return Held::new() };
+    let ready = judged.ready.keys().map(|part| (part.clone(), first.clone()));
+    ready.chain(judged.culprits.keys().map(|part| (part.clone(), part.clone()))).lean_collect()
+}
+
+/// Gives the cut the offer's date and selection. A topic that it lacks afterwards is uncovered, or was created later.
+fn note_uncovered(cut: &mut Cut, before: Option<&Cut>, view: &View, pending: &Pending, judged: &Judged) {
+    let covers = before.map(|before| Covers::new(before, &view.link));
+    let mirrored: BTreeSet<&str> = view.mirrors().map(|seen| seen.source_name).lean_collect();
+    let is_awaited = |name: &String| pending.offer.topics.contains_key(name) && !judged.left_out.contains(name);
+    cut.topics
+        .retain(|name, topic| mirrored.contains(name.as_str()) || is_awaited(name) && topic.partitions.is_empty());
+
+    cut.uncovered.clear();
+    for (name, offered) in &pending.offer.topics {
+        if cut.topics.contains_key(name) {
+            continue;
+        }
+        match covers.as_ref().and_then(|covers| covers.of_later_topic(name)) {
+            Some(later) if is_awaited(name) => {
+                let entry = CutTopic { id: offered.id, as_of_ms: Some(later.as_of_ms), ..CutTopic::default() };
+                cut.topics.insert(name.clone(), entry);
+            }
+            _ => drop(cut.uncovered.insert(name.clone())),
+        }
+    }
+
+    cut.taken_ms = pending.asked_ms;
+    cut.expression = Some(pending.expression.clone());
+    cut.shares = GroupOffsets::clone(&pending.shares);
+}
+
+/// The offsets of the held groups that have moved on at the source, by topic and partition.
+fn needed_starts(cut: &Cut, pending: &Pending, held: &Held) -> BTreeMap<String, Vec<(i32, i64)>> {
+    let mut needed = BTreeMap::<String, Vec<_>>::new();
+    for (group, topics) in cut.groups.iter().filter(|(group, _)| held.contains_key(&pending.coordinator_of(group))) {
+        for (topic, offsets) in topics {
+            let later = pending.groups.get(group).and_then(|topics| topics.get(topic));
+            let moved = offsets.iter().filter(|(index, at)| later.and_then(|later| later.get(index)) != Some(at));
+            needed.entry(topic.clone()).or_default().extend(moved.map(|(index, at)| (*index, at.offset)));
+        }
+    }
+    needed
+}
+
+/// An application deletes its input once it has read it. A group that stays behind needs that input again.
+fn keep_needed(partitions: &mut [Bounds], before: Option<&CutTopic>, needed: Option<&Vec<(i32, i64)>>) {
+    for (index, offset) in needed.into_iter().flatten() {
+        let Ok(index) = usize::try_from(*index) else { continue };
+        let earlier_start = before.and_then(|topic| topic.partitions.get(index)).map_or(0, |bounds| bounds.start);
+        if let Some(bounds) = partitions.get_mut(index).filter(|_| *offset >= earlier_start) {
+            bounds.start = bounds.start.min(*offset);
+        }
+    }
+}
+
+/// Earlier marks only give more ties, and earlier dates a higher age. Neither may become much too old.
+fn is_same_but_for_dates(written: &Cut, cut: &Cut) -> bool {
+    let undated = |(name, topic): (&String, &CutTopic)| (name.clone(), CutTopic { as_of_ms: None, ..topic.clone() });
+    u128::from(cut.taken_ms.abs_diff(written.taken_ms)) < SETTLE_INTERVAL.as_millis()
+        && written.topics.iter().map(undated).eq(cut.topics.iter().map(undated))
+        && (&written.groups, &written.shares) == (&cut.groups, &cut.shares)
+        && (&written.expression, &written.uncovered) == (&cut.expression, &cut.uncovered)
+}

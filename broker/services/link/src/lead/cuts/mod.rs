@@ -1,0 +1,226 @@
+//! Asks the source for cuts, and stores what has arrived of them. Positions, deletion and compaction follow only a
+//! stored cut.
+
+mod arrival;
+mod merge;
+#[cfg(test)]
+mod tests;
+mod ties;
+
+use std::rc::Rc;
+use std::time::Instant;
+
+use thalweg_model::config::Config;
+use thalweg_model::metadata::{Command, LinkChange};
+use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{Cut, CutKind, GroupOffsets, OfferRequest, Since, Stage};
+use thalweg_service::cut::Covers;
+use thalweg_service::tasks::unless;
+
+pub(crate) use self::merge::{Cuts, Hold};
+use self::merge::{Discovery, Pending};
+use super::{Lead, Standby, plan, positions};
+use crate::limits::{CUT_RETRY, OFFSETS_INTERVAL, SETTINGS_INTERVAL, SETTLE_INTERVAL, SUPERVISION_INTERVAL};
+use crate::status::View;
+use crate::{Error, GroupKind, Record, Result, Site, SourceCluster as _, remote};
+
+/// The state of the task that asks.
+#[derive(Default)]
+struct Asker {
+    /// The offsets of the last offer, with their digest.
+    groups: Option<(u64, Rc<GroupOffsets>)>,
+    shares: Rc<GroupOffsets>,
+    shares_due: Option<Instant>,
+    settle_due: Option<Instant>,
+    offers: u64,
+}
+
+pub(super) async fn run<S: Site>(lead: &Lead<S>) {
+    if !lead.link.has_cuts {
+        return;
+    }
+    let mut asker = Asker::default();
+    loop {
+        let began = lead.site.now();
+        let outcome = asker.round(lead).await;
+        let interval = if outcome.is_ok() { OFFSETS_INTERVAL } else { CUT_RETRY };
+
+        lead.note("the cut", outcome);
+        lead.rest(began, interval).await;
+    }
+}
+
+impl Asker {
+    async fn round<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
+        let since = loaded(lead, &mut lead.standby.lock().await.cuts).await?.since(lead.site.date_ms());
+        if !lead.has_mirror(|stage| stage.is_copying() || stage == Stage::Returning) {
+            return Ok(());
+        }
+
+        let asked = self.ask(lead, since).await;
+        // The cut's last records are still on their way.
+        lead.site.sleep(SUPERVISION_INTERVAL).await;
+
+        let Standby { cuts, positions } = &mut *lead.standby.lock().await;
+        let cuts = loaded(lead, cuts).await?;
+        let asked = asked.map(|pending| cuts.add(pending));
+        let view = lead.view().await;
+        // The failover chooses its cut itself.
+        if !view.in_stage(Stage::Abandoned).is_empty() {
+            return Ok(());
+        }
+
+        if let Some(cut) = store_arrived(lead, cuts, &view).await? {
+            positions.follow_cut(lead, &view, &cut).await;
+            self.settle(lead, &view, &cut).await?;
+        }
+        asked
+    }
+
+    async fn ask<S: Site>(&mut self, lead: &Lead<S>, since: Option<Since>) -> Result<Pending> {
+        let spec = &lead.link.spec;
+        self.read_shares(lead).await;
+
+        let image = lead.site.image();
+        let mirrors = image.mirrors(lead.name()).filter(|(_, mirror)| mirror.stage != Stage::Promoted);
+        let copies =
+            mirrors.map(|(topic, mirror)| (lead.link.source_name(&topic.name).to_owned(), mirror.began)).lean_collect();
+        let mut pending = Pending::new(lead.site.now(), lead.site.date_ms(), copies);
+        pending.expression = expression(&plan::expression(&lead.link), &pending)?;
+
+        let request = OfferRequest {
+            topics: pending.expression.clone(),
+            groups: spec.follows.offsets.then(|| spec.groups.clone()),
+            known_groups: self.groups.as_ref().map(|(digest, _)| *digest),
+            since,
+        };
+        pending.offer = remote::offer(&lead.control, request).await?;
+        self.offers += 1;
+        if self.offers == 1 {
+            lead.pace.borrow_mut().forgive(lead.control.received_bytes(), lead.site.now());
+        }
+
+        pending.groups = match (pending.offer.groups.take(), self.groups.take()) {
+            (Some(groups), _) => Rc::new(groups),
+            (None, Some((_, known))) => known,
+            (None, None) => return Err(Error::unexpected_reply()),
+        };
+        self.groups = pending.offer.groups_digest.map(|digest| (digest, Rc::clone(&pending.groups)));
+        pending.shares = Rc::clone(&self.shares);
+        Ok(pending)
+    }
+
+    /// They are read before a cut, so that it has the results of the records before them.
+    async fn read_shares<S: Site>(&mut self, lead: &Lead<S>) {
+        let now = lead.site.now();
+        if !lead.link.spec.follows.offsets || self.shares_due.is_some_and(|due| now < due) {
+            return;
+        }
+
+        // A broker that does not answer must not delay the cut for long.
+        let reading = positions::read(&lead.control, &lead.link, &[GroupKind::Share]);
+        let read = unless(lead.site.sleep(OFFSETS_INTERVAL * 2), reading).await;
+        self.shares_due = Some(lead.site.now() + SETTINGS_INTERVAL);
+        if let Some(Ok(read)) = read {
+            lead.tell("the share groups' positions", read.problem());
+            self.shares = Rc::new(read.shares);
+        }
+    }
+
+    async fn settle<S: Site>(&mut self, lead: &Lead<S>, view: &View, cut: &Cut) -> Result<()> {
+        let with_compaction = self.settle_due.is_none_or(|due| due <= view.now);
+        if with_compaction {
+            self.settle_due = Some(view.now + SETTLE_INTERVAL);
+        }
+
+        let commands = settlements(view, &lead.site.settings(), cut, with_compaction);
+        if commands.is_empty() { Ok(()) } else { lead.site.submit(commands).await }
+    }
+}
+
+/// The link's expression, and the names of the mirrors that it no longer matches.
+fn expression(of_link: &str, pending: &Pending) -> Result<String> {
+    let selection = Selection::parse(of_link)?;
+    let mut expression = of_link.to_owned();
+    for name in pending.copies.keys().filter(|name| !selection.has(name)) {
+        // No other character of a topic's name has a meaning.
+        expression.extend([",", &name.replace('.', "\\.")]);
+    }
+    Ok(expression)
+}
+
+async fn loaded<'a, S: Site>(lead: &Lead<S>, cuts: &'a mut Option<Cuts>) -> Result<&'a mut Cuts> {
+    let loaded = match cuts.take() {
+        Some(loaded) => loaded,
+        None => {
+            let loaded = Cuts::new(Record::Cut.load(&lead.site, lead.link.id).await?);
+            lead.notes.borrow_mut().cut = loaded.stored();
+            loaded
+        }
+    };
+    Ok(cuts.insert(loaded))
+}
+
+/// Returns the cut that may be relied on afterwards.
+async fn store_arrived<S: Site>(lead: &Lead<S>, cuts: &mut Cuts, view: &View) -> Result<Option<Rc<Cut>>> {
+    cuts.merge(view, &Discovery { skipped: &lead.notes.borrow().skipped, began: lead.discovered_at.get() });
+
+    if let Some(cut) = cuts.unstored() {
+        Record::Cut.store(&lead.site, lead.link.id, &*cut).await?;
+        cuts.note_stored(cut);
+    }
+
+    let cut = cuts.stored();
+    let covers = cut.as_deref().map(|cut| Covers::new(cut, &view.link));
+    let lacking = view.mirrors().filter(|seen| {
+        covers.as_ref().and_then(|covers| covers.of(seen.topic)).is_some_and(|cover| seen.lacks(&cover))
+    });
+
+    let mut notes = lead.notes.borrow_mut();
+    notes.lacking = lacking.map(|seen| seen.status.name.clone()).lean_collect();
+    notes.holds = cuts.holds().clone();
+    notes.hidden = cuts.hidden().clone();
+    notes.cut.clone_from(&cut);
+    Ok(cut)
+}
+
+/// The cut of a failover. The abandoned mirrors get its positions.
+pub(super) async fn choose<S: Site>(lead: &Lead<S>, view: &View) -> Result<Option<Rc<Cut>>> {
+    let Standby { cuts, positions } = &mut *lead.standby.lock().await;
+    let cuts = loaded(lead, cuts).await?;
+
+    let cut = match store_arrived(lead, cuts, view).await {
+        Ok(cut) => cut,
+        // Nothing has followed a later cut than this one.
+        Err(error) => Some(cuts.stored().ok_or(error)?),
+    };
+    if let Some(cut) = &cut {
+        positions.end_at_cut(lead, view, cut).await;
+    }
+    Ok(cut)
+}
+
+/// Lets the mirrors' log starts, and `with_compaction` their compaction, follow the stored cut.
+fn settlements(view: &View, config: &Config, cut: &Cut, with_compaction: bool) -> Vec<Command> {
+    let covers = Covers::new(cut, &view.link);
+    let mut commands = Vec::new();
+    for seen in view.mirrors().filter(|seen| seen.mirror.stage.is_copying()) {
+        let Some(cover) = covers.of(seen.topic).filter(|cover| cover.kind != CutKind::Deleted && !seen.lacks(cover))
+        else {
+            continue;
+        };
+
+        let pairs = || cover.partitions.iter().zip(&seen.mirror.partitions);
+        let may_delete = seen.mirror.follows_start && pairs().any(|(bounds, known)| bounds.start > known.settled_start);
+        let may_compact = with_compaction
+            && pairs().any(|(bounds, known)| bounds.end.stable > known.settled_end)
+            && config.topic_config(&seen.topic.configs).cleanup_policy.compact;
+
+        if may_delete || may_compact {
+            let offsets = cover.partitions.iter().map(|bounds| (bounds.start, bounds.end.stable)).collect();
+            commands.push(LinkChange::Settle { id: seen.topic.id, offsets }.into());
+        }
+    }
+    commands
+}

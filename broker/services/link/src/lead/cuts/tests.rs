@@ -1,0 +1,77 @@
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use std::collections::BTreeMap;
+
+use thalweg_protocol::link::{Bounds, History, OfferedTopic, Tie};
+
+use super::ties::Part;
+use super::*;
+use crate::life::tests::{Standby, end, id_of};
+use crate::limits::TROUBLE_PATIENCE;
+
+const TOPICS: [&str; 3] = ["broken", "free", "tied"];
+
+/// Offers all topics at this offset, and returns the ends of the cut afterwards.
+fn offer(cuts: &mut Cuts, standby: &Standby, offset: i64, history: Option<History>) -> [i64; 3] {
+    let view = standby.view();
+    let copies = view.mirrors().map(|seen| (seen.source_name.to_owned(), seen.mirror.began));
+    let mut pending = Pending::new(standby.now, offset, copies.collect());
+    pending.expression = ".*".to_owned();
+    pending.offer.history = history;
+    for topic in TOPICS {
+        let partitions = vec![Bounds { start: 0, end: end(offset) }];
+        let offered = OfferedTopic { id: id_of(topic), partitions, epochs: vec![0], ..OfferedTopic::default() };
+        pending.offer.topics.insert(topic.to_owned(), offered);
+    }
+
+    cuts.add(pending);
+    cuts.merge(&view, &Discovery { skipped: &BTreeMap::new(), began: None });
+    let cut = cuts.unstored().unwrap();
+    TOPICS.map(|topic| cut.topics.get(topic).unwrap().partitions.first().unwrap().end.offset)
+}
+
+/// The first topic has stopped at offset 5 a while ago, and the others have gone on to 9.
+fn with_stopped_topic() -> (Cuts, Standby) {
+    let (mut cuts, mut standby) = (Cuts::new(None), Standby::new(&TOPICS, 5));
+    assert_eq!(offer(&mut cuts, &standby, 5, None), [5; 3]);
+
+    standby.stop("broken");
+    standby.copy("free", 9);
+    standby.copy("tied", 9);
+    assert_eq!(offer(&mut cuts, &standby, 7, None), [5; 3]);
+    standby.now += TROUBLE_PATIENCE;
+    (cuts, standby)
+}
+
+fn tie() -> Tie {
+    Tie { topics: ["broken".to_owned(), "tied".to_owned()].into(), ..Tie::default() }
+}
+
+#[test]
+fn a_stopped_topic_holds_back_only_those_that_a_commit_ties_to_it() {
+    let (mut cuts, standby) = with_stopped_topic();
+    let history = History { ties: vec![tie()], ..History::default() };
+    assert_eq!(offer(&mut cuts, &standby, 8, Some(history)), [5, 8, 5]);
+    assert_eq!(cuts.holds().get("tied").unwrap().culprit, Part::Topic("broken".to_owned()));
+
+    // The next history begins after that commit, and another leader has only the stored cut.
+    let mut cuts = Cuts::new(cuts.unstored().as_deref().cloned());
+    let mut standby = standby;
+    offer(&mut cuts, &standby, 9, Some(History::default()));
+    standby.now += TROUBLE_PATIENCE;
+    assert_eq!(offer(&mut cuts, &standby, 9, Some(History::default())), [5, 9, 5]);
+}
+
+#[test]
+fn commits_that_the_source_cannot_read_may_tie_anything_that_it_names() {
+    let (mut cuts, standby) = with_stopped_topic();
+    let history = History { unread: vec![1], possible: tie(), ..History::default() };
+    assert_eq!(offer(&mut cuts, &standby, 8, Some(history)), [5, 8, 5]);
+}
+
+#[test]
+fn without_a_history_all_topics_wait_and_the_link_asks_for_one() {
+    let (mut cuts, standby) = with_stopped_topic();
+    assert_eq!(offer(&mut cuts, &standby, 8, None), [5; 3]);
+    assert!(cuts.since(0).is_some());
+}

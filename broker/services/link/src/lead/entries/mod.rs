@@ -1,0 +1,160 @@
+//! Follows the source's access rules, quotas and groups' settings. A link writes an entry only when the source changes it.
+
+mod baseline;
+
+use std::collections::BTreeSet;
+
+use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{LinkState, Stage};
+use uuid::Uuid;
+
+pub(crate) use self::baseline::Baseline;
+use self::baseline::{Sighted, group_key};
+use super::Lead;
+use crate::limits::SETTINGS_INTERVAL;
+use crate::{Edit, Entries, Error, Record, Resource, Result, Site, SourceCluster as _, Subject, remote};
+
+pub(super) async fn run<S: Site>(lead: &Lead<S>) {
+    loop {
+        let began = lead.site.now();
+        let is_active = lead.current().is_some_and(|link| link.state == LinkState::Active);
+        if is_active || lead.has_mirror(Stage::is_copying) {
+            follow(lead).await;
+        } else if !lead.has_mirror(|stage| stage == Stage::Sealed)
+            && lead.current().is_some_and(|link| link.state != LinkState::Promoted)
+        {
+            for subject in [Subject::Rules, Subject::Quotas, Subject::GroupSettings] {
+                lead.tell(title(subject), None);
+            }
+        }
+        lead.rest(began, SETTINGS_INTERVAL).await;
+    }
+}
+
+const fn title(subject: Subject) -> &'static str {
+    match subject {
+        Subject::Rules => "access rules",
+        Subject::Quotas => "quotas",
+        Subject::GroupSettings => "the groups' settings",
+    }
+}
+
+/// One round. Returns a failure that a repetition may avoid.
+pub(super) async fn follow<S: Site>(lead: &Lead<S>) -> Option<String> {
+    let follows = lead.link.spec.follows;
+    let subjects =
+        [(Subject::Rules, follows.rules), (Subject::Quotas, follows.quotas), (Subject::GroupSettings, follows.offsets)];
+    let known = &mut *lead.baseline.lock().await;
+
+    let mut passing = None;
+    for (subject, _) in subjects.into_iter().filter(|(_, is_followed)| *is_followed) {
+        let outcome = follow_subject(lead, known, subject).await;
+        if let Some(error) = outcome.as_ref().err().filter(|error| !remote::is_final(error)) {
+            passing.get_or_insert_with(|| format!("{}: {error}", title(subject)));
+        }
+        lead.note(title(subject), outcome);
+    }
+    passing
+}
+
+/// With the entries that a link of release 0.3.0 has added.
+pub(crate) async fn load(site: &impl Site, link: Uuid) -> Result<Baseline> {
+    let mut baseline: Baseline = Record::Entries.load(site, link).await?.unwrap_or_default();
+    if let Some(added) = Record::Access.load::<BTreeSet<String>>(site, link).await? {
+        baseline.add_earlier(added);
+        Record::Entries.store(site, link, &baseline).await?;
+        site.store(link, Record::Access, None).await?;
+    }
+    Ok(baseline)
+}
+
+async fn follow_subject<S: Site>(lead: &Lead<S>, known: &mut Option<Baseline>, subject: Subject) -> Result<()> {
+    let site = &lead.site;
+    let baseline = match known.take() {
+        Some(baseline) => known.insert(baseline),
+        None => known.insert(load(site, lead.link.id).await?),
+    };
+    let Some(sighted) = read_source(lead, subject, baseline).await? else { return Ok(()) };
+    let changed = baseline.changed(subject, &sighted);
+    if changed.is_empty() {
+        return Ok(());
+    }
+    let edits = baseline::edits(&changed, &sighted.entries, &read_own(site, subject).await?);
+
+    // Stored before and after, so that no crash leaves an addition unrecorded.
+    let mut next = baseline.clone();
+    next.mark(subject, &changed);
+    if next != *baseline {
+        Record::Entries.store(site, lead.link.id, &next).await?;
+        baseline.clone_from(&next);
+    }
+
+    let failed = write(site, subject, &edits).await;
+    let is_done = |key: &&String| failed.iter().all(|(edits, _)| edits.iter().all(|edit| edit.key != **key));
+    next.note(subject, changed.iter().filter(is_done), &sighted.entries);
+    if next != *baseline {
+        Record::Entries.store(site, lead.link.id, &next).await?;
+        *baseline = next;
+    }
+    failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+}
+
+/// `None` if the source has no such entries.
+async fn read_source<S: Site>(lead: &Lead<S>, subject: Subject, baseline: &Baseline) -> Result<Option<Sighted>> {
+    let whole = |entries| Sighted { entries, groups: None };
+    match subject {
+        Subject::Rules => return Ok(lead.control.rules().await?.map(whole)),
+        Subject::Quotas => return Ok(Some(whole(lead.control.quotas().await?))),
+        Subject::GroupSettings => {}
+    }
+
+    let selection = Selection::parse(&lead.link.spec.groups)?;
+    let listed = lead.control.configured_groups().await?.into_iter().chain(baseline.groups());
+    let groups: BTreeSet<String> = listed.filter(|group| selection.has(group)).lean_collect();
+    let names: Vec<&str> = groups.iter().map(String::as_str).collect();
+
+    let mut entries = Entries::new();
+    let mut described = BTreeSet::new();
+    for (group, settings) in lead.control.settings(Resource::Group, &names).await? {
+        let Ok(settings) = settings else { continue };
+        let own = settings.into_iter().filter(|(_, setting)| setting.is_own);
+        entries.extend(own.map(|(key, setting)| (group_key(&group, &key), setting.value)));
+        described.insert(group);
+    }
+    Ok(Some(Sighted { entries, groups: Some(described) }))
+}
+
+async fn read_own(site: &impl Site, subject: Subject) -> Result<Entries> {
+    match subject {
+        Subject::Rules => {
+            let without_authorizer = || Error::Invalid("this cluster has no authorizer".to_owned());
+            site.own().rules().await?.ok_or_else(without_authorizer)
+        }
+        Subject::Quotas => site.own().quotas().await,
+        Subject::GroupSettings => {
+            let mut entries = Entries::new();
+            for (group, settings) in &site.image().group_configs {
+                entries.extend(settings.iter().map(|(key, value)| (group_key(group, key), value.clone())));
+            }
+            Ok(entries)
+        }
+    }
+}
+
+/// Returns the edits that have failed. A refused list is halved, so that an entry in trouble holds up no other.
+async fn write<'a>(site: &impl Site, subject: Subject, edits: &'a [Edit]) -> Vec<(&'a [Edit], Error)> {
+    let mut failed = Vec::new();
+    let mut lists = vec![edits];
+    while let Some(list) = lists.pop().filter(|list| !list.is_empty()) {
+        match site.edit(subject, list).await {
+            Ok(()) => {}
+            Err(error) if list.len() > 1 && remote::is_final(&error) => {
+                let (first, second) = list.split_at(list.len() / 2);
+                lists.extend([second, first]);
+            }
+            Err(error) => failed.push((list, error)),
+        }
+    }
+    failed
+}

@@ -1,0 +1,239 @@
+//! Follows the positions of groups: as the source has them now, or as of the stored cut.
+
+mod carrier;
+mod decide;
+mod rewind;
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+use thalweg_model::metadata::Link;
+use thalweg_model::selection::Selection;
+use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Stage};
+use thalweg_service::cut::Covers;
+
+use self::carrier::{Book, Carrier, Outcome};
+use self::decide::Targets;
+pub(super) use self::rewind::lower;
+use super::Lead;
+use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_INTERVAL, WATCH_INTERVAL};
+use crate::status::View;
+use crate::{Error, GroupKind, Record, Result, Site, SourceCluster, remote};
+
+const KINDS: [GroupKind; 2] = [GroupKind::Consumer, GroupKind::Share];
+const SUBJECT: &str = "the groups' offsets";
+
+/// The positions of the source's groups.
+#[derive(Default)]
+pub(super) struct Read {
+    consumers: GroupOffsets,
+    pub(super) shares: GroupOffsets,
+    /// The groups that the link's user may list, but not describe.
+    forbidden: Vec<String>,
+    /// The first failure that may pass.
+    failure: Option<String>,
+}
+
+pub(super) struct Positions {
+    consumers: Carrier,
+    shares: Carrier,
+    /// `None` until the record is loaded.
+    stored: Option<Books>,
+}
+
+/// The record `positions`.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Books {
+    consumers: Book,
+    shares: Book,
+}
+
+impl Read {
+    pub(super) fn problem(&self) -> Option<String> {
+        let forbidden = format!("the link's user may not describe `{:.300}`", self.forbidden.join("`, `"));
+        self.failure.clone().or((!self.forbidden.is_empty()).then_some(forbidden))
+    }
+}
+
+/// A group that cannot be read does not prevent the others.
+pub(super) async fn read(source: &impl SourceCluster, link: &Link, kinds: &[GroupKind]) -> Result<Read> {
+    let selection = Selection::parse(&link.spec.groups)?;
+    let groups = source.groups().await?;
+    let mut read = Read { failure: groups.gap, ..Read::default() };
+
+    let wanted = groups.listed.into_iter().filter(|(kind, group)| kinds.contains(kind) && selection.has(group));
+    let fetch = async |(kind, group): (GroupKind, String)| (source.positions(kind, &group).await, kind, group);
+    let mut answers = stream::iter(wanted).map(fetch).buffer_unordered(GROUPS_IN_FLIGHT_MAX);
+    while let Some((answer, kind, group)) = answers.next().await {
+        match (answer, kind) {
+            (Ok(offsets), GroupKind::Consumer) => drop(read.consumers.insert(group, offsets)),
+            (Ok(offsets), GroupKind::Share) => drop(read.shares.insert(group, offsets)),
+            (Err(error), _) if remote::is_forbidden(&error) => read.forbidden.push(group),
+            (Err(error), _) => drop(read.failure.get_or_insert_with(|| format!("group `{group:.100}`: {error}"))),
+        }
+    }
+    Ok(read)
+}
+
+/// Follows the mirrors of a link without cuts, and the topics that this cluster serves.
+pub(super) async fn run<S: Site>(lead: &Lead<S>) {
+    loop {
+        let began = lead.site.now();
+        let with_mirrors = !lead.link.has_cuts && lead.has_mirror(Stage::is_copying);
+        let outcome = round(lead, with_mirrors).await;
+
+        // A source that is switched off after a promotion is in order.
+        lead.note(SUBJECT, if with_mirrors { outcome } else { Ok(()) });
+        lead.rest(began, if with_mirrors { OFFSETS_INTERVAL } else { WATCH_INTERVAL }).await;
+    }
+}
+
+async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool) -> Result<()> {
+    let debts = lead.standby.lock().await.positions.pay_debts(lead).await;
+    lead.note("the groups after a rewind", debts);
+
+    let has_served = || {
+        let roles = lead.roles.borrow();
+        let link = lead.current().filter(|link| link.state != LinkState::Turned);
+        link.is_some_and(|link| decide::has_served(&lead.site.image(), &link, &lead.site.cluster_id(), roles.as_ref()))
+    };
+    if !lead.link.spec.follows.offsets || !with_mirrors && !has_served() {
+        return Ok(());
+    }
+    let read = read(&lead.control, &lead.link, &KINDS).await?;
+    lead.tell("the source's groups", read.problem());
+
+    // The view comes after the offsets, so that they are clamped as little as possible.
+    let positions = &mut lead.standby.lock().await.positions;
+    let view = lead.view().await;
+    let mut targets = Targets::default();
+    if with_mirrors {
+        targets.add_mirrors(&view, None, &Stage::is_copying);
+    }
+    if positions.load(lead).await.is_ok() {
+        targets.add_served(&view, &lead.site.cluster_id(), lead.roles.borrow().as_ref());
+    }
+
+    let outcome = positions.carry(lead, &read.consumers, &read.shares, &targets).await;
+    positions.save(lead).await?;
+    outcome.failure().map_or(Ok(()), |failure| Err(Error::Unavailable(failure)))
+}
+
+/// The last round of a promotion. Returns a failure that a repetition may avoid.
+pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<Option<String>> {
+    if !lead.link.spec.follows.offsets {
+        return Ok(None);
+    }
+    let read = read(&lead.control, &lead.link, &KINDS).await?;
+    lead.tell("the source's groups", read.problem());
+
+    let positions = &mut lead.standby.lock().await.positions;
+    let loaded = positions.load(lead).await;
+    let mut targets = Targets::default();
+    targets.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
+
+    let outcome = positions.carry(lead, &read.consumers, &read.shares, &targets.remembered()).await;
+    let saved = loaded.and(positions.save(lead).await);
+    Ok(read.failure.or(outcome.failure()).or(saved.err().map(|error| error.to_string())))
+}
+
+impl Default for Positions {
+    fn default() -> Self {
+        Self { consumers: Carrier::new(GroupKind::Consumer), shares: Carrier::new(GroupKind::Share), stored: None }
+    }
+}
+
+impl Positions {
+    pub(super) async fn follow_cut<S: Site>(&mut self, lead: &Lead<S>, view: &View, cut: &Cut) {
+        let mut targets = Targets::default();
+        targets.add_mirrors(view, Some(&Covers::new(cut, &view.link)), &Stage::is_copying);
+
+        let outcome = self.carry(lead, &cut.groups, &cut.shares, &targets).await;
+        lead.tell("the cut's offsets", outcome.failure());
+    }
+
+    /// A group that cannot be given its positions now gets them later, and does not delay the failover.
+    pub(super) async fn end_at_cut<S: Site>(&mut self, lead: &Lead<S>, view: &View, cut: &Cut) {
+        let mut targets = Targets::default();
+        targets.add_mirrors(view, Some(&Covers::new(cut, &view.link)), &|stage| stage == Stage::Abandoned);
+        let targets = targets.exact();
+
+        for (carrier, source) in [(&mut self.consumers, &cut.groups), (&mut self.shares, &cut.shares)] {
+            carrier.forget_written();
+            let outcome = carrier.carry(&lead.site, source, &targets).await;
+            tell_active(lead, carrier.kind, &outcome);
+            carrier.owe(outcome);
+        }
+        lead.tell("the cut's offsets", None);
+        lead.note("the groups after a rewind", self.save(lead).await);
+    }
+
+    async fn carry<S: Site>(
+        &mut self,
+        lead: &Lead<S>,
+        consumers: &GroupOffsets,
+        shares: &GroupOffsets,
+        targets: &Targets,
+    ) -> Outcome {
+        let mut all = Outcome::default();
+        for (carrier, source) in [(&mut self.consumers, consumers), (&mut self.shares, shares)] {
+            let outcome = carrier.carry(&lead.site, source, targets).await;
+            if targets.has_mirrors() {
+                tell_active(lead, carrier.kind, &outcome);
+            }
+            all.failed.extend(outcome.failed);
+        }
+        all
+    }
+
+    async fn pay_debts<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
+        self.load(lead).await?;
+        let image = lead.site.image();
+
+        let mut failed = BTreeMap::new();
+        for carrier in [&mut self.consumers, &mut self.shares] {
+            carrier.prune(&image);
+            failed.extend(carrier.pay_debts(&lead.site).await.failed);
+        }
+        self.save(lead).await?;
+        Outcome { failed, ..Outcome::default() }.failure().map_or(Ok(()), |failure| Err(Error::Unavailable(failure)))
+    }
+
+    async fn load<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
+        if self.stored.is_none() {
+            let books: Books = Record::Positions.load(&lead.site, lead.link.id).await?.unwrap_or_default();
+            self.consumers.book.add_earlier(books.consumers.clone());
+            self.shares.book.add_earlier(books.shares.clone());
+            self.stored = Some(books);
+        }
+        Ok(())
+    }
+
+    async fn save<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
+        let is_unchanged =
+            |stored: &Books| stored.consumers == self.consumers.book && stored.shares == self.shares.book;
+        if is_unchanged(self.stored.as_ref().unwrap_or(&Books::default())) {
+            return Ok(());
+        }
+        self.load(lead).await?;
+
+        let books = Books { consumers: self.consumers.book.clone(), shares: self.shares.book.clone() };
+        Record::Positions.store(&lead.site, lead.link.id, &books).await?;
+        self.stored = Some(books);
+        Ok(())
+    }
+}
+
+fn tell_active<S: Site>(lead: &Lead<S>, kind: GroupKind, outcome: &Outcome) {
+    let subject = match kind {
+        GroupKind::Consumer => "groups with members in this cluster keep their own offsets",
+        GroupKind::Share => "groups that are in use in this cluster keep their own share positions",
+    };
+    // Under a prefix, a group usually runs in both clusters.
+    let is_told = !outcome.active.is_empty() && lead.link.spec.prefix.is_empty();
+    lead.tell(
+        subject,
+        is_told.then(|| format!("{:.500}", outcome.active.iter().cloned().collect::<Vec<_>>().join(", "))),
+    );
+}

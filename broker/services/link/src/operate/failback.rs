@@ -1,0 +1,189 @@
+//! Turns a link around: the promoted site asks the old one to follow it.
+
+use std::collections::BTreeSet;
+
+use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Topic, is_mirrorable};
+use thalweg_model::selection::Selection;
+use thalweg_protocol::link::{LinkReply, LinkSpec, LinkState, Login, Plan, RemoteRequest, Roles, SharedTopic, Stage};
+
+use super::define::{check_free, creation, forget, probe};
+use super::returning::{self, Candidate, Returns};
+use super::{Refusal, find};
+use crate::lead::entries::{self, Baseline};
+use crate::lead::missing::{Listing, Missing};
+use crate::lead::plan::{self, Skip};
+use crate::{Error, Record, Result, Site, SourceCluster as _, remote};
+
+/// The fields of [`RemoteRequest::Return`].
+pub(super) struct Return {
+    pub(super) spec: LinkSpec,
+    pub(super) login: Login,
+    pub(super) cluster: String,
+    pub(super) topics: Vec<SharedTopic>,
+    pub(super) shared_entries: BTreeSet<String>,
+    pub(super) is_dry: bool,
+}
+
+/// At the promoted site.
+pub(super) async fn fail_back(
+    site: &impl Site,
+    name: &str,
+    from: String,
+    login: Login,
+    is_dry: bool,
+) -> Result<LinkReply> {
+    let image = site.image();
+    let link = find(&image, name)?;
+    let topics = shared_topics(&image, &link)?;
+    let source = site.source(&link);
+    let of_old_site = |error| Error::Unavailable(format!("the old site at {}: {error}", link.spec.from));
+
+    // A repetition is harmless only while the old site still follows.
+    if link.state == LinkState::Turned {
+        let roles = remote::roles(&source, &link, false).await.map_err(of_old_site)?.unwrap_or_default();
+        let originals = || roles.values().filter_map(|role| role.mirrors.as_ref());
+        if !topics.is_empty() && !originals().any(|original| original.cluster == site.cluster_id()) {
+            return Err(Refusal::UsedUp(name.to_owned()).into());
+        }
+    }
+
+    let spec = LinkSpec { from, ..link.spec.clone() };
+    let shared_entries = entries::load(site, link.id).await?.keys();
+    let request = RemoteRequest::Return { spec, login, cluster: site.cluster_id(), topics, shared_entries, is_dry };
+    let reply = source.ask(request).await.map_err(of_old_site)?;
+    if !is_dry {
+        site.submit(vec![LinkChange::SetState { link: name.to_owned(), state: LinkState::Turned }.into()]).await?;
+    }
+    Ok(reply)
+}
+
+fn shared_topics(image: &ClusterImage, link: &Link) -> Result<Vec<SharedTopic>, Refusal> {
+    let name = &link.spec.name;
+    if !link.is_thalweg {
+        return Err(Refusal::NotThalweg);
+    }
+    if !link.spec.prefix.is_empty() {
+        return Err(Refusal::Prefixed);
+    }
+    if link.state == LinkState::Active || image.mirrors(name).any(|(_, mirror)| mirror.stage != Stage::Promoted) {
+        return Err(Refusal::NotPromoted(name.clone()));
+    }
+    if let Some((topic, _)) = image.mirrors(name).find(|(topic, _)| topic.fence.is_some()) {
+        return Err(Refusal::Unwritable(topic.name.to_string()));
+    }
+
+    let topics = image.mirrors(name).map(|(topic, mirror)| SharedTopic {
+        name: topic.name.to_string(),
+        id: mirror.source_id,
+        ends: mirror.partitions.iter().map(|partition| partition.end).collect(),
+        generation: topic.succession.generation,
+    });
+    Ok(topics.collect())
+}
+
+/// At the old site. A repeated request finds its link, and adds only the mirrors that are missing.
+pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Plan> {
+    let Return { spec, login, cluster, topics, shared_entries, is_dry } = request;
+    let image = site.image();
+    let there = image.links.get(spec.name.as_str()).cloned();
+    let earlier = there.as_ref().filter(|link| link.source_cluster == cluster && link.state == LinkState::Active);
+    if earlier.is_none() {
+        check_free(&image, &spec.name)?;
+    }
+
+    let (probed, source) = probe(site, spec, &login).await?;
+    if probed.source_cluster != cluster {
+        return Err(Refusal::NotThePromoted(probed.spec.from).into());
+    }
+    let mut link = earlier.map_or(probed, |earlier| Link::clone(earlier));
+
+    let listing = Listing::read(&source, &link, false).await?;
+    let mut candidates = Vec::new();
+    for shared in &topics {
+        let Some(local) = image.topic(&shared.name).filter(|local| local.id == shared.id) else { continue };
+        let is_following =
+            earlier.is_some() && local.active_mirror().is_some_and(|mirror| mirror.link == link.spec.name);
+        if is_following || !listing.topics.iter().any(|topic| topic.name == shared.name) {
+            continue;
+        }
+
+        check_succession(local, shared, earlier.is_some().then_some(&link), listing.roles.as_ref())?;
+        let copy_ends = Some(shared.ends.clone());
+        candidates.push(Candidate {
+            local,
+            source_name: shared.name.clone(),
+            generation: shared.generation,
+            copy_ends,
+        });
+    }
+    let Returns { mirrors, failed } = returning::prepare(site, &source, candidates).await?;
+    let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
+
+    let mut missing =
+        Missing::find(site, &source, &link, &listing, (!link.spec.follows.topics).then_some(Skip::Ignored)).await?;
+    missing.skipped.retain(|name, _| !names.contains(name) && !failed.contains_key(name));
+    missing.mirrors.retain(|(mirror, _)| !names.contains(&mirror.name));
+    missing.mirrors.extend(mirrors);
+
+    let mut plan = missing.plan(&link);
+    plan.skipped.extend(failed.iter().map(|(topic, error)| (topic.clone(), error.to_string())));
+    plan.notes.extend(unshared(&image, &link, &listing)?);
+    if is_dry {
+        return Ok(plan);
+    }
+
+    if earlier.is_none() {
+        link.login = site.seal(&login).await?;
+        if !shared_entries.is_empty() {
+            Record::Entries.store(site, link.id, &Baseline::of_shared(shared_entries)).await?;
+        }
+        site.submit(vec![creation(site, &link).into()]).await?;
+    }
+    missing.create(site, &link).await?;
+    if let Some(replaced) = there.filter(|there| there.id != link.id) {
+        forget(site, &replaced).await;
+    }
+
+    // The link does the same before it copies, but a commit must fail from the end of this request on.
+    let _ = site.abort_transactions(&names).await;
+    Returns::check_complete(&failed).map(|()| plan)
+}
+
+/// The old site's topic must be older than the promoted one, which must take writes. `earlier` is the link back.
+fn check_succession(
+    local: &Topic,
+    shared: &SharedTopic,
+    earlier: Option<&Link>,
+    roles: Option<&Roles>,
+) -> Result<(), Refusal> {
+    let topic = shared.name.clone();
+    if let Some(mirror) = local.active_mirror() {
+        return Err(Refusal::OtherLink { topic, link: mirror.link.clone() });
+    }
+
+    let own = local.succession.generation;
+    let is_promoted_back =
+        earlier.zip(local.mirror.as_ref()).is_some_and(|(link, mirror)| mirror.link == link.spec.name);
+    if is_promoted_back || !shared.generation.is_first() && own >= shared.generation {
+        return Err(Refusal::Superseded { topic, own, theirs: shared.generation });
+    }
+    if roles.and_then(|roles| roles.get(&topic)).is_some_and(|role| role.mirrors.is_some() || role.fence.is_some()) {
+        return Err(Refusal::Unwritable(topic));
+    }
+    Ok(())
+}
+
+/// A link deletes no topic, so one that the promoted site has deleted or never had stays.
+fn unshared(image: &ClusterImage, link: &Link, listing: &Listing) -> Result<Option<String>> {
+    let selection = Selection::parse(&link.spec.topics)?;
+    let is_matching = |name: &str| is_mirrorable(name) && selection.has(name) && name != plan::SCHEMAS_TOPIC;
+    let own = image
+        .topics
+        .values()
+        .filter(|topic| !topic.internal && is_matching(&topic.name) && topic.active_mirror().is_none());
+    let unshared = own.filter(|own| listing.topics.iter().all(|topic| topic.name != *own.name));
+
+    let names = unshared.map(|topic| &*topic.name).collect::<Vec<_>>().join("`, `");
+    Ok((!names.is_empty())
+        .then(|| format!("Only the old site has `{names:.300}`, which stay as they are and take writes there.")))
+}

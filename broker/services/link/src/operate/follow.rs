@@ -1,0 +1,191 @@
+//! Makes topics of this cluster mirrors of another, from the prefix that both have.
+//!
+//! It undoes a rehearsed failover, points a second standby at the promoted site, and repairs a mirror that has records
+//! which its source has lost.
+
+use std::collections::BTreeMap;
+
+use thalweg_client::metadata;
+use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, Topic};
+use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{End, Follow, LinkSpec, LinkState, Plan, Role, Stage};
+
+use super::define::{forget, probe};
+use super::returning::{self, Candidate, Returns};
+use super::{Refusal, find};
+use crate::lead::entries;
+use crate::lead::missing::{Listing, Missing};
+use crate::lead::plan::{self, Skip};
+use crate::{Error, Record, Result, Site};
+
+pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
+    let image = site.image();
+    let as_of = image.version_for_links().ok_or(Refusal::Level)?;
+    let before = find(&image, &request.name)?;
+
+    let login = match &request.login {
+        Some(login) => login.clone(),
+        None => site.unseal(&before).await?,
+    };
+    let spec =
+        LinkSpec { from: request.from.clone().unwrap_or_else(|| before.spec.from.clone()), ..before.spec.clone() };
+    let (probed, source) = probe(site, spec, &login).await?;
+    let is_same_source = probed.source_cluster == before.source_cluster;
+    let id = if is_same_source { before.id } else { probed.id };
+    let mut link = Link { id, login: before.login.clone(), state: LinkState::Active, ..probed };
+
+    let listing = Listing::read(&source, &link, true).await?;
+    let search = Search { image: &image, link: &link, is_same_source, own_cluster: site.cluster_id() };
+    let candidates = search.candidates(&listing, request.topics.as_deref())?;
+    let Returns { mirrors, failed } = returning::prepare(site, &source, candidates).await?;
+    let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
+    if names.is_empty() {
+        Returns::check_complete(&failed)?;
+        return Err(Refusal::NothingToFollow.into());
+    }
+
+    let mut left = image.mirrors(&request.name).filter(|(topic, _)| !names.iter().any(|name| **name == *topic.name));
+    if let Some((topic, _)) = left.find(|(_, mirror)| !is_same_source && mirror.stage != Stage::Promoted) {
+        Returns::check_complete(&failed)?;
+        return Err(Refusal::Stranded(topic.name.to_string()).into());
+    }
+
+    let mut missing =
+        Missing::find(site, &source, &link, &listing, (!link.spec.follows.topics).then_some(Skip::Ignored)).await?;
+    missing.skipped.retain(|name, _| !names.contains(&link.mirror_name(name)));
+    missing.mirrors.retain(|(mirror, _)| !names.contains(&mirror.name));
+    let mut plan = missing.plan(&link);
+    plan.skipped.extend(failed.iter().map(|(topic, error)| (topic.clone(), error.to_string())));
+    plan.topics.extend(mirrors.iter().map(|(_, planned)| planned.clone()));
+    if request.is_dry {
+        return Ok(plan);
+    }
+
+    let has_taken_writes = |name: &str| image.topic(name).is_some_and(|topic| topic.active_mirror().is_none());
+    if let Some(planned) =
+        plan.topics.iter().find(|topic| !request.is_forced && !topic.beyond.is_empty() && has_taken_writes(&topic.name))
+    {
+        return Err(Refusal::OwnRecords(planned.name.clone()).into());
+    }
+
+    if request.login.is_some() {
+        link.login = site.seal(&login).await?;
+    }
+    if !is_same_source {
+        Record::Entries.store(site, link.id, &entries::load(site, before.id).await?).await?;
+    }
+    let mirrors = mirrors.into_iter().map(|(mirror, _)| mirror).collect();
+    site.submit(vec![LinkChange::Follow { link: link.clone(), mirrors, as_of }.into()]).await?;
+
+    let after = site.image();
+    let has_begun = |name: &String| {
+        after.topic(name).and_then(|topic| topic.mirror.as_ref()).is_some_and(|mirror| mirror.began > as_of)
+    };
+    if !names.iter().all(has_begun) {
+        return Err(Error::Unavailable(format!(
+            "link `{}` has changed meanwhile, so nothing was done; try again",
+            request.name
+        )));
+    }
+    if !is_same_source {
+        forget(site, &before).await;
+    }
+
+    // The link does the same before it copies, but a commit must fail from the end of this request on.
+    let _ = site.abort_transactions(&names).await;
+    missing.create(site, &link).await?;
+    Returns::check_complete(&failed).map(|()| plan)
+}
+
+struct Search<'a> {
+    image: &'a ClusterImage,
+    /// As it will be.
+    link: &'a Link,
+    is_same_source: bool,
+    own_cluster: String,
+}
+
+impl<'a> Search<'a> {
+    fn candidates(&self, listing: &Listing, topics: Option<&str>) -> Result<Vec<Candidate<'a>>> {
+        let asked = topics.map(Selection::parse).transpose()?;
+        let of_link = Selection::parse(&plan::expression(self.link))?;
+        let roles: BTreeMap<&String, &Role> = listing.roles.iter().flatten().lean_collect();
+
+        let mut candidates = Vec::new();
+        for topic in &listing.topics {
+            let Some(local) = self.image.topic(&self.link.mirror_name(&topic.name)).filter(|local| !local.internal)
+            else {
+                continue;
+            };
+            let own_mirror = local.mirror.as_deref().filter(|mirror| mirror.link == self.link.spec.name);
+            let is_selected = (own_mirror.is_some() || of_link.has(&topic.name))
+                && asked.as_ref().is_none_or(|asked| asked.has(&local.name));
+            if !is_selected
+                || !self.is_related(local, own_mirror, topic)
+                || own_mirror.is_some_and(|mirror| self.is_in_order(mirror))
+            {
+                continue;
+            }
+
+            let role = roles.get(&topic.name).copied();
+            self.check(local, role)?;
+            candidates.push(Candidate {
+                local,
+                source_name: topic.name.clone(),
+                generation: role.map(|role| role.generation).unwrap_or_default(),
+                copy_ends: copy_ends(local, role),
+            });
+        }
+        Ok(candidates)
+    }
+
+    /// A mirror keeps its source's id, or notes it.
+    fn is_related(&self, local: &Topic, own_mirror: Option<&Mirror>, topic: &metadata::Topic) -> bool {
+        let was_its_mirror = own_mirror
+            .is_some_and(|mirror| mirror.source_id == topic.id && (self.is_same_source || !topic.id.is_nil()));
+        local.id == topic.id || was_its_mirror
+    }
+
+    /// Such a mirror follows this source already, or is being promoted.
+    fn is_in_order(&self, mirror: &Mirror) -> bool {
+        let is_stopped = mirror.partitions.iter().any(|partition| partition.stop.is_some());
+        let needs_nothing = match mirror.stage {
+            Stage::Following => !is_stopped,
+            Stage::Returning | Stage::Draining | Stage::Sealed => true,
+            Stage::Abandoned | Stage::Cutting | Stage::Promoted => false,
+        };
+        self.is_same_source && needs_nothing
+    }
+
+    fn check(&self, local: &Topic, role: Option<&Role>) -> Result<(), Refusal> {
+        let topic = local.name.to_string();
+        match local.active_mirror() {
+            Some(mirror) if mirror.link != self.link.spec.name => {
+                return Err(Refusal::OtherLink { topic, link: mirror.link.clone() });
+            }
+            // Its earlier source would stay fenced.
+            Some(mirror) if matches!(mirror.stage, Stage::Draining | Stage::Sealed) => {
+                return Err(Refusal::Switching(topic));
+            }
+            _ => {}
+        }
+
+        let Some(role) = role else { return Ok(()) };
+        let follows_us = role.mirrors.as_ref().is_some_and(|original| original.cluster == self.own_cluster);
+        // The link lifts its own fence once it follows.
+        let has_moved_on = role.fence.as_ref().is_some_and(|owner| owner.link != Some(self.link.id));
+        if follows_us || has_moved_on { Err(Refusal::Unwritable(topic)) } else { Ok(()) }
+    }
+}
+
+/// A promoted topic's own records can be at the other site only if that has followed it, and so has its generation.
+fn copy_ends(local: &Topic, role: Option<&Role>) -> Option<Vec<End>> {
+    let own = local.succession.generation;
+    let theirs = role.map(|role| role.generation).unwrap_or_default();
+
+    match local.mirror.as_ref().filter(|mirror| mirror.stage == Stage::Promoted) {
+        Some(mirror) if theirs <= own => Some(mirror.partitions.iter().map(|partition| partition.end).collect()),
+        _ => role.map(|role| role.copy_ends.clone()).filter(|ends| !ends.is_empty() && own < theirs),
+    }
+}

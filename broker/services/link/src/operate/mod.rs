@@ -1,0 +1,210 @@
+//! Answers the requests of operators and of other clusters. A change is checked here, and carried out by the link's tasks.
+
+mod define;
+mod differences;
+mod failback;
+mod failover;
+mod follow;
+mod fork;
+mod preview;
+mod promotion;
+mod refusal;
+mod returning;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::future::{FutureExt as _, LocalBoxFuture, join_all};
+use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, Topic};
+use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{
+    End, LinkReply, LinkRequest, LinkState, RemoteRequest, Stage, Switch, SwitchKind, SwitchPlan,
+};
+
+pub(crate) use self::define::{check_free, put};
+use self::refusal::Refusal;
+use crate::status::{Seen, View};
+use crate::{Error, Result, Site, serve};
+
+/// Each attempt fails only if a mirror of the link moves at that moment.
+const MOVE_ATTEMPTS_MAX: usize = 20;
+
+/// Answers all requests but those between nodes, and drills.
+pub fn answer<S: Site>(site: &S, request: LinkRequest) -> LocalBoxFuture<'_, Result<LinkReply>> {
+    async move {
+        if needs_current_metadata(&request) {
+            site.submit(vec![Command::nothing()]).await?;
+        }
+        match request {
+            LinkRequest::Remote(request) => answer_link(site, request).await,
+            request => answer_operator(site, request).await,
+        }
+    }
+    .boxed_local()
+}
+
+/// A node with older metadata would overlook topics.
+const fn needs_current_metadata(request: &LinkRequest) -> bool {
+    use RemoteRequest::{Cut, Fenced, Offer, Roles};
+
+    !matches!(
+        request,
+        LinkRequest::Status { .. } | LinkRequest::Remote(Offer(_) | Cut { .. } | Roles { .. } | Fenced { .. })
+    )
+}
+
+async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkReply> {
+    let names = |plan: SwitchPlan| LinkReply::Topics(plan.topics.into_iter().map(|topic| topic.name).collect());
+    Ok(match request {
+        LinkRequest::Status { name } => {
+            let image = site.image();
+            let named = name.map(|name| find(&image, &name)).transpose()?;
+            let links = named.map_or_else(|| image.links.values().cloned().collect(), |link| vec![link]);
+            LinkReply::Status(join_all(links.iter().map(async |link| View::observe(site, link).await.status)).await)
+        }
+        LinkRequest::Create { spec, login, is_dry } => {
+            LinkReply::Plan(define::create(site, spec, &login, is_dry).await?)
+        }
+        LinkRequest::Alter { name, alteration } => LinkReply::Plan(define::alter(site, &name, alteration).await?),
+        LinkRequest::Delete { name, with_mirrors } => {
+            LinkReply::Topics(define::delete(site, &name, with_mirrors).await?)
+        }
+        LinkRequest::Resume { name, topics } => LinkReply::Topics(define::resume(site, &name, &topics).await?),
+
+        LinkRequest::Switch(request) => LinkReply::Switch(switch(site, &request).await?),
+        LinkRequest::Promote { name, topics, quiet_ms } => {
+            let kind = SwitchKind::Promotion { quiet_ms };
+            names(switch(site, &Switch { name, kind, topics, is_forced: false, is_dry: false }).await?)
+        }
+        LinkRequest::Failover { name, is_forced } => {
+            let kind = SwitchKind::Failover { max_age_ms: None };
+            names(switch(site, &Switch { name, kind, topics: None, is_forced, is_dry: false }).await?)
+        }
+        LinkRequest::Cancel { name } => LinkReply::Topics(promotion::cancel(site, &name).await?),
+
+        LinkRequest::Follow(request) => LinkReply::Plan(follow::follow(site, request).await?),
+        LinkRequest::Failback { name, from, login, is_dry } => {
+            failback::fail_back(site, &name, from, login, is_dry).await?
+        }
+        LinkRequest::Unfence { topics } => {
+            let selection = Selection::parse(&topics)?;
+            LinkReply::Topics(serve::set_fences(site, None, &|topic| selection.has(&topic.name)).await?)
+        }
+        LinkRequest::Drill { .. } | LinkRequest::Node(_) | LinkRequest::Remote(_) => LinkReply::Unsupported,
+    })
+}
+
+async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkReply> {
+    Ok(match request {
+        RemoteRequest::Offer(request) => LinkReply::Offer(serve::offer(site, &request).await?),
+        RemoteRequest::Cut { topics, groups } => LinkReply::Cut(serve::whole_cut(site, topics, groups).await?),
+        RemoteRequest::Roles { with_ends } => LinkReply::Roles(serve::roles(&site.image(), with_ends)),
+        RemoteRequest::Claim(request) => serve::claim(site, request).await?,
+        RemoteRequest::Fenced { name, link, topics } => serve::fenced_ends(site, &name, link, topics).await,
+        RemoteRequest::Fence { link, topics, is_on } => {
+            let names: BTreeSet<String> = topics.into_iter().lean_collect();
+            let is_wanted = |topic: &Topic| {
+                names.contains(&*topic.name) && topic.fence_owner().is_none_or(|owner| owner.link.is_none())
+            };
+            LinkReply::Topics(serve::set_fences(site, is_on.then_some(&link), &is_wanted).await?)
+        }
+        RemoteRequest::Return { spec, login, cluster, topics, shared_entries, is_dry } => {
+            let request = failback::Return { spec, login, cluster, topics, shared_entries, is_dry };
+            LinkReply::Plan(failback::turn_around(site, request).await?)
+        }
+    })
+}
+
+async fn switch(site: &impl Site, request: &Switch) -> Result<SwitchPlan> {
+    let selection = request.topics.as_deref().map(Selection::parse).transpose()?;
+    let view = View::observe(site, &find(&site.image(), &request.name)?).await;
+
+    let selected: Vec<Seen<'_>> =
+        view.mirrors().filter(|seen| selection.as_ref().is_none_or(|it| it.has(&seen.topic.name))).collect();
+    if selected.is_empty() && selection.is_some() {
+        return Err(Refusal::NoSuchMirror(request.name.clone()).into());
+    }
+    if let Some(seen) = selected.iter().find(|seen| seen.mirror.stage == Stage::Returning) {
+        return Err(Refusal::Returning(seen.status.name.clone()).into());
+    }
+
+    let switching = Switching { request, view: &view, selection, selected };
+    match request.kind {
+        SwitchKind::Promotion { quiet_ms } => promotion::promote(site, &switching, quiet_ms).await,
+        SwitchKind::Failover { max_age_ms } => failover::fail_over(site, &switching, max_age_ms).await,
+    }
+}
+
+/// A request for a switch, with the mirrors that it names.
+struct Switching<'a> {
+    request: &'a Switch,
+    view: &'a View,
+    selection: Option<Selection>,
+    selected: Vec<Seen<'a>>,
+}
+
+impl Switching<'_> {
+    /// A dry run reports the refusal in its plan. Returns whether the switch takes place.
+    fn decide(&self, plan: &mut SwitchPlan, refusal: Option<Refusal>) -> Result<bool> {
+        match refusal {
+            Some(refusal) if !self.request.is_dry => Err(refusal.into()),
+            refusal => {
+                plan.refusal = refusal.map(|refusal| refusal.to_string());
+                Ok(!self.request.is_dry)
+            }
+        }
+    }
+}
+
+/// A change of stage that an operator has asked for.
+struct Move<'a> {
+    from: &'a [Stage],
+    to: Stage,
+    quiet_ms: u64,
+    /// Becomes the end of each partition.
+    end: Option<End>,
+}
+
+impl Move<'_> {
+    /// Sets the link's state first. A command that ends between the two can be repeated.
+    async fn submit(
+        &self,
+        site: &impl Site,
+        link: &Link,
+        state: Option<LinkState>,
+        selection: Option<&Selection>,
+    ) -> Result<()> {
+        let name = &link.spec.name;
+        if let Some(state) = state {
+            site.submit(vec![LinkChange::SetState { link: name.clone(), state }.into()]).await?;
+        }
+
+        for _ in 0..MOVE_ATTEMPTS_MAX {
+            let image = site.image();
+            let mut topics = Vec::new();
+            for (topic, mirror) in
+                image.mirrors(name).filter(|(topic, _)| selection.is_none_or(|it| it.has(&topic.name)))
+            {
+                if self.from.contains(&mirror.stage) && (mirror.stage, mirror.quiet_ms) != (self.to, self.quiet_ms) {
+                    topics.push((topic.id, self.end.map(|end| vec![end; mirror.partitions.len()]).unwrap_or_default()));
+                }
+            }
+            if topics.is_empty() {
+                return Ok(());
+            }
+
+            let as_of = image.version_for_links();
+            let (from, to, quiet_ms) = (self.from.to_vec(), self.to, self.quiet_ms);
+            site.submit(vec![LinkChange::Advance { link: name.clone(), topics, from, to, quiet_ms, as_of }.into()])
+                .await?;
+        }
+        Err(Error::Unavailable(format!("the mirrors of link `{name}` keep changing; try again")))
+    }
+}
+
+pub(crate) fn find(image: &ClusterImage, name: &str) -> Result<Arc<Link>> {
+    let unknown =
+        || Refusal::NoSuchLink { name: name.to_owned(), known: image.links.keys().map(ToString::to_string).collect() };
+    Ok(image.links.get(name).cloned().ok_or_else(unknown)?)
+}

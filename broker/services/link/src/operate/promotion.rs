@@ -1,0 +1,98 @@
+//! Begins and cancels promotions. A refusal comes before the fence, so the source still takes writes.
+
+use std::collections::BTreeMap;
+
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{LeftBehind, LinkState, Stage, SwitchPlan, SwitchedTopic};
+
+use super::{Move, Refusal, Switching, find};
+use crate::lead::inspect::inspect;
+use crate::lead::missing::{Listing, Missing};
+use crate::lead::plan::Skip;
+use crate::life::{Obstacle, Sight};
+use crate::status::Seen;
+use crate::{Error, Result, Site, remote};
+
+pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_ms: u64) -> Result<SwitchPlan> {
+    let Switching { request, view, selection, selected } = switching;
+    let link = &view.link;
+    let source = site.source(link);
+    let moving: Vec<Seen<'_>> = selected.iter().filter(|seen| seen.mirror.stage.is_copying()).copied().collect();
+    let closes = selection.is_none() && link.state == LinkState::Active;
+
+    let named = |name: &String| SwitchedTopic { name: name.clone(), ..SwitchedTopic::default() };
+    let mut plan =
+        SwitchPlan { topics: selected.iter().map(|seen| named(&seen.status.name)).collect(), ..SwitchPlan::default() };
+    let mut refusal = None;
+
+    if !moving.is_empty() {
+        let inspection = inspect(&source, view, &moving, &BTreeMap::new(), false).await?;
+        match Obstacle::find(link, &moving, &inspection) {
+            Some(obstacle) if obstacle.is_final() => refusal = Some(obstacle.into()),
+            Some(obstacle) if request.is_dry => plan.notes.push(format!("the promotion would wait: {obstacle}")),
+            _ => {}
+        }
+        let deleted = inspection.topics.iter().filter(|(_, sight)| matches!(sight, Sight::Deleted));
+        plan.notes.extend(
+            deleted.map(|(name, _)| format!("the source has deleted `{name}`; its mirror is promoted as it is")),
+        );
+    }
+
+    // The link's last look for topics may be a moment old.
+    let mut missing = Missing::default();
+    if closes && (link.spec.follows.topics || !moving.is_empty()) {
+        let listing = Listing::read(&source, link, false).await?;
+        missing =
+            Missing::find(site, &source, link, &listing, (!link.spec.follows.topics).then_some(Skip::Ignored)).await?;
+        plan.topics.extend(missing.mirrors.iter().map(|(mirror, _)| named(&mirror.name)));
+        plan.left_behind = left_behind(switching, &missing);
+    }
+
+    let mut unintended = plan.left_behind.iter().filter(|(_, left)| !left.is_intended && !request.is_forced);
+    if let Some((topic, left)) = unintended.next() {
+        refusal.get_or_insert(Refusal::LeftBehind {
+            topic: topic.clone(),
+            others: unintended.count(),
+            reason: left.reason.clone(),
+        });
+    }
+    if !switching.decide(&mut plan, refusal)? {
+        return Ok(plan);
+    }
+
+    missing.create(site, link).await?;
+    let drain = Move { from: &[Stage::Following, Stage::Draining], to: Stage::Draining, quiet_ms, end: None };
+    drain.submit(site, link, closes.then_some(LinkState::Promoted), selection.as_ref()).await?;
+    Ok(plan)
+}
+
+fn left_behind(switching: &Switching<'_>, missing: &Missing) -> BTreeMap<String, LeftBehind> {
+    let view = switching.view;
+    // From cluster level 6 on, the promotion waits for such a topic's mirror.
+    let is_awaited = |skip: &Skip| skip.is_passing() && view.image.version_for_links().is_some();
+    let skipped = missing.skipped.iter().filter(|(_, skip)| !is_awaited(skip));
+    let skipped = skipped.filter_map(|(topic, skip)| Some((topic.clone(), skip.left_behind()?)));
+
+    // Only the link's leader knows the hidden ones.
+    let intended = view.status.left_behind.iter().filter(|(_, left)| left.is_intended);
+    intended.map(|(topic, left)| (topic.clone(), left.clone())).chain(skipped).lean_collect()
+}
+
+/// Returns the names of the mirrors that go on. Those that were sealed meanwhile stay fenced.
+pub(super) async fn cancel(site: &impl Site, name: &str) -> Result<Vec<String>> {
+    let image = site.image();
+    let link = find(&image, name)?;
+    if !image.mirrors(name).any(|(_, mirror)| mirror.stage == Stage::Draining) {
+        return Err(Refusal::NotDraining(name.to_owned()).into());
+    }
+
+    let state = (link.state == LinkState::Promoted).then_some(LinkState::Active);
+    Move { from: &[Stage::Draining], to: Stage::Following, quiet_ms: 0, end: None }
+        .submit(site, &link, state, None)
+        .await?;
+
+    let still_fenced = |error| {
+        Error::Unavailable(format!("the source may still be fenced: {error}; run `thalweg link unfence` there"))
+    };
+    remote::lift_fences(site, &site.source(&link), &link).await.map_err(still_fenced)
+}

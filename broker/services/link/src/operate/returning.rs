@@ -1,0 +1,217 @@
+//! Prepares topics of this cluster to become mirrors, from the end of the records that their source also has.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use thalweg_client::metadata;
+use thalweg_client::offsets::Moment;
+use thalweg_model::metadata::{MirrorPartition, NewMirror, Topic};
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{End, PlannedTopic, TopicGeneration};
+use thalweg_protocol::records::BatchHeader;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+
+use super::fork::{self, Extent, Log};
+use crate::remote::LATEST;
+use crate::{EpochEnd, Error, Result, Site, SourceCluster};
+
+const SEARCHES_AT_ONCE_MAX: usize = 64;
+/// A partition gets this long for an election.
+const ATTEMPTS_MAX: usize = 6;
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A topic that shares its history with one of the source.
+pub(super) struct Candidate<'a> {
+    pub(super) local: &'a Topic,
+    pub(super) source_name: String,
+    pub(super) generation: TopicGeneration,
+    /// If it is known: the end of each partition's copy, after which one of the sites has written its own records.
+    pub(super) copy_ends: Option<Vec<End>>,
+}
+
+#[derive(Default)]
+pub(super) struct Returns {
+    pub(super) mirrors: Vec<(NewMirror, PlannedTopic)>,
+    /// The topics whose forks are unknown, with the reasons.
+    pub(super) failed: BTreeMap<String, Error>,
+}
+
+/// One cluster's topics, with their bounds.
+struct Side<'a, C> {
+    cluster: &'a C,
+    topics: BTreeMap<String, (metadata::Topic, Vec<Option<Extent>>)>,
+}
+
+struct PartitionLog<'a, C> {
+    cluster: &'a C,
+    topic: &'a metadata::Topic,
+    partition: &'a metadata::Partition,
+    extent: Extent,
+}
+
+/// Where one partition's logs part, and where they end.
+#[derive(Clone, Copy)]
+struct Parting {
+    fork: End,
+    own_end: i64,
+    /// `None` for a partition that only this cluster has.
+    source_end: Option<i64>,
+}
+
+/// A topic in trouble does not prevent the others.
+pub(super) async fn prepare<S: Site>(
+    site: &S,
+    source: &S::Source,
+    mut candidates: Vec<Candidate<'_>>,
+) -> Result<Returns> {
+    let own = site.own();
+    let mut returns = Returns::default();
+
+    for attempt in 0..ATTEMPTS_MAX {
+        if candidates.is_empty() {
+            break;
+        }
+        if attempt > 0 {
+            site.sleep(ATTEMPT_INTERVAL).await;
+        }
+
+        let ours =
+            Side::read(&own, &candidates.iter().map(|candidate| &*candidate.local.name).collect::<Vec<_>>()).await?;
+        let theirs =
+            Side::read(source, &candidates.iter().map(|candidate| &*candidate.source_name).collect::<Vec<_>>()).await?;
+        let places = candidates
+            .iter()
+            .flat_map(|candidate| (0..candidate.local.partitions.len()).map(move |index| (candidate, index)));
+        let searches = stream::iter(places).map(|(candidate, index)| search(&ours, &theirs, candidate, index));
+        let mut partings = searches.buffered(SEARCHES_AT_ONCE_MAX).collect::<Vec<_>>().await.into_iter();
+
+        returns.failed.clear();
+        for candidate in std::mem::take(&mut candidates) {
+            let found: Vec<Result<Parting>> = partings.by_ref().take(candidate.local.partitions.len()).collect();
+            match (found.into_iter().collect::<Result<Vec<_>>>(), theirs.topics.get(&candidate.source_name)) {
+                (Ok(found), Some((topic, _))) => returns.mirrors.push(mirror_of(site, &candidate, topic, &found)),
+                (found, _) => {
+                    returns.failed.insert(candidate.local.name.to_string(), found.err().unwrap_or(Error::Moved));
+                    candidates.push(candidate);
+                }
+            }
+        }
+    }
+    Ok(returns)
+}
+
+async fn search<C: SourceCluster>(
+    ours: &Side<'_, C>,
+    theirs: &Side<'_, C>,
+    candidate: &Candidate<'_>,
+    index: usize,
+) -> Result<Parting> {
+    let leaderless = |site| Error::Unavailable(format!("partition {index} has no leader {site}"));
+    let own = ours.log(&candidate.local.name, index).ok_or_else(|| leaderless("in the cluster that follows"))?;
+    let own_end = own.extent.end.0;
+    if theirs.topics.get(&candidate.source_name).is_some_and(|(topic, _)| index >= topic.partitions.len()) {
+        return Ok(Parting { fork: End::default(), own_end, source_end: None });
+    }
+
+    let other = theirs.log(&candidate.source_name, index).ok_or_else(|| leaderless("at its source"))?;
+    let copy_end = candidate.copy_ends.as_ref().map(|ends| ends.get(index).copied().unwrap_or_default());
+    let offset = fork::find(&own, &other, copy_end.map(|end| KafkaOffset(end.offset))).await?.0;
+    assert!(offset <= own_end && offset <= other.extent.end.0, "the fork at {offset} is beyond a log");
+
+    // Nobody has noted the open transactions at any other offset, so the log is then read from its start.
+    let stable = copy_end.filter(|end| end.offset == offset).map_or(0, |end| end.stable);
+    Ok(Parting { fork: End { offset, stable }, own_end, source_end: Some(other.extent.end.0) })
+}
+
+fn mirror_of(
+    site: &impl Site,
+    candidate: &Candidate<'_>,
+    source: &metadata::Topic,
+    partings: &[Parting],
+) -> (NewMirror, PlannedTopic) {
+    let local = candidate.local;
+    let mut planned = PlannedTopic {
+        name: local.name.to_string(),
+        partitions: partings.len(),
+        replication_factor: local.partitions.first().map_or(0, |info| info.replication_factor()),
+        ..PlannedTopic::default()
+    };
+    let mut mirror = NewMirror {
+        name: local.name.to_string(),
+        id: local.id,
+        source_id: source.id,
+        is_returning: true,
+        generation: site.image().version_for_links().map(|_| candidate.generation).unwrap_or_default(),
+        ..NewMirror::default()
+    };
+
+    for (Parting { fork, own_end, source_end }, index) in partings.iter().zip(0..) {
+        planned.offsets += source_end.map_or(0, |end| end - fork.offset);
+        if fork.offset < *own_end {
+            planned.beyond.push((index, fork.offset, *own_end));
+        }
+        mirror.partitions.push(MirrorPartition {
+            may_skip_to: source_end.unwrap_or(-1),
+            end: *fork,
+            ..MirrorPartition::default()
+        });
+    }
+    (mirror, planned)
+}
+
+impl<'a, C: SourceCluster> Side<'a, C> {
+    async fn read(cluster: &'a C, names: &[&str]) -> Result<Self> {
+        let topics = cluster.topics(Some(names)).await?;
+        let starts = cluster.bounds(&topics, Moment::Earliest).await?;
+        let ends = cluster.bounds(&topics, LATEST).await?;
+
+        let described = topics.into_iter().zip(starts.into_iter().zip(ends)).map(|(topic, (starts, ends))| {
+            let extents = topic.partitions.iter().zip(starts.into_iter().zip(ends)).map(|(partition, (start, end))| {
+                Some(Extent {
+                    start: KafkaOffset(start?),
+                    end: KafkaOffset(end?),
+                    epoch: LeaderEpoch(partition.leader_epoch?),
+                })
+            });
+            let extents = extents.collect();
+            (topic.name.clone(), (topic, extents))
+        });
+        Ok(Self { cluster, topics: described.lean_collect() })
+    }
+
+    fn log(&self, name: &str, index: usize) -> Option<PartitionLog<'_, C>> {
+        let (topic, extents) = self.topics.get(name)?;
+        Some(PartitionLog {
+            cluster: self.cluster,
+            topic,
+            partition: topic.partitions.get(index)?,
+            extent: (*extents.get(index)?)?,
+        })
+    }
+}
+
+impl<C: SourceCluster> Log for PartitionLog<'_, C> {
+    fn extent(&self) -> Extent {
+        self.extent
+    }
+
+    async fn epoch_end(&self, epoch: LeaderEpoch) -> Result<Option<EpochEnd>> {
+        self.cluster.epoch_end(&self.topic.name, self.partition, epoch).await
+    }
+
+    async fn batch_at(&self, offset: KafkaOffset) -> Result<Option<BatchHeader>> {
+        self.cluster.batch_at(self.topic, self.partition, offset).await
+    }
+}
+
+impl Returns {
+    /// After the other topics have become mirrors.
+    pub(super) fn check_complete(failed: &BTreeMap<String, Error>) -> Result<()> {
+        let Some((topic, error)) = failed.first_key_value() else { return Ok(()) };
+        let count = failed.len();
+        Err(Error::Unavailable(format!(
+            "{count} of the topics do not follow yet, and the others do; `{topic}`: {error}; repeat the command"
+        )))
+    }
+}

@@ -1,0 +1,152 @@
+//! A link's requests to a Thalweg source. Each falls back on what release 0.3.0 offers.
+
+use thalweg_client::offsets::Moment;
+use thalweg_model::metadata::{Link, Topic};
+use thalweg_protocol::ErrorCode;
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::link::{
+    Claim, ClaimRequest, Cut, FencedEnds, LinkReply, MetadataVersion, Offer, OfferRequest, OfferedTopic, RemoteRequest,
+    Roles, Stage, TopicGeneration,
+};
+use uuid::Uuid;
+
+use crate::{Error, Result, Site, SourceCluster};
+
+pub(crate) const LATEST: Moment = Moment::Latest { read_committed: false };
+
+/// The code with which a cluster has refused a request.
+pub(crate) const fn code_of(error: &Error) -> Option<ErrorCode> {
+    match error {
+        Error::Client(error) | Error::Admin(thalweg_admin::Error::Client(error)) => error.code(),
+        Error::Admin(thalweg_admin::Error::Refused { code, .. }) => Some(*code),
+        Error::Invalid(_) => Some(ErrorCode::InvalidRequest),
+        _ => None,
+    }
+}
+
+pub(crate) const fn is_forbidden(error: &Error) -> bool {
+    use ErrorCode::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
+
+    matches!(code_of(error), Some(ClusterAuthorizationFailed | GroupAuthorizationFailed | TopicAuthorizationFailed))
+}
+
+/// Whether the same request would fail again.
+pub(crate) fn is_final(error: &Error) -> bool {
+    code_of(error).is_some_and(|code| code != ErrorCode::BrokerNotAvailable && !code.is_retriable())
+}
+
+/// `None` if the source does not tell them.
+pub(crate) async fn roles(source: &impl SourceCluster, link: &Link, with_ends: bool) -> Result<Option<Roles>> {
+    if !link.is_thalweg {
+        return Ok(None);
+    }
+    match source.ask(RemoteRequest::Roles { with_ends }).await {
+        Ok(LinkReply::Roles(roles)) => Ok(Some(roles)),
+        Err(error) if !is_forbidden(&error) => Err(error),
+        _ => Ok(None),
+    }
+}
+
+pub(crate) fn generation(roles: Option<&Roles>, topic: &str) -> TopicGeneration {
+    roles.and_then(|roles| roles.get(topic)).map(|role| role.generation).unwrap_or_default()
+}
+
+pub(crate) async fn offer(source: &impl SourceCluster, request: OfferRequest) -> Result<Offer> {
+    let earlier = RemoteRequest::Cut { topics: request.topics.clone(), groups: request.groups.clone() };
+    match source.ask(RemoteRequest::Offer(request)).await? {
+        LinkReply::Offer(offer) => Ok(offer),
+        LinkReply::Unsupported => match source.ask(earlier).await? {
+            LinkReply::Cut(cut) => Ok(offer_of(cut)),
+            _ => Err(Error::unexpected_reply()),
+        },
+        _ => Err(Error::unexpected_reply()),
+    }
+}
+
+/// It has no history, so its topics move only together.
+fn offer_of(cut: Cut) -> Offer {
+    let topics = cut.topics.into_iter().map(|(name, topic)| {
+        (name, OfferedTopic { id: topic.id, partitions: topic.partitions, ..OfferedTopic::default() })
+    });
+    Offer { topics: topics.lean_collect(), groups: Some(cut.groups), ..Offer::default() }
+}
+
+/// A link's word on the fences of some topics of its source.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct FenceOrder {
+    /// A version at which the mirrors were in the stage that calls for it.
+    pub(crate) as_of: MetadataVersion,
+    pub(crate) topics: Vec<Claimed>,
+    pub(crate) is_on: bool,
+    /// Some of the fences may have no recorded owner.
+    pub(crate) has_ownerless: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Claimed {
+    name: String,
+    id: Uuid,
+    generation: TopicGeneration,
+}
+
+impl FenceOrder {
+    pub(crate) fn new(
+        link: &Link,
+        mirrors: &[&Topic],
+        roles: Option<&Roles>,
+        as_of: MetadataVersion,
+        is_on: bool,
+    ) -> Self {
+        let mut order = Self { as_of, topics: Vec::new(), is_on, has_ownerless: roles.is_none() };
+        for topic in mirrors {
+            let name = link.source_name(&topic.name);
+            let id = topic.mirror.as_ref().map_or(topic.id, |mirror| mirror.source_id);
+            order.topics.push(Claimed { name: name.to_owned(), id, generation: generation(roles, name) });
+
+            let fence = roles.and_then(|roles| roles.get(name)?.fence.as_ref());
+            order.has_ownerless |= fence.is_some_and(|fence| fence.link.is_none() && fence.name == link.spec.name);
+        }
+        order
+    }
+
+    pub(crate) async fn send(&self, source: &impl SourceCluster, link: &Link) -> Result<()> {
+        let name = link.spec.name.clone();
+        let claim = Claim { link: link.id, as_of: self.as_of };
+        let topics = self.topics.iter().map(|topic| (topic.id, topic.generation)).collect();
+        let request = ClaimRequest { name: name.clone(), claim, topics, is_on: self.is_on };
+
+        let reply = source.ask(RemoteRequest::Claim(request)).await?;
+        if reply == LinkReply::Unsupported || !self.is_on && self.has_ownerless {
+            let topics = self.topics.iter().map(|topic| topic.name.clone()).collect();
+            source.ask(RemoteRequest::Fence { link: name, topics, is_on: self.is_on }).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Lifts the link's fences of those mirrors that follow. Returns the names of all that follow.
+pub(crate) async fn lift_fences(site: &impl Site, source: &impl SourceCluster, link: &Link) -> Result<Vec<String>> {
+    let roles = roles(source, link, false).await?;
+    let image = site.image();
+    let following = image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage == Stage::Following);
+    let following: Vec<&Topic> = following.map(|(topic, _)| &**topic).collect();
+
+    if link.is_thalweg && !following.is_empty() {
+        FenceOrder::new(link, &following, roles.as_ref(), MetadataVersion(image.version), false)
+            .send(source, link)
+            .await?;
+    }
+    Ok(following.iter().map(|topic| topic.name.to_string()).collect())
+}
+
+/// `None` if the source does not tell them.
+pub(crate) async fn fenced_ends(
+    source: &impl SourceCluster,
+    link: &Link,
+    topics: Vec<String>,
+) -> Result<Option<FencedEnds>> {
+    match source.ask(RemoteRequest::Fenced { name: link.spec.name.clone(), link: link.id, topics }).await? {
+        LinkReply::Fenced(ends) => Ok(Some(ends)),
+        _ => Ok(None),
+    }
+}

@@ -1,0 +1,100 @@
+//! A source's answers to the links that copy it.
+
+mod offer;
+
+use std::collections::BTreeSet;
+
+use thalweg_model::metadata::{ClusterImage, Fence, LinkChange, Topic};
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
+use thalweg_protocol::link::{ClaimRequest, CutStep, FencedEnds, LinkReply, Mirrored, Role, Roles, Stage};
+use thalweg_service::cut::ask;
+use uuid::Uuid;
+
+pub(crate) use self::offer::{offer, whole_cut};
+use crate::limits::NAME_BYTES_MAX;
+use crate::{Result, Site};
+
+pub(crate) fn roles(image: &ClusterImage, with_ends: bool) -> Roles {
+    let mut roles = Roles::new();
+    for topic in image.topics.values() {
+        let mirrors = topic.active_mirror().map(|mirror| {
+            let cluster = image.links.get(mirror.link.as_str()).map(|link| link.source_cluster.clone());
+            Mirrored { cluster: cluster.unwrap_or_default(), id: mirror.source_id }
+        });
+        let promoted = topic.mirror.iter().filter(|mirror| with_ends && mirror.stage == Stage::Promoted);
+        let copy_ends = promoted.flat_map(|mirror| &mirror.partitions).map(|partition| partition.end).collect();
+
+        let role = Role {
+            id: topic.id,
+            generation: topic.succession.generation,
+            mirrors,
+            fence: topic.fence_owner(),
+            copy_ends,
+        };
+        if role != (Role { id: topic.id, ..Role::default() }) {
+            roles.insert(topic.name.to_string(), role);
+        }
+    }
+    roles
+}
+
+fn fence_of(site: &impl Site, link: &str) -> Fence {
+    Fence { link: format!("{link:.NAME_BYTES_MAX$}"), at_ms: site.date_ms() }
+}
+
+pub(crate) async fn claim(site: &impl Site, request: ClaimRequest) -> Result<LinkReply> {
+    let ClaimRequest { name, claim, mut topics, is_on } = request;
+    let image = site.image();
+    if image.version_for_links().is_none() {
+        return Ok(LinkReply::Unsupported);
+    }
+
+    topics.retain(|(id, _)| image.topic_by_id(*id).is_some_and(|topic| !topic.internal));
+    let fence = is_on.then(|| fence_of(site, &name));
+    site.submit(vec![LinkChange::Claim { claim, topics, fence }.into()]).await?;
+    Ok(LinkReply::Done)
+}
+
+/// Sets fences that have no recorded owner, or with `None` lifts any. Returns the names of the changed topics.
+pub(crate) async fn set_fences(
+    site: &impl Site,
+    link: Option<&str>,
+    is_wanted: &dyn Fn(&Topic) -> bool,
+) -> Result<Vec<String>> {
+    let image = site.image();
+    let wanted = image.topics.values().filter(|topic| !topic.internal && is_wanted(topic));
+    let changed = wanted.filter(|topic| topic.fence.is_some() != link.is_some());
+    let (topics, names): (Vec<Uuid>, Vec<String>) = changed.map(|topic| (topic.id, topic.name.to_string())).unzip();
+
+    if !topics.is_empty() {
+        let fence = link.map(|link| fence_of(site, link));
+        site.submit(vec![LinkChange::Fence { topics, fence }.into()]).await?;
+    }
+    Ok(names)
+}
+
+/// A leader with older metadata may still take records, so each must confirm the fence.
+pub(crate) async fn fenced_ends(site: &impl Site, name: &str, link: Uuid, mut topics: Vec<String>) -> LinkReply {
+    let image = site.image();
+    if image.version_for_links().is_none() {
+        return LinkReply::Unsupported;
+    }
+    topics.retain(|topic| {
+        image.topic(topic).and_then(|topic| topic.fence_owner()).is_some_and(|owner| owner.is(link, name))
+    });
+    topics.lean_sort();
+
+    let up = site.members().await.up;
+    let findings = ask(site, &image, &up, CutStep::Read { topics: topics.clone(), groups: None }).await;
+    let fenced: BTreeSet<u64> = findings.rest.fenced.iter().copied().lean_collect();
+
+    let mut all = FencedEnds::new();
+    for topic in topics.iter().filter_map(|topic| image.topic(topic)) {
+        let ends = topic.partitions.iter().map(|info| {
+            let leader = findings.leader(info)?;
+            fenced.contains(&info.group.0).then_some(leader.bounds.end)
+        });
+        all.extend(ends.collect::<Option<Vec<_>>>().map(|ends| (topic.name.to_string(), ends)));
+    }
+    LinkReply::Fenced(all)
+}

@@ -1,0 +1,305 @@
+//! Takes a cut of this cluster for a link. A topic in trouble is named, and does not prevent the others' bounds.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use thalweg_coordinator::partition_for;
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use thalweg_model::metadata::{ClusterImage, Link, Topic, is_mirrorable};
+use thalweg_model::selection::Selection;
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
+use thalweg_protocol::link::{
+    Bounds, Cut, CutKind, CutStep, CutTopic, GroupOffsets, History, Mark, MirrorCut, Offer, OfferRequest, OfferedTopic,
+    Since, Stage, Tie,
+};
+use thalweg_raft_types::{GroupId, Term};
+use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, ask, partitions};
+use thalweg_service::tasks::unless;
+
+use crate::{Error, Record, Result, Site};
+
+/// The reason why a topic has no bounds in an offer.
+#[derive(Clone, Debug, thiserror::Error)]
+enum Trouble {
+    #[error("the leader of partition {0} is missing, busy or has changed")]
+    NoLeader(usize),
+    #[error("partition {0} lacks the marker of a commit")]
+    Unmarked(usize),
+    #[error("a transaction coordinator is missing or busy")]
+    Unheld,
+    #[error("it is changing between a mirror and a topic that takes writes")]
+    Switching,
+    #[error("it is a mirror without a cut of its own")]
+    Uncut,
+    #[error("the cut of its own link cannot be read: {0:.200}")]
+    Unreadable(String),
+}
+
+/// An offer in the making.
+struct Draft<'a> {
+    image: &'a ClusterImage,
+    offer: Offer,
+    groups: GroupOffsets,
+    selection: Option<Selection>,
+}
+
+pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Offer> {
+    let image = site.image();
+    let topics = Selection::parse(&request.topics)?;
+    let groups = request.groups.as_deref().map(Selection::parse).transpose()?;
+    // A drill's expression is the name of its topic.
+    let is_selected = |name: &str| is_mirrorable(name) && topics.has(name) || name == request.topics;
+    let names: Vec<String> = image.topics.keys().filter(|name| is_selected(name)).map(ToString::to_string).collect();
+
+    let starts = Rounds::read_starts(site, &image, &names).await;
+    let mut rounds = Rounds::finish(site, &image, starts, &names, request.groups.as_deref()).await?;
+    let mut draft = Draft { image: &image, offer: Offer::default(), groups: GroupOffsets::new(), selection: groups };
+    draft.add_topics(&rounds, &names);
+    draft.add_groups(&mut rounds);
+    draft.add_marks(&rounds);
+
+    if let Some(since) = request.since.as_ref().filter(|_| image.version_for_links().is_some()) {
+        draft.offer.history = Some(draft.read_history(site, &rounds, since).await);
+    }
+    draft.distrust_unheld();
+
+    let active: BTreeSet<String> = rounds.offsets.rest.active_groups.drain(..).lean_collect();
+    for link in image.links.values() {
+        draft.move_mirrors(site, link, &active).await;
+    }
+    Ok(draft.finish(request.known_groups))
+}
+
+/// The cut for a link of release 0.3.0, which has every topic or none.
+pub(crate) async fn whole_cut(site: &impl Site, topics: String, groups: Option<String>) -> Result<Cut> {
+    let offer = offer(site, &OfferRequest { topics, groups, ..OfferRequest::default() }).await?;
+    if let Some(index) = offer.silent_coordinators.first() {
+        return Err(Error::Unavailable(format!("the leader of {OFFSETS_TOPIC}-{index} is busy or has changed")));
+    }
+
+    let mut cut = Cut { groups: offer.groups.unwrap_or_default(), ..Cut::default() };
+    for (name, topic) in offer.topics {
+        if let Some(trouble) = topic.trouble {
+            return Err(Error::Unavailable(format!("`{name}`: {trouble}")));
+        }
+        cut.topics.insert(name, CutTopic { id: topic.id, partitions: topic.partitions, ..CutTopic::default() });
+    }
+    Ok(cut)
+}
+
+impl Draft<'_> {
+    fn add_topics(&mut self, rounds: &Rounds, names: &[String]) {
+        let unmarked: BTreeSet<u64> = rounds.held.rest.unmarked.iter().copied().lean_collect();
+        let mirrored: BTreeSet<u64> = rounds.ends.rest.mirrored.iter().copied().lean_collect();
+        let are_mirrors_reported = self.image.version_for_links().is_some();
+
+        for topic in names.iter().filter_map(|name| self.image.topic(name)) {
+            let mut offered = OfferedTopic { id: topic.id, ..OfferedTopic::default() };
+            let judged = topic.partitions.iter().enumerate().try_for_each(|(index, info)| {
+                let (leader, bounds) = rounds.partition(info).ok_or(Trouble::NoLeader(index))?;
+                if unmarked.contains(&info.group.0) {
+                    return Err(Trouble::Unmarked(index));
+                }
+                if are_mirrors_reported && mirrored.contains(&info.group.0) != topic.active_mirror().is_some() {
+                    return Err(Trouble::Switching);
+                }
+                offered.partitions.push(bounds);
+                offered.epochs.push(Term(leader.term).leader_epoch().0);
+                Ok(())
+            });
+
+            if let Err(trouble) = judged {
+                note_trouble(&mut offered, &trouble);
+            }
+            self.offer.topics.insert(topic.name.to_string(), offered);
+        }
+    }
+
+    fn add_groups(&mut self, rounds: &mut Rounds) {
+        if self.selection.is_none() {
+            return;
+        }
+        for (info, index) in partitions(self.image, OFFSETS_TOPIC).zip(0..) {
+            self.offer.coordinators += 1;
+            if rounds.offsets.leader(info).is_none() || rounds.held.rest.unmarked.contains(&info.group.0) {
+                self.offer.silent_coordinators.insert(index);
+            }
+        }
+        self.groups = rounds.offsets.take_offsets(self.image);
+    }
+
+    fn add_marks(&mut self, rounds: &Rounds) {
+        for info in partitions(self.image, TRANSACTIONS_TOPIC) {
+            if let Some(offset) = rounds.mark(info) {
+                self.offer.marks.insert(info.group.0, Mark { incarnation: info.recovery.incarnation.0, offset });
+            }
+        }
+        // These decisions may precede the marks, while their markers follow the cut.
+        self.offer.ties = rounds.held.rest.ties.iter().map(|groups| self.tie_of(groups)).collect();
+    }
+
+    fn tie_of(&self, groups: &[u64]) -> Tie {
+        let mut tie = Tie::default();
+        for (topic, index) in groups.iter().filter_map(|group| self.image.groups.get(&GroupId(*group))) {
+            if self.offer.topics.contains_key(&**topic) {
+                tie.topics.insert(topic.to_string());
+            } else if &**topic == OFFSETS_TOPIC && self.selection.is_some() {
+                tie.coordinators.insert(index.0);
+            }
+        }
+        tie
+    }
+
+    async fn read_history(&self, site: &impl Site, rounds: &Rounds, since: &Since) -> History {
+        let coordinators = || partitions(self.image, TRANSACTIONS_TOPIC);
+        let mut from = Vec::new();
+        for info in coordinators().filter(|info| self.offer.marks.contains_key(&info.group.0)) {
+            let mark = since.marks.get(&info.group.0).copied().unwrap_or_default();
+            if mark.incarnation == info.recovery.incarnation.0 {
+                from.push((info.group.0, mark.offset));
+            }
+        }
+
+        let mut topics: Vec<String> = self.offer.topics.keys().cloned().chain([OFFSETS_TOPIC.to_owned()]).collect();
+        topics.lean_sort();
+        let findings =
+            ask(site, self.image, &rounds.starts.nodes, CutStep::Ties { topics: topics.clone(), from }).await;
+
+        let mut history = History {
+            ties: findings.rest.ties.iter().map(|groups| self.tie_of(groups)).collect(),
+            unread: coordinators().filter(|info| findings.leader(info).is_none()).map(|info| info.group.0).collect(),
+            possible: Tie::default(),
+        };
+        if !history.unread.is_empty() {
+            // A partition forgets a producer some time after its last transaction.
+            let is_remembered = u128::from(since.age_ms) < site.settings().producer_id_expiration.as_millis();
+            let plain: BTreeSet<&u64> = findings.rest.without_transactions.iter().lean_collect();
+            let all = topics.iter().flat_map(|topic| partitions(self.image, topic)).map(|info| info.group.0);
+            history.possible =
+                self.tie_of(&all.filter(|group| !is_remembered || !plain.contains(group)).collect::<Vec<_>>());
+        }
+        history
+    }
+
+    /// A coordinator that has not held may have written a part of a commit's markers meanwhile.
+    fn distrust_unheld(&mut self) {
+        if self.offer.marks.len() == partitions(self.image, TRANSACTIONS_TOPIC).count() {
+            return;
+        }
+        let Offer { topics, silent_coordinators, coordinators, history, .. } = &mut self.offer;
+        let possible = history.as_ref().map(|history| &history.possible);
+
+        for (name, topic) in topics {
+            if topic.trouble.is_none() && possible.is_none_or(|tie| tie.topics.contains(name)) {
+                note_trouble(topic, &Trouble::Unheld);
+            }
+        }
+        let all = 0..coordinators.cast_signed();
+        silent_coordinators.extend(all.filter(|index| possible.is_none_or(|tie| tie.coordinators.contains(index))));
+    }
+
+    /// A link copies each partition at its own pace, so the ends of its mirrors have transactions in part.
+    async fn move_mirrors(&mut self, site: &impl Site, link: &Link, active_groups: &BTreeSet<String>) {
+        let is_offered =
+            |topic: &Topic| topic.active_mirror().is_some() && self.offer.topics.contains_key(&*topic.name);
+        let mirrors = self.image.mirrors(&link.spec.name).map(|(topic, _)| &**topic);
+        let mirrors: Vec<&Topic> = mirrors.filter(|topic| is_offered(topic)).collect();
+        if mirrors.is_empty() {
+            return;
+        }
+
+        // The stored cut is read last, so it is no older than the offsets that the link has committed.
+        let reported = reported_cuts(site, link).await;
+        let stored =
+            Record::Cut.load::<Cut>(site, link.id).await.map_err(|error| Trouble::Unreadable(error.to_string()));
+        let covers = stored.as_ref().map(|cut| cut.as_ref().map(|cut| Covers::new(cut, link)));
+
+        let mut tie = Tie::default();
+        for topic in mirrors {
+            let Some(offered) = self.offer.topics.get_mut(&*topic.name) else { continue };
+            tie.topics.insert(topic.name.to_string());
+
+            let moved = match &covers {
+                _ if offered.trouble.is_some() => Ok(()),
+                _ if topic.mirror.as_ref().is_some_and(|mirror| mirror.stage == Stage::Returning) => {
+                    Err(Trouble::Switching)
+                }
+                _ if !link.has_cuts => {
+                    offered.kind = CutKind::Loose;
+                    Ok(())
+                }
+                Err(trouble) => Err(Trouble::clone(trouble)),
+                Ok(covers) => {
+                    let cover = covers.as_ref().and_then(|covers| covers.of(topic)).ok_or(Trouble::Uncut);
+                    cover.and_then(|cover| move_to(offered, cover, reported.get(&*topic.name), site.date_ms()))
+                }
+            };
+            if let Err(trouble) = moved {
+                note_trouble(offered, &trouble);
+            }
+
+            if let (Ok(Some(covers)), Some(selection)) = (&covers, &self.selection) {
+                covers.adopt_offsets(topic, &mut self.groups, &|group| {
+                    selection.has(group) && !active_groups.contains(group)
+                });
+            }
+        }
+
+        // The first site's transactions may span any of these topics, and their groups.
+        let readers = self.groups.iter().filter(|(_, topics)| topics.keys().any(|topic| tie.topics.contains(topic)));
+        tie.coordinators = readers.map(|(group, _)| partition_for(group, self.offer.coordinators).0).lean_collect();
+        if link.has_cuts {
+            self.offer.ties.push(tie);
+        }
+    }
+
+    fn finish(self, known_groups: Option<u64>) -> Offer {
+        let mut hasher = DefaultHasher::new();
+        for (group, topics) in &self.groups {
+            for (topic, offsets) in topics {
+                (group, topic, offsets.len()).hash(&mut hasher);
+                offsets.iter().for_each(|(index, at)| (index, at.offset, &at.metadata).hash(&mut hasher));
+            }
+        }
+
+        let groups_digest = Some(hasher.finish());
+        Offer { groups: (groups_digest != known_groups).then_some(self.groups), groups_digest, ..self.offer }
+    }
+}
+
+fn note_trouble(topic: &mut OfferedTopic, trouble: &Trouble) {
+    *topic = OfferedTopic { id: topic.id, trouble: Some(trouble.to_string()), ..OfferedTopic::default() };
+}
+
+/// A link does not store a cut that differs only in its date, so its leader knows later dates.
+async fn reported_cuts(site: &impl Site, link: &Link) -> BTreeMap<String, MirrorCut> {
+    let Some(leader) = site.members().await.controller else { return BTreeMap::new() };
+    let progress = unless(site.sleep(NODE_ANSWER_TIME_MAX), site.progress_of(leader, &link.spec.name)).await;
+    progress.and_then(Result::ok).map(|progress| progress.cuts).unwrap_or_default()
+}
+
+fn move_to(
+    offered: &mut OfferedTopic,
+    cover: Cover<'_>,
+    reported: Option<&MirrorCut>,
+    now_ms: i64,
+) -> Result<(), Trouble> {
+    match cover.kind {
+        CutKind::Deleted => return Ok(()),
+        CutKind::Loose => offered.kind = CutKind::Loose,
+        CutKind::Exact => {}
+    }
+
+    for (index, own) in offered.partitions.iter_mut().enumerate() {
+        let end = cover.bounds(index).end;
+        if own.end.offset < end.offset {
+            return Err(Trouble::Uncut);
+        }
+        *own = Bounds { start: own.start.min(end.offset), end };
+    }
+
+    let stored_age_ms = crate::status::age_ms(cover.as_of_ms, now_ms);
+    offered.age_ms =
+        Some(reported.and_then(|cut| cut.age_ms).map_or(stored_age_ms, |age_ms| age_ms.min(stored_age_ms)));
+    Ok(())
+}

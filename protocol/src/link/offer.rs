@@ -1,0 +1,87 @@
+//! A source's answer to a link that asks for a cut. The link decides which topics it can take from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Bounds, CutKind, GroupOffsets};
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct OfferRequest {
+    /// Expressions for whole names.
+    pub topics: String,
+    pub groups: Option<String>,
+    /// The digest of the offsets that the link has from an earlier offer.
+    pub known_groups: Option<u64>,
+    /// Asks for [`Offer::history`].
+    pub since: Option<Since>,
+}
+
+/// The link's stored cut.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Since {
+    pub marks: Marks,
+    /// The age of its oldest topic.
+    pub age_ms: u64,
+}
+
+/// A place in the log of each transaction coordinator, by its Raft group.
+pub type Marks = BTreeMap<u64, Mark>;
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Mark {
+    pub incarnation: u64,
+    pub offset: i64,
+}
+
+/// One moment of the source.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Offer {
+    pub topics: BTreeMap<String, OfferedTopic>,
+    /// `None` if the offsets have the request's digest.
+    pub groups: Option<GroupOffsets>,
+    pub groups_digest: Option<u64>,
+    /// The number of partitions of `__consumer_offsets`.
+    pub coordinators: u32,
+    /// Those whose offsets are unknown, or may lack a commit.
+    pub silent_coordinators: BTreeSet<i32>,
+    /// Every later commit is decided after these marks, or is in `ties`.
+    pub marks: Marks,
+    pub ties: Vec<Tie>,
+    pub history: Option<History>,
+}
+
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct OfferedTopic {
+    pub id: Uuid,
+    pub partitions: Vec<Bounds>,
+    /// The epoch of each partition's leader.
+    pub epochs: Vec<i32>,
+    /// A mirror answers with its own link's cut, which has this age.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub age_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "CutKind::is_exact")]
+    pub kind: CutKind,
+    /// The reason why the topic has no bounds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trouble: Option<String>,
+}
+
+/// Topics and group coordinators that commits span. A cut has such commits in all of them, or in none.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Tie {
+    pub topics: BTreeSet<String>,
+    /// Partitions of `__consumer_offsets`.
+    pub coordinators: BTreeSet<i32>,
+}
+
+/// The commits after a request's marks.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct History {
+    pub ties: Vec<Tie>,
+    /// The transaction coordinators whose commits are unknown.
+    pub unread: Vec<u64>,
+    /// All that those may have tied together.
+    pub possible: Tie,
+}

@@ -1,0 +1,112 @@
+//! The checks that need a time without faults and commands. Hidden and stopped topics stay as they are.
+
+use thalweg_coordinator::group::OFFSETS_TOPIC;
+use thalweg_protocol::link::{GroupOffset, SET_ASIDE_SUFFIX, Stage};
+
+use super::watch::{records, values};
+use super::{FREE_TOPIC, READER, is_watched, source_of, takes_writes, world};
+use crate::links::site::{leader_of, offsets_on};
+use crate::links::sites::Sites;
+use crate::links::{LINK, SITES_MAX, TOPICS};
+use crate::model::Verdict;
+use crate::seen::Count;
+
+/// Enough for each link to compare its rules, and to note what it has written.
+const RULES_ROUNDS: usize = 60;
+
+pub(super) fn check(sites: &mut Sites) -> Verdict {
+    sites.wire.isolated.set(None);
+    sites.until("a switch does not end", |sites| {
+        let is_resting = |stage| matches!(stage, Stage::Following | Stage::Promoted);
+        sites.runs.iter().all(|run| run.model.image().mirrors(LINK).all(|(_, mirror)| is_resting(mirror.stage)))
+    })?;
+
+    check_served(sites)?;
+    for site in 0..SITES_MAX {
+        check_cuts_advance(sites, site)?;
+        check_readers(sites, site)?;
+    }
+
+    sites.calm_rounds(RULES_ROUNDS)?;
+    world::revoke_a_rule(sites);
+    sites.wire.entries.borrow().verdict()
+}
+
+fn check_served(sites: &mut Sites) -> Verdict {
+    let unserved = |sites: &Sites| {
+        let images: Vec<_> = sites.runs.iter().map(|run| run.model.image()).collect();
+        let all = || images.iter().flat_map(|image| image.topics.values()).filter(|topic| is_watched(topic));
+        let mut kept = all().filter(|topic| !sites.watch.as_ref().unwrap().deleted.contains(&topic.id));
+        kept.find(|topic| !all().any(|other| other.id == topic.id && takes_writes(other))).map(|it| it.name.clone())
+    };
+    let outcome = sites.until("", |sites| unserved(sites).is_none());
+    outcome
+        .map_err(|what| unserved(sites).map_or(what.clone(), |name| format!("no site takes writes for {name}{what}")))
+}
+
+/// No transaction ties the free topic, so no other topic's trouble holds its cut back.
+fn check_cuts_advance(sites: &mut Sites, site: usize) -> Verdict {
+    let source_end = |sites: &Sites| {
+        let image = sites.runs[site].model.image();
+        let topic = image.topic(FREE_TOPIC)?;
+        topic
+            .active_mirror()
+            .filter(|mirror| mirror.stage == Stage::Following && mirror.partitions[0].stop.is_none())?;
+
+        let source = &sites.runs[source_of(&image)?];
+        let original = source.model.image().topic_by_id(topic.id).filter(|it| it.active_mirror().is_none())?.clone();
+        Some((image.links[LINK].id, records(source, &original).end()))
+    };
+    let Some((link, end)) = source_end(sites) else { return Ok(()) };
+
+    sites.until(&format!("at site {site}, the cut of a healthy topic is held back"), |sites| {
+        let reached = sites.wire.cut_of(link).and_then(|cut| Some(cut.topics.get(FREE_TOPIC)?.partitions.first()?.end));
+        reached.is_some_and(|reached| reached.offset >= end) || source_end(sites).is_none()
+    })?;
+
+    let cut = sites.wire.cut_of(link).unwrap_or_default();
+    let is_another_held = cut.topics.values().any(|topic| topic.as_of_ms < Some(cut.taken_ms - 3000));
+    sites.runs[site].model.seen.add(Count::CutsBesideTrouble, is_another_held);
+    Ok(())
+}
+
+/// The reader must be back at the fork. Where the topic takes writes, it then reads to the end.
+fn check_readers(sites: &mut Sites, site: usize) -> Verdict {
+    if let Some(fork) = sites.watch.as_mut().unwrap().forks[site].take() {
+        sites.until(&format!("at site {site}, a group stays beyond the fork at {fork}"), |sites| {
+            let offsets =
+                leader_of(&sites.runs[site], OFFSETS_TOPIC).and_then(|core| offsets_on(&core, |id| id == READER));
+            let mut topics = offsets.iter().flat_map(|groups| groups.values()).flat_map(|topics| topics.values());
+            offsets.is_some() && topics.all(|partitions| partitions[&0].offset <= fork)
+        })?;
+    }
+
+    if !sites.runs[site].model.image().topic(TOPICS[0]).is_some_and(|topic| takes_writes(topic)) {
+        return Ok(());
+    }
+    let offset = sites.records(site, TOPICS[0]).end();
+    sites.operate(site, move |site| async move {
+        let position = GroupOffset { offset, metadata: String::new(), has_epoch: false };
+        site.store_offsets(READER, &[(TOPICS[0].to_owned(), [(0, position)].into())].into()).await
+    })
+}
+
+/// Each record that a site has ever committed is in its topic there, or set aside.
+pub(super) fn check_nothing_lost(sites: &mut Sites) -> Verdict {
+    let lost = |sites: &Sites| {
+        sites.runs.iter().enumerate().find_map(|(site, run)| {
+            run.model.image().topics.values().filter(|topic| is_watched(topic)).find_map(|topic| {
+                let mut kept = values(&records(run, topic));
+                kept.extend(values(&sites.records(site, &format!("{}{SET_ASIDE_SUFFIX}", topic.name))));
+
+                let mut all = run.model.records(topic.partitions[0].group).flat_map(values);
+                let value = all.find(|value| !kept.contains(value))?;
+                Some(format!("site {site} has dropped `{value}` of {}", topic.name))
+            })
+        })
+    };
+    // A partition that is copied again from its start lacks its records for a while.
+    sites.wire.hidden.borrow_mut().clear();
+    sites.calm_rounds(RULES_ROUNDS)?;
+    lost(sites).map_or(Ok(()), |what| Err(format!("{what}{}", sites.standing())))
+}

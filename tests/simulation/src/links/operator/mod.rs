@@ -1,0 +1,123 @@
+//! Three clusters under an operator who gives any command at any time, also twice and at the wrong site. Meanwhile
+//! topics are created, deleted and hidden, sites are cut off, and every site that takes writes gets some.
+//!
+//! | rule of docs/applications/guarantees.md | check |
+//! |---|---|
+//! | trouble holds up only itself | `calm::check_cuts_advance` |
+//! | transactions are whole | `watch::check_whole` |
+//! | at most one site takes writes, and one does | `Watch::check_writers`, `calm::check_served` |
+//! | success means that everything has moved | `Watch::check_sealed`, `Watch::check_complete` |
+//! | a rewind reaches all that depends on the log | `calm::check_readers`, `calm::check_nothing_lost` |
+//! | the site that serves owns its state | `SimEntries::copy` |
+
+mod calm;
+mod commands;
+mod watch;
+mod world;
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use thalweg_link::answer;
+use thalweg_model::metadata::{ClusterImage, Topic};
+use thalweg_protocol::link::{LinkReply, LinkRequest};
+
+pub(super) use self::watch::Watch;
+use super::site::SimSite;
+use super::sites::Sites;
+use super::source::any_core;
+use super::{EAST, LINK, SITES_MAX, TOPICS, WEST, creation};
+use crate::model::Verdict;
+use crate::seen::Count;
+
+/// Begins the names of the topics that no transaction writes. The first of them is never deleted.
+pub(super) const SIDE: &str = "side-";
+const FREE_TOPIC: &str = "side-0";
+const SIDE_TOPICS: &str = "side-[0-9]+";
+/// No link copies this group, so only a rewind moves it back.
+pub(super) const READER: &str = "reader";
+
+const COMMANDS: usize = 14;
+const STORM_STEPS_MAX: usize = 500;
+
+fn is_watched(topic: &Topic) -> bool {
+    super::is_linked(topic) || topic.name.strip_prefix(SIDE).is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
+fn takes_writes(topic: &Topic) -> bool {
+    topic.active_mirror().is_none() && topic.fence.is_none()
+}
+
+fn source_of(image: &ClusterImage) -> Option<usize> {
+    Some(image.links.get(LINK)?.spec.from.parse().unwrap())
+}
+
+fn expression() -> String {
+    format!("{},{SIDE_TOPICS}", TOPICS.join(","))
+}
+
+pub(super) fn play(sites: &mut Sites) -> Verdict {
+    sites.create_topics()?;
+    (0..SITES_MAX).try_for_each(|site| sites.upgrade(site))?;
+    sites.watch = Some(Watch::default());
+    world::start(sites)?;
+
+    // The third site begins as a second standby, or as the end of a chain.
+    let third_source = sites.runs[EAST].below(2);
+    for (site, source) in [(WEST, EAST), (SITES_MAX - 1, third_source)] {
+        sites.request(site, &creation(source, &expression()), |image| image.links.contains_key(LINK))?;
+    }
+    calm::check(sites)?;
+
+    // Without failovers, a topic never has two writers.
+    let may_fail_over = !sites.runs[EAST].random.one_in(3);
+    let under_way = Rc::new(());
+    for _ in 0..COMMANDS {
+        world::change(sites);
+        let (site, request) = commands::draw(sites, may_fail_over);
+        let times = if sites.runs[EAST].random.one_in(4) { 2 } else { 1 };
+        if commands::gives_up_writes(&request) {
+            await_answers(sites, &under_way)?;
+        }
+        for _ in 0..times {
+            send(sites, site, request.clone(), &under_way);
+        }
+
+        match sites.runs[EAST].below(8) {
+            0 => sites.calm(3)?,
+            1..3 => sites.calm(40)?,
+            3..6 => sites.storm(STORM_STEPS_MAX)?,
+            _ => {
+                await_answers(sites, &under_way)?;
+                calm::check(sites)?;
+            }
+        }
+    }
+
+    await_answers(sites, &under_way)?;
+    calm::check(sites)?;
+    calm::check_nothing_lost(sites)
+}
+
+/// Each request holds a clone of `under_way` until it has ended, with its answer or with its process.
+fn send(sites: &mut Sites, site: usize, request: LinkRequest, under_way: &Rc<()>) {
+    tracing::info!(site, ?request, "the operator gives a command");
+    let promised = sites.watch.as_mut().unwrap().note_request(&sites.runs, site, &request);
+    sites.runs[site].model.seen.note(Count::LinkCommands);
+
+    let (wire, held) = (Rc::clone(&sites.wire), Rc::clone(under_way));
+    let work = move |_, cores| async move {
+        let reply = answer(&SimSite { site, cores, wire }, request).await;
+        tracing::info!(site, ?reply, "the operator gets an answer");
+        if let (Some(promised), Ok(LinkReply::Switch(plan))) = (promised, reply) {
+            Cell::set(&promised, Some(plan));
+        }
+        drop(held);
+        Ok(())
+    };
+    drop(sites.wire.call((site, site), any_core, work));
+}
+
+fn await_answers(sites: &mut Sites, under_way: &Rc<()>) -> Verdict {
+    sites.until("a command gets no answer", |_| Rc::strong_count(under_way) == 1)
+}

@@ -1,0 +1,30 @@
+//! `thalweg link drill`
+
+use thalweg_protocol::link::{Drill, LinkReply, LinkRequest};
+
+use super::{ask, connect, lines, time, unexpected};
+use crate::cli::Global;
+use crate::failure::Failure;
+use crate::output::count;
+use crate::progress;
+
+pub(super) fn run(global: &Global, name: &str) -> Result<(), Failure> {
+    let mut cluster = connect(global)?;
+    progress::show("failing over a topic of the drill's own");
+    let LinkReply::Drill(drill) = ask(&mut cluster, LinkRequest::Drill { name: name.to_owned() })? else {
+        return Err(unexpected());
+    };
+    global.output().emit(&drill, text_of)
+}
+
+fn text_of(drill: &Drill) -> String {
+    let records = format!("{} of {} had not arrived", drill.lost, count(drill.written, "record"));
+    [
+        format!("recovery time:  {}\n", time(drill.recovery_time_ms)),
+        format!("recovery point: {}; {records}\n", time(drill.recovery_point_ms)),
+        format!("the link itself is {} behind its source\n", time(drill.link_behind_ms)),
+        lines("! ", &drill.problems),
+        "the drill's link and topic are deleted\n".to_owned(),
+    ]
+    .concat()
+}
