@@ -8,6 +8,8 @@ pub mod pace;
 mod promote;
 pub mod site;
 mod stops;
+mod switches;
+mod trouble;
 
 use std::time::Duration;
 

@@ -87,6 +87,7 @@ fn a_cluster_serves_the_released_series_the_whole_table_and_the_lag_of_other_nod
             "link_stopped_partitions",
             "link_problems",
             "link_cut_age_seconds",
+            "link_cut_held_seconds",
             "link_stranded_records",
             "logins_total",
             "certificate_expiry_timestamp_seconds"

@@ -142,3 +142,57 @@ fn escaped(value: &str) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The signatures are from `AWS4SignedPayloadGenerator` of Amazon's aws-msk-iam-auth 2.4.0.
+    #[test]
+    fn the_payload_is_that_of_amazons_library() {
+        for (host, token, date, signature) in [
+            (
+                "b-1.demo.abc123.c2.kafka.us-east-1.amazonaws.com",
+                None,
+                "20261231T191602Z",
+                "8f6d32c01bbb636f003bee82b72e2da463538753721ca1502457ec0d362bb359",
+            ),
+            (
+                "boot-abc.c1.kafka-serverless.eu-west-2.amazonaws.com",
+                Some("a/token+with= signs~"),
+                "20261231T191603Z",
+                "6ec7163e938cb70440323994447b269f29b67553b7f877dddfb392c610d4012a",
+            ),
+            (
+                "b-2.demo.abc123.c3.kafka.cn-north-1.amazonaws.com.cn",
+                None,
+                "20261231T191603Z",
+                "e6231aba34fc9b9e6e0ffb398389e3e38ee6f295dd4410ef07a91b5ab5703973",
+            ),
+        ] {
+            let (id, secret) = ("EXAMPLEID".to_owned(), "example/secret+key".to_owned());
+            let keys = AwsKeys { id, secret, session_token: token.map(str::to_owned), region: None };
+            let message = keys.first_message(host, date.parse::<jiff::Timestamp>().unwrap().into()).unwrap();
+
+            let mut expected = json!({
+                "version": "2020_10_22",
+                "host": host,
+                "user-agent": "thalweg",
+                "action": "kafka-cluster:Connect",
+                "x-amz-algorithm": "AWS4-HMAC-SHA256",
+                "x-amz-credential": format!("EXAMPLEID/20261231/{}/kafka-cluster/aws4_request", region_of(host).unwrap()),
+                "x-amz-date": date,
+                "x-amz-expires": "900",
+                "x-amz-signedheaders": "host",
+                "x-amz-signature": signature,
+            });
+            expected
+                .as_object_mut()
+                .unwrap()
+                .extend(token.map(|token| ("x-amz-security-token".to_owned(), token.into())));
+            assert_eq!(serde_json::from_slice::<Value>(&message).unwrap(), expected);
+        }
+    }
+}

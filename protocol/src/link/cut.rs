@@ -53,7 +53,8 @@ pub struct CutTopic {
 pub enum CutKind {
     #[default]
     Exact,
-    /// The source's topic mirrors a cluster that gives no cuts, so a transaction may be there in part.
+    /// A transaction may be there in part: the source's topic mirrors a cluster that gives no cuts, or the link ignores
+    /// some of its partitions.
     Loose,
     /// The source has deleted the topic.
     Deleted,
@@ -182,6 +183,9 @@ pub struct Survey {
     /// The partitions in `led` that refuse producers, and have committed all that they took before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fenced: Vec<u64>,
+    /// The producers whose open transactions have offsets of the step's topics, if the cluster has links.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub staging: Vec<i64>,
 }
 
 impl Survey {
@@ -199,5 +203,6 @@ impl Survey {
         self.without_transactions.extend(other.without_transactions);
         self.mirrored.extend(other.mirrored);
         self.fenced.extend(other.fenced);
+        self.staging.extend(other.staging);
     }
 }

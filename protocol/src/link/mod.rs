@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub use self::cut::{Bounds, Cut, CutKind, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Quorum, Survey};
-pub use self::offer::{History, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie};
+pub use self::offer::{Digests, History, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie};
 pub use self::status::{
     CutHold, Drill, LinkState, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress,
     Stage, Stop,
@@ -120,6 +120,9 @@ pub struct SharedTopic {
     /// At the promoted site. The first stands for an unknown one.
     #[serde(default, skip_serializing_if = "TopicGeneration::is_first")]
     pub generation: TopicGeneration,
+    /// Its settings at the switch. Only later changes travel back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<BTreeMap<String, String>>,
 }
 
 /// An earlier release ignores unknown fields, so a request with another effect is a variant of its own.
@@ -193,6 +196,10 @@ pub enum RemoteRequest {
         with_ends: bool,
     },
     Claim(ClaimRequest),
+    /// Asks for the offsets that the receiver's link has copied from this cluster. The reply is a cut with only those.
+    CopiedOffsets {
+        cluster: String,
+    },
     /// Asks for the ends of those of these topics that the link has fenced.
     Fenced {
         name: String,

@@ -12,11 +12,14 @@ pub struct OfferRequest {
     /// Expressions for whole names.
     pub topics: String,
     pub groups: Option<String>,
-    /// The digest of the offsets that the link has from an earlier offer.
-    pub known_groups: Option<u64>,
+    /// Of the offsets that the link has from earlier offers.
+    pub known_groups: Digests,
     /// Asks for [`Offer::history`].
     pub since: Option<Since>,
 }
+
+/// A digest of the groups' offsets in each bucket. That of an empty one is 0, and may be absent.
+pub type Digests = BTreeMap<i32, u64>;
 
 /// The link's stored cut.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -39,9 +42,9 @@ pub struct Mark {
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Offer {
     pub topics: BTreeMap<String, OfferedTopic>,
-    /// `None` if the offsets have the request's digest.
-    pub groups: Option<GroupOffsets>,
-    pub groups_digest: Option<u64>,
+    /// Those of the buckets in `changed`, or all without it.
+    pub groups: GroupOffsets,
+    pub changed: Option<Digests>,
     /// The number of partitions of `__consumer_offsets`.
     pub coordinators: u32,
     /// Those whose offsets are unknown, or may lack a commit.

@@ -84,6 +84,13 @@ pub struct MirrorCut {
     pub hold: Option<CutHold>,
 }
 
+impl MirrorCut {
+    /// The source has deleted the topic, and has no other of its name.
+    pub const fn is_final(&self) -> bool {
+        matches!(self.kind, CutKind::Deleted) && self.hold.is_none()
+    }
+}
+
 /// The reason why a mirror's cut is older than the source's last.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CutHold {
@@ -244,9 +251,9 @@ pub struct Drill {
     pub recovery_point_ms: u64,
     pub written: u64,
     pub lost: u64,
-    /// The real link's longest lag, or the age of its oldest cut.
+    /// The real link's longest lag, or the age of its oldest cut. Release 0.3.0 does not tell it.
     #[serde(default)]
-    pub link_behind_ms: u64,
+    pub link_behind_ms: Option<u64>,
     #[serde(default)]
     pub problems: Vec<String>,
 }

@@ -114,6 +114,9 @@ pub struct Role {
     /// Absent once it is promoted.
     pub mirrors: Option<Mirrored>,
     pub fence: Option<FenceOwner>,
+    /// The last word of a link on the fence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim: Option<Claim>,
     /// On request: where a promoted topic's own records begin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copy_ends: Vec<End>,

@@ -6,6 +6,7 @@ use std::process::Command;
 use thalweg_testkit::Secured;
 
 use super::{becomes, eventually, numbers, one, one_with, options, three};
+use crate::provider::{ISSUER, Provider, Signer};
 
 /// The files below `dir` that hold this text.
 fn holders(dir: &Path, text: &str) -> String {
@@ -83,4 +84,32 @@ fn links_need_rights() {
     {
         west.refuses(&format!("link {line}"), "AUTHORIZATION");
     }
+}
+
+#[test]
+fn a_link_logs_in_with_oauths_client_credentials() {
+    let provider = Provider::start(Signer::new("key"));
+    let options = options()
+        .protocol("SASL_PLAINTEXT")
+        .property("sasl.enabled.mechanisms", "OAUTHBEARER")
+        .property("sasl.oauthbearer.jwks.endpoint.url", provider.url("/keys"))
+        .property("sasl.oauthbearer.expected.audience", "kafka")
+        .property("sasl.oauthbearer.expected.issuer", ISSUER);
+    let ((source, east), (_west, west)) = (one_with(options), one());
+
+    let login = |name: &str, credentials: &str| {
+        let (file, url) = (source.dir().join(name), provider.url("/token"));
+        let common =
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url";
+        std::fs::write(&file, format!("{common}={url}\n{credentials}\n")).unwrap();
+        file.display().to_string()
+    };
+    let module = "sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";
+    let java = login("java", &format!("{module} clientId='alice' clientSecret=\"secret\";"));
+    let librdkafka = login("librdkafka", "sasl.oauthbearer.client.id=alice\nsasl.oauthbearer.client.secret=secret");
+
+    eventually(|| east.try_run(&format!("topic create orders --command-config {librdkafka}")));
+    east.run(&format!("produce orders one --command-config {librdkafka}"));
+    west.run(&format!("link create east --from {} --topics orders --from-config {java}", east.bootstrap));
+    becomes(vec!["one".to_owned()], || west.read("orders", 0));
 }

@@ -145,3 +145,26 @@ fn a_link_goes_on_whichever_site_is_upgraded_first() {
         }
     });
 }
+
+#[test]
+#[ignore = "long form: .ci/full upgrades"]
+fn sites_of_different_releases_switch_in_both_directions() {
+    for_each_release_with_services(|release| {
+        let current = Release::current();
+        for [of_source, of_standby] in [[release, &current], [&current, release]] {
+            let [source, standby] = &[of_source, of_standby].map(|it| Broker::start(it.options().cores(1)));
+            of_source.ok(source, "thalweg topic create clicks");
+            of_standby.ok(standby, &format!("thalweg link create east --from {} --topics clicks", source.bootstrap()));
+            assert_mirrors(source, standby, 10);
+
+            let has_cut = r#"thalweg link status east --json | grep -E '"cut_age_ms": *[0-9]'"#;
+            of_standby.ok(standby, &format!("until {has_cut}; do sleep 0.2; done"));
+            current.ok(standby, "thalweg link failover east");
+            of_standby.ok(standby, "thalweg link failback east");
+            assert_mirrors(standby, source, 20);
+
+            current.ok(source, "until thalweg link promote east; do sleep 0.2; done");
+            assert_mirrors(source, source, 30);
+        }
+    });
+}

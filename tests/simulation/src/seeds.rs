@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::draw::{Draw, Outcome};
 use super::faults::Fault;
-use super::seen::Seen;
+use super::seen::{Count, Seen};
 
 /// The seeds of `cargo test`, however slow the machine is. `.ci/run` adds those below them.
 const FIXED_SEEDS: Range<u64> = 50..60;
@@ -55,6 +55,11 @@ fn many_runs_keep_every_promise() {
     if runs >= COVERAGE_RUNS_MIN && Draw::forcing().is_empty() {
         seen.assert_coverage(runs);
         seen.assert_draws_are_covered(runs);
+    }
+    if runs >= COVERAGE_RUNS_MIN && std::env::var_os("SIMULATION_OPERATOR").is_some() {
+        for what in [Count::Seals, Count::Returns, Count::WholeSwitches, Count::CutsBesideTrouble] {
+            assert!(seen.get(what) >= runs / 10, "too few {what:?} in {runs} runs: {seen:?}");
+        }
     }
 }
 

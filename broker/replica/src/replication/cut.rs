@@ -69,6 +69,7 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
                     if !image.links.is_empty() {
                         let is_active = |id: &&String| shard.is_group_active(&StrBytes::from_string((*id).clone()));
                         survey.active_groups.extend(offsets.keys().filter(is_active).cloned());
+                        survey.staging.extend(shard.staging_producers(is_topic).iter().map(|producer| producer.0));
                     }
                     survey.groups.extend(offsets);
                 }

@@ -96,7 +96,8 @@ fn finish(host: &impl ReplicaHost, log: &LogRef, outcome: Result<Rewound, Storag
         repair::discard_log(host, group);
         return true;
     }
-    if waiting.failures == 0 {
+    // A flush may replace a segment under the first attempt.
+    if waiting.failures == 1 {
         tracing::error!(%group, ?outcome, "cannot rewind a replica; retrying");
     }
     replicas

@@ -15,6 +15,7 @@
 //! [`Site`] and the other through [`SourceCluster`], so the simulation runs them as they are.
 
 mod copy;
+mod digests;
 mod lead;
 mod life;
 mod limits;

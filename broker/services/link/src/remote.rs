@@ -68,7 +68,7 @@ fn offer_of(cut: Cut) -> Offer {
     let topics = cut.topics.into_iter().map(|(name, topic)| {
         (name, OfferedTopic { id: topic.id, partitions: topic.partitions, ..OfferedTopic::default() })
     });
-    Offer { topics: topics.lean_collect(), groups: Some(cut.groups), ..Offer::default() }
+    Offer { topics: topics.lean_collect(), groups: cut.groups, ..Offer::default() }
 }
 
 /// A link's word on the fences of some topics of its source.

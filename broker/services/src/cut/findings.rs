@@ -138,6 +138,11 @@ impl Findings {
         all
     }
 
+    /// Whether every core that has answered had this image's topics, or later ones.
+    pub(super) fn knows_topics_of(&self, image: &ClusterImage) -> bool {
+        !self.nodes.is_empty() && self.rest.topics_versions.iter().all(|version| *version >= image.topics_version)
+    }
+
     /// Whether every core that has answered had this image's topics.
     pub fn has_topics_of(&self, image: &ClusterImage) -> bool {
         !self.nodes.is_empty() && self.rest.topics_versions.iter().all(|version| *version == image.topics_version)

@@ -4,7 +4,7 @@
 //! order has the results before each offset, and the input after it.
 
 use thalweg_model::internal_topics::TRANSACTIONS_TOPIC;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::link::{Bounds, CutStep};
 
@@ -33,13 +33,14 @@ impl Rounds {
     /// The other rounds, for these sorted topics. From cluster level 6 on, a missing marker does not prevent the hold.
     ///
     /// # Errors
-    /// When topics are created or deleted meanwhile.
+    /// When internal topics, or those for which `is_selected` holds, are created or deleted meanwhile.
     pub async fn finish(
         cluster: &impl Cluster,
         image: &ClusterImage,
         starts: Findings,
         topics: &[String],
         groups: Option<&str>,
+        is_selected: &dyn Fn(&str) -> bool,
     ) -> Result<Self> {
         // Waiting for a silent node again would outlast the hold.
         let ask_all = |step| ask(cluster, image, &starts.nodes, step);
@@ -52,7 +53,9 @@ impl Rounds {
         let ends = ask_all(read(None)).await;
         let released = ask_all(CutStep::Release { id }).await;
 
-        if !ends.has_topics_of(image) || !released.has_topics_of(image) {
+        let is_unchanged = ends.has_topics_of(image) && released.has_topics_of(image)
+            || ends.knows_topics_of(image) && have_only_others_changed(cluster, image, is_selected).await?;
+        if !is_unchanged {
             return Err(Error::Unavailable("topics are being created or deleted".to_owned()));
         }
         Ok(Self { starts, held, offsets, ends, released })
@@ -72,4 +75,17 @@ impl Rounds {
         let has_held = |round: &Findings| round.leader(info).is_some_and(|led| led.term == first.term);
         (has_held(&self.held) && has_held(&self.released)).then_some(first.bounds.end.offset)
     }
+}
+
+async fn have_only_others_changed(
+    cluster: &impl Cluster,
+    before: &ClusterImage,
+    is_selected: &dyn Fn(&str) -> bool,
+) -> Result<bool> {
+    cluster.submit(vec![Command::nothing()]).await?;
+    let selected = |image: &ClusterImage| -> Vec<_> {
+        let topics = image.topics.values().filter(|topic| topic.internal || is_selected(&topic.name));
+        topics.map(|topic| (topic.id, topic.partitions.len())).collect()
+    };
+    Ok(selected(before) == selected(&cluster.image()))
 }

@@ -226,9 +226,17 @@ pub(super) fn follow(global: &Global, arguments: &Follow) -> Result<(), Failure>
 
 fn show(global: &Global, cluster: &mut Cluster, request: LinkRequest, done: Option<String>) -> Result<(), Failure> {
     let follower = if matches!(request, LinkRequest::Failback { .. }) { "the old site" } else { "this cluster" };
+    let is_turning = matches!(request, LinkRequest::Failback { is_dry: false, .. });
     let LinkReply::Plan(plan) = ask(cluster, request)? else { return Err(unexpected()) };
     let last = done.unwrap_or_else(|| "this is only the plan: nothing was changed".to_owned());
-    global.output().emit(&plan, |plan| format!("{}{last}\n", text_of(plan, follower)))
+    global.output().emit(&plan, |plan| format!("{}{last}\n", text_of(plan, follower)))?;
+
+    match plan.skipped.keys().next().filter(|_| is_turning) {
+        Some(topic) => {
+            Err(Failure::new(format!("the old site does not follow `{topic}`")).hint("the plan gives the reason"))
+        }
+        None => Ok(()),
+    }
 }
 
 fn text_of(plan: &Plan, follower: &str) -> String {

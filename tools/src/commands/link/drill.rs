@@ -19,10 +19,11 @@ pub(super) fn run(global: &Global, name: &str) -> Result<(), Failure> {
 
 fn text_of(drill: &Drill) -> String {
     let records = format!("{} of {} had not arrived", drill.lost, count(drill.written, "record"));
+    let behind = drill.link_behind_ms.map_or("an unknown time".to_owned(), time);
     [
         format!("recovery time:  {}\n", time(drill.recovery_time_ms)),
         format!("recovery point: {}; {records}\n", time(drill.recovery_point_ms)),
-        format!("the link itself is {} behind its source\n", time(drill.link_behind_ms)),
+        format!("the link itself is {behind} behind its source\n"),
         lines("! ", &drill.problems),
         "the drill's link and topic are deleted\n".to_owned(),
     ]

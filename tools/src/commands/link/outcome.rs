@@ -103,7 +103,7 @@ impl Switched {
             SwitchKind::Failover { .. } => ("failed over", self.ages()),
         };
         remarks.extend(self.set_aside.iter().map(|(topic, records)| {
-            format!("`{topic}` has {} that were removed at a cut", count(records.unsigned_abs(), "record"))
+            format!("`{topic}` has {} from this or an earlier switch", count(records.unsigned_abs(), "record"))
         }));
         remarks.extend(self.notes.iter().cloned());
 
@@ -136,7 +136,8 @@ impl Switched {
 /// The source's silence is no news after a failover, and topics without a mirror have their own lines.
 fn is_about_result(problem: &str) -> bool {
     let subject = problem.split(':').next().unwrap_or_default();
-    ["groups", "offsets", "rules", "quotas"].iter().any(|word| subject.contains(word))
+    ["groups", "offsets", "rules", "quotas", "settings"].iter().any(|word| subject.contains(word))
+        && !problem.contains("cannot connect")
 }
 
 /// The remark on a topic that does not have the source's latest cut.
@@ -147,9 +148,10 @@ fn exception(topic: &str, cut: &MirrorCut) -> Option<String> {
             "`{topic}`: there is no cut, so a transaction may be here in part{}",
             hold.unwrap_or_default()
         )),
-        (_, CutKind::Deleted) => {
-            Some(format!("`{topic}`: the source has deleted it, so it keeps all that has arrived"))
-        }
+        (_, CutKind::Deleted) => Some(format!(
+            "`{topic}`: the source has deleted it, so it keeps all that has arrived{}",
+            hold.unwrap_or_default()
+        )),
         (Some(ms), CutKind::Exact) => hold.map(|hold| format!("`{topic}`: its cut is {} old{hold}", time(ms))),
     }
 }

@@ -92,6 +92,16 @@ impl PendingOffsets {
 pub(crate) type GroupsOfTransactions = BTreeMap<ProducerId, BTreeSet<StrBytes>>;
 
 impl GroupShard {
+    /// The producers whose open transactions have offsets of these topics.
+    pub fn staging_producers(&self, is_topic: impl Fn(&str) -> bool) -> Vec<ProducerId> {
+        let has_staged = |producer: &ProducerId, id: &StrBytes| {
+            let offsets = self.groups.get(id).and_then(|group| group.pending.by_producer.get(producer));
+            offsets.is_some_and(|offsets| offsets.keys().any(|(topic, _)| is_topic(topic)))
+        };
+        let staging = self.transactions.iter().filter(|(producer, ids)| ids.iter().any(|id| has_staged(producer, id)));
+        staging.map(|(producer, _)| *producer).collect()
+    }
+
     /// Holds a durable transactional offset until its marker.
     pub(crate) fn hold_offset(
         &mut self,

@@ -168,14 +168,14 @@ impl ClusterImage {
 
     /// Turns a topic into a mirror.
     pub(super) fn begin_mirror(&mut self, link: &Link, new: NewMirror) -> Applied {
-        let NewMirror { id, source_id, configs, mut partitions, is_returning, generation, .. } = new;
+        let NewMirror { id, source_id, configs, mut partitions, is_returning, generation, known_settings, .. } = new;
         let version = self.version_for_links();
 
         let begin = |topic: &mut Topic| {
             partitions.resize(topic.partitions.len(), MirrorPartition::default());
             topic.configs.extend(configs.clone());
             topic.fence = None;
-            topic.succession = Succession { generation, failover_end: None, ..topic.succession };
+            topic.succession = Succession { generation, claim: topic.succession.claim, ..Succession::default() };
             topic.mirror = Some(Arc::new(Mirror {
                 link: link.spec.name.clone(),
                 source_id,
@@ -187,7 +187,8 @@ impl ClusterImage {
                 partitions,
                 began: version.unwrap_or_default(),
                 changed: version.unwrap_or_default(),
-                settings: (version.is_some() && !is_returning).then_some(configs),
+                settings: known_settings.or((version.is_some() && !is_returning).then_some(configs)),
+                promoted_with: None,
             }));
         };
         self.change_topic(id, begin).map(drop)

@@ -71,6 +71,9 @@ pub struct Mirror {
     /// The source's settings, as the link last wrote them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settings: Option<BTreeMap<String, String>>,
+    /// The topic's settings when it was promoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promoted_with: Option<BTreeMap<String, String>>,
 }
 
 /// The switches that a topic has been through. It outlasts the links, and needs cluster level 6.
@@ -78,13 +81,20 @@ pub struct Mirror {
 #[serde(deny_unknown_fields)]
 pub struct Succession {
     pub generation: TopicGeneration,
-    /// If the last switch was a failover: the end of the first partition's copy.
-    pub failover_end: Option<i64>,
+    /// While the topic is no mirror: the end of the first partition's copy at the last switch.
+    pub copy_end: Option<i64>,
+    /// That switch was a failover.
+    pub has_failed_over: bool,
     /// The last word of a link on the topic's fence.
     pub claim: Option<Claim>,
 }
 
 impl Succession {
+    /// Whether records that an earlier site has acknowledged may be missing. A later generation may follow a failover.
+    pub const fn may_lack_records(&self) -> bool {
+        self.has_failed_over || self.generation.0 > 1
+    }
+
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -106,6 +116,12 @@ pub struct MirrorPartition {
     /// An operator has accepted a gap before `may_skip_to`. Needs cluster level 6.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_resumed: bool,
+    /// While returning: the whole partition is copied again. Needs cluster level 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_over: bool,
+    /// While returning: no record is removed. Needs cluster level 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_all: bool,
 }
 
 /// Keeps producers from a topic that another cluster takes over.
@@ -132,6 +148,9 @@ pub struct NewMirror {
     /// The source's. Needs cluster level 6.
     #[serde(default, skip_serializing_if = "TopicGeneration::is_first")]
     pub generation: TopicGeneration,
+    /// For a returning one: the source's settings that count as written. Needs cluster level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known_settings: Option<BTreeMap<String, String>>,
 }
 
 /// Topics are named by their ids. The changes after `Fence` need cluster level 6.

@@ -42,6 +42,7 @@ impl ClusterImage {
                 mirror.changed = version;
                 if to == Stage::Promoted {
                     topic.succession = topic.succession.after_switch(before.stage, &mirror);
+                    mirror.promoted_with = Some(topic.configs.clone());
                 }
             }
             topic.mirror = Some(Arc::new(mirror));
@@ -70,6 +71,9 @@ impl ClusterImage {
             }
             if topic.succession.generation != *generation || topic.has_later_claim(claim) {
                 return refuse(format!("`{name}` has been through a later switch"));
+            }
+            if topic.fence.is_none() && topic.succession.claim == Some(claim) {
+                return refuse(format!("an operator has unfenced `{name}`"));
             }
             if let Some(owner) = topic.fence_owner().filter(|owner| !owner.is(claim.link, &fence.link)) {
                 return refuse(format!("another cluster's link `{}` has fenced `{name}`", owner.name));
@@ -133,10 +137,11 @@ impl ClusterImage {
 
 impl Succession {
     fn after_switch(self, from: Stage, promoted: &Mirror) -> Self {
-        let failover_end = match from {
-            Stage::Abandoned | Stage::Cutting => promoted.partitions.first().map(|partition| partition.end.offset),
-            _ => None,
-        };
-        Self { generation: self.generation.next(), failover_end, ..self }
+        Self {
+            generation: self.generation.next(),
+            copy_end: promoted.partitions.first().map(|partition| partition.end.offset),
+            has_failed_over: matches!(from, Stage::Abandoned | Stage::Cutting),
+            claim: self.claim,
+        }
     }
 }

@@ -134,7 +134,7 @@ fn a_verdict_on_a_cancelled_promotion_does_not_seal_the_next() {
 fn a_generation_outlasts_its_link_and_a_late_follow_undoes_no_failover() {
     let mut image = at_level_6([create(1), add(), LinkChange::Learn { id: TOPIC, generation: TopicGeneration(4) }]);
     let follow = LinkChange::Follow {
-        link: Link::clone(&image.links["east"]),
+        link: Link::clone(image.links.get("east").unwrap()),
         mirrors: vec![NewMirror { is_returning: true, ..new_mirror() }],
         as_of: MetadataVersion(image.version),
     };
@@ -142,7 +142,7 @@ fn a_generation_outlasts_its_link_and_a_late_follow_undoes_no_failover() {
     apply_all(&mut image, [advance(Stage::Following, Stage::Cutting), advance(Stage::Cutting, Stage::Promoted)]);
     apply_all(&mut image, [follow, LinkChange::Delete { link: "east".to_owned(), with_mirrors: false }]);
 
-    let expected = Succession { generation: TopicGeneration(5), failover_end: Some(9), claim: None };
+    let expected = Succession { generation: TopicGeneration(5), copy_end: Some(9), has_failed_over: true, claim: None };
     assert_eq!(image.topic("t").unwrap().succession, expected);
 }
 

@@ -14,9 +14,10 @@ pub(crate) const fn operation(request: &LinkRequest) -> Operation {
     match request {
         LinkRequest::Status { .. }
         | LinkRequest::Remote(RemoteRequest::Roles { .. } | RemoteRequest::Fenced { .. }) => Operation::Describe,
-        LinkRequest::Remote(RemoteRequest::Offer(_) | RemoteRequest::Cut { .. }) | LinkRequest::Node(_) => {
-            Operation::ClusterAction
-        }
+        LinkRequest::Remote(
+            RemoteRequest::Offer(_) | RemoteRequest::Cut { .. } | RemoteRequest::CopiedOffsets { .. },
+        )
+        | LinkRequest::Node(_) => Operation::ClusterAction,
         _ => Operation::Alter,
     }
 }

@@ -72,10 +72,12 @@ enum Job {
     Follow(follow::Route),
     /// Nothing can be fetched, perhaps for a reason worth telling.
     Wait(Option<&'static str>),
+    /// Only this cluster has the partition.
+    Idle,
     Stop(Stop),
     Rest(Stage),
     /// With the beginning of the copy, because a later one may have the same end.
-    Trim(Stage, End, MetadataVersion),
+    Trim(Stage, trim::Goal, MetadataVersion),
 }
 
 impl<S: Site> Copier<S> {
@@ -108,7 +110,7 @@ impl<S: Site> Copier<S> {
         for Led { replica, job } in self.led.borrow().values() {
             let (mut status, lag) = (replica.status.borrow().clone(), replica.lag.borrow());
             status.source_end = lag.source_end();
-            if !matches!(job, Some((Job::Rest(_) | Job::Trim(..), _))) {
+            if !matches!(job, Some((Job::Idle | Job::Rest(_) | Job::Trim(..), _))) {
                 (status.lag_bytes, status.lag_ms) = (lag.bytes(), lag.time(now).as_millis() as u64);
             }
             all.entry(replica.topic.to_string()).or_default().push(status);
@@ -171,7 +173,10 @@ impl<S: Site> Copier<S> {
 
     fn job(&self, replica: &Replica, mirror: &Mirror, known: &MirrorPartition) -> Job {
         match mirror.stage {
-            Stage::Returning | Stage::Cutting => return Job::Trim(mirror.stage, known.end, mirror.began),
+            Stage::Returning | Stage::Cutting => {
+                let starts_over = known.starts_over && mirror.stage == Stage::Returning;
+                return Job::Trim(mirror.stage, trim::Goal { end: known.end, starts_over }, mirror.began);
+            }
             Stage::Sealed | Stage::Abandoned | Stage::Promoted => return Job::Rest(mirror.stage),
             Stage::Following | Stage::Draining if known.stop.is_some() => return Job::Wait(None),
             Stage::Following | Stage::Draining => {}
@@ -199,7 +204,7 @@ impl<S: Site> Copier<S> {
                 Job::Follow(follow::Route { broker, epoch, topic_id: topic.id, skipping })
             }
             // A partition that only the old site had stays empty after a failback.
-            None if mirror.has_returned && known.may_skip_to < 0 => Job::Wait(None),
+            None if mirror.has_returned && known.may_skip_to < 0 => Job::Idle,
             _ => {
                 self.outdated.notify_one();
                 Job::Wait(Some("the source's partition has no leader"))
@@ -214,10 +219,10 @@ impl<S: Site> Copier<S> {
             let began = site.now();
             let outcome = match &job {
                 Job::Follow(route) => follow::follow(&self, &replica, route).await,
-                Job::Wait(_) => replica.look(site, Order::Follow { source_epoch: -1 }).await.map(drop),
+                Job::Wait(_) | Job::Idle => replica.look(site, Order::Follow { source_epoch: -1 }).await.map(drop),
                 Job::Stop(stop) => self.stop(&replica, stop).await,
                 Job::Rest(stage) => replica.look(site, Order::Rest(*stage)).await.map(drop),
-                Job::Trim(stage, end, _) => trim::trim(site, &replica, *stage, *end).await,
+                Job::Trim(stage, goal, _) => trim::trim(site, &replica, *stage, *goal).await,
             };
             match outcome {
                 Ok(()) => break,
@@ -232,7 +237,7 @@ impl<S: Site> Copier<S> {
         (status.finished, status.problem) = match job {
             Job::Rest(stage) | Job::Trim(stage, ..) => (Some(stage), None),
             Job::Wait(reason) => (None, reason.map(str::to_owned)),
-            Job::Follow(_) | Job::Stop(_) => (None, None),
+            Job::Follow(_) | Job::Idle | Job::Stop(_) => (None, None),
         };
     }
 

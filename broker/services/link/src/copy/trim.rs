@@ -17,10 +17,18 @@ use crate::{Error, Result, Site};
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 const BATCH_BYTES: usize = 512 << 10;
 
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Goal {
+    pub(super) end: End,
+    /// The records before the end are removed too, because they are copied again.
+    pub(super) starts_over: bool,
+}
+
 /// Returns once nothing is left to remove. A rewind ends the leader's epoch, so the next leader gets that far.
-pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, end: End) -> Result<()> {
+pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, goal: Goal) -> Result<()> {
+    let Goal { end, starts_over } = goal;
     let position = replica.look(site, Order::Rest(stage)).await?;
-    if position.end.offset <= end.offset {
+    if position.end.offset <= if starts_over { 0 } else { end.offset } {
         return Ok(());
     }
     let is_returning = stage == Stage::Returning;
@@ -49,7 +57,7 @@ pub(super) async fn trim(site: &impl Site, replica: &Replica, stage: Stage, end:
     }
     let mut rewind = Rewind { offset, may_be_compacted: compacted_end.is_some(), open: open.into_iter().collect() };
     let is_replaced = compacted_end > Some(rewind.stable_offset().0);
-    if is_returning && (is_replaced || position.log_start > offset.0) {
+    if is_returning && (starts_over || is_replaced || position.log_start > offset.0) {
         // The shared records may be incomplete, so all are copied again.
         rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
     }

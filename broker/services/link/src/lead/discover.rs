@@ -153,7 +153,13 @@ async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>]) -> Resu
             None => continue,
         };
 
-        if !remembers {
+        if config.topic_config(&local.configs).remote_storage_enable
+            && config.topic_config(&settings).cleanup_policy.compact
+        {
+            let reason =
+                "its source is compacted, and a compacted topic cannot be tiered; turn remote.storage.enable off";
+            failure.get_or_insert_with(|| Error::Unavailable(format!("`{}`: {reason}", local.name)));
+        } else if !remembers {
             let (set, unset) = plan::difference(&local.configs, settings);
             commands.extend((!set.is_empty() || !unset.is_empty()).then_some(Command::SetTopicConfigs {
                 id: local.id,

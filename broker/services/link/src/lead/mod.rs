@@ -16,7 +16,7 @@ pub(crate) mod inspect;
 pub(crate) mod missing;
 mod pace;
 pub(crate) mod plan;
-mod positions;
+pub(crate) mod positions;
 mod switch;
 mod watch;
 

@@ -26,9 +26,7 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
         } else {
             life.rest();
         }
-        for (subject, text) in life.notes(site.now()) {
-            lead.tell(subject, text);
-        }
+        tell(lead, &life);
 
         // A switch that waits for an offline partition may do so for days.
         idle_rounds = if site.image().version == version { idle_rounds + 1 } else { 0 };
@@ -39,6 +37,12 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
             _ => (SWITCH_INTERVAL * (1 + idle_rounds / 40).min(40)).min(OFFSETS_INTERVAL),
         };
         site.pause(interval).await;
+    }
+}
+
+fn tell<S: Site>(lead: &Lead<S>, life: &Life) {
+    for (subject, text) in life.notes(lead.site.now()) {
+        lead.tell(subject, text);
     }
 }
 
@@ -54,6 +58,8 @@ async fn await_failover<S: Site>(lead: &Lead<S>, view: &View) {
 async fn round<S: Site>(lead: &Lead<S>, life: &mut Life, view: &View) {
     let mut next = life.begin(view);
     while let Some(action) = next {
+        // The status gives the reason for a cancellation as soon as it shows one.
+        tell(lead, life);
         let event = execute(lead, view, action).await.unwrap_or_else(Event::Failed);
         next = life.handle(view, event);
     }

@@ -70,14 +70,16 @@ impl Drain {
         let present: Vec<Seen<'_>> = mirrors.iter().filter(is_present).copied().collect();
         if link.is_thalweg && !self.is_fenced {
             let topics: Vec<&Topic> = present.iter().map(|seen| seen.topic).collect();
-            let as_of = MetadataVersion(view.image.version);
+            // A promotion repeats one claim, so the source can tell that an operator has lifted it.
+            let began = mirrors.iter().map(|seen| seen.mirror.changed).max().filter(|version| !version.is_unknown());
+            let as_of = began.unwrap_or(MetadataVersion(view.image.version));
             return Verdict::Fence(FenceOrder::new(link, &topics, inspection.roles.as_ref(), as_of, true));
         }
-        self.blocked_since = None;
         if let Some(open) = present.iter().find(|seen| is_unfenced(seen, inspection)) {
             self.is_fenced = false;
-            return Verdict::Wait(format!("for the fence of `{}`, which was lifted at the source", open.source_name));
+            return self.judge_obstacle(view, &Obstacle::Unfenced(open.source_name.to_owned()));
         }
+        self.blocked_since = None;
 
         let is_quiet = self.note_ends(view, &mirrors, inspection);
         if let Some(reason) = present.iter().find_map(|seen| missing(view, seen, inspection)) {

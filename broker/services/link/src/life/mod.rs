@@ -73,7 +73,7 @@ pub(crate) enum Event {
     Cut(Option<Rc<Cut>>),
     /// With the first group or rule that a repetition may still copy.
     Carried(Option<String>),
-    /// With a share group for each topic in which it has read removed records, and still has members.
+    /// With a share group for each topic in which it may have read removed records, and still has members.
     Lowered(BTreeMap<String, String>),
     Inspected(Inspection),
 }
@@ -280,7 +280,7 @@ impl Life {
     fn follow_returned(&mut self, view: &View, readers: &BTreeMap<String, String>) -> Next {
         if let Some((topic, group)) = readers.first_key_value() {
             let reason =
-                format!("for share group `{group:.100}`, which has read removed records of `{topic}`; stop it");
+                format!("for share group `{group:.100}`, which may have read removed records of `{topic}`; stop it");
             self.waits.insert(Phase::Returning, reason);
         }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_model::metadata::Link;
-use thalweg_protocol::link::{FencedEnds, Roles, Stop};
+use thalweg_protocol::link::{FencedEnds, Roles, Stage, Stop};
 use uuid::Uuid;
 
 use crate::status::Seen;
@@ -51,6 +51,8 @@ pub(crate) enum Obstacle {
     IgnoredPartitions(String),
     #[error("the source refuses its fence: {0}")]
     FenceRefused(String),
+    #[error("an operator has unfenced the source of `{0}`")]
+    Lifted(String),
 
     #[error("{topic}-{partition} has no leader here or at the source")]
     Leaderless { topic: String, partition: i32 },
@@ -60,6 +62,8 @@ pub(crate) enum Obstacle {
     MissingPartitions(String),
     #[error("the source's `{0}` has no mirror yet")]
     Unmirrored(String),
+    #[error("the source's `{0}` has lost its fence")]
+    Unfenced(String),
 }
 
 impl Obstacle {
@@ -67,7 +71,11 @@ impl Obstacle {
     pub(crate) const fn is_final(&self) -> bool {
         !matches!(
             self,
-            Self::Leaderless { .. } | Self::Failing { .. } | Self::MissingPartitions(_) | Self::Unmirrored(_)
+            Self::Leaderless { .. }
+                | Self::Failing { .. }
+                | Self::MissingPartitions(_)
+                | Self::Unmirrored(_)
+                | Self::Unfenced(_)
         )
     }
 
@@ -104,6 +112,14 @@ impl Obstacle {
             }
             if let Some(owner) = role.fence.as_ref().filter(|owner| !owner.is(link.id, &link.spec.name)) {
                 return Some(Self::TakenOver { topic, link: owner.name.clone() });
+            }
+
+            // The link itself lifts a fence only while the mirror follows.
+            let began = Some(seen.mirror.changed).filter(|it| seen.mirror.stage == Stage::Draining && !it.is_unknown());
+            let has_fenced =
+                role.claim.zip(began).is_some_and(|(claim, began)| claim.link == link.id && claim.as_of >= began);
+            if has_fenced && role.fence.is_none() {
+                return Some(Self::Lifted(topic));
             }
         }
 

@@ -40,7 +40,8 @@ pub(super) async fn fail_back(
 
     // A repetition is harmless only while the old site still follows.
     if link.state == LinkState::Turned {
-        let roles = remote::roles(&source, &link, false).await.map_err(of_old_site)?.unwrap_or_default();
+        let roles = remote::roles(&source, &link, false).await.map_err(of_old_site)?;
+        let roles = roles.ok_or_else(|| Refusal::TurnedBefore(name.to_owned()))?;
         let originals = || roles.values().filter_map(|role| role.mirrors.as_ref());
         if !topics.is_empty() && !originals().any(|original| original.cluster == site.cluster_id()) {
             return Err(Refusal::UsedUp(name.to_owned()).into());
@@ -69,7 +70,8 @@ fn shared_topics(image: &ClusterImage, link: &Link) -> Result<Vec<SharedTopic>, 
         return Err(Refusal::NotPromoted(name.clone()));
     }
     if let Some((topic, _)) = image.mirrors(name).find(|(topic, _)| topic.fence.is_some()) {
-        return Err(Refusal::Unwritable(topic.name.to_string()));
+        let is_used = link.state == LinkState::Turned;
+        return Err(if is_used { Refusal::UsedUp(name.clone()) } else { Refusal::Unwritable(topic.name.to_string()) });
     }
 
     let topics = image.mirrors(name).map(|(topic, mirror)| SharedTopic {
@@ -77,6 +79,7 @@ fn shared_topics(image: &ClusterImage, link: &Link) -> Result<Vec<SharedTopic>, 
         id: mirror.source_id,
         ends: mirror.partitions.iter().map(|partition| partition.end).collect(),
         generation: topic.succession.generation,
+        settings: mirror.promoted_with.clone(),
     });
     Ok(topics.collect())
 }
@@ -114,9 +117,10 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
             source_name: shared.name.clone(),
             generation: shared.generation,
             copy_ends,
+            known_settings: shared.settings.clone(),
         });
     }
-    let Returns { mirrors, failed } = returning::prepare(site, &source, candidates).await?;
+    let Returns { mirrors, failed, notes } = returning::prepare(site, &source, &link, candidates).await?;
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
 
     let mut missing =
@@ -127,6 +131,11 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
 
     let mut plan = missing.plan(&link);
     plan.skipped.extend(failed.iter().map(|(topic, error)| (topic.clone(), error.to_string())));
+    for (topic, _) in missing.skipped.iter().filter(|(_, skip)| matches!(skip, Skip::Taken(_))) {
+        let reason = "the old site has another topic of that name, which still takes writes; save and delete it there";
+        plan.skipped.insert(topic.clone(), reason.to_owned());
+    }
+    plan.notes.extend(notes);
     plan.notes.extend(unshared(&image, &link, &listing)?);
     if is_dry {
         return Ok(plan);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::link::{Cut, CutKind, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic};
+use thalweg_protocol::link::{Cut, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic};
 use thalweg_service::cut::{Cover, Covers};
 
 use super::preview::Preview;
@@ -91,7 +91,7 @@ fn cut_of(seen: &Seen<'_>, cover: Option<Cover<'_>>, now_ms: i64) -> MirrorCut {
 /// Without cuts, the age is the longest lag. It is unknown for a partition whose leader has never heard the source.
 fn check_age(seen: &Seen<'_>, cut: Option<&MirrorCut>, max_age_ms: u64) -> Option<Refusal> {
     let age_ms = match cut {
-        Some(cut) if cut.kind == CutKind::Deleted => return None,
+        Some(cut) if cut.is_final() => return None,
         Some(cut) => cut.age_ms,
         None => seen.status.partitions.iter().try_fold(0, |longest: u64, partition| {
             partition.source_end.filter(|_| partition.stop.is_none()).map(|_| longest.max(partition.lag_ms))

@@ -9,7 +9,7 @@ use thalweg_client::metadata;
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, Topic};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{End, Follow, LinkSpec, LinkState, Plan, Role, Stage};
+use thalweg_protocol::link::{End, Follow, LinkSpec, LinkState, Mirrored, Plan, Role, Stage};
 
 use super::define::{forget, probe};
 use super::returning::{self, Candidate, Returns};
@@ -36,13 +36,19 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let mut link = Link { id, login: before.login.clone(), state: LinkState::Active, ..probed };
 
     let listing = Listing::read(&source, &link, true).await?;
-    let search = Search { image: &image, link: &link, is_same_source, own_cluster: site.cluster_id() };
+    let keeps_promoted = before.state == LinkState::Active && request.topics.is_none();
+    let search = Search { image: &image, link: &link, is_same_source, own_cluster: site.cluster_id(), keeps_promoted };
     let candidates = search.candidates(&listing, request.topics.as_deref())?;
-    let Returns { mirrors, failed } = returning::prepare(site, &source, candidates).await?;
+    let Returns { mirrors, failed, notes } = returning::prepare(site, &source, &link, candidates).await?;
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
     if names.is_empty() {
         Returns::check_complete(&failed)?;
-        return Err(Refusal::NothingToFollow.into());
+        let is_following = |mirror: &Mirror| matches!(mirror.stage, Stage::Returning | Stage::Following);
+        if !is_same_source || !image.mirrors(&request.name).any(|(_, mirror)| is_following(mirror)) {
+            return Err(Refusal::NothingToFollow.into());
+        }
+        let notes = vec!["No topic needs to go back: the link's mirrors follow this source.".to_owned()];
+        return Ok(Plan { source_cluster: link.source_cluster, notes, ..Plan::default() });
     }
 
     let mut left = image.mirrors(&request.name).filter(|(topic, _)| !names.iter().any(|name| **name == *topic.name));
@@ -58,15 +64,25 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let mut plan = missing.plan(&link);
     plan.skipped.extend(failed.iter().map(|(topic, error)| (topic.clone(), error.to_string())));
     plan.topics.extend(mirrors.iter().map(|(_, planned)| planned.clone()));
+    plan.notes.extend(notes);
+
+    let writable = names.iter().filter_map(|name| image.topic(name));
+    let writable: Vec<_> = writable.filter(|topic| topic.active_mirror().is_none() && topic.fence.is_none()).collect();
+    plan.notes.extend(writable.iter().map(|topic| format!("`{}` stops taking writes here.", topic.name)));
     if request.is_dry {
         return Ok(plan);
     }
 
-    let has_taken_writes = |name: &str| image.topic(name).is_some_and(|topic| topic.active_mirror().is_none());
-    if let Some(planned) =
-        plan.topics.iter().find(|topic| !request.is_forced && !topic.beyond.is_empty() && has_taken_writes(&topic.name))
-    {
-        return Err(Refusal::OwnRecords(planned.name.clone()).into());
+    if !request.is_forced {
+        let has_taken_writes = |name: &str| image.topic(name).is_some_and(|topic| topic.active_mirror().is_none());
+        if let Some(planned) =
+            plan.topics.iter().find(|topic| !topic.beyond.is_empty() && has_taken_writes(&topic.name))
+        {
+            return Err(Refusal::OwnRecords(planned.name.clone()).into());
+        }
+        if let Some(topic) = writable.iter().find(|topic| is_promoted(topic)) {
+            return Err(Refusal::Promoted(topic.name.to_string()).into());
+        }
     }
 
     if request.login.is_some() {
@@ -98,12 +114,19 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     Returns::check_complete(&failed).map(|()| plan)
 }
 
+/// By a promotion, as opposed to a failover.
+fn is_promoted(topic: &Topic) -> bool {
+    topic.mirror.as_ref().is_some_and(|mirror| mirror.stage == Stage::Promoted) && !topic.succession.has_failed_over
+}
+
 struct Search<'a> {
     image: &'a ClusterImage,
     /// As it will be.
     link: &'a Link,
     is_same_source: bool,
     own_cluster: String,
+    /// The link goes on with other mirrors, so a promoted topic has moved for good.
+    keeps_promoted: bool,
 }
 
 impl<'a> Search<'a> {
@@ -122,6 +145,7 @@ impl<'a> Search<'a> {
             let is_selected = (own_mirror.is_some() || of_link.has(&topic.name))
                 && asked.as_ref().is_none_or(|asked| asked.has(&local.name));
             if !is_selected
+                || self.keeps_promoted && is_promoted(local)
                 || !self.is_related(local, own_mirror, topic)
                 || own_mirror.is_some_and(|mirror| self.is_in_order(mirror))
             {
@@ -135,6 +159,7 @@ impl<'a> Search<'a> {
                 source_name: topic.name.clone(),
                 generation: role.map(|role| role.generation).unwrap_or_default(),
                 copy_ends: copy_ends(local, role),
+                known_settings: own_mirror.and_then(|mirror| mirror.settings.clone()),
             });
         }
         Ok(candidates)
@@ -172,7 +197,11 @@ impl<'a> Search<'a> {
         }
 
         let Some(role) = role else { return Ok(()) };
-        let follows_us = role.mirrors.as_ref().is_some_and(|original| original.cluster == self.own_cluster);
+        // The mirror of a mirror may lead back to this cluster, unless this cluster has only left it in a failover.
+        let takes_writes = local.active_mirror().is_none() && local.fence.is_none();
+        let has_left_it = self.is_same_source && role.generation < local.succession.generation;
+        let is_circle = |original: &Mirrored| original.cluster == self.own_cluster || takes_writes && !has_left_it;
+        let follows_us = role.mirrors.as_ref().is_some_and(is_circle);
         // The link lifts its own fence once it follows.
         let has_moved_on = role.fence.as_ref().is_some_and(|owner| owner.link != Some(self.link.id));
         if follows_us || has_moved_on { Err(Refusal::Unwritable(topic)) } else { Ok(()) }

@@ -6,6 +6,7 @@ mod failback;
 mod failover;
 mod follow;
 mod fork;
+mod parting;
 mod preview;
 mod promotion;
 mod refusal;
@@ -46,11 +47,12 @@ pub fn answer<S: Site>(site: &S, request: LinkRequest) -> LocalBoxFuture<'_, Res
 
 /// A node with older metadata would overlook topics.
 const fn needs_current_metadata(request: &LinkRequest) -> bool {
-    use RemoteRequest::{Cut, Fenced, Offer, Roles};
+    use RemoteRequest::{CopiedOffsets, Cut, Fenced, Offer, Roles};
 
     !matches!(
         request,
-        LinkRequest::Status { .. } | LinkRequest::Remote(Offer(_) | Cut { .. } | Roles { .. } | Fenced { .. })
+        LinkRequest::Status { .. }
+            | LinkRequest::Remote(Offer(_) | Cut { .. } | Roles { .. } | Fenced { .. } | CopiedOffsets { .. })
     )
 }
 
@@ -100,6 +102,7 @@ async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkRep
         RemoteRequest::Offer(request) => LinkReply::Offer(serve::offer(site, &request).await?),
         RemoteRequest::Cut { topics, groups } => LinkReply::Cut(serve::whole_cut(site, topics, groups).await?),
         RemoteRequest::Roles { with_ends } => LinkReply::Roles(serve::roles(&site.image(), with_ends)),
+        RemoteRequest::CopiedOffsets { cluster } => LinkReply::Cut(serve::copied_offsets(site, &cluster).await?),
         RemoteRequest::Claim(request) => serve::claim(site, request).await?,
         RemoteRequest::Fenced { name, link, topics } => serve::fenced_ends(site, &name, link, topics).await,
         RemoteRequest::Fence { link, topics, is_on } => {
@@ -129,10 +132,31 @@ async fn switch(site: &impl Site, request: &Switch) -> Result<SwitchPlan> {
         return Err(Refusal::Returning(seen.status.name.clone()).into());
     }
 
+    check_repetition(&selected, request.kind)?;
+
     let switching = Switching { request, view: &view, selection, selected };
     match request.kind {
         SwitchKind::Promotion { quiet_ms } => promotion::promote(site, &switching, quiet_ms).await,
         SwitchKind::Failover { max_age_ms } => failover::fail_over(site, &switching, max_age_ms).await,
+    }
+}
+
+/// A command that finds nothing to move succeeds only if its promise still holds.
+fn check_repetition(selected: &[Seen<'_>], kind: SwitchKind) -> Result<(), Refusal> {
+    if selected.iter().any(|seen| seen.mirror.stage.is_copying() || seen.mirror.stage == Stage::Sealed) {
+        return Ok(());
+    }
+    if let Some(seen) = selected.iter().find(|seen| seen.topic.fence.is_some()) {
+        return Err(Refusal::Fenced(seen.status.name.clone()));
+    }
+
+    let has_failed_over =
+        |seen: &&Seen<'_>| seen.mirror.stage != Stage::Promoted || seen.topic.succession.has_failed_over;
+    match selected.iter().find(has_failed_over) {
+        Some(seen) if matches!(kind, SwitchKind::Promotion { .. }) => {
+            Err(Refusal::FailedOver(seen.status.name.clone()))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -147,6 +171,10 @@ struct Switching<'a> {
 impl Switching<'_> {
     /// A dry run reports the refusal in its plan. Returns whether the switch takes place.
     fn decide(&self, plan: &mut SwitchPlan, refusal: Option<Refusal>) -> Result<bool> {
+        if self.request.is_dry {
+            plan.notes
+                .extend(self.view.status.problems.iter().filter(|problem| problem.contains("settings: ")).cloned());
+        }
         match refusal {
             Some(refusal) if !self.request.is_dry => Err(refusal.into()),
             refusal => {

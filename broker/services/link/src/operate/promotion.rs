@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{LeftBehind, LinkState, Stage, SwitchPlan, SwitchedTopic};
+use thalweg_protocol::link::{LeftBehind, LinkState, PartitionStatus, Stage, SwitchPlan, SwitchedTopic};
 
 use super::{Move, Refusal, Switching, find};
 use crate::lead::inspect::inspect;
@@ -32,6 +32,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
             Some(obstacle) if request.is_dry => plan.notes.push(format!("the promotion would wait: {obstacle}")),
             _ => {}
         }
+        plan.notes.extend(moving.iter().filter(|_| request.is_dry).filter_map(lag_note));
         let deleted = inspection.topics.iter().filter(|(_, sight)| matches!(sight, Sight::Deleted));
         plan.notes.extend(
             deleted.map(|(name, _)| format!("the source has deleted `{name}`; its mirror is promoted as it is")),
@@ -64,6 +65,14 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
     let drain = Move { from: &[Stage::Following, Stage::Draining], to: Stage::Draining, quiet_ms, end: None };
     drain.submit(site, link, closes.then_some(LinkState::Promoted), selection.as_ref()).await?;
     Ok(plan)
+}
+
+fn lag_note(seen: &Seen<'_>) -> Option<String> {
+    let offsets: i64 = seen.status.partitions.iter().filter_map(PartitionStatus::lag).sum();
+    let name = &seen.status.name;
+    (offsets > 0).then(|| {
+        format!("`{name}` lacks {offsets} of its source's offsets; no site takes writes until they have arrived")
+    })
 }
 
 fn left_behind(switching: &Switching<'_>, missing: &Missing) -> BTreeMap<String, LeftBehind> {

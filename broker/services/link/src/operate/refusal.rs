@@ -42,14 +42,23 @@ pub(crate) enum Refusal {
     #[error("the promotion of `{0}` is sealed, and its source is fenced; let it finish, or fail over")]
     Sealed(String),
     #[error(
-        "`{topic}` cannot go on: {stop}; `thalweg link follow` sets the difference aside, or delete it, and the link copies it again"
+        "`{topic}` cannot go on: {stop}; `thalweg link follow --topics` sets the difference aside, or delete it, and the link copies it again"
     )]
     NotResumable { topic: String, stop: Stop },
     #[error("no such mirror of link `{0}` is stopped")]
     NotStopped(String),
 
-    #[error("the failback of `{0}` is not finished")]
+    #[error("the failback of `{0}` is not finished; --topics leaves it out")]
     Returning(String),
+    #[error(
+        "`{0}` is fenced, because another cluster has taken it over; `thalweg link follow` mirrors that cluster, and if it \
+         is lost, `thalweg link unfence` admits producers without its later records"
+    )]
+    Fenced(String),
+    #[error(
+        "`{0}` was failed over, so its source is not fenced and may have more; `thalweg link follow` mirrors it again"
+    )]
+    FailedOver(String),
     #[error(transparent)]
     Obstacle(#[from] Obstacle),
     #[error("the source's `{topic}` would stay behind{}: {reason}; --force promotes the other topics", and_others(*others))]
@@ -71,9 +80,15 @@ pub(crate) enum Refusal {
     Prefixed,
     #[error("link `{0}` must be promoted or failed over first")]
     NotPromoted(String),
-    #[error("link `{0}` was turned around before, and the old site has moved on; delete the link")]
+    #[error(
+        "link `{0}` was turned around before, and the old site serves again; `thalweg link failback` there restores the standby"
+    )]
     UsedUp(String),
-    #[error("`{0}` takes no writes in the cluster that would become the source, so no site would take any")]
+    #[error(
+        "link `{0}` was turned around before; `thalweg link status` at the old site shows whether that still follows"
+    )]
+    TurnedBefore(String),
+    #[error("`{0}` takes no writes in the cluster that would become the source, so perhaps no site would take any")]
     Unwritable(String),
     #[error(
         "`{topic}` is in generation {own} at the old site, and in {theirs} at the promoted one, which is out of date; \
@@ -84,12 +99,14 @@ pub(crate) enum Refusal {
     OtherLink { topic: String, link: String },
     #[error("{0} does not lead to the promoted cluster from here")]
     NotThePromoted(String),
-    #[error("no such topic of this cluster has a history in common with the source, and needs to go back to it")]
+    #[error("no such topic of this cluster has a history in common with that source")]
     NothingToFollow,
     #[error(
         "`{0}` takes writes here, and has records that the source lacks; --dry-run lists them, and --force sets them aside"
     )]
     OwnRecords(String),
+    #[error("`{0}` was promoted, and takes writes here; --force gives them back to the source")]
+    Promoted(String),
     #[error("`{0}` is being promoted; cancel that first")]
     Switching(String),
     #[error("`{0}` would stay a mirror of the link's earlier source; include it, fail it over, or delete it")]

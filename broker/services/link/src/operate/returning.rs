@@ -6,15 +6,17 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use thalweg_client::metadata;
 use thalweg_client::offsets::Moment;
-use thalweg_model::metadata::{MirrorPartition, NewMirror, Topic};
+use thalweg_model::metadata::{Link, MirrorPartition, NewMirror, Topic};
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{End, PlannedTopic, TopicGeneration};
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
 use super::fork::{self, Extent, Log};
+use super::parting::{self, Parting};
+use crate::lead::positions;
 use crate::remote::LATEST;
-use crate::{EpochEnd, Error, Result, Site, SourceCluster};
+use crate::{EpochEnd, Error, GroupKind, Result, Site, SourceCluster};
 
 const SEARCHES_AT_ONCE_MAX: usize = 64;
 /// A partition gets this long for an election.
@@ -28,6 +30,8 @@ pub(super) struct Candidate<'a> {
     pub(super) generation: TopicGeneration,
     /// If it is known: the end of each partition's copy, after which one of the sites has written its own records.
     pub(super) copy_ends: Option<Vec<End>>,
+    /// The source's settings that do not replace this cluster's.
+    pub(super) known_settings: Option<BTreeMap<String, String>>,
 }
 
 #[derive(Default)]
@@ -35,6 +39,7 @@ pub(super) struct Returns {
     pub(super) mirrors: Vec<(NewMirror, PlannedTopic)>,
     /// The topics whose forks are unknown, with the reasons.
     pub(super) failed: BTreeMap<String, Error>,
+    pub(super) notes: Vec<String>,
 }
 
 /// One cluster's topics, with their bounds.
@@ -50,23 +55,21 @@ struct PartitionLog<'a, C> {
     extent: Extent,
 }
 
-/// Where one partition's logs part, and where they end.
-#[derive(Clone, Copy)]
-struct Parting {
-    fork: End,
-    own_end: i64,
-    /// `None` for a partition that only this cluster has.
-    source_end: Option<i64>,
-}
-
 /// A topic in trouble does not prevent the others.
 pub(super) async fn prepare<S: Site>(
     site: &S,
     source: &S::Source,
+    link: &Link,
     mut candidates: Vec<Candidate<'_>>,
 ) -> Result<Returns> {
     let own = site.own();
     let mut returns = Returns::default();
+    // Without them, the plan names the records that do not come back.
+    let may_start_over = link.spec.follows.log_start && site.image().version_for_links().is_some();
+    let readers = match may_start_over {
+        true => positions::read(source, link, &[GroupKind::Consumer, GroupKind::Share]).await.ok(),
+        false => None,
+    };
 
     for attempt in 0..ATTEMPTS_MAX {
         if candidates.is_empty() {
@@ -90,7 +93,11 @@ pub(super) async fn prepare<S: Site>(
         for candidate in std::mem::take(&mut candidates) {
             let found: Vec<Result<Parting>> = partings.by_ref().take(candidate.local.partitions.len()).collect();
             match (found.into_iter().collect::<Result<Vec<_>>>(), theirs.topics.get(&candidate.source_name)) {
-                (Ok(found), Some((topic, _))) => returns.mirrors.push(mirror_of(site, &candidate, topic, &found)),
+                (Ok(mut found), Some((topic, _))) => {
+                    note_readers(&topic.name, &mut found, readers.as_ref());
+                    returns.notes.extend(parting::notes(&candidate.local.name, &found, link.spec.follows.log_start));
+                    returns.mirrors.push(mirror_of(site, &candidate, topic, &found));
+                }
                 (found, _) => {
                     returns.failed.insert(candidate.local.name.to_string(), found.err().unwrap_or(Error::Moved));
                     candidates.push(candidate);
@@ -99,6 +106,12 @@ pub(super) async fn prepare<S: Site>(
         }
     }
     Ok(returns)
+}
+
+fn note_readers(topic: &str, partings: &mut [Parting], readers: Option<&positions::Read>) {
+    for (parting, index) in partings.iter_mut().zip(0..) {
+        parting.note_readers(readers.iter().flat_map(|read| read.positions_in(topic, index)));
+    }
 }
 
 async fn search<C: SourceCluster>(
@@ -110,8 +123,9 @@ async fn search<C: SourceCluster>(
     let leaderless = |site| Error::Unavailable(format!("partition {index} has no leader {site}"));
     let own = ours.log(&candidate.local.name, index).ok_or_else(|| leaderless("in the cluster that follows"))?;
     let own_end = own.extent.end.0;
+    let own_offsets = own.extent.start.0..own_end;
     if theirs.topics.get(&candidate.source_name).is_some_and(|(topic, _)| index >= topic.partitions.len()) {
-        return Ok(Parting { fork: End::default(), own_end, source_end: None });
+        return Ok(Parting::new(End::default(), own_offsets, None));
     }
 
     let other = theirs.log(&candidate.source_name, index).ok_or_else(|| leaderless("at its source"))?;
@@ -121,7 +135,7 @@ async fn search<C: SourceCluster>(
 
     // Nobody has noted the open transactions at any other offset, so the log is then read from its start.
     let stable = copy_end.filter(|end| end.offset == offset).map_or(0, |end| end.stable);
-    Ok(Parting { fork: End { offset, stable }, own_end, source_end: Some(other.extent.end.0) })
+    Ok(Parting::new(End { offset, stable }, own_offsets, Some(other.extent.start.0..other.extent.end.0)))
 }
 
 fn mirror_of(
@@ -143,17 +157,23 @@ fn mirror_of(
         source_id: source.id,
         is_returning: true,
         generation: site.image().version_for_links().map(|_| candidate.generation).unwrap_or_default(),
+        known_settings: site.image().version_for_links().and_then(|_| candidate.known_settings.clone()),
         ..NewMirror::default()
     };
 
-    for (Parting { fork, own_end, source_end }, index) in partings.iter().zip(0..) {
-        planned.offsets += source_end.map_or(0, |end| end - fork.offset);
-        if fork.offset < *own_end {
-            planned.beyond.push((index, fork.offset, *own_end));
+    // Any other topic may take a record before it becomes a mirror.
+    let is_still = local.fence.is_some() && site.image().version_for_links().is_some();
+    for (parting, index) in partings.iter().zip(0..) {
+        let Parting { fork, own, source, starts_over } = parting;
+        planned.offsets += parting.offsets_to_copy();
+        if fork.offset < own.end {
+            planned.beyond.push((index, fork.offset, own.end));
         }
         mirror.partitions.push(MirrorPartition {
-            may_skip_to: source_end.unwrap_or(-1),
+            may_skip_to: source.as_ref().map_or(-1, |source| source.end),
             end: *fork,
+            starts_over: *starts_over,
+            keeps_all: is_still && fork.offset == own.end,
             ..MirrorPartition::default()
         });
     }

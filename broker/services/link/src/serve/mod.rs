@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 
 use thalweg_model::metadata::{ClusterImage, Fence, LinkChange, Topic};
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-use thalweg_protocol::link::{ClaimRequest, CutStep, FencedEnds, LinkReply, Mirrored, Role, Roles, Stage};
+use thalweg_protocol::link::{ClaimRequest, Cut, CutStep, FencedEnds, LinkReply, Mirrored, Role, Roles, Stage};
 use thalweg_service::cut::ask;
 use uuid::Uuid;
 
 pub(crate) use self::offer::{offer, whole_cut};
 use crate::limits::NAME_BYTES_MAX;
-use crate::{Result, Site};
+use crate::{Record, Result, Site};
 
 pub(crate) fn roles(image: &ClusterImage, with_ends: bool) -> Roles {
     let mut roles = Roles::new();
@@ -29,6 +29,7 @@ pub(crate) fn roles(image: &ClusterImage, with_ends: bool) -> Roles {
             generation: topic.succession.generation,
             mirrors,
             fence: topic.fence_owner(),
+            claim: topic.succession.claim,
             copy_ends,
         };
         if role != (Role { id: topic.id, ..Role::default() }) {
@@ -36,6 +37,17 @@ pub(crate) fn roles(image: &ClusterImage, with_ends: bool) -> Roles {
         }
     }
     roles
+}
+
+pub(crate) async fn copied_offsets(site: &impl Site, cluster: &str) -> Result<Cut> {
+    let mut copied = Cut::default();
+    for link in site.image().links.values().filter(|link| link.source_cluster == cluster) {
+        let Some(cut) = Record::Cut.load::<Cut>(site, link.id).await? else { continue };
+        for (all, more) in [(&mut copied.groups, cut.groups), (&mut copied.shares, cut.shares)] {
+            more.into_iter().for_each(|(group, topics)| all.entry(group).or_default().extend(topics));
+        }
+    }
+    Ok(copied)
 }
 
 fn fence_of(site: &impl Site, link: &str) -> Fence {

@@ -1,7 +1,6 @@
 //! Takes a cut of this cluster for a link. A topic in trouble is named, and does not prevent the others' bounds.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use thalweg_coordinator::partition_for;
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -9,14 +8,14 @@ use thalweg_model::metadata::{ClusterImage, Link, Topic, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::link::{
-    Bounds, Cut, CutKind, CutStep, CutTopic, GroupOffsets, History, Mark, MirrorCut, Offer, OfferRequest, OfferedTopic,
-    Since, Stage, Tie,
+    Bounds, Cut, CutKind, CutStep, CutTopic, Digests, GroupOffsets, History, Mark, MirrorCut, Offer, OfferRequest,
+    OfferedTopic, Since, Stage, Tie,
 };
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, ask, partitions};
 use thalweg_service::tasks::unless;
 
-use crate::{Error, Record, Result, Site};
+use crate::{Error, Record, Result, Site, digests};
 
 /// The reason why a topic has no bounds in an offer.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -52,7 +51,7 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     let names: Vec<String> = image.topics.keys().filter(|name| is_selected(name)).map(ToString::to_string).collect();
 
     let starts = Rounds::read_starts(site, &image, &names).await;
-    let mut rounds = Rounds::finish(site, &image, starts, &names, request.groups.as_deref()).await?;
+    let mut rounds = Rounds::finish(site, &image, starts, &names, request.groups.as_deref(), &is_selected).await?;
     let mut draft = Draft { image: &image, offer: Offer::default(), groups: GroupOffsets::new(), selection: groups };
     draft.add_topics(&rounds, &names);
     draft.add_groups(&mut rounds);
@@ -67,7 +66,7 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     for link in image.links.values() {
         draft.move_mirrors(site, link, &active).await;
     }
-    Ok(draft.finish(request.known_groups))
+    Ok(draft.finish(&request.known_groups))
 }
 
 /// The cut for a link of release 0.3.0, which has every topic or none.
@@ -77,7 +76,7 @@ pub(crate) async fn whole_cut(site: &impl Site, topics: String, groups: Option<S
         return Err(Error::Unavailable(format!("the leader of {OFFSETS_TOPIC}-{index} is busy or has changed")));
     }
 
-    let mut cut = Cut { groups: offer.groups.unwrap_or_default(), ..Cut::default() };
+    let mut cut = Cut { groups: offer.groups, ..Cut::default() };
     for (name, topic) in offer.topics {
         if let Some(trouble) = topic.trouble {
             return Err(Error::Unavailable(format!("`{name}`: {trouble}")));
@@ -253,17 +252,9 @@ impl Draft<'_> {
         }
     }
 
-    fn finish(self, known_groups: Option<u64>) -> Offer {
-        let mut hasher = DefaultHasher::new();
-        for (group, topics) in &self.groups {
-            for (topic, offsets) in topics {
-                (group, topic, offsets.len()).hash(&mut hasher);
-                offsets.iter().for_each(|(index, at)| (index, at.offset, &at.metadata).hash(&mut hasher));
-            }
-        }
-
-        let groups_digest = Some(hasher.finish());
-        Offer { groups: (groups_digest != known_groups).then_some(self.groups), groups_digest, ..self.offer }
+    fn finish(self, known: &Digests) -> Offer {
+        let (groups, changed) = digests::changes(self.groups, known);
+        Offer { groups, changed: Some(changed), ..self.offer }
     }
 }
 

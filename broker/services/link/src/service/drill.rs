@@ -9,7 +9,7 @@ use bytes::Bytes;
 use thalweg_client::{Brokers as _, check_with_message, topic_name};
 use thalweg_model::metadata::{Command, Link};
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::link::{CutKind, Drill, Follows, LinkRequest, LinkSpec, LinkState, LinkStatus, Stage};
+use thalweg_protocol::link::{Drill, Follows, LinkRequest, LinkSpec, LinkState, LinkStatus, MirrorCut, Stage};
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 use thalweg_protocol::records::BatchBuilder;
@@ -38,7 +38,7 @@ pub(super) async fn run(site: &Local, link: &str) -> Result<Drill> {
     let status = View::observe(site, &real).await.status;
     let link_behind_ms = behind_ms(&status)?;
     let recovery_point_ms = drill.recovery_point_ms.max(link_behind_ms);
-    Ok(Drill { recovery_point_ms, link_behind_ms, problems: status.all_problems(), ..drill })
+    Ok(Drill { recovery_point_ms, link_behind_ms: Some(link_behind_ms), problems: status.all_problems(), ..drill })
 }
 
 /// The time of records that a failover of the real link would lose now. Fails if that is unknown.
@@ -49,7 +49,7 @@ fn behind_ms(status: &LinkStatus) -> Result<u64> {
     let mut behind_ms = 0;
     for mirror in status.mirrors.iter().filter(|mirror| mirror.stage != Stage::Promoted) {
         let name = &mirror.name;
-        if mirror.cut.as_ref().is_some_and(|cut| cut.kind == CutKind::Deleted) {
+        if mirror.cut.as_ref().is_some_and(MirrorCut::is_final) {
             continue;
         }
         if let Some(partition) =
@@ -134,7 +134,7 @@ async fn measure(site: &Local, source: &Kafka, link: &Arc<Link>) -> Result<Drill
         recovery_point_ms: lost.first().map_or(0, |(_, at)| lost_at.duration_since(*at).as_millis() as u64),
         written: written.len() as u64,
         lost: lost.len() as u64,
-        link_behind_ms: 0,
+        link_behind_ms: None,
         problems: Vec::new(),
     })
 }

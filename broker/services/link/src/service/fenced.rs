@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 
 use thalweg_admin::transactions;
 use thalweg_client::{Brokers as _, check, text};
-use thalweg_model::internal_topics::TRANSACTIONS_TOPIC;
+use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
+use thalweg_protocol::link::CutStep;
 use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_service::cluster::Cluster as _;
-use thalweg_service::cut::partitions;
+use thalweg_service::cut::{ask, partitions};
 
 use super::local::Local;
 use crate::{Error, Result, Site as _};
@@ -21,6 +22,8 @@ const GRACE: Duration = Duration::from_secs(1);
 /// After this time from the fence on, all transactions have ended or timed out.
 const WATCH: Duration = Duration::from_secs(15 * 60);
 const INTERVAL: Duration = Duration::from_secs(1);
+/// An expression that asks the coordinators without reading their groups' offsets.
+const NO_GROUP: &str = r"[^\s\S]";
 
 /// When this node first saw each fence, by the fence's date. That date is from another clock, and gives no deadline.
 type Sightings = BTreeMap<i64, Instant>;
@@ -51,10 +54,10 @@ async fn abort(site: &Local, image: &ClusterImage, sightings: &Sightings) -> Res
         let fence = image.topic(name).and_then(|topic| topic.fence.as_ref());
         fence.and_then(|fence| sightings.get(&fence.at_ms)).is_some_and(|seen| site.now() >= *seen + GRACE)
     };
-    abort_on(site, site.node(), &is_fenced).await
+    abort_on(site, site.node(), &is_fenced, &[]).await
 }
 
-/// Fails if a coordinator has no leader, because its transactions are then unknown.
+/// Includes those that have only offsets of these topics. Fails if a coordinator has no leader, because its transactions are then unknown.
 pub(super) async fn abort_everywhere(site: &Local, topics: &[String]) -> Result<()> {
     let image = site.image();
     let up = site.members().await.up;
@@ -67,13 +70,22 @@ pub(super) async fn abort_everywhere(site: &Local, topics: &[String]) -> Result<
         }
     }
 
+    let mut topics = topics.to_vec();
+    topics.lean_sort();
+    let step = CutStep::Read { topics: topics.clone(), groups: Some(NO_GROUP.to_owned()) };
+    let findings = ask(site, &image, &up, step).await;
+    if let Some(index) = partitions(&image, OFFSETS_TOPIC).position(|info| findings.leader(info).is_none()) {
+        outcome = Err(Error::Unavailable(format!("for the leader of {OFFSETS_TOPIC}-{index}")));
+    }
+    let staging = findings.rest.staging;
+
     for node in leaders {
-        outcome = outcome.and(abort_on(site, node, &|name| topics.iter().any(|topic| topic == name)).await);
+        outcome = outcome.and(abort_on(site, node, &|name| topics.iter().any(|topic| topic == name), &staging).await);
     }
     outcome
 }
 
-async fn abort_on(site: &Local, node: i32, is_topic: &dyn Fn(&str) -> bool) -> Result<()> {
+async fn abort_on(site: &Local, node: i32, is_topic: &dyn Fn(&str) -> bool, producers: &[i64]) -> Result<()> {
     let mut client = site.cluster.client().await?;
     let request = ListTransactionsRequest::default().with_state_filters(vec![text("Ongoing")]).with_duration_filter(-1);
     let response = client.call_loaded(node, &request, |response| response.error_code).await?;
@@ -81,9 +93,9 @@ async fn abort_on(site: &Local, node: i32, is_topic: &dyn Fn(&str) -> bool) -> R
 
     for listed in response.transaction_states {
         let described = transactions::describe(&mut client, &listed.transactional_id).await?;
-        if described.transaction_state.as_str() == "Ongoing"
-            && described.topics.iter().any(|topic| is_topic(&topic.topic))
-        {
+        let is_affected =
+            described.topics.iter().any(|topic| is_topic(&topic.topic)) || producers.contains(&described.producer_id.0);
+        if described.transaction_state.as_str() == "Ongoing" && is_affected {
             transactions::abort(&mut client, &described).await?;
         }
     }

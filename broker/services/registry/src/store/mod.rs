@@ -120,12 +120,13 @@ impl Store {
         }
     }
 
-    /// The topic in this node's metadata.
-    /// Whether a failover has ended the topic's copy, and the snapshot has no later record.
+    /// Whether a failover may have ended the topic's copy, here or at an earlier site, and the snapshot has no later record.
     pub(crate) fn is_after_failover(&self, snapshot: &Snapshot) -> bool {
-        self.topic().is_some_and(|topic| topic.succession.failover_end == Some(snapshot.end))
+        let succession = self.topic().map(|topic| topic.succession).unwrap_or_default();
+        succession.may_lack_records() && succession.copy_end == Some(snapshot.end)
     }
 
+    /// The topic in this node's metadata.
     fn topic(&self) -> Option<Arc<Topic>> {
         self.broker.host().image().topic(TOPIC).cloned()
     }

@@ -11,7 +11,9 @@ use std::time::Instant;
 
 use thalweg_coordinator::partition_for;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Bounds, Cut, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Tie};
+use thalweg_protocol::link::{
+    Bounds, Cut, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Stop, Tie,
+};
 use thalweg_raft_types::Limit;
 use thalweg_service::cut::Covers;
 
@@ -282,12 +284,18 @@ impl Cuts {
                         continue;
                     }
                     entry.partitions.clone_from(&offered.partitions);
-                    entry.kind = offered.kind;
+                    let mut ignored = offered.partitions.iter().skip(seen.mirror.partitions.len());
+                    entry.kind =
+                        if ignored.any(|bounds| bounds.end.offset > 0) { CutKind::Loose } else { offered.kind };
                     entry.as_of_ms = Some(pending.asked_ms.saturating_sub_unsigned(offered.age_ms.unwrap_or(0)));
                 }
-                None if pending.copies.get(*name) == Some(&seen.mirror.began) => entry.kind = CutKind::Deleted,
                 // The source has created the topic after the offer.
-                None => continue,
+                None if pending.copies.get(*name) != Some(&seen.mirror.began) => continue,
+                None if pending.offer.topics.contains_key(*name) => {
+                    judged.culprits.insert(part, Trouble::Stopped(0, Stop::Recreated));
+                    continue;
+                }
+                None => entry.kind = CutKind::Deleted,
             }
             judged.ready.insert(part, Some(entry));
         }

@@ -21,15 +21,15 @@ use thalweg_service::tasks::unless;
 pub(crate) use self::merge::{Cuts, Hold};
 use self::merge::{Discovery, Pending};
 use super::{Lead, Standby, plan, positions};
+use crate::digests::KnownGroups;
 use crate::limits::{CUT_RETRY, OFFSETS_INTERVAL, SETTINGS_INTERVAL, SETTLE_INTERVAL, SUPERVISION_INTERVAL};
 use crate::status::View;
-use crate::{Error, GroupKind, Record, Result, Site, SourceCluster as _, remote};
+use crate::{GroupKind, Record, Result, Site, SourceCluster as _, remote};
 
 /// The state of the task that asks.
 #[derive(Default)]
 struct Asker {
-    /// The offsets of the last offer, with their digest.
-    groups: Option<(u64, Rc<GroupOffsets>)>,
+    groups: KnownGroups,
     shares: Rc<GroupOffsets>,
     shares_due: Option<Instant>,
     settle_due: Option<Instant>,
@@ -92,7 +92,7 @@ impl Asker {
         let request = OfferRequest {
             topics: pending.expression.clone(),
             groups: spec.follows.offsets.then(|| spec.groups.clone()),
-            known_groups: self.groups.as_ref().map(|(digest, _)| *digest),
+            known_groups: self.groups.digests.clone(),
             since,
         };
         pending.offer = remote::offer(&lead.control, request).await?;
@@ -101,12 +101,7 @@ impl Asker {
             lead.pace.borrow_mut().forgive(lead.control.received_bytes(), lead.site.now());
         }
 
-        pending.groups = match (pending.offer.groups.take(), self.groups.take()) {
-            (Some(groups), _) => Rc::new(groups),
-            (None, Some((_, known))) => known,
-            (None, None) => return Err(Error::unexpected_reply()),
-        };
-        self.groups = pending.offer.groups_digest.map(|digest| (digest, Rc::clone(&pending.groups)));
+        pending.groups = self.groups.update(std::mem::take(&mut pending.offer.groups), pending.offer.changed.take());
         pending.shares = Rc::clone(&self.shares);
         Ok(pending)
     }

@@ -13,7 +13,9 @@ pub(crate) use self::baseline::Baseline;
 use self::baseline::{Sighted, group_key};
 use super::Lead;
 use crate::limits::SETTINGS_INTERVAL;
-use crate::{Edit, Entries, Error, Record, Resource, Result, Site, SourceCluster as _, Subject, remote};
+use crate::{
+    Edit, Entries, Error, GroupKind, Groups, Record, Resource, Result, Site, SourceCluster as _, Subject, remote,
+};
 
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     loop {
@@ -122,7 +124,22 @@ async fn read_source<S: Site>(lead: &Lead<S>, subject: Subject, baseline: &Basel
         entries.extend(own.map(|(key, setting)| (group_key(&group, &key), setting.value)));
         described.insert(group);
     }
+    tell_undescribed(lead, &groups, &described).await;
     Ok(Some(Sighted { entries, groups: Some(described) }))
+}
+
+/// Only a share group's settings decide which records it gets. Links of release 0.3.0 needed no right to any.
+async fn tell_undescribed<S: Site>(lead: &Lead<S>, all: &BTreeSet<String>, described: &BTreeSet<String>) {
+    let mut shares = Vec::new();
+    if described.len() < all.len() {
+        let Ok(Groups { listed, .. }) = lead.control.groups().await else { return };
+        let is_undescribed = |group: &String| all.contains(group) && !described.contains(group);
+        let undescribed = listed.into_iter().filter(|(kind, group)| *kind == GroupKind::Share && is_undescribed(group));
+        shares.extend(undescribed.map(|(_, group)| group));
+    }
+
+    let text = format!("the source does not describe those of `{:.300}`", shares.join("`, `"));
+    lead.tell("the share groups' settings", (!shares.is_empty()).then_some(text));
 }
 
 async fn read_own(site: &impl Site, subject: Subject) -> Result<Entries> {

@@ -88,6 +88,11 @@ impl Carrier {
         self.written.clear();
     }
 
+    /// These positions are not written, unless the source changes them.
+    pub(super) fn note_carried(&mut self, positions: GroupOffsets) {
+        positions.into_iter().for_each(|(group, topics)| remember(&mut self.book.carried, &group, topics));
+    }
+
     /// Forgets the topics that are deleted, or that are copied again.
     pub(super) fn prune(&mut self, image: &ClusterImage) {
         let is_served = |topic: &String| {
@@ -204,7 +209,7 @@ impl Carrier {
                 match self.lower(site, &group, overruns).await? {
                     Written::Stored => Ok(()),
                     Written::Refused => {
-                        Err(Error::Unavailable("it has read removed records, and has members; stop it".to_owned()))
+                        Err(Error::Unavailable("it may have read removed records, and has members; stop it".to_owned()))
                     }
                 }
             };

@@ -126,11 +126,11 @@ pub(super) fn has_served(image: &ClusterImage, link: &Link, own_cluster: &str, r
 fn promoted<'a>(image: &'a ClusterImage, link: &'a Link) -> impl Iterator<Item = &'a Topic> {
     let follows = matches!(link.state, LinkState::Active | LinkState::Promoted);
     let mirrors = image.mirrors(&link.spec.name).filter(move |(_, mirror)| follows && mirror.stage == Stage::Promoted);
-    mirrors.map(|(topic, _)| &**topic).filter(|topic| topic.succession.failover_end.is_none())
+    mirrors.map(|(topic, _)| &**topic).filter(|topic| !topic.succession.has_failed_over)
 }
 
 /// In active-active, the topics of this cluster that the source mirrors, by the names that they have there.
-fn originals<'a>(
+pub(super) fn originals<'a>(
     image: &'a ClusterImage,
     link: &Link,
     own_cluster: &'a str,

@@ -2,6 +2,7 @@
 
 mod carrier;
 mod decide;
+mod echoes;
 mod rewind;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use thalweg_service::cut::Covers;
 
 use self::carrier::{Book, Carrier, Outcome};
 use self::decide::Targets;
+use self::echoes::Echoes;
 pub(super) use self::rewind::lower;
 use super::Lead;
 use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_INTERVAL, WATCH_INTERVAL};
@@ -26,7 +28,7 @@ const SUBJECT: &str = "the groups' offsets";
 
 /// The positions of the source's groups.
 #[derive(Default)]
-pub(super) struct Read {
+pub(crate) struct Read {
     consumers: GroupOffsets,
     pub(super) shares: GroupOffsets,
     /// The groups that the link's user may list, but not describe.
@@ -50,6 +52,11 @@ struct Books {
 }
 
 impl Read {
+    pub(crate) fn positions_in<'a>(&'a self, topic: &'a str, partition: i32) -> impl Iterator<Item = i64> + 'a {
+        let groups = self.consumers.values().chain(self.shares.values());
+        groups.filter_map(move |topics| Some(topics.get(topic)?.get(&partition)?.offset))
+    }
+
     pub(super) fn problem(&self) -> Option<String> {
         let forbidden = format!("the link's user may not describe `{:.300}`", self.forbidden.join("`, `"));
         self.failure.clone().or((!self.forbidden.is_empty()).then_some(forbidden))
@@ -57,7 +64,7 @@ impl Read {
 }
 
 /// A group that cannot be read does not prevent the others.
-pub(super) async fn read(source: &impl SourceCluster, link: &Link, kinds: &[GroupKind]) -> Result<Read> {
+pub(crate) async fn read(source: &impl SourceCluster, link: &Link, kinds: &[GroupKind]) -> Result<Read> {
     let selection = Selection::parse(&link.spec.groups)?;
     let groups = source.groups().await?;
     let mut read = Read { failure: groups.gap, ..Read::default() };
@@ -78,10 +85,11 @@ pub(super) async fn read(source: &impl SourceCluster, link: &Link, kinds: &[Grou
 
 /// Follows the mirrors of a link without cuts, and the topics that this cluster serves.
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
+    let mut echoes = Echoes::default();
     loop {
         let began = lead.site.now();
         let with_mirrors = !lead.link.has_cuts && lead.has_mirror(Stage::is_copying);
-        let outcome = round(lead, with_mirrors).await;
+        let outcome = round(lead, with_mirrors, &mut echoes).await;
 
         // A source that is switched off after a promotion is in order.
         lead.note(SUBJECT, if with_mirrors { outcome } else { Ok(()) });
@@ -89,7 +97,7 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     }
 }
 
-async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool) -> Result<()> {
+async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool, echoes: &mut Echoes) -> Result<()> {
     let debts = lead.standby.lock().await.positions.pay_debts(lead).await;
     lead.note("the groups after a rewind", debts);
 
@@ -103,6 +111,7 @@ async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool) -> Result<()> {
     }
     let read = read(&lead.control, &lead.link, &KINDS).await?;
     lead.tell("the source's groups", read.problem());
+    let echoed = echoes.find(lead, &read).await?;
 
     // The view comes after the offsets, so that they are clamped as little as possible.
     let positions = &mut lead.standby.lock().await.positions;
@@ -112,6 +121,8 @@ async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool) -> Result<()> {
         targets.add_mirrors(&view, None, &Stage::is_copying);
     }
     if positions.load(lead).await.is_ok() {
+        positions.consumers.note_carried(echoed.consumers);
+        positions.shares.note_carried(echoed.shares);
         targets.add_served(&view, &lead.site.cluster_id(), lead.roles.borrow().as_ref());
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
-use thalweg_protocol::link::{CutStep, GroupOffsets};
+use thalweg_protocol::link::{CutStep, GroupOffsets, Stage};
 use thalweg_service::cluster::TopicOffsets;
 use thalweg_service::cut::{ask, partitions};
 
@@ -30,14 +30,19 @@ pub(in crate::lead) async fn lower<S: Site>(
     let (consumers, mut outcome) = consumer_groups(site, view, ends).await;
     for (group, offsets) in &consumers {
         // A group that cannot be moved now is remembered.
-        let _ = positions.consumers.lower(site, group, overruns(offsets, ends)).await;
+        let _ = positions.consumers.lower(site, group, overruns(offsets, ends, &|_, _| false)).await;
     }
 
+    // A share group may have acknowledged any record after its start offset. Writing that offset forgets those.
+    let may_have_lost = |topic: &str, index: usize| {
+        let mirror = view.image.topic(topic).and_then(|topic| topic.mirror.as_ref());
+        mirror.is_none_or(|it| it.stage != Stage::Returning || it.partitions.get(index).is_none_or(|it| !it.keeps_all))
+    };
     let mut readers = BTreeMap::new();
     let listed = site.own().groups().await?;
     for (_, group) in listed.listed.iter().filter(|(kind, _)| *kind == GroupKind::Share) {
         let lowered = async {
-            let overruns = overruns(&site.own().positions(GroupKind::Share, group).await?, ends);
+            let overruns = overruns(&site.own().positions(GroupKind::Share, group).await?, ends, &may_have_lost);
             if positions.shares.lower(site, group, overruns.clone()).await? == Written::Refused {
                 readers.extend(overruns.into_iter().map(|overrun| (overrun.topic, group.clone())));
             }
@@ -60,13 +65,19 @@ async fn consumer_groups(site: &impl Site, view: &View, ends: &Ends) -> (GroupOf
     (findings.take_offsets(&view.image), failure.map_or(Ok(()), Err))
 }
 
-fn overruns(offsets: &TopicOffsets, ends: &Ends) -> Vec<Overrun> {
+/// The positions beyond the ends, and all in the partitions for which `takes_all` holds.
+fn overruns(offsets: &TopicOffsets, ends: &Ends, takes_all: &dyn Fn(&str, usize) -> bool) -> Vec<Overrun> {
     let mut overruns = Vec::new();
     for (topic, ends) in ends {
         for (end, partition) in ends.iter().zip(0..) {
-            let position = offsets.get(topic).and_then(|offsets| offsets.get(&partition)).map_or(0, |at| at.offset);
-            if position > *end {
-                overruns.push(Overrun { topic: topic.clone(), partition, position, end: *end });
+            let Some(at) = offsets.get(topic).and_then(|offsets| offsets.get(&partition)) else { continue };
+            if at.offset > *end || takes_all(topic, partition as usize) {
+                overruns.push(Overrun {
+                    topic: topic.clone(),
+                    partition,
+                    position: at.offset,
+                    end: at.offset.min(*end),
+                });
             }
         }
     }

@@ -36,7 +36,7 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
     draft.check_troubles()?;
 
     draft.nodes = starts.nodes.clone();
-    let mut rounds = Rounds::finish(cluster, &image, starts, &topics, Some(".*")).await?;
+    let mut rounds = Rounds::finish(cluster, &image, starts, &topics, Some(".*"), &|_| true).await?;
     judge_partitions(&rounds, &mut draft);
     judge_groups(&mut rounds, &mut draft);
     judge_transactions(rounds, &mut draft);

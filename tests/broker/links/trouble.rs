@@ -1,0 +1,110 @@
+//! A topic in trouble holds up only itself, and those that transactions tie to it.
+
+use super::site::transact;
+use super::{Site, becomes, eventually, numbers, one};
+
+/// The age of a mirror's cut, and the topic that holds it back.
+fn cut_of(site: &Site, topic: &str) -> Option<(u64, Option<String>)> {
+    let cut = site.status().mirrors.into_iter().find(|mirror| mirror.name == topic)?.cut?;
+    Some((cut.age_ms?, cut.hold.map(|hold| hold.topic)))
+}
+
+#[test]
+fn a_stopped_partition_costs_a_healthy_topic_no_transaction() {
+    let ((mut source, east), (mut node, west)) = (one(), one());
+    east.run("topic create broken tied free");
+    let [tying, apart] = ["tying", "apart"].map(|id| east.transactional(id));
+    transact(&tying, &["broken", "tied"], "early", Some(true)).unwrap();
+    west.mirror(&east);
+    becomes(1, || west.read("tied", 0).len());
+    west.await_cut();
+
+    node.stop();
+    east.write("broken", &numbers(0..10));
+    east.run("topic trim broken --before 8");
+    transact(&tying, &["broken", "tied"], "late", Some(true)).unwrap();
+    node.restart();
+    west.says("link status", "`broken` holds back the cut of `broken`, `tied`: partition 0 is stopped");
+
+    numbers(0..20).iter().for_each(|value| transact(&apart, &["free"], value, Some(true)).unwrap());
+    becomes(20, || west.read("free", 0).len());
+    let began = std::time::Instant::now();
+    eventually(|| {
+        let (waited, cut) = (began.elapsed(), cut_of(&west, "free"));
+        cut.clone().filter(|(age, _)| u128::from(*age) < waited.as_millis()).ok_or(format!("{cut:?}"))
+    });
+    assert_eq!(cut_of(&west, "tied").unwrap().1.as_deref(), Some("broken"));
+    drop((tying, apart));
+    source.kill9();
+
+    let plan: serde_json::Value = serde_json::from_str(&west.run("link failover east --dry-run --json")).unwrap();
+    let set_aside: Vec<_> =
+        plan["topics"].as_array().unwrap().iter().map(|topic| topic["set_aside"].as_u64()).collect();
+    assert_eq!(set_aside[1], Some(0), "{plan}");
+    west.refuses("link failover east --max-age 1s", "more than --max-age");
+
+    west.run("link failover east --topics free");
+    west.write("free", &numbers(20..21));
+    assert_eq!(west.read("free", 0), numbers(0..21));
+    let said = west.run("link failover east");
+    assert!(said.contains("`tied`: its cut is") && said.contains("`broken` holds it back"), "{said}");
+    assert_eq!([west.read("broken", 0), west.read("tied", 0)], [["early"], ["early"]]);
+}
+
+#[test]
+fn a_purged_repartition_topic_goes_on_after_an_outage() {
+    let ((_east, east), (mut node, west)) = (one(), one());
+    let topic = "app-words-repartition";
+    east.run(&format!("topic create {topic}"));
+    east.write(topic, &numbers(0..5));
+    west.mirror(&east);
+    west.await_equal(&east, topic, 0);
+
+    node.stop();
+    east.write(topic, &numbers(5..20));
+    east.run(&format!("topic trim {topic} --before 15"));
+    node.restart();
+    west.await_equal(&east, topic, 0);
+    assert_eq!(west.read(topic, 0), numbers(15..20));
+}
+
+#[test]
+fn the_end_of_a_chain_fails_over_at_a_cut_of_the_first_site() {
+    let ((_first, first), (mut source, middle), (_last, last)) = (one(), one(), one());
+    first.run("topic create debits credits");
+    let producer = first.transactional("bank");
+    transact(&producer, &["debits", "credits"], "whole", Some(true)).unwrap();
+    middle.mirror(&first);
+    last.mirror(&middle);
+    becomes(1, || last.read("credits", 0).len());
+    last.await_cut();
+
+    // The middle stops before the second credit, and gets its debit.
+    source.stop();
+    first.write("credits", &numbers(0..10));
+    first.run("topic trim credits --before 8");
+    transact(&producer, &["debits", "credits"], "in part", Some(true)).unwrap();
+    source.restart();
+    becomes(2, || last.read("debits", 0).len());
+
+    last.run("link failover east");
+    assert_eq!([last.read("debits", 0), last.read("credits", 0)], [["whole"], ["whole"]]);
+}
+
+#[test]
+fn a_topic_that_is_created_again_holds_back_those_that_are_tied_to_it() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create debits credits");
+    transact(&east.transactional("bank"), &["debits", "credits"], "old", Some(true)).unwrap();
+    west.mirror(&east);
+    becomes(1, || west.read("credits", 0).len());
+    west.await_cut();
+
+    east.run("topic delete credits");
+    east.run("topic create credits");
+    transact(&east.transactional("bank"), &["debits", "credits"], "new", Some(true)).unwrap();
+    west.says("link status", "`credits` holds back the cut of `credits`, `debits`");
+    west.refuses("link failover east --max-age 1s", "more than --max-age");
+    west.run("link failover east");
+    assert_eq!(west.read("debits", 0), ["old"]);
+}
