@@ -318,6 +318,14 @@ groups:
           summary: Link {{ $labels.link }} of cluster {{ $labels.cluster }} no longer copies {{ $value }} partitions.
           runbook: monitoring/runbooks.md#thalweglinkstopped
 
+      - alert: ThalwegLinkCutHeld
+        expr: max by (cluster, link, topic) (thalweg_link_cut_held_seconds) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Topic {{ $labels.topic }} has held back cuts of link {{ $labels.link }} of cluster {{ $labels.cluster }} for {{ $value | humanizeDuration }}.
+          runbook: monitoring/runbooks.md#thalweglinkcutheld
+
       - alert: ThalwegLinkIncomplete
         expr: max by (cluster, link) (thalweg_link_problems) > 0
         for: 15m

@@ -31,9 +31,9 @@ def troubled_link(site: Site) -> None:
     at_source("topic delete orders recreated")
     at_source("topic create recreated")
     stopped.fires()
-    incomplete.ends()
     thalweg("topic delete recreated")
     stopped.ends()
+    incomplete.ends()
     thalweg("link promote east --quiet 0s")
     at_source("link unfence --topics moved")
     at_source("produce moved two")
@@ -55,9 +55,11 @@ def start_slow_link() -> None:
 
 
 def lagging(site: Site) -> None:
-    alert = site.alert("LinkLagging")
+    alert, held = site.alert("LinkLagging"), site.alert("LinkCutHeld")
     start_slow_link()
     alert.fires()
+    held.fires()
     thalweg("link alter slow --bandwidth none")
     alert.ends()
+    held.ends()
     thalweg("link delete slow --with-mirrors")
