@@ -27,6 +27,7 @@ use thalweg_protocol::ErrorCode;
 use thalweg_protocol::link::{
     Follow, Follows, LinkRequest, LinkSpec, LinkState, Login, SET_ASIDE_SUFFIX, Stage, Stop, Switch, SwitchKind,
 };
+use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
 pub(super) use self::mishaps::Mishap;
@@ -152,10 +153,16 @@ impl Sites {
         self.request(WEST, &request, |image| image.links.contains_key(LINK))
     }
 
+    /// Whether the link has a cut of each mirror's present copy, and the share group's position.
     fn has_cut(&self, site: usize) -> bool {
         let image = self.runs[site].model.image();
-        let cut = image.links.get(LINK).and_then(|link| self.wire.cut_of(link.id));
-        cut.is_some_and(|cut| TOPICS.iter().all(|topic| cut.topics.contains_key(*topic)))
+        let Some((link, cut)) = image.links.get(LINK).and_then(|link| Some((link, self.wire.cut_of(link.id)?))) else {
+            return false;
+        };
+        let covers = Covers::new(&cut, link);
+        let has_position = cut.shares.values().any(|topics| topics.contains_key(TOPICS[0]));
+        TOPICS.iter().all(|name| image.topic(name).is_some_and(|topic| covers.of(topic).is_some()))
+            && (has_position || !self.features.has(Feature::ShareGroups))
     }
 
     /// Whether a mirror has stopped at a cached batch that its source has lost.

@@ -1,7 +1,7 @@
 //! The checks that need a time without faults and commands. Hidden and stopped topics stay as they are.
 
 use thalweg_coordinator::group::OFFSETS_TOPIC;
-use thalweg_protocol::link::{GroupOffset, SET_ASIDE_SUFFIX, Stage};
+use thalweg_protocol::link::{Cut, GroupOffset, SET_ASIDE_SUFFIX, Stage};
 
 use super::watch::{records, values};
 use super::{FREE_TOPIC, READER, is_watched, source_of, takes_writes, world};
@@ -55,7 +55,13 @@ fn check_cuts_advance(sites: &mut Sites, site: usize) -> Verdict {
 
         let source = &sites.runs[source_of(&image)?];
         let original = source.model.image().topic_by_id(topic.id).filter(|it| it.active_mirror().is_none())?.clone();
-        Some((image.links[LINK].id, records(source, &original).end()))
+        // The middle of a chain does not know the first site's ties, and so names all its mirrors as one.
+        let link = image.links[LINK].id;
+        let is_tied = |cut: Cut| cut.ties.iter().any(|tie| tie.topics.contains(FREE_TOPIC));
+        if !original.succession.generation.is_first() && sites.wire.cut_of(link).is_some_and(is_tied) {
+            return None;
+        }
+        Some((link, records(source, &original).end()))
     };
     let Some((link, end)) = source_end(sites) else { return Ok(()) };
 

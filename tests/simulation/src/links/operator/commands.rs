@@ -27,16 +27,22 @@ const ALL: [Verb; 10] = [Create, Alter, Delete, Promote, Cancel, FailOver, FailB
 
 /// Most commands suit the state of their site, so that a run gets through several switches.
 pub(super) fn draw(sites: &mut Sites, may_fail_over: bool) -> (usize, LinkRequest) {
-    let site = sites.runs[EAST].below(SITES_MAX);
-    let state = sites.runs[site].model.image().links.get(LINK).map(|link| link.state);
-    let run = &mut sites.runs[EAST];
+    let images: Vec<_> = sites.runs.iter().map(|run| run.model.image()).collect();
+    let state_of = |site: usize| images[site].links.get(LINK).map(|link| link.state);
+    let has_switched = |site: &usize| matches!(state_of(*site), Some(LinkState::Promoted | LinkState::FailedOver));
+    let switched: Vec<usize> = (0..SITES_MAX).filter(has_switched).collect();
 
-    let suitable: &[Verb] = match state {
-        _ if run.random.one_in(3) => &ALL,
-        None => &[Create],
+    let run = &mut sites.runs[EAST];
+    let any_site = run.below(SITES_MAX);
+    let site = run.any(&switched).filter(|_| run.random.one_in(2)).unwrap_or(any_site);
+    let suitable: &[Verb] = match state_of(site) {
+        _ if run.random.one_in(4) => &ALL,
+        None if images[site].topic(TOPICS[0]).is_none() => &[Create],
+        // A link of its own keeps a site from being failed back to.
+        None => &[Promote, FailBack, Verb::Follow],
         Some(LinkState::Active) => &[Promote, Promote, FailOver, FailOver, Verb::Follow, Alter],
-        Some(LinkState::Promoted) => &[FailBack, FailBack, Verb::Follow, Cancel],
-        Some(LinkState::FailedOver | LinkState::Turned) => &[FailBack, Verb::Follow],
+        Some(LinkState::Promoted | LinkState::FailedOver) => &[FailBack, FailBack, Verb::Follow],
+        Some(LinkState::Turned) => &[FailBack, Verb::Follow],
     };
     let allowed = suitable.iter().copied().filter(|verb| may_fail_over || !matches!(verb, FailOver | Unfence));
     let verb = run.any(&allowed.collect::<Vec<_>>()).unwrap();
@@ -47,7 +53,7 @@ fn request(run: &mut Run, site: usize, verb: Verb) -> LinkRequest {
     let name = LINK.to_owned();
     // It may be the site itself.
     let other = run.below(SITES_MAX);
-    let topics = match run.below(6) {
+    let topics = match run.below(10) {
         0 => Some(TOPICS.join(",")),
         1 => Some(SIDE_TOPICS.to_owned()),
         _ => None,
@@ -68,7 +74,7 @@ fn request(run: &mut Run, site: usize, verb: Verb) -> LinkRequest {
         FailOver => switching(SwitchKind::Failover { max_age_ms: run.random.one_in(4).then_some(5000) }),
         FailBack => failback(if run.random.one_in(8) { other } else { site }),
         Verb::Follow => {
-            let from = run.random.one_in(2).then(|| other.to_string());
+            let from = run.random.one_in(3).then(|| other.to_string());
             LinkRequest::Follow(Follow { from, topics, is_forced: !is_forced, is_dry, ..following() })
         }
         Resume => LinkRequest::Resume { name, topics: expression() },

@@ -57,14 +57,14 @@ pub(super) fn change(sites: &mut Sites) {
             watch.note_hidden(&topic.name);
             wire.hidden.borrow_mut().insert((site, topic.name.to_string()));
         }
-        (2, _) => wire.hidden.borrow_mut().clear(),
+        (2 | 8, _) => wire.hidden.borrow_mut().clear(),
         (3, Some(topic)) if topic.name.starts_with(SIDE) => tell(run, Command::DeleteTopic { id: topic.id }),
         (4 | 5, _) if image.topic(TOPICS[0]).is_some_and(|topic| takes_writes(topic)) => {
             create(run, watch.next_number())
         }
         (6, _) => wire.isolated.set(Some(site)),
         (7, _) => wire.entries.borrow_mut().grant(site),
-        _ => {}
+        _ => wire.isolated.set(None),
     }
 }
 

@@ -30,7 +30,8 @@ use crate::{GroupKind, Record, Result, Site, SourceCluster as _, remote};
 #[derive(Default)]
 struct Asker {
     groups: KnownGroups,
-    shares: Rc<GroupOffsets>,
+    /// Begins with those of the stored cut.
+    shares: Option<Rc<GroupOffsets>>,
     shares_due: Option<Instant>,
     settle_due: Option<Instant>,
     offers: u64,
@@ -58,6 +59,9 @@ impl Asker {
             return Ok(());
         }
 
+        if self.shares.is_none() {
+            self.shares = lead.notes.borrow().cut.as_ref().map(|cut| Rc::new(cut.shares.clone()));
+        }
         let asked = self.ask(lead, since).await;
         // The cut's last records are still on their way.
         lead.site.sleep(SUPERVISION_INTERVAL).await;
@@ -102,7 +106,7 @@ impl Asker {
         }
 
         pending.groups = self.groups.update(std::mem::take(&mut pending.offer.groups), pending.offer.changed.take());
-        pending.shares = Rc::clone(&self.shares);
+        pending.shares = self.shares.clone().unwrap_or_default();
         Ok(pending)
     }
 
@@ -116,10 +120,18 @@ impl Asker {
         // A broker that does not answer must not delay the cut for long.
         let reading = positions::read(&lead.control, &lead.link, &[GroupKind::Share]);
         let read = unless(lead.site.sleep(OFFSETS_INTERVAL * 2), reading).await;
-        self.shares_due = Some(lead.site.now() + SETTINGS_INTERVAL);
-        if let Some(Ok(read)) = read {
-            lead.tell("the share groups' positions", read.problem());
-            self.shares = Rc::new(read.shares);
+        let Some(Ok(read)) = read else {
+            self.shares_due = Some(lead.site.now() + CUT_RETRY);
+            return;
+        };
+        lead.tell("the share groups' positions", read.problem());
+
+        // A group that cannot be read keeps its last position.
+        if read.is_whole() {
+            self.shares_due = Some(lead.site.now() + SETTINGS_INTERVAL);
+            self.shares = Some(Rc::new(read.shares));
+        } else {
+            Rc::make_mut(self.shares.get_or_insert_default()).extend(read.shares);
         }
     }
 

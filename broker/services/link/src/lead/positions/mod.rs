@@ -57,6 +57,10 @@ impl Read {
         groups.filter_map(move |topics| Some(topics.get(topic)?.get(&partition)?.offset))
     }
 
+    pub(super) const fn is_whole(&self) -> bool {
+        self.failure.is_none()
+    }
+
     pub(super) fn problem(&self) -> Option<String> {
         let forbidden = format!("the link's user may not describe `{:.300}`", self.forbidden.join("`, `"));
         self.failure.clone().or((!self.forbidden.is_empty()).then_some(forbidden))
