@@ -1,6 +1,7 @@
 //! A simulated cluster as a link's source. It stands for Kafka's requests, and passes those of links on.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -217,9 +218,10 @@ impl SourceCluster for SimSource {
     async fn ask(&self, request: RemoteRequest) -> Result<LinkReply> {
         let fault = self.asker.wire.fault;
         let Some(request) = fault.alter_request(request) else { return Ok(LinkReply::Done) };
-        let work = async move |site: SimSite| match site.is_ready() {
-            true => answer(&site, LinkRequest::Remote(request)).await,
-            false => Err(unanswered()),
+        let held = matches!(request, RemoteRequest::Return { .. }).then(|| Rc::clone(&self.asker.wire.under_way));
+        let work = async move |site: SimSite| {
+            let _held = held;
+            if site.is_ready() { answer(&site, LinkRequest::Remote(request)).await } else { Err(unanswered()) }
         };
         self.there(work).await.map(|reply| fault.alter_reply(reply))
     }

@@ -46,6 +46,8 @@ pub(super) struct Wire {
     pub(super) isolated: Cell<Option<usize>>,
     /// The topics of each site that links' users cannot see.
     pub(super) hidden: RefCell<BTreeSet<(usize, String)>>,
+    /// Each command of the operator holds a clone until it has ended at every site, with its answer or its process.
+    pub(super) under_way: Rc<()>,
     pub(super) entries: RefCell<SimEntries>,
     /// Each with the sites of its target and its sender.
     calls: RefCell<Vec<(usize, usize, Call)>>,

@@ -73,6 +73,7 @@ async fn round<S: Site>(lead: &Lead<S>, link: &Link, with_settings: bool) -> Res
         }
     }
     if let Some(roles) = &listing.roles {
+        tell_circle(lead, &copied, roles);
         outcome = outcome.and(learn_generations(lead, &copied, roles).await);
         outcome = outcome.and(lift_stale_fences(lead, roles).await);
     }
@@ -104,6 +105,18 @@ async fn extend<S: Site>(lead: &Lead<S>, local: &Topic, topic: &metadata::Topic)
         Placing { topic: local.name.to_string(), is_new: false, partitions: may_skip_to.len(), replication_factor };
     let assignments = lead.site.place(vec![placing]).await?.pop().ok_or(Error::Moved)?.map_err(Error::Unavailable)?;
     lead.site.submit(vec![LinkChange::Extend { id: local.id, existing, assignments, may_skip_to }.into()]).await
+}
+
+/// Two commands that overlap can make each site follow the other.
+fn tell_circle<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>], roles: &Roles) {
+    let own_cluster = lead.site.cluster_id();
+    let is_circle = |(local, topic): &&Copied<'_>| {
+        let original = roles.get(&topic.name).and_then(|role| role.mirrors.as_ref());
+        original.is_some_and(|original| original.cluster == own_cluster && original.id == local.id)
+    };
+    let text =
+        |(local, _): &Copied<'_>| format!("`{}` and its source mirror each other; fail one of them over", local.name);
+    lead.tell("no site takes writes", copied.iter().find(is_circle).map(text));
 }
 
 /// The middle of a chain may be promoted while this cluster follows it.

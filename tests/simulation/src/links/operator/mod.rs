@@ -71,16 +71,15 @@ pub(super) fn play(sites: &mut Sites) -> Verdict {
 
     // Without failovers, a topic never has two writers.
     let may_fail_over = !sites.runs[EAST].random.one_in(3);
-    let under_way = Rc::new(());
     for _ in 0..COMMANDS {
         world::change(sites);
         let (site, request) = commands::draw(sites, may_fail_over);
         let times = if sites.runs[EAST].random.one_in(4) { 2 } else { 1 };
         if commands::gives_up_writes(&request) {
-            await_answers(sites, &under_way)?;
+            await_answers(sites)?;
         }
         for _ in 0..times {
-            send(sites, site, request.clone(), &under_way);
+            send(sites, site, request.clone());
         }
 
         match sites.runs[EAST].below(8) {
@@ -88,24 +87,23 @@ pub(super) fn play(sites: &mut Sites) -> Verdict {
             1..3 => sites.calm(40)?,
             3..6 => sites.storm(STORM_STEPS_MAX)?,
             _ => {
-                await_answers(sites, &under_way)?;
+                await_answers(sites)?;
                 calm::check(sites)?;
             }
         }
     }
 
-    await_answers(sites, &under_way)?;
+    await_answers(sites)?;
     calm::check(sites)?;
     calm::check_nothing_lost(sites)
 }
 
-/// Each request holds a clone of `under_way` until it has ended, with its answer or with its process.
-fn send(sites: &mut Sites, site: usize, request: LinkRequest, under_way: &Rc<()>) {
+fn send(sites: &mut Sites, site: usize, request: LinkRequest) {
     tracing::info!(site, ?request, "the operator gives a command");
     let promised = sites.watch.as_mut().unwrap().note_request(&sites.runs, site, &request);
     sites.runs[site].model.seen.note(Count::LinkCommands);
 
-    let (wire, held) = (Rc::clone(&sites.wire), Rc::clone(under_way));
+    let (wire, held) = (Rc::clone(&sites.wire), Rc::clone(&sites.wire.under_way));
     let work = move |_, cores| async move {
         let reply = answer(&SimSite { site, cores, wire }, request).await;
         tracing::info!(site, ?reply, "the operator gets an answer");
@@ -118,6 +116,6 @@ fn send(sites: &mut Sites, site: usize, request: LinkRequest, under_way: &Rc<()>
     drop(sites.wire.call((site, site), any_core, work));
 }
 
-fn await_answers(sites: &mut Sites, under_way: &Rc<()>) -> Verdict {
-    sites.until("a command gets no answer", |_| Rc::strong_count(under_way) == 1)
+fn await_answers(sites: &mut Sites) -> Verdict {
+    sites.until("a command gets no answer", |sites| Rc::strong_count(&sites.wire.under_way) == 1)
 }
