@@ -90,6 +90,9 @@ fn a_link_keeps_its_name_and_goes_only_with_its_mirrors() {
 
 fn at_level_6(changes: impl IntoIterator<Item = LinkChange>) -> ClusterImage {
     let mut image = ClusterImage { level: ClusterLevel::IDENTITIES, ..ClusterImage::default() };
+    let node =
+        Command::RegisterBroker { node_id: 1, endpoints: Vec::new(), rack: None, rpc: None, directory_id: Uuid::nil() };
+    image.apply(node).unwrap();
     apply_all(&mut image, changes);
     image
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use thalweg_model::metadata::{ClusterLevel, Link, NewMirror};
+use thalweg_model::metadata::{ClusterLevel, Command, Link, NewMirror};
 use thalweg_protocol::link::{
     Bounds, CutTopic, FenceOwner, Follows, LinkSpec, PartitionStatus, Progress, Role, Roles, Stop,
 };
@@ -45,6 +45,14 @@ impl Standby {
 
         let mut standby = Self { image: ClusterImage::default(), reports: BTreeMap::new(), now: Instant::now() };
         standby.image.level = ClusterLevel::IDENTITIES;
+        let node = Command::RegisterBroker {
+            node_id: 1,
+            endpoints: Vec::new(),
+            rack: None,
+            rpc: None,
+            directory_id: Uuid::nil(),
+        };
+        standby.image.apply(node).unwrap();
         standby.apply(LinkChange::Create { link, producer_ids: 1 << 50 });
         for topic in topics {
             let (name, id) = ((*topic).to_owned(), id_of(topic));

@@ -26,7 +26,7 @@ fn offer(cuts: &mut Cuts, standby: &Standby, offset: i64, history: Option<Histor
 
     cuts.add(pending);
     cuts.merge(&view, &Discovery { skipped: &BTreeMap::new(), began: None });
-    let cut = cuts.unstored().unwrap();
+    let cut = cuts.unstored().or_else(|| cuts.stored()).unwrap();
     TOPICS.map(|topic| cut.topics.get(topic).unwrap().partitions.first().unwrap().end.offset)
 }
 
