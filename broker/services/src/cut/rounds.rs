@@ -21,7 +21,7 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// The first round, which also reads the ends of the transaction coordinators' logs. It delays nobody.
+    /// The first round, which also reads the ends of the transaction coordinators' logs. It delays no transaction.
     pub async fn read_starts(cluster: &impl Cluster, image: &ClusterImage, topics: &[String]) -> Findings {
         let mut topics = [topics, &[TRANSACTIONS_TOPIC.to_owned()]].concat();
         topics.lean_sort();

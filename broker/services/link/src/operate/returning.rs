@@ -133,7 +133,7 @@ async fn search<C: SourceCluster>(
     let offset = fork::find(&own, &other, copy_end.map(|end| KafkaOffset(end.offset))).await?.0;
     assert!(offset <= own_end && offset <= other.extent.end.0, "the fork at {offset} is beyond a log");
 
-    // Nobody has noted the open transactions at any other offset, so the log is then read from its start.
+    // The open transactions are known only at the end of a copy. For any other fork, the log is read from its start.
     let stable = copy_end.filter(|end| end.offset == offset).map_or(0, |end| end.stable);
     Ok(Parting::new(End { offset, stable }, own_offsets, Some(other.extent.start.0..other.extent.end.0)))
 }
