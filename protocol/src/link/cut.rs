@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Marks, MetadataVersion, Tie};
+use super::{LinkMarks, Marks, MetadataVersion, Tie, TieLog};
 use crate::remote::SavedEnd;
 
 /// A link's stored cut. A topic in trouble stays at an earlier moment, with all that transactions tie to it.
@@ -27,9 +27,14 @@ pub struct Cut {
     pub uncovered: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: Marks,
-    /// The ties of the commits before `marks` that this cut lacks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub link_marks: LinkMarks,
+    /// The ties of the commits before the marks that this cut lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ties: Vec<Tie>,
+    /// The ties of the commits that it has. Needs cluster level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tie_log: Option<TieLog>,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

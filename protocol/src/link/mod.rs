@@ -2,6 +2,7 @@
 
 mod cut;
 mod offer;
+mod problem;
 mod status;
 mod switch;
 mod ties;
@@ -12,7 +13,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub use self::cut::{Bounds, Cut, CutKind, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Quorum, Survey};
-pub use self::offer::{Digests, History, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie};
+pub use self::offer::{
+    Digests, History, LinkMark, LinkMarks, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie,
+};
+pub use self::problem::Problem;
 pub use self::status::{
     CutHold, Drill, LinkState, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress,
     Stage, Stop,
@@ -21,7 +25,7 @@ pub use self::switch::{
     Claim, ClaimRequest, FenceOwner, FencedEnds, Follow, LeftBehind, MetadataVersion, Mirrored, Role, Roles, Switch,
     SwitchKind, SwitchPlan, SwitchedTopic, TopicGeneration,
 };
-pub use self::ties::TiedSets;
+pub use self::ties::{LoggedTie, TieLog, TieStep, TiedSets};
 
 /// Ends the name of the topic that holds the records which a failover or failback has removed from another.
 pub const SET_ASIDE_SUFFIX: &str = ".set-aside";
@@ -196,6 +200,10 @@ pub enum RemoteRequest {
         with_ends: bool,
     },
     Claim(ClaimRequest),
+    /// The sender is about to follow these topics. The reply has the roles after that was recorded.
+    Announce {
+        topics: Vec<Uuid>,
+    },
     /// Asks for the offsets that the receiver's link has copied from this cluster. The reply is a cut with only those.
     CopiedOffsets {
         cluster: String,

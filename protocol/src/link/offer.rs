@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Bounds, CutKind, GroupOffsets};
+use super::{Bounds, CutKind, GroupOffsets, MetadataVersion, TieStep};
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OfferRequest {
@@ -25,8 +25,11 @@ pub type Digests = BTreeMap<i32, u64>;
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Since {
     pub marks: Marks,
+    pub link_marks: LinkMarks,
     /// The age of its oldest topic.
     pub age_ms: u64,
+    /// A part is in trouble, so the source also reads long histories.
+    pub is_thorough: bool,
 }
 
 /// A place in the log of each transaction coordinator, by its Raft group.
@@ -36,6 +39,18 @@ pub type Marks = BTreeMap<u64, Mark>;
 pub struct Mark {
     pub incarnation: u64,
     pub offset: i64,
+}
+
+/// By the id of each link whose mirrors the source offers.
+pub type LinkMarks = BTreeMap<Uuid, LinkMark>;
+
+/// A place in the history of a source's own link.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LinkMark {
+    pub step: TieStep,
+    pub version: MetadataVersion,
+    /// The mirrors were promoted, so the link brings no further commit.
+    pub is_final: bool,
 }
 
 /// One moment of the source.
@@ -51,6 +66,7 @@ pub struct Offer {
     pub silent_coordinators: BTreeSet<i32>,
     /// Every later commit is decided after these marks, or is in `ties`.
     pub marks: Marks,
+    pub link_marks: LinkMarks,
     pub ties: Vec<Tie>,
     pub history: Option<History>,
 }

@@ -2,6 +2,41 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
+use super::{MetadataVersion, Tie};
+
+/// The ties of the commits that a link has copied, for the next link of a chain. Its names are the source's.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct TieLog {
+    pub last_step: TieStep,
+    /// Newest first. An entry has only what the later ones do not imply, so each part adds at most two entries.
+    pub entries: Vec<LoggedTie>,
+    /// The number of partitions of the source's `__consumer_offsets`.
+    pub coordinators: u32,
+    /// The sealed mirrors whose commits after the cut are all in its `ties`, each with the beginning of its copy.
+    pub sealed: BTreeMap<String, MetadataVersion>,
+}
+
+/// Counts the moves of a link's cut that have brought commits.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct TieStep(pub u64);
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LoggedTie {
+    pub step: TieStep,
+    pub tie: Tie,
+}
+
+impl TieLog {
+    /// `None` for a step that this log has never had, as after a recovery of its record.
+    pub fn after(&self, step: TieStep) -> Option<impl Iterator<Item = &Tie>> {
+        let later = self.entries.iter().take_while(move |entry| entry.step > step);
+        (step <= self.last_step).then(|| later.map(|entry| &entry.tie))
+    }
+}
+
 /// Disjoint sets of Raft groups.
 #[derive(Clone, Default, Debug)]
 pub struct TiedSets {

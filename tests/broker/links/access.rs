@@ -7,6 +7,7 @@ use thalweg_testkit::Secured;
 
 use super::{becomes, eventually, numbers, one, one_with, options, three};
 use crate::provider::{ISSUER, Provider, Signer};
+use crate::share_member::create_group;
 
 /// The files below `dir` that hold this text.
 fn holders(dir: &Path, text: &str) -> String {
@@ -112,4 +113,22 @@ fn a_link_logs_in_with_oauths_client_credentials() {
     east.run(&format!("produce orders one --command-config {librdkafka}"));
     west.run(&format!("link create east --from {} --topics orders --from-config {java}", east.bootstrap));
     becomes(vec!["one".to_owned()], || west.read("orders", 0));
+}
+
+#[test]
+fn a_share_groups_refused_settings_are_named_and_cost_nothing_else() {
+    let guarded = options()
+        .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .property("allow.everyone.if.no.acl.found", true);
+    let ((_east, east), (_west, west)) = (one_with(guarded), one());
+    east.run("topic create orders other");
+    east.write("orders", &numbers(0..5));
+    create_group(&east.bootstrap, "queue", "orders");
+    // The group's first rule ends all other rights on it.
+    east.run("acl grant ANONYMOUS --topic other --group queue --consume");
+
+    west.mirror(&east);
+    west.says("link status", "the source does not describe those of `queue`");
+    west.await_equal(&east, "orders", 0);
+    west.says("link promote east --dry-run", "the source does not describe those of `queue`");
 }

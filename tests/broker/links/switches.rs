@@ -197,3 +197,22 @@ fn in_active_active_a_group_finds_both_positions_and_none_comes_back() {
     becomes([Some(7), Some(4)], || [west.committed("mover", "orders"), east.committed("other", "orders")]);
     assert_eq!(east.committed("mover", "orders"), Some(2));
 }
+
+#[test]
+fn of_a_failback_and_a_follow_at_the_same_moment_one_is_refused() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link failover east");
+
+    let [failback, follow] = std::thread::scope(|scope| {
+        let west = &west;
+        let commands =
+            ["link failback east", "link follow east --force"].map(|line| scope.spawn(move || west.try_run(line)));
+        commands.map(|command| command.join().unwrap())
+    });
+    assert!(failback.is_err() || follow.is_err(), "{failback:?} {follow:?}");
+
+    let serving = if follow.is_ok() { &east } else { &west };
+    serving.write("orders", &numbers(5..6));
+    assert_eq!(serving.read("orders", 0), numbers(0..6));
+}

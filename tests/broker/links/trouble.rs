@@ -9,6 +9,16 @@ fn cut_of(site: &Site, topic: &str) -> Option<(u64, Option<String>)> {
     Some((cut.age_ms?, cut.hold.map(|hold| hold.topic)))
 }
 
+/// Waits for a cut of this mirror that was taken after the call.
+fn await_cut_of(site: &Site, topic: &str) {
+    let began = std::time::Instant::now();
+    eventually(|| {
+        let waited = began.elapsed();
+        let cut = cut_of(site, topic);
+        cut.clone().filter(|(age, _)| u128::from(*age) < waited.as_millis()).ok_or(format!("{cut:?}"))
+    });
+}
+
 #[test]
 fn a_stopped_partition_costs_a_healthy_topic_no_transaction() {
     let ((mut source, east), (mut node, west)) = (one(), one());
@@ -28,11 +38,7 @@ fn a_stopped_partition_costs_a_healthy_topic_no_transaction() {
 
     numbers(0..20).iter().for_each(|value| transact(&apart, &["free"], value, Some(true)).unwrap());
     becomes(20, || west.read("free", 0).len());
-    let began = std::time::Instant::now();
-    eventually(|| {
-        let (waited, cut) = (began.elapsed(), cut_of(&west, "free"));
-        cut.clone().filter(|(age, _)| u128::from(*age) < waited.as_millis()).ok_or(format!("{cut:?}"))
-    });
+    await_cut_of(&west, "free");
     assert_eq!(cut_of(&west, "tied").unwrap().1.as_deref(), Some("broken"));
     drop((tying, apart));
     source.kill9();
@@ -107,4 +113,35 @@ fn a_topic_that_is_created_again_holds_back_those_that_are_tied_to_it() {
     west.refuses("link failover east --max-age 1s", "more than --max-age");
     west.run("link failover east");
     assert_eq!(west.read("debits", 0), ["old"]);
+}
+
+#[test]
+fn at_the_end_of_a_chain_a_stopped_partition_holds_back_only_the_first_sites_ties() {
+    let ((_first, first), (_middle, middle), (mut node, last)) = (one(), one(), one());
+    first.run("topic create broken tied free");
+    let [tying, apart] = ["tying", "apart"].map(|id| first.transactional(id));
+    transact(&tying, &["broken", "tied", "free"], "early", Some(true)).unwrap();
+    middle.mirror(&first);
+    last.mirror(&middle);
+    becomes(1, || last.read("tied", 0).len());
+    last.await_cut();
+
+    node.stop();
+    first.write("broken", &numbers(0..10));
+    transact(&tying, &["broken", "tied"], "late", Some(true)).unwrap();
+    middle.await_equal(&first, "broken", 0);
+    first.run("topic trim broken --before 8");
+    middle.await_equal(&first, "broken", 0);
+    node.restart();
+    last.says("link status", "`broken` holds back the cut of `broken`, `tied`: partition 0 is stopped");
+
+    transact(&apart, &["free"], "copied", Some(true)).unwrap();
+    middle.run("link promote east --quiet 0s");
+    transact(&middle.transactional("apart"), &["free"], "own", Some(true)).unwrap();
+    becomes(3, || last.read("free", 0).len());
+    await_cut_of(&last, "free");
+
+    last.run("link failover east");
+    assert_eq!(last.read("free", 0), ["early", "copied", "own"]);
+    assert_eq!([last.read("broken", 0), last.read("tied", 0)], [["early"], ["early"]]);
 }

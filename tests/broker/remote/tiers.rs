@@ -228,3 +228,19 @@ fn a_damaged_segment_that_no_peer_has_is_repaired_from_its_object() {
     assert_eq!(site.read("orders", 0), values(0..100));
     assert!(std::fs::read(&segment).unwrap() == intact);
 }
+
+#[test]
+fn a_tiered_mirror_does_not_become_compacted_with_its_source() {
+    let dir = scratch_dir();
+    let (_east, east) = one_with(crate::links::options());
+    let (_west, west) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    east.run("topic create orders");
+    west.mirror(&east);
+    west.run("topic alter orders --set remote.storage.enable=true");
+
+    east.run("topic alter orders --set cleanup.policy=compact");
+    west.says("link status", "a compacted topic cannot be tiered");
+    assert!(!west.run("topic describe orders").contains("compact"));
+    east.write("orders", &numbers(0..5));
+    west.await_equal(&east, "orders", 0);
+}

@@ -28,6 +28,7 @@ mod serve;
 mod service;
 mod site;
 mod status;
+mod ties;
 
 pub use thalweg_service::cluster::{Error, Result};
 

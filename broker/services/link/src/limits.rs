@@ -35,6 +35,9 @@ pub(crate) const GROUPS_IN_FLIGHT_MAX: usize = 16;
 /// A failed cut has held transactions up, so the next one waits.
 pub(crate) const CUT_RETRY: Duration = Duration::from_secs(3);
 pub(crate) const PENDING_CUTS_MAX: usize = 16;
+/// The offsets of transaction logs that a source reads for one cut of a link without trouble.
+pub(crate) const ROUTINE_HISTORY_OFFSETS_MAX: u64 = 200_000;
+pub(crate) const LAST_TIES_PATIENCE: Duration = Duration::from_secs(2);
 /// Each settling is a command of the controller, so compaction follows the cuts only this often.
 pub(crate) const SETTLE_INTERVAL: Duration = Duration::from_secs(30);
 

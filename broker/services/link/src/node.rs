@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thalweg_model::metadata::Link;
-use thalweg_protocol::link::Progress;
+use thalweg_protocol::link::{Problem, Progress};
 use thalweg_service::tasks::Task;
 
 use crate::copy::Copier;
@@ -110,17 +110,17 @@ impl<S: Site> Running<S> {
         self.heard_ms.set(Some(self.site.date_ms()));
     }
 
-    /// Keeps a failure for the status until the subject succeeds again, and logs its beginning.
-    pub(crate) fn note<T>(&self, subject: &'static str, outcome: Result<T>) -> Option<T> {
+    /// Keeps a failure for the status until the next success, and logs its beginning.
+    pub(crate) fn note<T>(&self, kind: Problem, outcome: Result<T>) -> Option<T> {
         let problems = &mut self.notes.borrow_mut().problems;
         match outcome {
             Ok(value) => {
-                problems.remove(subject);
+                problems.remove(&kind);
                 Some(value)
             }
             Err(error) => {
-                if problems.insert(subject, error.to_string()).is_none() {
-                    tracing::warn!(link = self.name(), %error, "a link has a problem with {subject}");
+                if problems.insert(kind, error.to_string()).is_none() {
+                    tracing::warn!(link = self.name(), %error, "a link has a problem with {}", kind.title());
                 }
                 None
             }
@@ -128,11 +128,11 @@ impl<S: Site> Running<S> {
     }
 
     /// Like [`Self::note`], for a wait that is in order.
-    pub(crate) fn tell(&self, subject: &'static str, text: Option<String>) {
+    pub(crate) fn tell(&self, kind: Problem, text: Option<String>) {
         let problems = &mut self.notes.borrow_mut().problems;
         match text {
-            Some(text) => problems.insert(subject, text),
-            None => problems.remove(subject),
+            Some(text) => problems.insert(kind, text),
+            None => problems.remove(&kind),
         };
     }
 }

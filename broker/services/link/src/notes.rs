@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use thalweg_model::metadata::{ClusterImage, Link, Mirror};
-use thalweg_protocol::link::{Cut, CutHold, CutKind, MirrorCut, Progress, Stage};
+use thalweg_protocol::link::{Cut, CutHold, CutKind, MirrorCut, Problem, Progress, Stage};
 use thalweg_service::cut::{Cover, Covers};
 
 use crate::lead::cuts::Hold;
@@ -14,8 +14,7 @@ use crate::status::age_ms;
 
 #[derive(Default)]
 pub(crate) struct Notes {
-    /// By subject.
-    pub(crate) problems: BTreeMap<&'static str, String>,
+    pub(crate) problems: BTreeMap<Problem, String>,
     /// The source's matching topics without a mirror.
     pub(crate) skipped: BTreeMap<String, Skip>,
     /// Those that only its cuts show.
@@ -32,7 +31,7 @@ impl Notes {
     /// All but the partitions and the time of the source's last answer.
     pub(crate) fn progress(&self, link: &Link, image: &ClusterImage, now: Instant, now_ms: i64) -> Progress {
         let mut progress = Progress { stranded: self.stranded.clone(), ..Progress::default() };
-        progress.problems.extend(self.problems.iter().map(|(subject, why)| format!("{subject}: {why}")));
+        progress.problems.extend(self.problems.iter().map(|(kind, reason)| kind.line(reason)));
 
         let hidden = self.hidden.iter().map(|topic| (topic, &Skip::Hidden));
         for (topic, skip) in self.skipped.iter().chain(hidden) {

@@ -7,7 +7,7 @@ use serde::Serialize;
 use thalweg_client::offsets::Moment;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{
-    CutKind, LeftBehind, LinkStatus, MirrorCut, SET_ASIDE_SUFFIX, Stage, SwitchKind, SwitchPlan, SwitchedTopic,
+    CutKind, LeftBehind, LinkStatus, MirrorCut, Problem, SET_ASIDE_SUFFIX, Stage, SwitchKind, SwitchPlan, SwitchedTopic,
 };
 
 use super::{lines, status, time};
@@ -135,9 +135,8 @@ impl Switched {
 
 /// The source's silence is no news after a failover, and topics without a mirror have their own lines.
 fn is_about_result(problem: &str) -> bool {
-    let subject = problem.split(':').next().unwrap_or_default();
-    ["groups", "offsets", "rules", "quotas", "settings"].iter().any(|word| subject.contains(word))
-        && !problem.contains("cannot connect")
+    let is_lacking = Problem::is_among(problem, &Problem::STATE) || Problem::is_among(problem, &Problem::SETTINGS);
+    is_lacking && !problem.contains("cannot connect")
 }
 
 /// The remark on a topic that does not have the source's latest cut.

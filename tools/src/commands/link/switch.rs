@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use thalweg_protocol::link::{
-    LinkReply, LinkRequest, LinkState, LinkStatus, Stage, Switch, SwitchKind, SwitchPlan, SwitchedTopic,
+    LinkReply, LinkRequest, LinkState, LinkStatus, Problem, Stage, Switch, SwitchKind, SwitchPlan, SwitchedTopic,
 };
 use thalweg_text::escape::printable;
 use thalweg_text::time::duration_of;
@@ -19,7 +19,6 @@ use crate::output::count;
 use crate::progress;
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
-const CANCELLED: &str = "the promotion was cancelled";
 
 #[derive(Debug, Args)]
 pub(crate) struct Promote {
@@ -156,11 +155,11 @@ fn await_promoted(
         let follows = status.mirrors.iter().any(|mirror| matches!(mirror.stage, Stage::Following | Stage::Returning));
         let problems = status.all_problems();
         if follows && (!is_whole || status.state == LinkState::Active) {
-            let reason = problems.into_iter().find(|problem| problem.starts_with(CANCELLED));
-            return Err(Failure::new(reason.unwrap_or_else(|| CANCELLED.to_owned())));
+            let reason = problems.into_iter().find(|line| Problem::is_among(line, &[Problem::PromotionCancelled]));
+            return Err(Failure::new(reason.unwrap_or_else(|| Problem::PromotionCancelled.title().to_owned())));
         }
 
-        let wait = problems.iter().find(|problem| problem.contains(" waits: ")).or(problems.first());
+        let wait = problems.iter().find(|line| Problem::is_among(line, &Problem::WAITS)).or(problems.first());
         let reason = wait.map_or(status.state_name(), String::as_str);
         if Instant::now() > deadline {
             let hint = format!("it goes on; see `thalweg link status {name}`, or end a promotion with --cancel");

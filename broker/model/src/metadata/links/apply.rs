@@ -20,11 +20,7 @@ impl ClusterImage {
         match change {
             LinkChange::Create { link, producer_ids } => self.create_link(link, producer_ids),
             LinkChange::Alter { link } => self.alter_link(link),
-            LinkChange::SetState { link, state } => {
-                let changed = Link { state, ..Link::clone(self.link(&link)?) };
-                self.links.insert(link.into(), Arc::new(changed));
-                Ok(())
-            }
+            LinkChange::SetState { link, state } => self.set_link_state(link, state),
             LinkChange::Delete { link, with_mirrors } => self.delete_link(&link, with_mirrors),
             LinkChange::AddMirror { link, mirror } => self.add_mirror(&link, mirror),
             LinkChange::Extend { id, existing, assignments, may_skip_to } => {
@@ -87,6 +83,10 @@ impl ClusterImage {
                 self.release_topics(claim, &topics);
                 Ok(())
             }
+            LinkChange::Announce { topics } => {
+                self.note_follower(topics);
+                Ok(())
+            }
             LinkChange::Learn { id, generation } => self.change_active_mirror(id, |topic| {
                 topic.succession.generation = topic.succession.generation.max(generation);
             }),
@@ -111,6 +111,17 @@ impl ClusterImage {
             self.next_producer_id = producer_ids.clamp(OWN_PRODUCER_IDS.start, OWN_PRODUCER_IDS.end);
         }
         self.links.insert(name.into(), Arc::new(link));
+        Ok(())
+    }
+
+    fn set_link_state(&mut self, name: String, state: LinkState) -> Applied {
+        let link = self.link(&name)?;
+        // `link follow` has overtaken the end of a failback.
+        if state == LinkState::Turned && link.state == LinkState::Active && self.version_for_links().is_some() {
+            return Ok(());
+        }
+        let changed = Link { state, ..Link::clone(link) };
+        self.links.insert(name.into(), Arc::new(changed));
         Ok(())
     }
 
@@ -159,7 +170,7 @@ impl ClusterImage {
             _ if there.is_some_and(|topic| *topic.name != name) => {
                 return refuse(format!("another topic has the id of `{name}`"));
             }
-            _ if assignments.is_empty() => {}
+            _ if assignments.is_empty() => self.check_no_follower(&new)?,
             _ if there.is_some() => return Err(Rejection::TopicExists(name)),
             _ => _ = self.create_topic(name, new.id, false, assignments, new.configs.clone())?,
         }
@@ -175,7 +186,7 @@ impl ClusterImage {
             partitions.resize(topic.partitions.len(), MirrorPartition::default());
             topic.configs.extend(configs.clone());
             topic.fence = None;
-            topic.succession = Succession { generation, claim: topic.succession.claim, ..Succession::default() };
+            topic.succession = Succession { generation, copy_end: None, has_failed_over: false, ..topic.succession };
             topic.mirror = Some(Arc::new(Mirror {
                 link: link.spec.name.clone(),
                 source_id,

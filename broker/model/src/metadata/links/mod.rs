@@ -87,6 +87,9 @@ pub struct Succession {
     pub has_failed_over: bool,
     /// The last word of a link on the topic's fence.
     pub claim: Option<Claim>,
+    /// The version at which another cluster last announced that it will follow the topic.
+    #[serde(default, skip_serializing_if = "MetadataVersion::is_unknown")]
+    pub announced: MetadataVersion,
 }
 
 impl Succession {
@@ -151,6 +154,9 @@ pub struct NewMirror {
     /// For a returning one: the source's settings that count as written. Needs cluster level 6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_settings: Option<BTreeMap<String, String>>,
+    /// For a returning one: it is refused if a follower has announced itself after this version. Needs cluster level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<MetadataVersion>,
 }
 
 /// Topics are named by their ids. The changes after `Fence` need cluster level 6.
@@ -220,6 +226,10 @@ pub enum LinkChange {
         claim: Claim,
         topics: Vec<(Uuid, TopicGeneration)>,
         fence: Option<Fence>,
+    },
+    /// Another cluster is about to follow these topics.
+    Announce {
+        topics: Vec<Uuid>,
     },
     /// Raises a mirror's generation to its source's.
     Learn {

@@ -103,6 +103,26 @@ impl ClusterImage {
         }
     }
 
+    pub(super) fn note_follower(&mut self, topics: Vec<Uuid>) {
+        let version = MetadataVersion(self.version);
+        for id in topics {
+            // The follower notices a deleted topic itself.
+            let _ = self.change_topic(id, |topic| topic.succession.announced = version);
+        }
+    }
+
+    /// Two clusters that follow each other would leave the topic without a writer.
+    pub(super) fn check_no_follower(&self, new: &NewMirror) -> Applied {
+        let topic = self.topic_by_id(new.id).ok_or(Rejection::UnknownTopic)?;
+        if new.as_of.is_some_and(|as_of| topic.succession.announced > as_of) {
+            return refuse(format!(
+                "another cluster was told to follow `{}` at the same moment; check `thalweg link status` there, and try again",
+                topic.name
+            ));
+        }
+        Ok(())
+    }
+
     pub(super) fn follow_source(&mut self, link: Link, mirrors: Vec<NewMirror>, as_of: MetadataVersion) -> Applied {
         let name = link.spec.name.clone();
         let is_same_link = self.link(&name)?.id == link.id;
@@ -111,6 +131,7 @@ impl ClusterImage {
         }
 
         for new in &mirrors {
+            self.check_no_follower(new)?;
             let topic = self.topic_by_id(new.id).ok_or(Rejection::UnknownTopic)?;
             if let Some(other) = topic.active_mirror().filter(|mirror| mirror.link != name) {
                 return refuse(format!("topic `{}` is a mirror of link `{}`", topic.name, other.link));
@@ -141,7 +162,7 @@ impl Succession {
             generation: self.generation.next(),
             copy_end: promoted.partitions.first().map(|partition| partition.end.offset),
             has_failed_over: matches!(from, Stage::Abandoned | Stage::Cutting),
-            claim: self.claim,
+            ..self
         }
     }
 }

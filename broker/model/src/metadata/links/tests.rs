@@ -145,7 +145,12 @@ fn a_generation_outlasts_its_link_and_a_late_follow_undoes_no_failover() {
     apply_all(&mut image, [advance(Stage::Following, Stage::Cutting), advance(Stage::Cutting, Stage::Promoted)]);
     apply_all(&mut image, [follow, LinkChange::Delete { link: "east".to_owned(), with_mirrors: false }]);
 
-    let expected = Succession { generation: TopicGeneration(5), copy_end: Some(9), has_failed_over: true, claim: None };
+    let expected = Succession {
+        generation: TopicGeneration(5),
+        copy_end: Some(9),
+        has_failed_over: true,
+        ..Succession::default()
+    };
     assert_eq!(image.topic("t").unwrap().succession, expected);
 }
 
@@ -189,4 +194,37 @@ fn a_mirrors_own_setting_lasts_until_the_source_changes_it() {
     image.apply(Command::SetTopicConfigs { id: TOPIC, set, unset: Vec::new() }).unwrap();
     apply_all(&mut image, [source(&[("a", "1"), ("b", "2")])]);
     assert_eq!(image.topic("t").unwrap().configs, pairs(&[("a", "own"), ("b", "2"), ("d", "own")]));
+}
+
+#[test]
+fn a_topic_becomes_no_mirror_by_a_decision_from_before_a_followers_announcement() {
+    let returning =
+        |image: &ClusterImage| NewMirror { is_returning: true, as_of: image.version_for_links(), ..new_mirror() };
+    let failback = |image: &ClusterImage| LinkChange::AddMirror { link: "east".to_owned(), mirror: returning(image) };
+    let follow = |image: &ClusterImage| LinkChange::Follow {
+        link: Link::clone(image.links.get("east").unwrap()),
+        mirrors: vec![returning(image)],
+        as_of: MetadataVersion(image.version),
+    };
+
+    for decide in [&failback as &dyn Fn(&ClusterImage) -> LinkChange, &follow] {
+        let mut image = at_level_6([create(1), add(), advance(Stage::Following, Stage::Promoted)]);
+        apply_all(&mut image, [LinkChange::Delete { link: "east".to_owned(), with_mirrors: false }, create(2)]);
+
+        let late = decide(&image);
+        apply_all(&mut image, [LinkChange::Announce { topics: vec![TOPIC] }]);
+        assert!(image.apply(late.into()).is_err());
+        assert_eq!(image.topic("t").unwrap().mirror, None);
+
+        let timely = decide(&image);
+        apply_all(&mut image, [timely]);
+        assert_eq!(stage(&image), Stage::Returning);
+    }
+}
+
+#[test]
+fn a_late_failback_does_not_end_a_link_that_follows() {
+    let image =
+        at_level_6([create(1), add(), LinkChange::SetState { link: "east".to_owned(), state: LinkState::Turned }]);
+    assert_eq!(image.links.get("east").unwrap().state, LinkState::Active);
 }

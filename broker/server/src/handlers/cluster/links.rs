@@ -15,7 +15,10 @@ pub(crate) const fn operation(request: &LinkRequest) -> Operation {
         LinkRequest::Status { .. }
         | LinkRequest::Remote(RemoteRequest::Roles { .. } | RemoteRequest::Fenced { .. }) => Operation::Describe,
         LinkRequest::Remote(
-            RemoteRequest::Offer(_) | RemoteRequest::Cut { .. } | RemoteRequest::CopiedOffsets { .. },
+            RemoteRequest::Offer(_)
+            | RemoteRequest::Cut { .. }
+            | RemoteRequest::CopiedOffsets { .. }
+            | RemoteRequest::Announce { .. },
         )
         | LinkRequest::Node(_) => Operation::ClusterAction,
         _ => Operation::Alter,

@@ -18,7 +18,7 @@ use futures::future::join;
 use thalweg_client::metadata;
 use thalweg_model::metadata::{ClusterImage, Command, LinkChange, Mirror, MirrorPartition};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{End, MetadataVersion, PartitionStatus, Stage, Stop};
+use thalweg_protocol::link::{End, MetadataVersion, PartitionStatus, Problem, Stage, Stop};
 use thalweg_protocol::{LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order, Position};
@@ -124,7 +124,7 @@ impl<S: Site> Copier<S> {
             // A leader acts only on metadata that is newer than its election. It could otherwise copy into a partition
             // that an earlier leader has sealed, or rewind one that is promoted.
             let has_elected = self.note_leaders(&site.image());
-            if !has_elected || self.run.note("the metadata", site.submit(vec![Command::nothing()]).await).is_some() {
+            if !has_elected || self.run.note(Problem::Metadata, site.submit(vec![Command::nothing()]).await).is_some() {
                 self.assign_jobs(&site.image());
             }
             site.pause(SUPERVISION_INTERVAL).await;
@@ -261,7 +261,7 @@ impl<S: Site> Copier<S> {
             let mirrors: Vec<_> = copying.map(|(topic, _)| Arc::clone(&topic.name)).collect();
             let names: Vec<&str> = mirrors.iter().map(|name| link.source_name(name)).collect();
             let found = if names.is_empty() { Ok(Vec::new()) } else { source.topics(Some(&names)).await };
-            if let Some(found) = self.run.note("the source", found) {
+            if let Some(found) = self.run.note(Problem::Source, found) {
                 let mut found: BTreeMap<_, _> =
                     found.into_iter().map(|topic| (topic.name.clone(), topic)).lean_collect();
                 let sighted = mirrors.iter().map(|name| (Arc::clone(name), found.remove(link.source_name(name))));

@@ -3,7 +3,7 @@
 use thalweg_client::metadata;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{Command, Link, LinkChange, Topic};
-use thalweg_protocol::link::{LinkState, MetadataVersion, Roles, Stage};
+use thalweg_protocol::link::{LinkState, MetadataVersion, Problem, Roles, Stage};
 use thalweg_service::cluster::Placing;
 
 use super::Lead;
@@ -13,9 +13,6 @@ use crate::life::is_other_topic;
 use crate::limits::{DISCOVERY_INTERVAL, SETTINGS_INTERVAL};
 use crate::remote::{self, FenceOrder, LATEST};
 use crate::{Error, Resource, Result, Site, SourceCluster as _};
-
-const TOPICS: &str = "the source's topics";
-const SETTINGS: &str = "the topics' settings";
 
 /// A mirror that is being copied, with its source.
 type Copied<'a> = (&'a Topic, &'a metadata::Topic);
@@ -32,13 +29,13 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
         match lead.current() {
             Some(link) if link.state == LinkState::Turned => {
                 lead.notes.borrow_mut().skipped.clear();
-                lead.tell(TOPICS, None);
+                lead.tell(Problem::Topics, None);
             }
             Some(link) => {
                 let outcome = round(lead, &link, with_settings).await;
                 // A source that is switched off after a switch is in order.
                 let is_needed = link.state == LinkState::Active || lead.has_mirror(Stage::is_copying);
-                lead.note(TOPICS, if is_needed { outcome } else { Ok(()) });
+                lead.note(Problem::Topics, if is_needed { outcome } else { Ok(()) });
             }
             None => {}
         }
@@ -78,7 +75,7 @@ async fn round<S: Site>(lead: &Lead<S>, link: &Link, with_settings: bool) -> Res
         outcome = outcome.and(lift_stale_fences(lead, roles).await);
     }
     if with_settings {
-        lead.note(SETTINGS, follow_settings(lead, &copied).await);
+        lead.note(Problem::TopicSettings, follow_settings(lead, &copied).await);
     }
     outcome
 }
@@ -107,7 +104,7 @@ async fn extend<S: Site>(lead: &Lead<S>, local: &Topic, topic: &metadata::Topic)
     lead.site.submit(vec![LinkChange::Extend { id: local.id, existing, assignments, may_skip_to }.into()]).await
 }
 
-/// Two commands that overlap can make each site follow the other.
+/// Two commands that overlap can make each site follow the other, if one cannot announce itself.
 fn tell_circle<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>], roles: &Roles) {
     let own_cluster = lead.site.cluster_id();
     let is_circle = |(local, topic): &&Copied<'_>| {
@@ -116,7 +113,7 @@ fn tell_circle<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>], roles: &Roles) {
     };
     let text =
         |(local, _): &Copied<'_>| format!("`{}` and its source mirror each other; fail one of them over", local.name);
-    lead.tell("no site takes writes", copied.iter().find(is_circle).map(text));
+    lead.tell(Problem::Circle, copied.iter().find(is_circle).map(text));
 }
 
 /// The middle of a chain may be promoted while this cluster follows it.

@@ -41,8 +41,8 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
 }
 
 fn tell<S: Site>(lead: &Lead<S>, life: &Life) {
-    for (subject, text) in life.notes(lead.site.now()) {
-        lead.tell(subject, text);
+    for (problem, text) in life.notes(lead.site.now()) {
+        lead.tell(problem, text);
     }
 }
 
@@ -78,6 +78,9 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
         }
         Action::ChooseCut => Event::Cut(cuts::choose(lead, view).await?),
         Action::CarryRest => {
+            if let Err(error) = cuts::store_last_ties(lead, view).await {
+                tracing::info!(link = run.name(), %error, "the ties of a promotion's last commits stay unknown");
+            }
             let unfinished_entries = entries::follow(lead).await;
             Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries))
         }

@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_model::metadata::{ClusterImage, LinkChange};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, CutKind, End, LinkState, Stage};
+use thalweg_protocol::link::{Cut, CutKind, End, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
@@ -184,15 +184,15 @@ impl Life {
         self.start(phase, next).or_else(|| self.go_on(view, Some(phase)))
     }
 
-    /// The reasons for which the switches wait, by their subjects in the status.
-    pub(crate) fn notes(&self, now: Instant) -> [(&'static str, Option<String>); 4] {
+    /// The reasons for which the switches wait, for the status.
+    pub(crate) fn notes(&self, now: Instant) -> [(Problem, Option<String>); 4] {
         let of = |phases: &[Phase]| phases.iter().find_map(|phase| self.waits.get(phase)).cloned();
         let cancelled = self.cancelled.as_ref().filter(|(_, at)| now < *at + CANCELLATION_SHOWN);
         [
-            ("the failover waits", of(&[Phase::Abandoned, Phase::Cutting])),
-            ("the failback waits", of(&[Phase::Returning])),
-            ("the promotion waits", of(&[Phase::Close, Phase::Sealed, Phase::Draining])),
-            ("the promotion was cancelled", cancelled.map(|(reason, _)| reason.clone())),
+            (Problem::FailoverWaits, of(&[Phase::Abandoned, Phase::Cutting])),
+            (Problem::FailbackWaits, of(&[Phase::Returning])),
+            (Problem::PromotionWaits, of(&[Phase::Close, Phase::Sealed, Phase::Draining])),
+            (Problem::PromotionCancelled, cancelled.map(|(reason, _)| reason.clone())),
         ]
     }
 

@@ -89,7 +89,7 @@ impl Standby {
         self.image.topic(topic).unwrap().mirror.as_ref().unwrap().stage
     }
 
-    fn enter(&mut self, from: Stage, to: Stage) {
+    pub(crate) fn enter(&mut self, from: Stage, to: Stage) {
         let view = self.view();
         self.apply(advance(&view, view.mirrors().map(|seen| (seen.topic.id, Vec::new())).collect(), from, to));
     }

@@ -6,6 +6,7 @@ use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Topic, is_mirrorab
 use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{LinkReply, LinkSpec, LinkState, Login, Plan, RemoteRequest, Roles, SharedTopic, Stage};
 
+use super::announce::announce;
 use super::define::{check_free, creation, forget, probe};
 use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
@@ -140,6 +141,9 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
     if is_dry {
         return Ok(plan);
     }
+
+    let returning = missing.mirrors.iter_mut().map(|(mirror, _)| mirror).filter(|mirror| mirror.is_returning);
+    announce(site, &source, &link, listing.roles.as_ref(), returning.collect()).await?;
 
     if earlier.is_none() {
         link.login = site.seal(&login).await?;

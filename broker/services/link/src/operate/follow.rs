@@ -11,6 +11,7 @@ use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{End, Follow, LinkSpec, LinkState, Mirrored, Plan, Role, Stage};
 
+use super::announce::announce;
 use super::define::{forget, probe};
 use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
@@ -85,13 +86,15 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
         }
     }
 
+    let mut mirrors: Vec<_> = mirrors.into_iter().map(|(mirror, _)| mirror).collect();
+    announce(site, &source, &link, listing.roles.as_ref(), mirrors.iter_mut().collect()).await?;
+
     if request.login.is_some() {
         link.login = site.seal(&login).await?;
     }
     if !is_same_source {
         Record::Entries.store(site, link.id, &entries::load(site, before.id).await?).await?;
     }
-    let mirrors = mirrors.into_iter().map(|(mirror, _)| mirror).collect();
     site.submit(vec![LinkChange::Follow { link: link.clone(), mirrors, as_of }.into()]).await?;
 
     let after = site.image();

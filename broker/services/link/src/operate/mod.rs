@@ -1,5 +1,6 @@
 //! Answers the requests of operators and of other clusters. A change is checked here, and carried out by the link's tasks.
 
+mod announce;
 mod define;
 mod differences;
 mod failback;
@@ -20,7 +21,7 @@ use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, Topic};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{
-    End, LinkReply, LinkRequest, LinkState, RemoteRequest, Stage, Switch, SwitchKind, SwitchPlan,
+    End, LinkReply, LinkRequest, LinkState, Problem, RemoteRequest, Stage, Switch, SwitchKind, SwitchPlan,
 };
 
 pub(crate) use self::define::{check_free, put};
@@ -104,6 +105,7 @@ async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkRep
         RemoteRequest::Roles { with_ends } => LinkReply::Roles(serve::roles(&site.image(), with_ends)),
         RemoteRequest::CopiedOffsets { cluster } => LinkReply::Cut(serve::copied_offsets(site, &cluster).await?),
         RemoteRequest::Claim(request) => serve::claim(site, request).await?,
+        RemoteRequest::Announce { topics } => serve::note_follower(site, topics).await?,
         RemoteRequest::Fenced { name, link, topics } => serve::fenced_ends(site, &name, link, topics).await,
         RemoteRequest::Fence { link, topics, is_on } => {
             let names: BTreeSet<String> = topics.into_iter().lean_collect();
@@ -172,8 +174,8 @@ impl Switching<'_> {
     /// A dry run reports the refusal in its plan. Returns whether the switch takes place.
     fn decide(&self, plan: &mut SwitchPlan, refusal: Option<Refusal>) -> Result<bool> {
         if self.request.is_dry {
-            plan.notes
-                .extend(self.view.status.problems.iter().filter(|problem| problem.contains("settings: ")).cloned());
+            let problems = self.view.status.problems.iter();
+            plan.notes.extend(problems.filter(|line| Problem::is_among(line, &Problem::SETTINGS)).cloned());
         }
         match refusal {
             Some(refusal) if !self.request.is_dry => Err(refusal.into()),

@@ -91,6 +91,10 @@ pub(crate) enum Refusal {
     #[error("`{0}` takes no writes in the cluster that would become the source, so perhaps no site would take any")]
     Unwritable(String),
     #[error(
+        "`{0}` has just been switched in the cluster that would become the source; check `thalweg link status` there"
+    )]
+    SourceSwitched(String),
+    #[error(
         "`{topic}` is in generation {own} at the old site, and in {theirs} at the promoted one, which is out of date; \
          `thalweg link follow` at the old site rewinds it anyway"
     )]

@@ -1,6 +1,7 @@
 //! A source's answers to the links that copy it.
 
 mod offer;
+mod relay;
 
 use std::collections::BTreeSet;
 
@@ -65,6 +66,18 @@ pub(crate) async fn claim(site: &impl Site, request: ClaimRequest) -> Result<Lin
     let fence = is_on.then(|| fence_of(site, &name));
     site.submit(vec![LinkChange::Claim { claim, topics, fence }.into()]).await?;
     Ok(LinkReply::Done)
+}
+
+/// The roles are read after the announcement, so they show each change that it has not prevented.
+pub(crate) async fn note_follower(site: &impl Site, topics: Vec<Uuid>) -> Result<LinkReply> {
+    let image = site.image();
+    if image.version_for_links().is_none() {
+        return Ok(LinkReply::Unsupported);
+    }
+
+    let known: BTreeSet<Uuid> = topics.into_iter().filter(|id| image.topic_by_id(*id).is_some()).lean_collect();
+    site.submit(vec![LinkChange::Announce { topics: known.into_iter().collect() }.into()]).await?;
+    Ok(LinkReply::Roles(roles(&site.image(), false)))
 }
 
 /// Sets fences that have no recorded owner, or with `None` lifts any. Returns the names of the changed topics.

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_coordinator::partition_for;
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use thalweg_model::metadata::{ClusterImage, Link, Topic, is_mirrorable};
+use thalweg_model::metadata::{ClusterImage, Link, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::link::{
@@ -15,6 +14,8 @@ use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, ask, partitions};
 use thalweg_service::tasks::unless;
 
+use super::relay::{self, Relay};
+use crate::limits::ROUTINE_HISTORY_OFFSETS_MAX;
 use crate::{Error, Record, Result, Site, digests};
 
 /// The reason why a topic has no bounds in an offer.
@@ -42,6 +43,13 @@ struct Draft<'a> {
     selection: Option<Selection>,
 }
 
+/// The cut of one of this cluster's links.
+struct OwnCut {
+    stored: Result<Option<Cut>>,
+    reported: BTreeMap<String, MirrorCut>,
+    now_ms: i64,
+}
+
 pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Offer> {
     let image = site.image();
     let topics = Selection::parse(&request.topics)?;
@@ -64,7 +72,10 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
 
     let active: BTreeSet<String> = rounds.offsets.rest.active_groups.drain(..).lean_collect();
     for link in image.links.values() {
-        draft.move_mirrors(site, link, &active).await;
+        draft.add_link(site, link, request.since.as_ref(), &active).await;
+    }
+    if let Some(since) = &request.since {
+        relay::add_lost_links(&mut draft.offer, &image, since);
     }
     Ok(draft.finish(&request.known_groups))
 }
@@ -152,10 +163,13 @@ impl Draft<'_> {
     async fn read_history(&self, site: &impl Site, rounds: &Rounds, since: &Since) -> History {
         let coordinators = || partitions(self.image, TRANSACTIONS_TOPIC);
         let mut from = Vec::new();
-        for info in coordinators().filter(|info| self.offer.marks.contains_key(&info.group.0)) {
-            let mark = since.marks.get(&info.group.0).copied().unwrap_or_default();
-            if mark.incarnation == info.recovery.incarnation.0 {
-                from.push((info.group.0, mark.offset));
+        let mut offsets_left = if since.is_thorough { u64::MAX } else { ROUTINE_HISTORY_OFFSETS_MAX };
+        for (group, end) in &self.offer.marks {
+            let mark = since.marks.get(group).copied().unwrap_or_default();
+            let offsets = end.offset.abs_diff(mark.offset);
+            if mark.incarnation == end.incarnation && offsets <= offsets_left {
+                offsets_left -= offsets;
+                from.push((*group, mark.offset));
             }
         }
 
@@ -197,40 +211,50 @@ impl Draft<'_> {
         silent_coordinators.extend(all.filter(|index| possible.is_none_or(|tie| tie.coordinators.contains(index))));
     }
 
-    /// A link copies each partition at its own pace, so the ends of its mirrors have transactions in part.
-    async fn move_mirrors(&mut self, site: &impl Site, link: &Link, active_groups: &BTreeSet<String>) {
-        let is_offered =
-            |topic: &Topic| topic.active_mirror().is_some() && self.offer.topics.contains_key(&*topic.name);
-        let mirrors = self.image.mirrors(&link.spec.name).map(|(topic, _)| &**topic);
-        let mirrors: Vec<&Topic> = mirrors.filter(|topic| is_offered(topic)).collect();
-        if mirrors.is_empty() {
-            return;
+    /// Offers the mirrors of one of this cluster's links at that link's cut, with the ties that it has learnt.
+    async fn add_link(
+        &mut self,
+        site: &impl Site,
+        link: &Link,
+        since: Option<&Since>,
+        active_groups: &BTreeSet<String>,
+    ) {
+        let Some(relay) = Relay::new(self.image, link, &self.offer, since) else { return };
+        if relay.has_no_news() {
+            return relay.repeat_mark(&mut self.offer);
         }
 
         // The stored cut is read last, so it is no older than the offsets that the link has committed.
         let reported = reported_cuts(site, link).await;
-        let stored =
-            Record::Cut.load::<Cut>(site, link.id).await.map_err(|error| Trouble::Unreadable(error.to_string()));
-        let covers = stored.as_ref().map(|cut| cut.as_ref().map(|cut| Covers::new(cut, link)));
+        let stored = Record::Cut.load::<Cut>(site, link.id).await;
+        let own = OwnCut { stored, reported, now_ms: site.date_ms() };
+        self.move_mirrors(link, &own, active_groups);
 
-        let mut tie = Tie::default();
-        for topic in mirrors {
+        match &own.stored {
+            _ if !link.has_cuts => {}
+            Ok(cut) => relay.add(&mut self.offer, cut.as_ref()),
+            Err(_) => relay.add_unread(&mut self.offer),
+        }
+    }
+
+    /// A link copies each partition at its own pace, so the ends of its mirrors have transactions in part.
+    fn move_mirrors(&mut self, link: &Link, own: &OwnCut, active_groups: &BTreeSet<String>) {
+        let covers = own.stored.as_ref().map(|cut| cut.as_ref().map(|cut| Covers::new(cut, link)));
+
+        for (topic, mirror) in self.image.mirrors(&link.spec.name).filter(|(_, mirror)| mirror.stage != Stage::Promoted)
+        {
             let Some(offered) = self.offer.topics.get_mut(&*topic.name) else { continue };
-            tie.topics.insert(topic.name.to_string());
-
             let moved = match &covers {
                 _ if offered.trouble.is_some() => Ok(()),
-                _ if topic.mirror.as_ref().is_some_and(|mirror| mirror.stage == Stage::Returning) => {
-                    Err(Trouble::Switching)
-                }
+                _ if mirror.stage == Stage::Returning => Err(Trouble::Switching),
                 _ if !link.has_cuts => {
                     offered.kind = CutKind::Loose;
                     Ok(())
                 }
-                Err(trouble) => Err(Trouble::clone(trouble)),
+                Err(error) => Err(Trouble::Unreadable(error.to_string())),
                 Ok(covers) => {
                     let cover = covers.as_ref().and_then(|covers| covers.of(topic)).ok_or(Trouble::Uncut);
-                    cover.and_then(|cover| move_to(offered, cover, reported.get(&*topic.name), site.date_ms()))
+                    cover.and_then(|cover| move_to(offered, cover, own.reported.get(&*topic.name), own.now_ms))
                 }
             };
             if let Err(trouble) = moved {
@@ -242,13 +266,6 @@ impl Draft<'_> {
                     selection.has(group) && !active_groups.contains(group)
                 });
             }
-        }
-
-        // The first site's transactions may span any of these topics, and their groups.
-        let readers = self.groups.iter().filter(|(_, topics)| topics.keys().any(|topic| tie.topics.contains(topic)));
-        tie.coordinators = readers.map(|(group, _)| partition_for(group, self.offer.coordinators).0).lean_collect();
-        if link.has_cuts {
-            self.offer.ties.push(tie);
         }
     }
 

@@ -12,17 +12,17 @@ use std::time::Instant;
 use thalweg_coordinator::partition_for;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{
-    Bounds, Cut, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Stop, Tie,
+    Bounds, Cut, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Stop, Tie, TieLog,
 };
 use thalweg_raft_types::Limit;
 use thalweg_service::cut::Covers;
 
 use super::arrival::{self, Trouble};
-use super::ties::{Components, Part, parts_of};
 use crate::lead::plan::Skip;
 use crate::life::is_other_topic;
 use crate::limits::{PENDING_CUTS_MAX, SETTLE_INTERVAL};
 use crate::status::{Seen, View, age_ms};
+use crate::ties::{self, Components, Part, parts_of, tie_of};
 
 /// The order of the offers. The stored cut that a leader begins with comes before all.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -55,6 +55,7 @@ pub(crate) struct Hold {
     pub(crate) since: Instant,
 }
 
+#[derive(Default)]
 pub(crate) struct Cuts {
     cut: Option<Rc<Cut>>,
     /// The last cut that was written, and the latest one that differs from it only in its dates and marks.
@@ -72,7 +73,7 @@ pub(crate) struct Cuts {
     possible: Tie,
     /// By the topic's name at the source.
     holds: BTreeMap<String, Hold>,
-    wants_history: bool,
+    is_any_held: bool,
     hidden: BTreeSet<String>,
 }
 
@@ -91,8 +92,16 @@ type Held = BTreeMap<Part, Part>;
 
 impl Pending {
     pub(super) fn new(asked_at: Instant, asked_ms: i64, copies: BTreeMap<String, MetadataVersion>) -> Self {
-        let (number, expression, offer, groups, shares) = Default::default();
-        Self { number, asked_at, asked_ms, copies, expression, offer, groups, shares }
+        Self {
+            number: OfferNumber::default(),
+            asked_at,
+            asked_ms,
+            copies,
+            expression: String::new(),
+            offer: Offer::default(),
+            groups: Rc::default(),
+            shares: Rc::default(),
+        }
     }
 
     fn coordinator_of(&self, group: &str) -> Part {
@@ -116,24 +125,7 @@ impl Cuts {
             }
             Rc::new(cut)
         });
-
-        let (pending, last_number, newest, reached, behind_since, possible, holds, wants_history, hidden) =
-            Default::default();
-        let (cut, written) = (stored.clone(), stored.clone());
-        Self {
-            cut,
-            written,
-            stored,
-            pending,
-            last_number,
-            newest,
-            reached,
-            behind_since,
-            possible,
-            holds,
-            wants_history,
-            hidden,
-        }
+        Self { cut: stored.clone(), written: stored.clone(), stored, ..Self::default() }
     }
 
     pub(super) fn stored(&self) -> Option<Rc<Cut>> {
@@ -149,15 +141,38 @@ impl Cuts {
         &self.hidden
     }
 
-    /// For the next request, if a part is in trouble. Reading the history costs the source time.
-    pub(super) fn since(&self, now_ms: i64) -> Option<Since> {
-        if !self.wants_history {
-            return None;
-        }
-        let Some(cut) = &self.cut else { return Some(Since::default()) };
+    /// For the next request.
+    pub(super) fn since(&self, now_ms: i64) -> Since {
+        let is_thorough = self.is_any_held;
+        let Some(cut) = &self.cut else { return Since { is_thorough, ..Since::default() } };
 
         let oldest_ms = cut.topics.values().filter_map(|topic| topic.as_of_ms).fold(cut.taken_ms, i64::min);
-        Some(Since { marks: cut.marks.clone(), age_ms: age_ms(oldest_ms, now_ms) })
+        Since {
+            marks: cut.marks.clone(),
+            link_marks: cut.link_marks.clone(),
+            age_ms: age_ms(oldest_ms, now_ms),
+            is_thorough,
+        }
+    }
+
+    /// Keeps the ties of the commits that the sealed mirrors have beyond the cut. The offer must be later than the seal.
+    pub(super) fn note_sealed(&mut self, view: &View, offer: &Offer) {
+        let Some(history) = &offer.history else { return };
+        let Some(cut) = self.cut.as_mut().map(Rc::make_mut) else { return };
+        let Some(log) = &mut cut.tie_log else { return };
+
+        let mut sealed = BTreeSet::new();
+        for seen in view.in_stage(Stage::Sealed) {
+            log.sealed.insert(seen.source_name.to_owned(), seen.mirror.began);
+            sealed.insert(Part::Topic(seen.source_name.to_owned()));
+        }
+
+        let known: Vec<&Tie> = history.ties.iter().chain([&history.possible]).collect();
+        for tie in Components::of(&known).ties_with(&|part| sealed.contains(part)) {
+            if !cut.ties.contains(&tie) {
+                cut.ties.push(tie);
+            }
+        }
     }
 
     /// The cut, if it must be written before anything follows it.
@@ -205,8 +220,8 @@ impl Cuts {
                 continue;
             }
 
-            let known = self.known_ties(offered).filter(|_| view.image.version_for_links().is_some());
-            let spread = known.map(|known| self.spread(offered, &judged, &known));
+            let components = view.image.version_for_links().and_then(|_| self.components(offered));
+            let spread = components.map(|components| self.spread(offered, &judged, &components));
             let may_split = spread.is_some();
             let held = spread.unwrap_or_else(|| hold_all(&judged));
             if !std::mem::replace(&mut has_decided, true) {
@@ -314,23 +329,21 @@ impl Cuts {
         judged
     }
 
-    /// The ties of all commits up to an offer that the cut lacks, unless the source was not asked for them.
-    fn known_ties<'a>(&'a self, pending: &'a Pending) -> Option<Vec<&'a Tie>> {
+    /// The sets of parts that the commits between the cut and an offer may tie. `None` if the source has not told them.
+    fn components(&self, pending: &Pending) -> Option<Components> {
         let mut ties: Vec<&Tie> = self.cut.iter().flat_map(|cut| &cut.ties).collect();
         if pending.number > self.newest {
-            ties.extend(pending.offer.ties.iter().chain(&pending.offer.history.as_ref()?.ties));
+            let history = pending.offer.history.as_ref()?;
+            ties.extend(pending.offer.ties.iter().chain(&history.ties));
+            ties.push(&history.possible);
+        } else {
+            ties.push(&self.possible);
         }
-        Some(ties)
+        Some(Components::of(&ties))
     }
 
     /// Adds the parts that must stay with the ones in trouble.
-    fn spread(&self, pending: &Pending, judged: &Judged, known: &[&Tie]) -> Held {
-        let possible = match &pending.offer.history {
-            Some(history) if pending.number > self.newest => &history.possible,
-            _ => &self.possible,
-        };
-        let components = Components::of(&[known, &[possible]].concat());
-
+    fn spread(&self, pending: &Pending, judged: &Judged, components: &Components) -> Held {
         let mut held = Held::new();
         let mut fresh: Vec<(Part, Part)> = judged.culprits.keys().map(|part| (part.clone(), part.clone())).collect();
         held.extend(fresh.clone());
@@ -340,7 +353,7 @@ impl Cuts {
                     held.entry(tied.clone()).or_insert_with(|| culprit.clone());
                 }
             }
-            fresh = self.readers_beyond(pending, &held, &components);
+            fresh = self.readers_beyond(pending, &held, components);
             fresh.retain(|(coordinator, _)| judged.ready.contains_key(coordinator));
             held.extend(fresh.clone());
         }
@@ -375,7 +388,7 @@ impl Cuts {
     }
 
     fn note_holds(&mut self, view: &View, judged: &Judged, held: &Held) {
-        self.wants_history = !held.is_empty() && view.image.version_for_links().is_some();
+        self.is_any_held = !held.is_empty();
         let mut holds = BTreeMap::new();
         for (part, culprit) in held {
             let (Part::Topic(name), Some(trouble)) = (part, judged.culprits.get(culprit)) else { continue };
@@ -395,20 +408,16 @@ impl Cuts {
 
         let before = self.cut.clone();
         let mut cut = before.as_deref().cloned().unwrap_or_default();
+        cut.tie_log = view.image.version_for_links().map(|_| self.tie_log_after(pending, &judged));
         if is_newest {
             note_uncovered(&mut cut, before.as_deref(), view, pending, &judged);
-            self.adopt_ties(&mut cut, pending, held);
+            self.adopt_ties(&mut cut, view, pending, held);
         }
 
         let has_moved = |group: &String| judged.ready.contains_key(&pending.coordinator_of(group));
         cut.groups.retain(|group, _| !has_moved(group));
-        cut.groups.extend(
-            pending
-                .groups
-                .iter()
-                .filter(|(group, _)| has_moved(group))
-                .map(|(group, topics)| (group.clone(), topics.clone())),
-        );
+        let moved = pending.groups.iter().filter(|(group, _)| has_moved(group));
+        cut.groups.extend(moved.map(|(group, topics)| (group.clone(), topics.clone())));
 
         let needed = needed_starts(&cut, pending, held);
         for (part, entry) in judged.ready {
@@ -427,12 +436,40 @@ impl Cuts {
         self.cut = Some(Rc::new(cut));
     }
 
-    fn adopt_ties(&mut self, cut: &mut Cut, pending: &Pending, held: &Held) {
+    /// The cut's log, with the commits that the ready parts get from this offer.
+    fn tie_log_after(&self, pending: &Pending, judged: &Judged) -> TieLog {
+        let cut = self.cut.as_deref();
+        let has_topic = |name: &String| {
+            pending.offer.topics.contains_key(name) || cut.is_some_and(|cut| cut.topics.contains_key(name))
+        };
+        // A cut from below cluster level 6 has commits without logged ties.
+        let is_logged = cut.is_none_or(|cut| cut.tie_log.is_some());
+        let added = match self.components(pending) {
+            Some(components) if is_logged => components.ties_with(&|part| judged.ready.contains_key(part)),
+            _ => vec![tie_of(&pending.parts().collect::<Vec<_>>())],
+        };
+
+        let mut log = cut.and_then(|cut| cut.tie_log.clone()).unwrap_or_default();
+        log.coordinators = pending.offer.coordinators.max(1);
+        log.sealed.retain(|name, _| has_topic(name));
+        ties::append(&mut log, added, &|part| match part {
+            Part::Topic(name) => has_topic(name),
+            Part::Coordinator(_) => true,
+        });
+        log
+    }
+
+    fn adopt_ties(&mut self, cut: &mut Cut, view: &View, pending: &Pending, held: &Held) {
         let is_held = |part: &Part| held.contains_key(part);
         let history = pending.offer.history.clone().unwrap_or_default();
         let known: Vec<&Tie> = cut.ties.iter().chain(&pending.offer.ties).chain(&history.ties).collect();
 
-        let mut ties = Components::of(&known).ties_with(&is_held);
+        // A mirror that has left the link may follow again, or pass its last commits on in a chain.
+        let left =
+            view.mirrors().filter(|seen| matches!(seen.mirror.stage, Stage::Sealed | Stage::Cutting | Stage::Promoted));
+        let left: BTreeSet<Part> = left.map(|seen| Part::Topic(seen.source_name.to_owned())).lean_collect();
+
+        let mut ties = Components::of(&known).ties_with(&|part| is_held(part) || left.contains(part));
         ties.extend(pending.offer.ties.iter().cloned());
         cut.ties = ties;
 
@@ -440,6 +477,7 @@ impl Cuts {
         let is_unknown_held = parts_of(&history.possible).any(|part| is_held(&part));
         let marks = pending.offer.marks.iter().filter(|(group, _)| !is_unknown_held || !history.unread.contains(group));
         cut.marks.extend(marks);
+        cut.link_marks.clone_from(&pending.offer.link_marks);
 
         self.possible = if is_unknown_held { history.possible } else { Tie::default() };
         self.newest = pending.number;
@@ -512,4 +550,5 @@ fn is_same_but_for_dates(written: &Cut, cut: &Cut) -> bool {
         && written.topics.iter().map(undated).eq(cut.topics.iter().map(undated))
         && (&written.groups, &written.shares) == (&cut.groups, &cut.shares)
         && (&written.expression, &written.uncovered) == (&cut.expression, &cut.uncovered)
+        && written.tie_log.as_ref().map(|log| &log.sealed) == cut.tie_log.as_ref().map(|log| &log.sealed)
 }

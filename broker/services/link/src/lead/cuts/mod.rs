@@ -5,7 +5,6 @@ mod arrival;
 mod merge;
 #[cfg(test)]
 mod tests;
-mod ties;
 
 use std::rc::Rc;
 use std::time::Instant;
@@ -14,7 +13,7 @@ use thalweg_model::config::Config;
 use thalweg_model::metadata::{Command, LinkChange};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, CutKind, GroupOffsets, OfferRequest, Since, Stage};
+use thalweg_protocol::link::{Cut, CutKind, GroupOffsets, OfferRequest, Problem, Since, Stage};
 use thalweg_service::cut::Covers;
 use thalweg_service::tasks::unless;
 
@@ -22,9 +21,11 @@ pub(crate) use self::merge::{Cuts, Hold};
 use self::merge::{Discovery, Pending};
 use super::{Lead, Standby, plan, positions};
 use crate::digests::KnownGroups;
-use crate::limits::{CUT_RETRY, OFFSETS_INTERVAL, SETTINGS_INTERVAL, SETTLE_INTERVAL, SUPERVISION_INTERVAL};
+use crate::limits::{
+    CUT_RETRY, LAST_TIES_PATIENCE, OFFSETS_INTERVAL, SETTINGS_INTERVAL, SETTLE_INTERVAL, SUPERVISION_INTERVAL,
+};
 use crate::status::View;
-use crate::{GroupKind, Record, Result, Site, SourceCluster as _, remote};
+use crate::{Error, GroupKind, Record, Result, Site, SourceCluster as _, remote};
 
 /// The state of the task that asks.
 #[derive(Default)]
@@ -47,7 +48,7 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
         let outcome = asker.round(lead).await;
         let interval = if outcome.is_ok() { OFFSETS_INTERVAL } else { CUT_RETRY };
 
-        lead.note("the cut", outcome);
+        lead.note(Problem::Cut, outcome);
         lead.rest(began, interval).await;
     }
 }
@@ -82,7 +83,7 @@ impl Asker {
         asked
     }
 
-    async fn ask<S: Site>(&mut self, lead: &Lead<S>, since: Option<Since>) -> Result<Pending> {
+    async fn ask<S: Site>(&mut self, lead: &Lead<S>, since: Since) -> Result<Pending> {
         let spec = &lead.link.spec;
         self.read_shares(lead).await;
 
@@ -91,13 +92,13 @@ impl Asker {
         let copies =
             mirrors.map(|(topic, mirror)| (lead.link.source_name(&topic.name).to_owned(), mirror.began)).lean_collect();
         let mut pending = Pending::new(lead.site.now(), lead.site.date_ms(), copies);
-        pending.expression = expression(&plan::expression(&lead.link), &pending)?;
+        pending.expression = expression(&plan::expression(&lead.link), pending.copies.keys().map(String::as_str))?;
 
         let request = OfferRequest {
             topics: pending.expression.clone(),
             groups: spec.follows.offsets.then(|| spec.groups.clone()),
             known_groups: self.groups.digests.clone(),
-            since,
+            since: image.version_for_links().map(|_| since),
         };
         pending.offer = remote::offer(&lead.control, request).await?;
         self.offers += 1;
@@ -124,7 +125,7 @@ impl Asker {
             self.shares_due = Some(lead.site.now() + CUT_RETRY);
             return;
         };
-        lead.tell("the share groups' positions", read.problem());
+        lead.tell(Problem::SharePositions, read.problem());
 
         // A group that cannot be read keeps its last position.
         if read.is_whole() {
@@ -147,10 +148,10 @@ impl Asker {
 }
 
 /// The link's expression, and the names of the mirrors that it no longer matches.
-fn expression(of_link: &str, pending: &Pending) -> Result<String> {
+fn expression<'a>(of_link: &str, mirrors: impl Iterator<Item = &'a str>) -> Result<String> {
     let selection = Selection::parse(of_link)?;
     let mut expression = of_link.to_owned();
-    for name in pending.copies.keys().filter(|name| !selection.has(name)) {
+    for name in mirrors.filter(|name| !selection.has(name)) {
         // No other character of a topic's name has a meaning.
         expression.extend([",", &name.replace('.', "\\.")]);
     }
@@ -169,14 +170,41 @@ async fn loaded<'a, S: Site>(lead: &Lead<S>, cuts: &'a mut Option<Cuts>) -> Resu
     Ok(cuts.insert(loaded))
 }
 
-/// Returns the cut that may be relied on afterwards.
-async fn store_arrived<S: Site>(lead: &Lead<S>, cuts: &mut Cuts, view: &View) -> Result<Option<Rc<Cut>>> {
-    cuts.merge(view, &Discovery { skipped: &lead.notes.borrow().skipped, began: lead.discovered_at.get() });
-
+async fn store<S: Site>(lead: &Lead<S>, cuts: &mut Cuts) -> Result<()> {
     if let Some(cut) = cuts.unstored() {
         Record::Cut.store(&lead.site, lead.link.id, &*cut).await?;
         cuts.note_stored(cut);
     }
+    Ok(())
+}
+
+/// Stores the ties of the sealed mirrors' last commits, for the next link of a chain.
+pub(super) async fn store_last_ties<S: Site>(lead: &Lead<S>, view: &View) -> Result<()> {
+    if !lead.link.has_cuts || view.image.version_for_links().is_none() {
+        return Ok(());
+    }
+    let since = loaded(lead, &mut lead.standby.lock().await.cuts).await?.since(lead.site.date_ms());
+    let request = OfferRequest {
+        topics: expression(&plan::expression(&lead.link), view.mirrors().map(|seen| seen.source_name))?,
+        // The ties then name the groups' coordinators, and no offsets travel.
+        groups: lead.link.spec.follows.offsets.then(String::new),
+        since: Some(Since { is_thorough: false, ..since }),
+        ..OfferRequest::default()
+    };
+    // Producers wait for the promotion.
+    let offer = unless(lead.site.sleep(LAST_TIES_PATIENCE), remote::offer(&lead.control, request)).await;
+    let offer = offer.ok_or_else(|| Error::Unavailable("the source does not respond".to_owned()))??;
+
+    let standby = &mut *lead.standby.lock().await;
+    let cuts = loaded(lead, &mut standby.cuts).await?;
+    cuts.note_sealed(view, &offer);
+    store(lead, cuts).await
+}
+
+/// Returns the cut that may be relied on afterwards.
+async fn store_arrived<S: Site>(lead: &Lead<S>, cuts: &mut Cuts, view: &View) -> Result<Option<Rc<Cut>>> {
+    cuts.merge(view, &Discovery { skipped: &lead.notes.borrow().skipped, began: lead.discovered_at.get() });
+    store(lead, cuts).await?;
 
     let cut = cuts.stored();
     let covers = cut.as_deref().map(|cut| Covers::new(cut, &view.link));

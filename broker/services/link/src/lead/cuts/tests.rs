@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use thalweg_protocol::link::{Bounds, History, OfferedTopic, Tie};
 
-use super::ties::Part;
 use super::*;
 use crate::life::tests::{Standby, end, id_of};
 use crate::limits::TROUBLE_PATIENCE;
+use crate::ties::Part;
 
 const TOPICS: [&str; 3] = ["broken", "free", "tied"];
 
@@ -70,8 +70,23 @@ fn commits_that_the_source_cannot_read_may_tie_anything_that_it_names() {
 }
 
 #[test]
-fn without_a_history_all_topics_wait_and_the_link_asks_for_one() {
+fn without_a_history_all_topics_wait_and_the_link_asks_for_a_thorough_one() {
     let (mut cuts, standby) = with_stopped_topic();
     assert_eq!(offer(&mut cuts, &standby, 8, None), [5; 3]);
-    assert!(cuts.since(0).is_some());
+    assert!(cuts.since(0).is_thorough);
+}
+
+#[test]
+fn a_tie_is_logged_when_its_parts_move() {
+    let (mut cuts, mut standby) = with_stopped_topic();
+    let log = |cuts: &mut Cuts| cuts.unstored().unwrap().tie_log.clone().unwrap();
+    let before = log(&mut cuts).last_step;
+
+    offer(&mut cuts, &standby, 8, Some(History { ties: vec![tie()], ..History::default() }));
+    assert_eq!(log(&mut cuts).last_step, before);
+
+    standby.apply(LinkChange::Resume { id: id_of("broken"), source_ends: vec![9] });
+    standby.copy("broken", 9);
+    assert_eq!(offer(&mut cuts, &standby, 9, Some(History::default())), [9; 3]);
+    assert_eq!(log(&mut cuts).after(before).unwrap().collect::<Vec<_>>(), [&tie()]);
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{LinkState, Stage};
+use thalweg_protocol::link::{LinkState, Problem, Stage};
 use uuid::Uuid;
 
 pub(crate) use self::baseline::Baseline;
@@ -27,18 +27,18 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
             && lead.current().is_some_and(|link| link.state != LinkState::Promoted)
         {
             for subject in [Subject::Rules, Subject::Quotas, Subject::GroupSettings] {
-                lead.tell(title(subject), None);
+                lead.tell(problem_with(subject), None);
             }
         }
         lead.rest(began, SETTINGS_INTERVAL).await;
     }
 }
 
-const fn title(subject: Subject) -> &'static str {
+const fn problem_with(subject: Subject) -> Problem {
     match subject {
-        Subject::Rules => "access rules",
-        Subject::Quotas => "quotas",
-        Subject::GroupSettings => "the groups' settings",
+        Subject::Rules => Problem::Rules,
+        Subject::Quotas => Problem::Quotas,
+        Subject::GroupSettings => Problem::GroupSettings,
     }
 }
 
@@ -53,9 +53,9 @@ pub(super) async fn follow<S: Site>(lead: &Lead<S>) -> Option<String> {
     for (subject, _) in subjects.into_iter().filter(|(_, is_followed)| *is_followed) {
         let outcome = follow_subject(lead, known, subject).await;
         if let Some(error) = outcome.as_ref().err().filter(|error| !remote::is_final(error)) {
-            passing.get_or_insert_with(|| format!("{}: {error}", title(subject)));
+            passing.get_or_insert_with(|| problem_with(subject).line(&error.to_string()));
         }
-        lead.note(title(subject), outcome);
+        lead.note(problem_with(subject), outcome);
     }
     passing
 }
@@ -139,7 +139,7 @@ async fn tell_undescribed<S: Site>(lead: &Lead<S>, all: &BTreeSet<String>, descr
     }
 
     let text = format!("the source does not describe those of `{:.300}`", shares.join("`, `"));
-    lead.tell("the share groups' settings", (!shares.is_empty()).then_some(text));
+    lead.tell(Problem::ShareSettings, (!shares.is_empty()).then_some(text));
 }
 
 async fn read_own(site: &impl Site, subject: Subject) -> Result<Entries> {

@@ -11,7 +11,7 @@ use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_model::metadata::Link;
 use thalweg_model::selection::Selection;
-use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Stage};
+use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 
 use self::carrier::{Book, Carrier, Outcome};
@@ -24,7 +24,6 @@ use crate::status::View;
 use crate::{Error, GroupKind, Record, Result, Site, SourceCluster, remote};
 
 const KINDS: [GroupKind; 2] = [GroupKind::Consumer, GroupKind::Share];
-const SUBJECT: &str = "the groups' offsets";
 
 /// The positions of the source's groups.
 #[derive(Default)]
@@ -96,14 +95,14 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
         let outcome = round(lead, with_mirrors, &mut echoes).await;
 
         // A source that is switched off after a promotion is in order.
-        lead.note(SUBJECT, if with_mirrors { outcome } else { Ok(()) });
+        lead.note(Problem::GroupOffsets, if with_mirrors { outcome } else { Ok(()) });
         lead.rest(began, if with_mirrors { OFFSETS_INTERVAL } else { WATCH_INTERVAL }).await;
     }
 }
 
 async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool, echoes: &mut Echoes) -> Result<()> {
     let debts = lead.standby.lock().await.positions.pay_debts(lead).await;
-    lead.note("the groups after a rewind", debts);
+    lead.note(Problem::RewoundGroups, debts);
 
     let has_served = || {
         let roles = lead.roles.borrow();
@@ -114,7 +113,7 @@ async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool, echoes: &mut Echoes)
         return Ok(());
     }
     let read = read(&lead.control, &lead.link, &KINDS).await?;
-    lead.tell("the source's groups", read.problem());
+    lead.tell(Problem::SourceGroups, read.problem());
     let echoed = echoes.find(lead, &read).await?;
 
     // The view comes after the offsets, so that they are clamped as little as possible.
@@ -141,7 +140,7 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
         return Ok(None);
     }
     let read = read(&lead.control, &lead.link, &KINDS).await?;
-    lead.tell("the source's groups", read.problem());
+    lead.tell(Problem::SourceGroups, read.problem());
 
     let positions = &mut lead.standby.lock().await.positions;
     let loaded = positions.load(lead).await;
@@ -165,7 +164,7 @@ impl Positions {
         targets.add_mirrors(view, Some(&Covers::new(cut, &view.link)), &Stage::is_copying);
 
         let outcome = self.carry(lead, &cut.groups, &cut.shares, &targets).await;
-        lead.tell("the cut's offsets", outcome.failure());
+        lead.tell(Problem::CutOffsets, outcome.failure());
     }
 
     /// A group that cannot be given its positions now gets them later, and does not delay the failover.
@@ -180,8 +179,8 @@ impl Positions {
             tell_active(lead, carrier.kind, &outcome);
             carrier.owe(outcome);
         }
-        lead.tell("the cut's offsets", None);
-        lead.note("the groups after a rewind", self.save(lead).await);
+        lead.tell(Problem::CutOffsets, None);
+        lead.note(Problem::RewoundGroups, self.save(lead).await);
     }
 
     async fn carry<S: Site>(
@@ -241,14 +240,12 @@ impl Positions {
 }
 
 fn tell_active<S: Site>(lead: &Lead<S>, kind: GroupKind, outcome: &Outcome) {
-    let subject = match kind {
-        GroupKind::Consumer => "groups with members in this cluster keep their own offsets",
-        GroupKind::Share => "groups that are in use in this cluster keep their own share positions",
+    let problem = match kind {
+        GroupKind::Consumer => Problem::ActiveGroups,
+        GroupKind::Share => Problem::ActiveShareGroups,
     };
     // Under a prefix, a group usually runs in both clusters.
     let is_told = !outcome.active.is_empty() && lead.link.spec.prefix.is_empty();
-    lead.tell(
-        subject,
-        is_told.then(|| format!("{:.500}", outcome.active.iter().cloned().collect::<Vec<_>>().join(", "))),
-    );
+    let groups: Vec<&str> = outcome.active.iter().map(String::as_str).collect();
+    lead.tell(problem, is_told.then(|| format!("{:.500}", groups.join(", "))));
 }

@@ -1,0 +1,90 @@
+//! The kinds of problems in a link's status. A problem's line begins with its kind's title and a colon.
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Problem {
+    Metadata,
+    Source,
+    Topics,
+    TopicSettings,
+    Circle,
+    Cut,
+    CutOffsets,
+    SourceGroups,
+    GroupOffsets,
+    SharePositions,
+    ActiveGroups,
+    ActiveShareGroups,
+    RewoundGroups,
+    GroupSettings,
+    ShareSettings,
+    Rules,
+    Quotas,
+    FailoverWaits,
+    FailbackWaits,
+    PromotionWaits,
+    PromotionCancelled,
+}
+
+impl Problem {
+    /// Settings that the mirrors or the groups lack.
+    pub const SETTINGS: [Self; 3] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings];
+    /// Positions, rules and quotas that this cluster lacks.
+    pub const STATE: [Self; 9] = [
+        Self::CutOffsets,
+        Self::SourceGroups,
+        Self::GroupOffsets,
+        Self::SharePositions,
+        Self::ActiveGroups,
+        Self::ActiveShareGroups,
+        Self::RewoundGroups,
+        Self::Rules,
+        Self::Quotas,
+    ];
+    pub const WAITS: [Self; 3] = [Self::FailoverWaits, Self::FailbackWaits, Self::PromotionWaits];
+
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Metadata => "the metadata",
+            Self::Source => "the source",
+            Self::Topics => "the source's topics",
+            Self::TopicSettings => "the topics' settings",
+            Self::Circle => "no site takes writes",
+            Self::Cut => "the cut",
+            Self::CutOffsets => "the cut's offsets",
+            Self::SourceGroups => "the source's groups",
+            Self::GroupOffsets => "the groups' offsets",
+            Self::SharePositions => "the share groups' positions",
+            Self::ActiveGroups => "groups with members in this cluster keep their own offsets",
+            Self::ActiveShareGroups => "groups that are in use in this cluster keep their own share positions",
+            Self::RewoundGroups => "the groups after a rewind",
+            Self::GroupSettings => "the groups' settings",
+            Self::ShareSettings => "the share groups' settings",
+            Self::Rules => "access rules",
+            Self::Quotas => "quotas",
+            Self::FailoverWaits => "the failover waits",
+            Self::FailbackWaits => "the failback waits",
+            Self::PromotionWaits => "the promotion waits",
+            Self::PromotionCancelled => "the promotion was cancelled",
+        }
+    }
+
+    pub fn line(self, reason: &str) -> String {
+        format!("{}: {reason}", self.title())
+    }
+
+    /// Whether a status's line is of one of these kinds.
+    pub fn is_among(line: &str, kinds: &[Self]) -> bool {
+        line.split_once(": ").is_some_and(|(title, _)| kinds.iter().any(|kind| kind.title() == title))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_topics_name_does_not_decide_a_lines_kind() {
+        assert!(Problem::is_among(&Problem::Quotas.line("refused: why"), &Problem::STATE));
+        assert!(!Problem::is_among("topic `quotas` is not mirrored: quotas", &Problem::STATE));
+    }
+}
