@@ -1,8 +1,8 @@
 //! The planted bugs of links. Each takes a mend out at the edge of the links' own code.
 
-use thalweg_protocol::link::{LinkReply, RemoteRequest};
+use thalweg_protocol::link::{History, LinkReply, RemoteRequest};
 
-use super::operator::SIDE;
+use super::operator::{Opening, SIDE};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum LinkFault {
@@ -15,6 +15,12 @@ pub(crate) enum LinkFault {
     NothingSetAside,
     /// A source does not tell which topics its transactions tie, so one in trouble holds up all.
     NoTies,
+    /// The same in the middle of a chain only.
+    NoTiesInChain,
+    /// The middle of a chain denies that its mirrors have ties.
+    UntiedChain,
+    /// A cluster follows another without announcing itself there.
+    NoAnnouncement,
     /// A promotion's fence does not reach the source, which does not tell either.
     NoFence,
     /// A link does not find the topics that are created after it.
@@ -26,20 +32,40 @@ pub(crate) enum LinkFault {
 }
 
 impl LinkFault {
+    /// The situation in which the bug shows under an operator.
+    pub(super) const fn opening(self) -> Option<Opening> {
+        Some(match self {
+            Self::None | Self::SkippedOffsets => return None,
+            Self::NoCut | Self::NoTies => Opening::Trouble,
+            Self::NoTiesInChain | Self::UntiedChain => Opening::TroubleInChain,
+            Self::NoFence | Self::NoDiscovery => Opening::LateTopic,
+            Self::NothingSetAside | Self::GroupsStayAhead => Opening::Rehearsal,
+            Self::ForgottenRules => Opening::Revocation,
+            Self::NoAnnouncement => Opening::Crossing,
+        })
+    }
+
     pub(super) fn hides(self, topic: &str) -> bool {
         self == Self::NoDiscovery && topic.starts_with(SIDE) && topic.len() > SIDE.len() + 1
     }
 
     /// `None` for a request that is acknowledged without an effect.
     pub(super) fn alter_request(self, request: RemoteRequest) -> Option<RemoteRequest> {
-        let is_fence = matches!(request, RemoteRequest::Claim(_) | RemoteRequest::Fence { .. });
-        (self != Self::NoFence || !is_fence).then_some(request)
+        match (self, request) {
+            (Self::NoFence, RemoteRequest::Claim(_) | RemoteRequest::Fence { .. })
+            | (Self::NoAnnouncement, RemoteRequest::Announce { .. }) => None,
+            (_, request) => Some(request),
+        }
     }
 
     pub(super) fn alter_reply(self, reply: LinkReply) -> LinkReply {
         match (self, reply) {
             (Self::NoTies, LinkReply::Offer(mut offer)) => {
                 offer.history = None;
+                LinkReply::Offer(offer)
+            }
+            (Self::NoTiesInChain | Self::UntiedChain, LinkReply::Offer(mut offer)) if !offer.link_marks.is_empty() => {
+                offer.history = (self == Self::UntiedChain).then(History::default);
                 LinkReply::Offer(offer)
             }
             (Self::NoFence, LinkReply::Roles(_) | LinkReply::Fenced(_)) => LinkReply::Unsupported,

@@ -312,7 +312,9 @@ fn assert_found(plot: Plot, features: &[Feature], sign: &str) {
     let finds = |seed| {
         let mut draw = Draw::plain(seed, Features::of(features));
         draw.plot = plot;
-        draw.run().verdict.is_err_and(|failure| failure.contains(sign))
+        let failure = draw.run().verdict.err().unwrap_or_default();
+        println!("seed {seed}: {}", failure.lines().next().unwrap_or("no failure"));
+        failure.contains(sign)
     };
     let seed = (0..60).find(|seed| finds(*seed)).unwrap_or_else(|| panic!("no seed finds {plot:?}"));
     println!("{plot:?}: seed {seed}");
@@ -335,7 +337,10 @@ fn the_checks_find_planted_bugs_of_links() {
 fn the_checks_find_planted_bugs_under_an_operator() {
     for (link_bug, sign) in [
         (LinkFault::NoTies, "the cut of a healthy topic is held back"),
+        (LinkFault::NoTiesInChain, "at site 2, the cut of a healthy topic is held back"),
         (LinkFault::NoCut, "in only one topic"),
+        (LinkFault::UntiedChain, "in only one topic"),
+        (LinkFault::NoAnnouncement, "no site takes writes for"),
         (LinkFault::NoFence, "whose source takes writes"),
         (LinkFault::NoDiscovery, "and has not said so"),
         (LinkFault::GroupsStayAhead, "a group stays beyond the fork"),

@@ -1,13 +1,15 @@
 //! The checks that need a time without faults and commands. Hidden and stopped topics stay as they are.
 
 use thalweg_coordinator::group::OFFSETS_TOPIC;
+use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::link::{Cut, GroupOffset, SET_ASIDE_SUFFIX, Stage};
+use uuid::Uuid;
 
 use super::watch::{records, values};
 use super::{FREE_TOPIC, READER, is_watched, source_of, takes_writes, world};
 use crate::links::site::{leader_of, offsets_on};
 use crate::links::sites::Sites;
-use crate::links::{LINK, SITES_MAX, TOPICS};
+use crate::links::{EAST, LINK, SITES_MAX, TOPICS};
 use crate::model::Verdict;
 use crate::seen::Count;
 
@@ -28,7 +30,8 @@ pub(super) fn check(sites: &mut Sites) -> Verdict {
     }
 
     sites.calm_rounds(RULES_ROUNDS)?;
-    world::revoke_a_rule(sites);
+    let site = sites.runs[EAST].below(SITES_MAX);
+    world::revoke_a_rule(sites, site);
     sites.wire.entries.borrow().verdict()
 }
 
@@ -44,25 +47,46 @@ fn check_served(sites: &mut Sites) -> Verdict {
         .map_err(|what| unserved(sites).map_or(what.clone(), |name| format!("no site takes writes for {name}{what}")))
 }
 
+/// The free topic at a site that copies it with cuts.
+fn free_mirror(image: &ClusterImage) -> Option<&Topic> {
+    let topic = image.topic(FREE_TOPIC)?;
+    let mirror = topic.active_mirror()?;
+    (mirror.stage == Stage::Following && mirror.has_cuts && mirror.partitions[0].stop.is_none()).then_some(topic)
+}
+
+/// The site's link, and the offset that its cut of the free topic must reach.
+fn expected_cut(sites: &Sites, site: usize) -> Option<(Uuid, i64)> {
+    let image = sites.runs[site].model.image();
+    let id = free_mirror(&image)?.id;
+    let link = image.links[LINK].id;
+
+    let mut origin = &sites.runs[source_of(&image)?];
+    let source_image = origin.model.image();
+    let source = source_image.topic_by_id(id)?;
+    if source.active_mirror().is_some() {
+        free_mirror(&source_image)?;
+        origin = &sites.runs[source_of(&source_image)?];
+    }
+
+    // A copied commit whose ties were lost may span any of the copied topics.
+    let is_copy = source.mirror.is_some() || !source.succession.generation.is_first();
+    let is_tied = |cut: Cut| cut.ties.iter().any(|tie| tie.topics.contains(FREE_TOPIC));
+    let mut links = image.links.values().chain(source_image.links.values());
+    if is_copy
+        && sites.watch.as_ref()?.may_lack_ties
+        && links.any(|link| sites.wire.cut_of(link.id).is_some_and(is_tied))
+    {
+        return None;
+    }
+
+    let origin_image = origin.model.image();
+    let original = origin_image.topic_by_id(id).filter(|topic| topic.active_mirror().is_none())?;
+    Some((link, records(origin, original).end()))
+}
+
 /// No transaction ties the free topic, so no other topic's trouble holds its cut back.
 fn check_cuts_advance(sites: &mut Sites, site: usize) -> Verdict {
-    let source_end = |sites: &Sites| {
-        let image = sites.runs[site].model.image();
-        let topic = image.topic(FREE_TOPIC)?;
-        topic
-            .active_mirror()
-            .filter(|mirror| mirror.stage == Stage::Following && mirror.partitions[0].stop.is_none())?;
-
-        let source = &sites.runs[source_of(&image)?];
-        let original = source.model.image().topic_by_id(topic.id).filter(|it| it.active_mirror().is_none())?.clone();
-        // The middle of a chain does not know the first site's ties, and so names all its mirrors as one.
-        let link = image.links[LINK].id;
-        let is_tied = |cut: Cut| cut.ties.iter().any(|tie| tie.topics.contains(FREE_TOPIC));
-        if !original.succession.generation.is_first() && sites.wire.cut_of(link).is_some_and(is_tied) {
-            return None;
-        }
-        Some((link, records(source, &original).end()))
-    };
+    let source_end = |sites: &Sites| expected_cut(sites, site);
     let Some((link, end)) = source_end(sites) else { return Ok(()) };
 
     sites.until(&format!("at site {site}, the cut of a healthy topic is held back"), |sites| {

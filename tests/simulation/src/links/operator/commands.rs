@@ -49,6 +49,12 @@ pub(super) fn draw(sites: &mut Sites, may_fail_over: bool) -> (usize, LinkReques
     (site, request(run, site, verb))
 }
 
+/// Any change restarts the link's tasks.
+pub(super) fn alteration(run: &mut Run) -> LinkRequest {
+    let alteration = Alteration { bandwidth: Some(1 << (30 + run.below(20))), ..Alteration::default() };
+    LinkRequest::Alter { name: LINK.to_owned(), alteration }
+}
+
 fn request(run: &mut Run, site: usize, verb: Verb) -> LinkRequest {
     let name = LINK.to_owned();
     // It may be the site itself.
@@ -63,11 +69,7 @@ fn request(run: &mut Run, site: usize, verb: Verb) -> LinkRequest {
 
     match verb {
         Create => creation(other, &expression()),
-        // Any change restarts the link's tasks.
-        Alter => {
-            let alteration = Alteration { bandwidth: Some(1 << (30 + run.below(20))), ..Alteration::default() };
-            LinkRequest::Alter { name, alteration }
-        }
+        Alter => alteration(run),
         Delete => LinkRequest::Delete { name, with_mirrors: run.random.one_in(3) },
         Promote => switching(SwitchKind::Promotion { quiet_ms: run.random.below(2) * 2000 }),
         Cancel => LinkRequest::Cancel { name },
@@ -80,9 +82,4 @@ fn request(run: &mut Run, site: usize, verb: Verb) -> LinkRequest {
         Resume => LinkRequest::Resume { name, topics: expression() },
         Unfence => LinkRequest::Unfence { topics: expression() },
     }
-}
-
-/// Two sites that are told at the same moment to follow each other both do. docs/reference/known-issues.md has that.
-pub(super) const fn gives_up_writes(request: &LinkRequest) -> bool {
-    matches!(request, LinkRequest::Follow(_) | LinkRequest::Failback { .. })
 }

@@ -12,6 +12,7 @@
 
 mod calm;
 mod commands;
+mod opening;
 mod watch;
 mod world;
 
@@ -22,6 +23,7 @@ use thalweg_link::answer;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::link::{LinkReply, LinkRequest};
 
+pub(super) use self::opening::Opening;
 pub(super) use self::watch::Watch;
 use super::site::SimSite;
 use super::sites::Sites;
@@ -37,6 +39,7 @@ const SIDE_TOPICS: &str = "side-[0-9]+";
 /// No link copies this group, so only a rewind moves it back.
 pub(super) const READER: &str = "reader";
 
+const NORTH: usize = SITES_MAX - 1;
 const COMMANDS: usize = 14;
 const STORM_STEPS_MAX: usize = 500;
 
@@ -63,11 +66,15 @@ pub(super) fn play(sites: &mut Sites) -> Verdict {
     world::start(sites)?;
 
     // The third site begins as a second standby, or as the end of a chain.
-    let third_source = sites.runs[EAST].below(2);
-    for (site, source) in [(WEST, EAST), (SITES_MAX - 1, third_source)] {
+    let opening = sites.wire.fault.opening().or_else(|| Opening::draw(&mut sites.runs[EAST]));
+    let third_source = if opening.is_some_and(Opening::needs_chain) { WEST } else { sites.runs[EAST].below(2) };
+    for (site, source) in [(WEST, EAST), (NORTH, third_source)] {
         sites.request(site, &creation(source, &expression()), |image| image.links.contains_key(LINK))?;
     }
     calm::check(sites)?;
+    if let Some(opening) = opening {
+        opening.play(sites)?;
+    }
 
     // Without failovers, a topic never has two writers.
     let may_fail_over = !sites.runs[EAST].random.one_in(3);
@@ -75,9 +82,6 @@ pub(super) fn play(sites: &mut Sites) -> Verdict {
         world::change(sites);
         let (site, request) = commands::draw(sites, may_fail_over);
         let times = if sites.runs[EAST].random.one_in(4) { 2 } else { 1 };
-        if commands::gives_up_writes(&request) {
-            await_answers(sites)?;
-        }
         for _ in 0..times {
             send(sites, site, request.clone());
         }
@@ -85,7 +89,10 @@ pub(super) fn play(sites: &mut Sites) -> Verdict {
         match sites.runs[EAST].below(8) {
             0 => sites.calm(3)?,
             1..3 => sites.calm(40)?,
-            3..6 => sites.storm(STORM_STEPS_MAX)?,
+            3..6 => {
+                sites.watch.as_mut().unwrap().may_lack_ties = true;
+                sites.storm(STORM_STEPS_MAX)?;
+            }
             _ => {
                 await_answers(sites)?;
                 calm::check(sites)?;

@@ -27,6 +27,8 @@ pub(crate) struct Watch {
     has_unfenced: bool,
     /// The operator has done without a cut, or has moved only one of the transactor's topics.
     may_be_torn: bool,
+    /// A message or a link may have been lost, and with it the ties of commits that the middle of a chain has.
+    pub(super) may_lack_ties: bool,
     /// At any site. A mirror is then all that is left of the topic, as far as its link can tell.
     pub(super) deleted: BTreeSet<Uuid>,
     ever_hidden: BTreeSet<String>,
@@ -133,6 +135,7 @@ impl Watch {
         let mirror = image.topic(TOPICS[0]).and_then(|topic| topic.mirror.as_ref());
         if link_of(before) != link_of(image) {
             self.forks[site] = None;
+            self.may_lack_ties |= link_of(before).is_some();
         }
         if let Some(mirror) = mirror.filter(|mirror| mirror.stage == Stage::Returning) {
             let fork = mirror.partitions[0].end.offset;

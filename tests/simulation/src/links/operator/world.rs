@@ -20,14 +20,28 @@ use crate::operator::{Cleanup, cached};
 use crate::run::Run;
 
 pub(super) fn start(sites: &mut Sites) -> Verdict {
-    sites.until("the topics are not created", |sites| {
-        let run = &sites.runs[EAST];
-        let missing = (0..2).find(|number| run.model.image().topic(&format!("{SIDE}{number}")).is_none());
-        missing.inspect(|number| create(run, *number)).is_none()
-    })?;
+    (0..2).try_for_each(|number| add_topic(sites, number))?;
     sites.wire.entries.borrow_mut().grant(EAST);
     (0..SITES_MAX).for_each(|site| sites.start_transactor(site));
     sites.calm(30)
+}
+
+/// At the first site.
+pub(super) fn add_topic(sites: &mut Sites, number: u64) -> Verdict {
+    sites.until("a topic is not created", |sites| {
+        let run = &sites.runs[EAST];
+        let exists = run.model.image().topic(&format!("{SIDE}{number}")).is_some();
+        if !exists {
+            create(run, number);
+        }
+        exists
+    })
+}
+
+pub(super) fn hide(sites: &mut Sites, site: usize, topic: &str) {
+    tracing::info!(site, topic, "a topic is hidden");
+    sites.watch.as_mut().unwrap().note_hidden(topic);
+    sites.wire.hidden.borrow_mut().insert((site, topic.to_owned()));
 }
 
 fn create(run: &Run, number: u64) {
@@ -52,25 +66,23 @@ pub(super) fn change(sites: &mut Sites) {
     let watch = sites.watch.as_mut().unwrap();
 
     match (run.below(12), run.any(&topics)) {
-        (0 | 1, Some(topic)) => {
-            tracing::info!(site, topic = &*topic.name, "a topic is hidden");
-            watch.note_hidden(&topic.name);
-            wire.hidden.borrow_mut().insert((site, topic.name.to_string()));
-        }
+        (0 | 1, Some(topic)) => hide(sites, site, &topic.name),
         (2 | 8, _) => wire.hidden.borrow_mut().clear(),
         (3, Some(topic)) if topic.name.starts_with(SIDE) => tell(run, Command::DeleteTopic { id: topic.id }),
         (4 | 5, _) if image.topic(TOPICS[0]).is_some_and(|topic| takes_writes(topic)) => {
             create(run, watch.next_number())
         }
-        (6, _) => wire.isolated.set(Some(site)),
+        (6, _) => {
+            watch.may_lack_ties = true;
+            wire.isolated.set(Some(site));
+        }
         (7, _) => wire.entries.borrow_mut().grant(site),
         _ => wire.isolated.set(None),
     }
 }
 
 /// For a time in which no link is writing rules.
-pub(super) fn revoke_a_rule(sites: &mut Sites) {
-    let site = sites.runs[EAST].below(SITES_MAX);
+pub(super) fn revoke_a_rule(sites: &mut Sites, site: usize) {
     let rules: Vec<String> = sites.wire.entries.borrow().of(site, Subject::Rules).into_keys().collect();
     if let Some(rule) = sites.runs[EAST].any(&rules) {
         sites.wire.entries.borrow_mut().revoke(site, &rule);
