@@ -12,6 +12,7 @@ use thalweg_model::limits::{ELEMENT_SIZE_BYTES, IDLE_READ_BYTES, READ_BUFFER_BYT
 use thalweg_protocol::header::{RequestHead, parse_head};
 use thalweg_protocol::messages::{self, ApiKey};
 use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, Request, VersionRange, admin};
+use thalweg_reactor::{Class, run_in};
 
 use crate::clients::Client;
 use crate::cores::Core;
@@ -37,6 +38,7 @@ type Start = fn(Context, Bytes) -> Starting;
 /// One API that this broker serves.
 pub struct Api {
     pub key: ApiKey,
+    name: &'static str,
     pub versions: VersionRange,
     /// The API is registered with `audited_api!`.
     pub is_audited: bool,
@@ -49,14 +51,14 @@ const TWO_PHASE_COMMIT_VERSION: i16 = 6;
 
 impl Api {
     /// Runs at compile time, so a version added to the schema fails the build until the handler serves it.
-    const fn new<R: Request>(key: ApiKey, versions: VersionRange, start: Start) -> Self {
+    const fn new<R: Request>(key: ApiKey, name: &'static str, versions: VersionRange, start: Start) -> Self {
         let newest = if matches!(key, ApiKey::InitProducerId) { TWO_PHASE_COMMIT_VERSION - 1 } else { R::VERSIONS.max };
         assert!(R::KEY == key as i16, "the request type belongs to another API");
         assert!(
             versions.min >= R::VERSIONS.min && versions.max == newest,
             "the handler's VERSIONS differ from the schema"
         );
-        Self { key, versions, is_audited: false, start, in_order: true }
+        Self { key, name, versions, is_audited: false, start, in_order: true }
     }
 }
 
@@ -68,7 +70,7 @@ macro_rules! api {
         })
     };
     ($key:ident, $request:ident, $area:ident::$file:ident, $start:expr) => {
-        Api::new::<messages::$request>(ApiKey::$key, handlers::$area::$file::VERSIONS, $start)
+        Api::new::<messages::$request>(ApiKey::$key, stringify!($key), handlers::$area::$file::VERSIONS, $start)
     };
 }
 
@@ -103,7 +105,7 @@ pub static APIS: &[Api] = &[
     },
     raw_api!(Fetch, FetchRequest, fetch::k01_fetch),
     api!(ListOffsets, ListOffsetsRequest, fetch::k02_list_offsets),
-    api!(Metadata, MetadataRequest, topics::k03_metadata),
+    api!(Metadata, MetadataRequest, topics::k03_metadata, start_metadata),
     audited_api!(OffsetCommit, OffsetCommitRequest, groups::k08_offset_commit),
     api!(OffsetFetch, OffsetFetchRequest, groups::k09_offset_fetch),
     api!(FindCoordinator, FindCoordinatorRequest, groups::k10_find_coordinator),
@@ -202,6 +204,32 @@ fn start_api_versions(context: Context, body: Bytes) -> Starting {
     Starting::Ordered(handlers::clients::k18_api_versions::start(context, body, served))
 }
 
+fn start_metadata(context: Context, mut body: Bytes) -> Starting {
+    let answer = async move {
+        if body.len() > READ_BUFFER_BYTES {
+            make_room_to_decode(&context, messages::MetadataRequest::KEY, &body).await;
+        }
+        match decode(&context, &mut body) {
+            Ok(request) => handlers::topics::k03_metadata::answer(&context, request).await,
+            Err(close) => close,
+        }
+    };
+    Starting::Ordered(answer.boxed_local())
+}
+
+/// Whether a running producer or consumer waits for this API. The others run in [`Class::Background`].
+const fn serves_records(key: ApiKey) -> bool {
+    use ApiKey as K;
+
+    let is_records = matches!(key, K::Produce | K::Fetch | K::ShareFetch | K::ShareAcknowledge | K::OffsetCommit);
+    let is_transaction = matches!(key, K::AddPartitionsToTxn | K::AddOffsetsToTxn | K::TxnOffsetCommit | K::EndTxn);
+    let is_heartbeat =
+        matches!(key, K::Heartbeat | K::ConsumerGroupHeartbeat | K::ShareGroupHeartbeat | K::StreamsGroupHeartbeat);
+    // A session's renewal holds up its connection.
+    let is_login = matches!(key, K::ApiVersions | K::SaslHandshake | K::SaslAuthenticate);
+    is_records || is_transaction || is_heartbeat || is_login
+}
+
 /// The API with this key, if it is served.
 pub fn find(key: i16) -> Option<&'static Api> {
     APIS.iter().find(|api| api.key as i16 == key)
@@ -273,6 +301,12 @@ pub fn start(
     let starting = match meter {
         Some(meter) => meter.follow(starting),
         None => starting,
+    };
+    let starting = match starting {
+        Starting::Ordered(answer) if !serves_records(api.key) => {
+            Starting::Ordered(run_in(Class::Background, api.name, answer).boxed_local())
+        }
+        starting => starting,
     };
     Ok(Started { starting, in_order: api.in_order })
 }

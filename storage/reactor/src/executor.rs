@@ -1,7 +1,7 @@
 //! A reactor's loop: run the ready tasks, enter the kernel, and sleep there if no task is ready.
 
+use std::any::type_name;
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
@@ -11,17 +11,22 @@ use std::task::{Poll, Waker};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use async_task::Runnable;
 use slab::Slab;
 
 use crate::backend::choose_backend;
+use crate::classes::{Class, ReadyTasks};
 use crate::driver::{Driver, Wait};
-use crate::load::LoadMeter;
+use crate::load::{LoadMeter, thread_cpu_time};
+use crate::stalls::StallMeter;
 use crate::timer::Timers;
 use crate::wake::Inbox;
 
 /// The most tasks that run between two polls for I/O.
 const TASKS_PER_ROUND: usize = 32;
+/// After this time, no further task begins before the next poll.
+const ROUND_TIME_MAX: Duration = Duration::from_micros(500);
+/// The same for background tasks, and the time after which [`yield_if_due`] yields. A record needs several polls.
+const TIME_SLICE: Duration = Duration::from_micros(100);
 
 /// How long a stopping reactor waits for the kernel to release the memory of its operations.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
@@ -30,9 +35,21 @@ thread_local! {
     static CURRENT: RefCell<Option<Rc<Local>>> = const { RefCell::new(None) };
 }
 
+pub(crate) type Runnable = async_task::Runnable<Label>;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Label {
+    class: Class,
+    /// For reports of stalls.
+    name: &'static str,
+}
+
 /// The thread-local state of a reactor.
 pub(crate) struct Local {
-    ready: RefCell<VecDeque<Runnable>>,
+    ready: RefCell<ReadyTasks<Runnable>>,
+    /// The time at which the running task was resumed.
+    step_began: Cell<Instant>,
+    pub(crate) stalls: RefCell<StallMeter>,
     /// Every unfinished task, so that shutdown can drop them.
     alive: RefCell<Slab<Waker>>,
     pub(crate) timers: Timers,
@@ -63,6 +80,8 @@ impl Local {
     fn with_driver(driver: Driver) -> Self {
         Self {
             ready: RefCell::default(),
+            step_began: Cell::new(Instant::now()),
+            stalls: RefCell::new(StallMeter::new(Instant::now(), thread_cpu_time())),
             alive: RefCell::default(),
             timers: Timers::default(),
             inbox: Arc::clone(&driver.inbox),
@@ -76,27 +95,64 @@ impl Local {
     /// Runs tasks until `done` is set.
     fn run_until(&self, done: &Cell<bool>) -> io::Result<()> {
         while !done.get() {
-            for _ in 0..TASKS_PER_ROUND {
-                let Some(task) = self.next() else { break };
-                self.runs.update(|runs| runs + 1);
-                task.run();
-                if done.get() {
-                    return Ok(());
-                }
+            let ended = self.run_round(done);
+            if !done.get() {
+                self.turn(ended)?;
             }
-            self.turn()?;
         }
         Ok(())
     }
 
+    /// Runs the tasks between two polls for I/O. Returns the time afterwards.
+    fn run_round(&self, done: &Cell<bool>) -> Instant {
+        let began = Instant::now();
+        let mut now = began;
+        let mut has_run_urgent = false;
+
+        for _ in 0..TASKS_PER_ROUND {
+            let Some(class) = self.ready.borrow().due() else { break };
+            let is_over = match class {
+                // The urgent tasks' operations reach the kernel first.
+                Class::Background => has_run_urgent || now >= began + TIME_SLICE,
+                Class::Raft | Class::Records => now >= began + ROUND_TIME_MAX,
+            };
+            if is_over || done.get() {
+                break;
+            }
+            has_run_urgent |= class != Class::Background;
+            now = self.run_step(now);
+        }
+        now
+    }
+
+    /// Resumes the task that is due. Returns the time afterwards.
+    fn run_step(&self, began: Instant) -> Instant {
+        let Some(task) = self.next() else { return began };
+        let Label { class, name } = *task.metadata();
+        self.runs.update(|runs| runs + 1);
+        self.step_began.set(began);
+        self.stalls.borrow_mut().begin_step(began, thread_cpu_time);
+
+        task.run();
+
+        let ended = Instant::now();
+        let time = ended - began;
+        self.ready.borrow_mut().charge(class, time);
+        self.stalls.borrow_mut().end_step(name, began, time, thread_cpu_time);
+        ended
+    }
+
     fn next(&self) -> Option<Runnable> {
-        self.ready.borrow_mut().pop_front()
+        self.ready.borrow_mut().pop()
+    }
+
+    fn make_ready(&self, task: Runnable) {
+        self.ready.borrow_mut().push(task.metadata().class, task);
     }
 
     /// Polls for completions, expired timers and wake-ups from other threads. If no task is ready, it sleeps at most
     /// until the next timer is due.
-    fn turn(&self) -> io::Result<()> {
-        let mut now = Instant::now();
+    fn turn(&self, mut now: Instant) -> io::Result<()> {
         self.load.end_turn(now);
         let asleep = self.ready.borrow().is_empty() && !self.poll_idly(&mut now)? && self.inbox.try_mark_asleep();
         let wait = if asleep { Wait::For(self.timers.next_in(now)) } else { Wait::No };
@@ -137,7 +193,7 @@ impl Local {
 
     fn take_inbox(&self) {
         while let Some(task) = self.inbox.pop() {
-            self.ready.borrow_mut().push_back(task);
+            self.make_ready(task);
         }
     }
 
@@ -165,13 +221,13 @@ impl Local {
 /// Queues a woken task on its reactor.
 fn schedule(inbox: &Arc<Inbox>, task: Runnable) {
     match Local::try_current() {
-        Some(local) if Arc::ptr_eq(&local.inbox, inbox) => local.ready.borrow_mut().push_back(task),
+        Some(local) if Arc::ptr_eq(&local.inbox, inbox) => local.make_ready(task),
         local => inbox.push(task, local.as_ref().and_then(|local| local.driver.ring())),
     }
 }
 
 /// A running task. Dropping the handle cancels the task, unless it was detached with [`Task::detach`].
-pub struct Task<T>(async_task::Task<T>);
+pub struct Task<T>(async_task::Task<T, Label>);
 
 impl<T> Task<T> {
     pub fn detach(self) {
@@ -187,7 +243,7 @@ impl<T> Future for Task<T> {
     }
 }
 
-/// Spawns a task on this core, and polls it once before returning.
+/// Spawns a task of [`Class::Records`] on this core, and polls it once before returning.
 ///
 /// # Panics
 /// When the thread has no reactor.
@@ -195,11 +251,29 @@ pub fn spawn<F: Future + 'static>(future: F) -> Task<F::Output>
 where
     F::Output: 'static,
 {
-    spawn_boxed(Box::pin(future))
+    spawn_in(Class::Records, future)
+}
+
+/// Like [`spawn`]. The class applies from the task's second step on.
+pub fn spawn_in<F: Future<Output: 'static> + 'static>(class: Class, future: F) -> Task<F::Output> {
+    spawn_boxed(Label { class, name: type_name::<F>() }, Box::pin(future))
+}
+
+/// Runs all of a future in another class than the caller's. `name` identifies its stalls.
+pub async fn run_in<T: 'static>(class: Class, name: &'static str, future: Pin<Box<dyn Future<Output = T>>>) -> T {
+    let (task, handle) = new_task(Label { class, name }, future);
+    task.schedule();
+    handle.await
 }
 
 /// Generic only over the output: a task's own code is large, and would be compiled again for each type of future.
-fn spawn_boxed<T: 'static>(future: Pin<Box<dyn Future<Output = T>>>) -> Task<T> {
+fn spawn_boxed<T: 'static>(label: Label, future: Pin<Box<dyn Future<Output = T>>>) -> Task<T> {
+    let (task, handle) = new_task(label, future);
+    task.run();
+    handle
+}
+
+fn new_task<T: 'static>(label: Label, future: Pin<Box<dyn Future<Output = T>>>) -> (Runnable, Task<T>) {
     let local = Local::current();
     let mut alive = local.alive.borrow_mut();
     let place = alive.vacant_entry();
@@ -209,11 +283,10 @@ fn spawn_boxed<T: 'static>(future: Pin<Box<dyn Future<Output = T>>>) -> Task<T> 
         future.await
     };
     let inbox = Arc::clone(&local.inbox);
-    let (task, handle) = async_task::spawn_local(future, move |task| schedule(&inbox, task));
+    let builder = async_task::Builder::new().metadata(label);
+    let (task, handle) = builder.spawn_local(|_| future, move |task| schedule(&inbox, task));
     place.insert(task.waker());
-    drop(alive);
-    task.run();
-    Task(handle)
+    (task, Task(handle))
 }
 
 /// Removes a task from `Local::alive` when its future is dropped.
@@ -237,7 +310,17 @@ pub fn poll_before_sleep(time_max: Duration) {
     Local::current().idle_poll_max.set(time_max);
 }
 
-/// Lets all other ready tasks run first.
+/// Yields if the task has used up its time slice. A long loop calls this every few microseconds.
+///
+/// # Panics
+/// When the thread has no reactor.
+pub async fn yield_if_due() {
+    if Local::current().step_began.get().elapsed() >= TIME_SLICE {
+        yield_now().await;
+    }
+}
+
+/// Lets the other ready tasks of its class run first.
 pub async fn yield_now() {
     let mut yielded = false;
     poll_fn(|context| {
@@ -362,6 +445,30 @@ mod tests {
     use crate::file::File;
     use crate::ring::{CompletionMode, Ring};
     use crate::{Backend, sleep, unblock};
+
+    #[test]
+    fn a_pulse_overtakes_a_flood_and_a_long_step_is_named() {
+        let (steps_before_pulse, stalls) = run(async {
+            let steps = Rc::new(Cell::new(0));
+            let request = |_| {
+                let steps = Rc::clone(&steps);
+                let work = async move {
+                    let until = thread_cpu_time() + Duration::from_millis(15);
+                    while thread_cpu_time() < until {}
+                    steps.update(|steps| steps + 1);
+                };
+                spawn(run_in(Class::Background, "flood", Box::pin(work)))
+            };
+            let flood: Vec<_> = (0..5).map(request).collect();
+
+            let steps_before_pulse = run_in(Class::Raft, "pulse", Box::pin(async move { steps.get() })).await;
+            crate::join_all(flood).await;
+            (steps_before_pulse, crate::stalls())
+        })
+        .unwrap();
+        assert_eq!(steps_before_pulse, 0);
+        assert_eq!(stalls.get("flood").unwrap().count, 5);
+    }
 
     /// Newer kernels also support the modes of older ones, so one kernel can test them all.
     #[test]

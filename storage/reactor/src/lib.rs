@@ -2,7 +2,7 @@
 //!
 //! A *reactor* runs tasks that never leave their thread. Each round it runs the ready tasks, then enters the kernel,
 //! and sleeps there if no task is ready. Other threads reach it only by waking a task, which signals it only if it
-//! sleeps, or through a [`queue`] between two cores.
+//! sleeps, or through a [`queue`] between two cores. Tasks belong to [`classes`], which share the core's time.
 //!
 //! [`ops`] describes each operation as a [`call`], and the [`driver`] passes that to the process's [`Backend`]. A
 //! [`ring`] submits all new operations and reaps all completions in **one** system call. [`epoll`] gives the same
@@ -18,6 +18,7 @@ mod backend;
 mod budget;
 mod buffer;
 mod call;
+mod classes;
 mod driver;
 mod epoll;
 mod executor;
@@ -33,6 +34,7 @@ mod ring;
 mod signal;
 mod slots;
 mod socket;
+mod stalls;
 mod timer;
 mod wake;
 mod workers;
@@ -40,14 +42,18 @@ mod workers;
 pub use self::backend::{Backend, BackendChoice, choose_backend, is_ring_refusal};
 pub use self::budget::{Budget, Permit};
 pub use self::buffer::{ALIGNMENT_BYTES, AlignedBuffer};
-pub use self::executor::{Task, Thread, poll_before_sleep, run, spawn, spawn_thread, yield_now};
+pub use self::classes::Class;
+pub use self::executor::{
+    Task, Thread, poll_before_sleep, run, run_in, spawn, spawn_in, spawn_thread, yield_if_due, yield_now,
+};
 pub use self::file::{File, SECTOR_MAX_BYTES, sector_bytes};
 pub use self::histogram::Histogram;
 pub use self::join::{join_all, join_at_most, join_bounded};
-pub use self::load::{Load, load};
+pub use self::load::{Load, load, stalls};
 pub use self::outgoing::Outgoing;
 pub use self::ring::{RING_LOCKED_BYTES, try_rings};
 pub use self::signal::Signal;
 pub use self::socket::{Listener, Stream};
+pub use self::stalls::Stalls;
 pub use self::timer::{sleep, within};
 pub use self::workers::unblock;

@@ -1,10 +1,12 @@
 //! Measures how busy a reactor is.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 
+use crate::Stalls;
 use crate::executor::Local;
 
 /// The longest turn is remembered for one to two windows.
@@ -25,11 +27,23 @@ pub struct Load {
 /// When the thread has no reactor.
 pub fn load() -> Load {
     let meter = &Local::current().load;
-    let cpu_time = Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+    let cpu_time = thread_cpu_time();
     // Polling is measured in elapsed time, which exceeds its CPU time if the thread is preempted.
     let worked = cpu_time.saturating_sub(meter.cpu_time.replace(cpu_time)).saturating_sub(meter.polled.take());
     meter.busy.update(|busy| busy + worked);
     Load { busy: meter.busy.get(), longest_turn: meter.longest_turn() }
+}
+
+/// The stalls of this thread's reactor, by the name of the task.
+///
+/// # Panics
+/// When the thread has no reactor.
+pub fn stalls() -> BTreeMap<&'static str, Stalls> {
+    Local::current().stalls.borrow().by_task.clone()
+}
+
+pub(crate) fn thread_cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 pub(crate) struct LoadMeter {

@@ -8,10 +8,10 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering, fence};
 
-use async_task::Runnable;
 use crossbeam_queue::SegQueue;
 use rustix::event::{EventfdFlags, eventfd};
 
+use crate::executor::Runnable;
 use crate::ring::Ring;
 
 /// The part of a reactor that other threads share.

@@ -25,10 +25,26 @@ impl Store {
     /// When the disk fails. Segment writes since the last checkpoint may then be lost, so the process must stop. A full
     /// disk is not an error: see [`Store::is_disk_full`].
     pub async fn run(&self) -> Result<(), StorageError> {
+        futures::try_join!(self.run_upkeep(), self.run_compaction_and_scrub()).map(|_| ())
+    }
+
+    /// The part of [`Store::run`] for which no record waits.
+    ///
+    /// # Errors
+    /// As [`Store::run`].
+    pub async fn run_compaction_and_scrub(&self) -> Result<(), StorageError> {
         let scrub = async {
             self.run_scrub().await;
             Ok(())
         };
+        futures::try_join!(self.run_compaction(), scrub).map(|_| ()).inspect_err(|error| self.inner.shared.fail(error))
+    }
+
+    /// The other part of [`Store::run`].
+    ///
+    /// # Errors
+    /// As [`Store::run`].
+    pub async fn run_upkeep(&self) -> Result<(), StorageError> {
         futures::try_join!(
             self.run_appends(),
             self.inner.run_flushes(Until::Closed),
@@ -36,11 +52,9 @@ impl Store {
             self.run_clock(),
             self.run_space_checks(),
             self.run_tidying(),
-            self.run_compaction(),
             self.run_downloads(),
             self.run_eviction(),
-            self.run_moves(),
-            scrub
+            self.run_moves()
         )
         .map(|_| ())
         .inspect_err(|error| self.inner.shared.fail(error))

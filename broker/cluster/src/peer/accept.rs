@@ -15,7 +15,7 @@ use futures::future::{AbortHandle, abortable};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_HANDSHAKE_TIME_MAX;
 use thalweg_model::security::Principal;
-use thalweg_reactor::{Listener, Stream, sleep, spawn, within};
+use thalweg_reactor::{Class, Listener, Stream, sleep, spawn, spawn_in, within};
 use thalweg_transport::TlsSession;
 
 use super::handshake::{Answer, Call, Purpose, Refusal, check};
@@ -98,7 +98,7 @@ fn begin(host: &impl PeerHost, accepted: TcpStream, address: SocketAddr) {
         host.peers().inner.greetings.end(id);
         match greeted {
             Ok(Some(Ok(Some(Greeted::Node(arrival, to))))) => {
-                host.tell(to, move |host| spawn(serve(host, *arrival)).detach())
+                host.tell(to, move |host| spawn_in(Class::Raft, serve(host, *arrival)).detach())
             }
             Ok(Some(Ok(Some(Greeted::Service(connection))))) => host.serve_service(*connection),
             Ok(Some(Ok(None))) => host.node().figures.peer_refused.add(1),

@@ -46,7 +46,7 @@ use thalweg_model::metadata::{Generation, KnownLevels};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Budget, Signal};
+use thalweg_reactor::{Budget, Class, Signal, spawn_in};
 
 pub use self::accept::ServiceConnection;
 pub use self::accept::run_accept;
@@ -250,8 +250,8 @@ impl Peers {
         let lane = Rc::new(Lane::new(node, core, self.inner.local.figures.peers.of(node), share));
         let (running, task) = futures::future::abortable(lane::run(Rc::downgrade(&self.inner), Rc::clone(&lane)));
         self.inner.lanes.borrow_mut().insert((node, core), Running { lane: Rc::clone(&lane), task });
-        // Hold no borrow here: `spawn` polls the task at once.
-        thalweg_reactor::spawn(running).detach();
+        // Hold no borrow here: `spawn_in` polls the task at once.
+        spawn_in(Class::Raft, running).detach();
         Some(lane)
     }
 

@@ -180,7 +180,7 @@ impl ClusterImage {
     }
 
     pub fn partition_count(&self) -> usize {
-        self.topics.values().map(|topic| topic.partitions.len()).sum()
+        self.groups.len()
     }
 }
 

@@ -40,6 +40,8 @@ pub(crate) struct Budgets {
     pub(crate) handshakes: Budget,
     /// Produce requests that worker threads compress.
     pub(crate) recompressions: Budget,
+    /// Large Metadata responses in the making. Each takes five times the memory of its encoded form.
+    pub(crate) large_metadata: Budget,
     /// State memory that housekeeping counts.
     pub(crate) counted: RefCell<Counted>,
 }
@@ -64,6 +66,7 @@ impl Budgets {
             reads: ReadMemory::new(fetch_bytes / 2),
             handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
             recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
+            large_metadata: Budget::new(1),
             counted: RefCell::default(),
         }
     }

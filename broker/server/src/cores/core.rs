@@ -20,7 +20,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::MultiRaft;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Task, spawn, within};
+use thalweg_reactor::{Class, Task, spawn_in, within};
 use thalweg_replica::partition::{Partition, PartitionRef};
 use thalweg_replica::settings;
 use thalweg_storage::store::Store;
@@ -108,7 +108,12 @@ impl Core {
 
     /// Runs a future until this core stops and closes its WAL.
     pub(crate) fn in_background(&self, future: impl Future<Output = ()> + 'static) {
-        let task = spawn(future);
+        self.in_class(Class::Records, future);
+    }
+
+    /// Like [`Self::in_background`], in this class of work.
+    pub(crate) fn in_class(&self, class: Class, future: impl Future<Output = ()> + 'static) {
+        let task = spawn_in(class, future);
         self.background.borrow_mut().push(task);
     }
 

@@ -128,6 +128,8 @@ metrics! {
         core_busy_seconds_total: Counter[core], "CPU time of a core's thread, without idle polling";
         core_longest_turn_seconds: Gauge[core],
             "Longest time for which a core ran tasks without polling for I/O, in the last 30 to 60 seconds";
+        core_stalls_total: Counter[task], "Steps in which a task held its core for more than 10 ms of CPU time";
+        core_longest_stall_seconds: Peak[task], "Longest of those steps since the node's start";
         core_unresponsive: Gauge[core], "1 if a core did not respond to this scrape, which then repeats its last values";
         core_hops_total: Counter[core], "Messages that a core sent to other cores";
         connections_moved_total: Counter[], "Moves of connections to the core that owns their partitions";

@@ -15,9 +15,9 @@ use thalweg_cluster::membership::{begin, levels, lost_majority, owed_votes, soli
 use thalweg_cluster::peer::{self, pulse};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_reactor::{Thread, sleep, spawn, spawn_thread};
+use thalweg_reactor::{Class, Thread, sleep, spawn, spawn_in, spawn_thread};
 use thalweg_replica::errors::fatal;
-use thalweg_replica::replication::{self, lifecycle};
+use thalweg_replica::replication::{self, ReplicaHost as _, lifecycle};
 use thalweg_replica::settings;
 use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
 use thalweg_storage::store::{RecoveredGroup, Store, cores_on_full_drive};
@@ -149,6 +149,20 @@ async fn open_store(shared: &Arc<Shared>, id: CoreId, disk: Rc<dyn Disk>) -> (St
     }
 }
 
+/// Ends when the store closes.
+async fn run_store(core: Core) {
+    if let Err(error) = core.store.run_upkeep().await {
+        core.fail_storage(error);
+    }
+}
+
+/// Ends when the store closes.
+async fn run_compaction_and_scrub(core: Core) {
+    if let Err(error) = core.store.run_compaction_and_scrub().await {
+        core.fail_storage(error);
+    }
+}
+
 impl Core {
     fn run_background(&self) {
         self.store.set_move_rate(self.config().move_bytes_per_second_max / self.shared.cores as f64);
@@ -163,22 +177,14 @@ impl Core {
                 this.storage_failed(&error);
             }
         })));
-        let this = self.clone();
         if let Some(remote) = self.shared.services.hooks.store.get() {
             store.set_remote_reader(remote.reader());
         }
-        // This task ends when the store closes.
-        spawn(async move {
-            if let Err(error) = store.run().await
-                && !this.shared.is_stopping()
-            {
-                this.storage_failed(&error);
-            }
-        })
-        .detach();
+        spawn(run_store(self.clone())).detach();
+        spawn_in(Class::Background, run_compaction_and_scrub(self.clone())).detach();
         self.in_background(self.clone().run_turns());
         self.in_background(self.clone().run_persisted());
-        self.in_background(self.clone().run_ticks());
+        self.in_class(Class::Raft, self.clone().run_ticks());
         self.in_background(self.clone().run_reconcile());
         self.in_background(leaders::run_leader_news(self.clone()));
         self.in_background(elections::run_rebalance(self.clone()));
@@ -190,7 +196,7 @@ impl Core {
             self.in_background(drives::strays::watch(Arc::clone(&self.shared.node)));
             self.in_background(owed_votes::run_owed_votes(self.clone()));
             self.in_background(replication::recovery::run_unclean_elections(self.clone()));
-            self.in_background(balance::run_balancer(self.clone()));
+            self.in_class(Class::Background, balance::run_balancer(self.clone()));
             self.in_background(crate::replicas::migration::run_migrations(self.clone()));
             self.in_background(lost_majority::run_metadata_watch(self.clone()));
         }
@@ -198,9 +204,9 @@ impl Core {
         self.in_background(replication::repair::run(self.clone()));
         self.in_background(replication::rewind::run(self.clone()));
         self.in_background(replication::recovery::run(self.clone()));
-        self.in_background(pulse::run_peer_events(self.clone()));
+        self.in_class(Class::Raft, pulse::run_peer_events(self.clone()));
         self.in_background(crate::reads::watch::run_log_starts(self.clone()));
-        self.in_background(scrape::run_samples(self.clone()));
+        self.in_class(Class::Background, scrape::run_samples(self.clone()));
         self.in_background(housekeeping::run_housekeeping(self.clone()));
     }
 
@@ -213,7 +219,7 @@ impl Core {
         self.in_background(renewal::run_tls_renewal(self.clone()));
         begin::begin_cluster(self).await;
         publish::refresh_directory(self);
-        self.in_background(pulse::run_pulses(self.clone()));
+        self.in_class(Class::Raft, pulse::run_pulses(self.clone()));
         registration::open_controller(self).await;
         if self.shared.is_stopping() {
             return;

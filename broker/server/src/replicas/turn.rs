@@ -104,12 +104,12 @@ impl Core {
         }
     }
 
-    /// Raft's clock.
+    /// Raft's clock. It takes its own turns, so that heartbeats do not wait behind clients.
     pub(crate) async fn run_ticks(self) {
         loop {
             thalweg_reactor::sleep(thalweg_model::limits::RAFT_TICK_INTERVAL).await;
             if self.replicas.raft.borrow_mut().tick() {
-                self.replicas.turn.raise();
+                self.take_turn();
             }
         }
     }

@@ -56,6 +56,10 @@ fn report_load(series: &mut Series, core: &Core, id: &[Label]) {
     let load = thalweg_reactor::load();
     series.add(Metric::core_busy_seconds_total, id, load.busy);
     series.add(Metric::core_longest_turn_seconds, id, load.longest_turn);
+    for (task, stalls) in thalweg_reactor::stalls() {
+        series.add(Metric::core_stalls_total, &[task.into()], stalls.count);
+        series.add(Metric::core_longest_stall_seconds, &[task.into()], stalls.longest);
+    }
     series.add(Metric::core_hops_total, id, core.hops());
     series.add(Metric::raft_awake_groups, id, core.replicas.raft.borrow().ticking_count());
     series.add(Metric::connections, id, core.clients.connections.count());

@@ -2,6 +2,7 @@
 //!
 //! Behaviour:
 //! - The response comes from the image on the connection's core, without a hop to the owners.
+//! - A core builds one large response at a time, in time slices, and a worker encodes it.
 //! - Brokers that are down are omitted, like fenced brokers in Kafka. Their replicas are listed as offline.
 //! - An unknown topic is created before the response if both the client and `auto.create.topics.enable` allow it. The
 //!   response still reports the topic as unknown, as in Kafka. Clients retry, and a program that checks for a deletion
@@ -18,7 +19,6 @@
 //! - v13 has a top-level error code
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::sync::Arc;
 
 use thalweg_cluster::leadership::seen::Seen;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
@@ -31,44 +31,96 @@ use thalweg_protocol::messages::metadata_response::{
 };
 use thalweg_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_reactor::{Permit, unblock, yield_if_due};
 use uuid::Uuid;
 
 use super::implicit;
 use crate::creation;
 use crate::handlers::topics;
-use crate::request::Context;
 use crate::request::acl::OPERATIONS_NOT_ASKED;
+use crate::request::{Answer, Context, encode};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 13 };
 
-pub(crate) async fn handle(context: Context, request: MetadataRequest) -> MetadataResponse {
+/// A response with more partitions is large.
+const SMALL_PARTITIONS_MAX: usize = 2_000;
+const PARTITIONS_PER_STEP: usize = 64;
+
+/// The size of a response in the making.
+#[derive(Default)]
+struct Size {
+    /// Present if the response is large.
+    turn: Option<Permit>,
+}
+
+impl Size {
+    /// A large response waits here, before it takes any memory.
+    async fn expect(&mut self, context: &Context, partitions: usize) {
+        if partitions > SMALL_PARTITIONS_MAX {
+            self.turn = Some(context.core.budgets.large_metadata.take(1).await);
+        }
+    }
+
+    async fn pause(&self) {
+        if self.turn.is_some() {
+            yield_if_due().await;
+        }
+    }
+}
+
+pub(crate) async fn answer(context: &Context, request: MetadataRequest) -> Answer {
+    let mut size = Size::default();
+    let response = handle(context, request, &mut size).await;
+    if size.turn.is_none() {
+        return context.respond(&response);
+    }
+
+    context.note_errors(&response);
+    let Context { correlation_id, version, .. } = *context;
+    unblock(move || encode(correlation_id, version, &response)).await
+}
+
+async fn handle(context: &Context, request: MetadataRequest, size: &mut Size) -> MetadataResponse {
     let wanted = match &request.topics {
         Some(wanted) if !(wanted.is_empty() && context.version == 0) => Some(wanted),
         _ => None,
     };
     let topics = match wanted {
-        None => {
-            let image = context.core.image();
-            let seen = image.topics.values().filter(|topic| may_see(&context, &topic.name));
-            seen.map(|topic| describe(&context, &image, topic)).collect()
-        }
+        None => describe_all(context, size).await,
         Some(wanted) => {
             let may_create = request.allow_auto_topic_creation || context.version < 4;
-            find_all(&context, wanted, may_create).await
+            find_all(context, wanted, may_create, size).await
         }
     };
-    let mut response = cluster(&context);
+    let mut response = cluster(context);
     response.topics = topics;
+    if size.turn.is_some() {
+        drop_unlisted_leaders(&mut response).await;
+    }
     if request.include_topic_authorized_operations {
         let denied = ErrorCode::TopicAuthorizationFailed.code();
         for topic in response.topics.iter_mut().filter(|topic| topic.error_code != denied) {
             let Some(name) = &topic.name else { continue };
             topic.topic_authorized_operations = context.authorized_operations(ResourceType::Topic, name);
+            size.pause().await;
         }
     }
-    response.cluster_authorized_operations =
-        cluster_operations(&context, request.include_cluster_authorized_operations);
+    response.cluster_authorized_operations = cluster_operations(context, request.include_cluster_authorized_operations);
     response
+}
+
+/// A leader may have gone down while the response was built. Clients expect each leader among the brokers.
+async fn drop_unlisted_leaders(response: &mut MetadataResponse) {
+    let listed: BTreeSet<i32> = response.brokers.iter().map(|broker| broker.node_id.0).lean_collect();
+    for topic in &mut response.topics {
+        for partition in &mut topic.partitions {
+            if partition.leader_id.0 >= 0 && !listed.contains(&partition.leader_id.0) {
+                partition.leader_id = BrokerId(-1);
+                partition.error_code = ErrorCode::LeaderNotAvailable.code();
+            }
+        }
+        yield_if_due().await;
+    }
 }
 
 /// The client's authorized operations on the cluster, if requested. Empty without DESCRIBE permission.
@@ -97,7 +149,26 @@ fn cluster(context: &Context) -> MetadataResponse {
         .with_cluster_authorized_operations(OPERATIONS_NOT_ASKED)
 }
 
-async fn find_all(context: &Context, wanted: &[MetadataRequestTopic], may_create: bool) -> Vec<MetadataResponseTopic> {
+async fn describe_all(context: &Context, size: &mut Size) -> Vec<MetadataResponseTopic> {
+    size.expect(context, context.core.image().partition_count()).await;
+
+    let image = context.core.image();
+    let mut topics = Vec::new();
+    for topic in image.topics.values() {
+        if may_see(context, &topic.name) {
+            topics.push(describe(context, &image, topic, size).await);
+        }
+        size.pause().await;
+    }
+    topics
+}
+
+async fn find_all(
+    context: &Context,
+    wanted: &[MetadataRequestTopic],
+    may_create: bool,
+    size: &mut Size,
+) -> Vec<MetadataResponseTopic> {
     let image = context.core.image();
     let named = wanted.iter().filter_map(asked_name).map(|name| name.0.as_str());
     let missing = named.filter(|name| image.topic(name).is_none() && may_see(context, name));
@@ -109,7 +180,19 @@ async fn find_all(context: &Context, wanted: &[MetadataRequestTopic], may_create
     };
     let mut answered = HashSet::new();
     let once = wanted.iter().filter(|topic| answered.insert((&topic.name, topic.topic_id)));
-    once.map(|topic| find(context, &image, topic, &failed)).collect()
+    let once: Vec<&MetadataRequestTopic> = once.collect();
+
+    let known = once.iter().filter_map(|wanted| match asked_name(wanted) {
+        Some(name) => image.topic(name),
+        None => image.topic_by_id(wanted.topic_id),
+    });
+    size.expect(context, known.map(|topic| topic.partitions.len()).sum()).await;
+
+    let mut topics = Vec::with_capacity(once.len());
+    for topic in once {
+        topics.push(find(context, &image, topic, &failed, size).await);
+    }
+    topics
 }
 
 /// Creation errors by topic name.
@@ -135,11 +218,12 @@ fn asked_name(wanted: &MetadataRequestTopic) -> Option<&TopicName> {
     wanted.name.as_ref().filter(|_| wanted.topic_id.is_nil())
 }
 
-fn find(
+async fn find(
     context: &Context,
     image: &ClusterImage,
     wanted: &MetadataRequestTopic,
     failed: &Failures,
+    size: &Size,
 ) -> MetadataResponseTopic {
     let Some(name) = asked_name(wanted) else {
         return match image.topic_by_id(wanted.topic_id) {
@@ -147,7 +231,7 @@ fn find(
             Some(topic) if context.check_topic(Operation::Describe, &topic.name).is_err() => {
                 unknown(None, wanted.topic_id, ErrorCode::TopicAuthorizationFailed)
             }
-            Some(topic) => describe(context, image, topic),
+            Some(topic) => describe(context, image, topic, size).await,
             None => unknown(None, wanted.topic_id, ErrorCode::UnknownTopicId),
         };
     };
@@ -155,7 +239,7 @@ fn find(
         return unknown(Some(name.clone()), Uuid::nil(), code);
     }
     match image.topic(name.0.as_str()) {
-        Some(topic) => describe(context, image, topic),
+        Some(topic) => describe(context, image, topic, size).await,
         None => {
             let code = failed.get(name.0.as_str()).copied().unwrap_or_else(|| match creation::check_name(&name.0) {
                 Err(_) => ErrorCode::InvalidTopicException,
@@ -174,19 +258,21 @@ fn unknown(name: Option<TopicName>, id: Uuid, code: ErrorCode) -> MetadataRespon
         .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
 }
 
-fn describe(context: &Context, image: &ClusterImage, topic: &Arc<Topic>) -> MetadataResponseTopic {
-    let core = &context.core;
-    let partitions = topic.partitions.iter().enumerate();
-    let partitions = partitions.map(|(index, info)| {
-        let seen = core.peers.seen(image, info);
+async fn describe(context: &Context, image: &ClusterImage, topic: &Topic, size: &Size) -> MetadataResponseTopic {
+    let mut partitions = Vec::with_capacity(topic.partitions.len());
+    for (index, info) in topic.partitions.iter().enumerate() {
+        if index.is_multiple_of(PARTITIONS_PER_STEP) {
+            size.pause().await;
+        }
+        let seen = context.core.peers.seen(image, info);
         let leader = topics::leader_for(context, image, &seen, context.version >= 6);
-        describe_partition(index, info, seen, leader)
-    });
+        partitions.push(describe_partition(index, info, seen, leader));
+    }
     MetadataResponseTopic::default()
         .with_name(Some(topics::wire(&topic.name)))
         .with_topic_id(topic.id)
         .with_is_internal(topic.internal)
-        .with_partitions(partitions.collect())
+        .with_partitions(partitions)
         .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
 }
 
