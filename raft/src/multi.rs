@@ -14,7 +14,7 @@ use crate::config::{GroupRestore, RaftConfig, raft_id};
 use crate::convert;
 use crate::error::{ProposeError, RaftError};
 use crate::group::Group;
-use crate::group::quiesce::is_quiesce_message;
+use crate::group::quiesce::{NodeStates, is_quiesce_message};
 use crate::membership::{Member, Membership, MembershipChange};
 use crate::message::{PeerMessage, PeerSnapshot};
 use crate::ready::{GroupReady, GroupStatus, ReadyNumber};
@@ -31,8 +31,7 @@ pub struct MultiRaft {
     dirty: Vec<GroupId>,
     /// Groups that need ticks.
     ticking: BTreeSet<GroupId>,
-    /// The Raft ids of the nodes known to be up. A group quiesces only if its members' nodes are among them.
-    up: BTreeSet<u64>,
+    nodes: NodeStates,
     /// The last messages of closed replicas.
     closing_readies: Vec<GroupReady>,
 }
@@ -46,7 +45,7 @@ impl MultiRaft {
             groups: GroupMap::default(),
             dirty: Vec::new(),
             ticking: BTreeSet::new(),
-            up: BTreeSet::new(),
+            nodes: NodeStates::default(),
             closing_readies: Vec::new(),
         }
     }
@@ -373,9 +372,13 @@ impl MultiRaft {
 
     /// Reports a lost message to `peer`. The leader probes it, one append at a time, until it responds.
     pub fn unreachable(&mut self, group: GroupId, peer: u64) {
+        let is_down = self.nodes.down.contains(&peer);
         let _closed_meanwhile = self.with(group, |it| {
             it.node.report_unreachable(peer);
-            it.wake_group();
+            // The node's return wakes the leader.
+            if !is_down {
+                it.wake_group();
+            }
         });
     }
 
@@ -387,7 +390,12 @@ impl MultiRaft {
     /// Reports that a node is up, so that groups with a member on it may quiesce. Report a restarted node as down
     /// first.
     pub fn node_up(&mut self, node: u64) {
-        self.up.insert(node);
+        self.nodes.up.insert(node);
+        if self.nodes.down.remove(&node) {
+            for group in self.groups_where(|it| it.is_leader() && it.has_member(node)) {
+                let _open = self.with(group, Group::wake);
+            }
+        }
     }
 
     /// Reports that messages from `node` may have been lost. Wakes the quiescent groups that it leads, or in which it
@@ -400,9 +408,10 @@ impl MultiRaft {
     }
 
     /// Reports that a node is down. Groups that it led start an election without waiting for the election timeout.
-    /// Leaders with a member on it stay awake.
+    /// Leaders with a member on it wake, and quiesce again without that member.
     pub fn node_down(&mut self, node: u64) {
-        self.up.remove(&node);
+        self.nodes.up.remove(&node);
+        self.nodes.down.insert(node);
         for group in self.groups_where(|it| it.is_leader() && it.has_member(node)) {
             let _open = self.with(group, |it| {
                 it.forget_receipt(node);
@@ -431,7 +440,7 @@ impl MultiRaft {
         let it = self.groups.get_mut(&group).ok_or(RaftError::UnknownGroup(group))?;
         let result = act(it);
         it.restore_invariants(self.timeouts);
-        it.update_quiescence(&self.up, self.config.quiesce_ticks);
+        it.update_quiescence(&self.nodes, self.config.quiesce_ticks);
         if it.needs_ticks() {
             self.ticking.insert(group);
         } else {

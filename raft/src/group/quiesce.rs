@@ -5,12 +5,14 @@
 //! quiesces at once, and repeats the round number in its response. The leader quiesces after all members have confirmed
 //! the same round.
 //!
+//! A member whose node is reported down is left out, if the others are a quorum. The leader wakes when that node returns.
+//!
 //! A quiescent replica relies on the caller to report failed nodes, restarted nodes and messages that may have been
 //! lost.
 //!
 //! **Invariant:** an awake replica keeps sending messages until it quiesces: a leader sends heartbeats, a voter
 //! campaigns, and a learner calls [`Group::announce_to`]. These wake the other members, so a group stays quiescent only
-//! if all members are, and no member is left out of date.
+//! if all members are, and no member on a live node is left out of date.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +21,13 @@ use thalweg_raft_types::{RaftIndex, Term};
 
 use super::Group;
 use crate::message::{PeerMessage, PeerMessageKind};
+
+/// The Raft ids of the other nodes, by their last reported state. A node that was never reported is in neither set.
+#[derive(Default)]
+pub(crate) struct NodeStates {
+    pub(crate) up: BTreeSet<u64>,
+    pub(crate) down: BTreeSet<u64>,
+}
 
 /// A replica's progress towards quiescence.
 pub(crate) struct Quiescence {
@@ -206,26 +215,29 @@ impl Group {
         };
         let term = Term(self.node.raft.term);
         for message in messages.iter_mut().filter(|message| message.kind == kind && message.term == term) {
-            message.index = RaftIndex(self.quiescence.round);
+            // A member that is wrongly reported down would take the end of its shorter log for the leader's.
+            if !self.is_leader() || message.commit.0 == self.node.raft.raft_log.committed {
+                message.index = RaftIndex(self.quiescence.round);
+            }
         }
     }
 
-    /// Quiesces or wakes this replica after any event. `up` holds the nodes known to be up. `ticks` is the number of
-    /// idle ticks after which a leader requests quiescence.
-    pub(crate) fn update_quiescence(&mut self, up: &BTreeSet<u64>, ticks: usize) {
+    /// Quiesces or wakes this replica after any event. `ticks` is the number of idle ticks after which a leader
+    /// requests quiescence.
+    pub(crate) fn update_quiescence(&mut self, nodes: &NodeStates, ticks: usize) {
         let event = self.quiescence.event.take();
         if event.is_none() && !self.quiescence.has_started() {
             return;
         }
         if self.is_leader() {
-            self.update_leader_quiescence(event, up, ticks)
+            self.update_leader_quiescence(event, nodes, ticks)
         } else {
-            self.update_follower_quiescence(event, up)
+            self.update_follower_quiescence(event, &nodes.up)
         }
     }
 
-    fn update_leader_quiescence(&mut self, event: Option<QuiesceEvent>, up: &BTreeSet<u64>, ticks: usize) {
-        if !self.is_idle_leader(up) {
+    fn update_leader_quiescence(&mut self, event: Option<QuiesceEvent>, nodes: &NodeStates, ticks: usize) {
+        if !self.is_idle_leader(nodes) {
             return self.wake();
         }
         match event {
@@ -240,8 +252,8 @@ impl Group {
                     self.quiescence.quiescent_members.push(from);
                 }
                 let raft = &self.node.raft;
-                let all =
-                    raft.prs().iter().all(|(id, _)| *id == raft.id || self.quiescence.quiescent_members.contains(id));
+                let mut awaited = raft.prs().iter().filter(|(id, _)| **id != raft.id && !nodes.down.contains(id));
+                let all = awaited.all(|(id, _)| self.quiescence.quiescent_members.contains(id));
                 self.quiescence.is_quiescent |= all;
             }
             _ => {}
@@ -262,14 +274,24 @@ impl Group {
         }
     }
 
-    /// Whether every member is up and has the whole log, with no leadership transfer or membership change pending.
-    fn is_idle_leader(&self, up: &BTreeSet<u64>) -> bool {
+    /// Whether every member is down, or is up and has the whole log, with no leadership transfer or membership change
+    /// pending.
+    fn is_idle_leader(&self, nodes: &NodeStates) -> bool {
         let raft = &self.node.raft;
         let last = raft.raft_log.last_index();
+        let mut others = raft.prs().iter().filter(|(id, _)| **id != raft.id && !nodes.down.contains(id));
         self.is_log_settled()
             && raft.lead_transferee.is_none()
             && !raft.has_pending_conf()
-            && raft.prs().iter().all(|(id, progress)| *id == raft.id || progress.matched == last && up.contains(id))
+            && others.all(|(id, progress)| progress.matched == last && nodes.up.contains(id))
+            && self.has_quorum_without(&nodes.down)
+    }
+
+    /// A leader without one must stay awake, so that it steps down.
+    fn has_quorum_without(&self, down: &BTreeSet<u64>) -> bool {
+        let members = self.node.raft.prs();
+        down.is_empty()
+            || members.has_quorum(&members.iter().map(|(id, _)| *id).filter(|id| !down.contains(id)).collect())
     }
 
     /// Whether the whole log is durable, committed and applied.

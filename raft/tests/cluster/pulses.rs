@@ -48,6 +48,10 @@ impl FailureDetector {
             .collect()
     }
 
+    pub(crate) fn is_up(&self, id: u64) -> bool {
+        self.peers.get(&id).is_some_and(|peer| peer.up)
+    }
+
     pub(crate) fn mark_down(&mut self, id: u64) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.up = false;

@@ -84,12 +84,14 @@ impl Cluster {
         node.is_quiescent_unchecked || node.raft.as_ref().is_some_and(|raft| raft.is_quiescent(GROUP))
     }
 
-    /// Checks that each quiescent member under a quiescent leader knows the whole log to be committed.
+    /// Checks that each quiescent member under a quiescent leader knows the whole log to be committed, unless the leader
+    /// takes its node for down.
     pub(crate) fn check_quiescence(&mut self) {
         let Some(leader) = self.leader().filter(|leader| self.is_quiescent(*leader)) else { return };
         let Some(leader_status) = self.status(leader) else { return };
         let members = self.nodes[&leader].raft.as_ref().and_then(|raft| raft.membership(GROUP)).unwrap_or_default();
-        let quiescent: Vec<u64> = self.nodes.keys().copied().filter(|id| self.is_quiescent(*id)).collect();
+        let live = self.nodes.keys().copied().filter(|id| *id == leader || self.nodes[&leader].detector.is_up(*id));
+        let quiescent: Vec<u64> = live.filter(|id| self.is_quiescent(*id)).collect();
         for id in quiescent.into_iter().filter(|id| members.voters.contains(id) || members.learners.contains(id)) {
             let Some(status) = self.status(id).filter(|it| it.term == leader_status.term) else { continue };
             assert_holds(self.checker.check_quiescent(id, status.commit, leader_status.last));
@@ -139,9 +141,14 @@ impl Run {
                 self.cluster.with(leader, |raft| raft.close(GROUP));
                 self.await_other_leader(leader);
             }
-            // A follower restarts and loses its pending writes.
+            // A follower restarts and loses its pending writes. The others may quiesce without it first.
             _ => {
                 self.cluster.crash(follower, 0);
+                if voters.len() > 2 && self.random.chance(50) {
+                    (0..30).for_each(|_| self.round());
+                    let others: Vec<u64> = members.iter().copied().filter(|id| *id != follower).collect();
+                    self.await_quiescence(&others);
+                }
                 self.cluster.restart(follower);
             }
         }

@@ -199,5 +199,5 @@ macro_rules! scripts {
 
 scripts! {
     check_quorum conflict durable_members election forced_in_joint lagging leader_transfer learner membership node_down
-    persistence prevote quiesce quiesce_close quiesce_wake replication restart slow_disk snapshot snapshot_members
+    persistence prevote quiesce quiesce_close quiesce_down quiesce_wake replication restart slow_disk snapshot snapshot_members
 }
