@@ -30,16 +30,18 @@ impl LeaderNews {
         self.raised.raise();
     }
 
-    /// Up to a message's worth for each node.
+    /// Up to a message's worth for each node. The rest causes another round.
     fn take(&self) -> Vec<(NodeId, Vec<GroupId>)> {
         let mut untold = self.untold.borrow_mut();
         let taken = untold.iter_mut().map(|(node, groups)| {
-            let part: Vec<GroupId> = groups.iter().take(LEADER_NOTICES_MAX).copied().collect();
-            groups.retain(|group| !part.contains(group));
+            let part: Vec<GroupId> = std::iter::from_fn(|| groups.pop_first()).take(LEADER_NOTICES_MAX).collect();
             (*node, part)
         });
         let taken = taken.filter(|(_, groups)| !groups.is_empty()).collect();
         untold.retain(|_, groups| !groups.is_empty());
+        if !untold.is_empty() {
+            self.raised.raise();
+        }
         taken
     }
 }
@@ -138,4 +140,23 @@ pub fn learn_leaders(host: &impl ClusterHost, notices: &[LeaderNotice]) -> Vec<u
     }
     let image = host.metadata();
     notices.iter().filter(|notice| !notice.update_view(&image)).map(|notice| notice.group).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notices_beyond_one_message_get_further_rounds() {
+        let news = LeaderNews::default();
+        news.add(NodeId(2), (0..=2 * LEADER_NOTICES_MAX as u64).map(GroupId));
+
+        let mut sizes = Vec::new();
+        let mut seen = 0;
+        while seen < news.raised.count() && sizes.len() < 5 {
+            seen = news.raised.count();
+            sizes.push(news.take().iter().map(|(_, groups)| groups.len()).sum::<usize>());
+        }
+        assert_eq!(sizes, [LEADER_NOTICES_MAX, LEADER_NOTICES_MAX, 1]);
+    }
 }
