@@ -117,7 +117,9 @@ fn run(arguments: &Arguments, services: &[Prepare], began: Instant) -> Result<()
     consult_probes(&mut config);
     let mut listeners = Vec::with_capacity(config.listeners.len());
     for listener in &config.listeners {
-        listeners.push(bind(&listener.address.to_string(), "listeners")?);
+        let listener = bind(&listener.address.to_string(), "listeners")?;
+        set_backlog(&listener, config.socket_listen_backlog_size)?;
+        listeners.push(listener);
     }
     let rpc_listener = match &mut config.rpc_listener {
         Some(address) => Some(bind_for_nodes(address)?),
@@ -176,9 +178,16 @@ fn with_previous_cores(arguments: &Arguments, wanted: &Config) -> Option<Config>
     Some(config)
 }
 
+/// The standard library listens with a backlog of 128. The kernel caps this one at `net.core.somaxconn`.
+fn set_backlog(listener: &TcpListener, connections: i32) -> Result<(), String> {
+    rustix::net::listen(listener, connections).map_err(|error| format!("cannot set a listener's backlog: {error}"))
+}
+
 /// Like [`bind`], and updates `address` with the bound port for advertising to peers.
 fn bind_for_nodes(address: &mut HostPort) -> Result<TcpListener, String> {
     let listener = bind(&address.to_string(), "thalweg.rpc.listener")?;
+    // Each core of each peer connects at once.
+    set_backlog(&listener, i32::MAX)?;
     if let Ok(bound) = listener.local_addr() {
         address.port = bound.port();
     }

@@ -167,6 +167,11 @@ impl Peers {
         self.owner_among(node, group, cores)
     }
 
+    /// The peer's core with this one's number. With equally many cores, Raft's messages use the same lane.
+    pub(crate) fn counterpart(&self, node: NodeId) -> CoreId {
+        CoreId(self.inner.me.0 % self.inner.cores.borrow().get(&node).copied().unwrap_or(1))
+    }
+
     fn owner_among(&self, node: NodeId, group: GroupId, cores: usize) -> usize {
         let migrated = self.inner.migrated.borrow().get(&(group, node)).copied();
         migrated.filter(|core| *core < cores).unwrap_or(CoreId::of(group, cores).0)

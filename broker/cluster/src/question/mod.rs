@@ -214,7 +214,12 @@ pub async fn ask_question(
     if !host.generations().may_send(question.subject()) {
         return Err(AskError::Busy);
     }
-    Reply::from_response(questions::ask(host, node, question.into_request()?, time_max).await?)
+    // These come with each transaction, so one core of the peer must not get them all.
+    let core = match question {
+        Question::Vouch(_) | Question::Mark(_) => host.peers().counterpart(node),
+        _ => thalweg_model::CoreId::FIRST,
+    };
+    Reply::from_response(questions::ask_core(host, node, core, question.into_request()?, time_max).await?)
 }
 
 /// Sends a request to a node whose id is not known yet.

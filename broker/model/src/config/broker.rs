@@ -84,6 +84,7 @@ pub struct Config {
 
     pub cores: usize,
     pub cpu_pin: bool,
+    pub socket_listen_backlog_size: i32,
     pub cpu_poll: Duration,
     /// `None` stands for `auto`.
     pub io_backend: Option<Backend>,

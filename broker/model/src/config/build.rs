@@ -57,6 +57,7 @@ impl Config {
             cores: from.cores(&machine)?,
             log_format: from.log_format()?,
             log_lines_per_second: from.size("thalweg.log.lines.per.second")?,
+            socket_listen_backlog_size: from.int("socket.listen.backlog.size")?,
             cpu_pin: from.boolean("thalweg.cpu.pin")?,
             migration_interval: Some(from.millis("thalweg.migration.interval.ms")?).filter(|time| !time.is_zero()),
             migration_busy_percent: from.size("thalweg.migration.busy.percent")? as u64,

@@ -17,7 +17,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Map from listener names to security protocols."
     "early.start.listeners": List = Unset, Any, High, ReadOnly, NoEffect(reasons::LISTENERS);
         "Listeners that Kafka opens before it is ready."
-    "socket.listen.backlog.size": Int = Is("50"), AtLeast(1), Medium, ReadOnly, NoEffect(reasons::NOT_YET);
+    "socket.listen.backlog.size": Int = Differs { ours: Some("65535"), kafka: Some("50"), why: "thousands of clients connect at once when a node takes its leaderships back" }, AtLeast(1), Medium, ReadOnly, Used;
         "Connections that the kernel holds for a listener until they are accepted; the kernel's `net.core.somaxconn` caps it."
     "socket.receive.buffer.bytes": Int = Is("102400"), Any, High, ReadOnly, NoEffect(reasons::NOT_YET);
         "SO_RCVBUF of client connections; -1 uses the kernel's default."
