@@ -42,7 +42,7 @@ pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
         let message = format!("The name {name} is reserved for the audit log; see thalweg.audit.topic.enable.");
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
     }
-    if let Some(other) = colliding(image, name) {
+    if let Some(other) = image.colliding_topic(name) {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
         return Err(Refused::new(ErrorCode::InvalidTopicException, message));
     }
@@ -115,7 +115,7 @@ pub async fn create(core: &Core, new: Vec<NewTopic>) -> Vec<Result<Uuid, Refused
     match propose::change_all(core, commands.collect()).await {
         Ok(outcomes) => {
             // Clients ask for the new topics' leaders next.
-            leaders::await_in_sync(core, |topic| ids.contains(&topic.id)).await;
+            leaders::await_in_sync(core, &ids).await;
             let outcomes = outcomes.into_iter().zip(&ids);
             outcomes
                 .map(|(outcome, id)| outcome.map(|_| *id).map_err(|why| ControllerError::from(why).into()))
@@ -179,17 +179,6 @@ pub fn check_name(name: &str) -> Result<(), String> {
     } else {
         Ok(())
     }
-}
-
-/// `.` and `_` are the same in metric names, so two topics that differ only there collide (`Topic.hasCollision`).
-fn colliding<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a str> {
-    if !name.contains(['.', '_']) {
-        return None;
-    }
-    let plain = |byte: u8| if byte == b'.' { b'_' } else { byte };
-    let same =
-        |other: &str| other.len() == name.len() && other.bytes().zip(name.bytes()).all(|(a, b)| plain(a) == plain(b));
-    image.topics.keys().map(|other| &**other).find(|other| *other != name && same(other))
 }
 
 #[cfg(test)]

@@ -94,7 +94,7 @@ impl PartitionLog {
         // Reads in flight must not put the old log's data back into the caches.
         self.segments.iter().for_each(|segment| segment.identity.retire(Files::Over));
         let dir = &self.descriptor.dir;
-        self.shared.files.close_matching(|open| open.starts_with(dir));
+        self.shared.files.close_dir(dir);
         self.shared.windows.forget(self.group, |_| true);
         self.shared.indexes.forget(self.group, |_| true);
     }

@@ -204,7 +204,7 @@ pub(crate) async fn discard_rewound_bytes(log: &LogRef) -> Result<(), StorageErr
         log.disk_state.tidy = false;
         (std::rc::Rc::clone(&log.shared), log.descriptor.dir.clone(), log.segments.back().map(|last| log.view(last)))
     };
-    shared.files.close_matching(|open| open.starts_with(&dir));
+    shared.files.close_dir(&dir);
     tidy_directory(log).await?;
     if let Some(last) = last {
         super::scrub::restore_length(log, &last).await?;

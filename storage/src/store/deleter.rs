@@ -109,7 +109,7 @@ impl Deleter {
             let log = log.borrow();
             (log.group(), log.descriptor().dir.clone(), log.config().file_delete_delay_ms, log.disk_state.lost)
         };
-        inner.shared.files.close_matching(|path| path.starts_with(&dir));
+        inner.shared.files.close_dir(&dir);
         inner.shared.windows.forget(group, |_| true);
         inner.shared.indexes.forget(group, |_| true);
         if is_lost {
@@ -181,7 +181,7 @@ impl Deleter {
     }
 
     async fn delete_file(&self, inner: &Inner, path: PathBuf, delay_ms: i64) -> Result<(), StorageError> {
-        inner.shared.files.close_matching(|open| open == path);
+        inner.shared.files.close(&path);
         let mut to = path.clone().into_os_string();
         to.push(".deleted");
         let to = PathBuf::from(to);

@@ -206,7 +206,7 @@ pub(super) async fn recover(
     for log in replayed.logs.values() {
         sync_files(log).await?;
     }
-    shared.files.close_matching(|_| true);
+    shared.files.close_all();
     Ok(replayed)
 }
 

@@ -88,7 +88,7 @@ impl Store {
         self.sync_all_files(&dir).await?;
         let aside = self.unused_name(&dir, group, reason).await;
         let _guard = gate.pass().await;
-        self.inner.shared.files.close_matching(|path| path.starts_with(&dir));
+        self.inner.shared.files.close_dir(&dir);
         disk.rename(&dir, &aside).await.map_err(StorageError::io("rename", &dir))?;
         if let Some(parent) = dir.parent() {
             disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;

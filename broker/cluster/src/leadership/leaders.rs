@@ -8,11 +8,12 @@ use std::time::Instant;
 use thalweg_model::limits::{
     LEADER_NEWS_INTERVAL, LEADER_NOTICES_MAX, LEADERS_KNOWN_INTERVAL, LEADERS_KNOWN_TIME_MAX, PEER_ANSWER_TIME_MAX,
 };
-use thalweg_model::metadata::{PartitionInfo, Topic};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, join_all};
 use thalweg_replica::replication::notices::LeaderNotice;
+use uuid::Uuid;
 
 use crate::ClusterHost;
 use crate::question::{Question, Reply, ask_question};
@@ -62,30 +63,26 @@ pub fn tell_all_leaders(host: &impl ClusterHost, node: NodeId) {
 
 /// Waits briefly until this node knows the leaders of all partitions.
 pub async fn await_known_leaders(host: &impl ClusterHost) {
-    await_partitions(host, |_| true, |info| info.leadership.leader().node.is_some()).await;
+    let is_led = |info: &PartitionInfo| info.leadership.leader().node.is_some();
+    await_briefly(host, |image| image.topics.values().flat_map(|topic| &topic.partitions).all(is_led)).await;
 }
 
-/// Waits briefly until the selected topics have leaders, with all live replicas in sync.
-pub async fn await_in_sync(host: &impl ClusterHost, wanted: impl Fn(&Topic) -> bool) {
+/// Waits briefly until these topics have leaders, with all live replicas in sync.
+pub async fn await_in_sync(host: &impl ClusterHost, topics: &[Uuid]) {
     let is_ready = |info: &PartitionInfo| {
         let in_sync = info.leadership.in_sync(&info.replicas);
         let is_awaited = |node: &i32| !in_sync.contains(node) && host.is_node_up(NodeId(*node));
         info.leadership.leader().node.is_some() && !info.replicas.iter().any(is_awaited)
     };
-    await_partitions(host, wanted, is_ready).await;
+    let are_ready = |image: &ClusterImage| {
+        topics.iter().filter_map(|id| image.topic_by_id(*id)).flat_map(|topic| &topic.partitions).all(is_ready)
+    };
+    await_briefly(host, are_ready).await;
 }
 
-async fn await_partitions(
-    host: &impl ClusterHost,
-    wanted: impl Fn(&Topic) -> bool,
-    is_ready: impl Fn(&PartitionInfo) -> bool,
-) {
-    let known = || {
-        let image = host.metadata();
-        image.topics.values().filter(|topic| wanted(topic)).flat_map(|topic| &topic.partitions).all(&is_ready)
-    };
+async fn await_briefly(host: &impl ClusterHost, is_ready: impl Fn(&ClusterImage) -> bool) {
     let until = Instant::now() + LEADERS_KNOWN_TIME_MAX;
-    while !known() && Instant::now() < until && !host.is_stopping() {
+    while !is_ready(&host.metadata()) && Instant::now() < until && !host.is_stopping() {
         thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL).await;
     }
 }

@@ -263,7 +263,7 @@ impl ClusterImage {
         self.check_registered(&assignments)?;
         let name: Arc<str> = name.into();
         let partitions = self.place_all(&name, 0, assignments);
-        self.names.insert(id, Arc::clone(&name));
+        self.add_name(id, &name);
         self.topics_version = self.version;
         self.topics.insert(
             Arc::clone(&name),
@@ -399,7 +399,7 @@ impl ClusterImage {
     }
 
     pub(super) fn delete_topic(&mut self, id: Uuid) -> Result<Outcome, Rejection> {
-        let name = self.names.remove(&id).ok_or(Rejection::UnknownTopic)?;
+        let name = self.remove_name(id).ok_or(Rejection::UnknownTopic)?;
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
             self.groups.remove(&info.group);
         }

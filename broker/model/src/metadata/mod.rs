@@ -53,6 +53,8 @@ pub struct ClusterImage {
     /// By name, in order.
     pub topics: OrdMap<Arc<str>, Arc<Topic>>,
     pub names: HashMap<Uuid, Arc<str>>,
+    /// The names with a `.` or `_`, by their [`metric_name`]. Concurrent requests can create topics that collide.
+    lookalikes: HashMap<String, Vec<Arc<str>>>,
     pub brokers: OrdMap<i32, Arc<Broker>>,
     /// Dynamic broker configuration; the key is absent for the default of all brokers.
     pub broker_configs: OrdMap<Option<i32>, Arc<BTreeMap<String, String>>>,
@@ -125,6 +127,35 @@ impl ClusterImage {
         self.topics.get(self.names.get(&id)?)
     }
 
+    /// Another topic whose name differs only in `.` and `_` (`Topic.hasCollision`).
+    pub fn colliding_topic(&self, name: &str) -> Option<&str> {
+        self.lookalikes.get(&metric_name(name)?)?.iter().map(|other| &**other).find(|other| *other != name)
+    }
+
+    fn add_name(&mut self, id: Uuid, name: &Arc<str>) {
+        self.names.insert(id, Arc::clone(name));
+        if let Some(key) = metric_name(name) {
+            self.lookalikes.entry(key).or_default().push(Arc::clone(name));
+        }
+    }
+
+    fn remove_name(&mut self, id: Uuid) -> Option<Arc<str>> {
+        let name = self.names.remove(&id)?;
+        if let Some(key) = metric_name(&name) {
+            let mut others = self.lookalikes.remove(&key).unwrap_or_default();
+            others.retain(|other| *other != name);
+            if !others.is_empty() {
+                self.lookalikes.insert(key, others);
+            }
+        }
+        Some(name)
+    }
+
+    /// The number of group ids that were deleted or skipped. It rises with each deletion of a topic.
+    pub fn retired_groups(&self) -> u64 {
+        self.next_group.saturating_sub(self.groups.len() as u64)
+    }
+
     /// The cluster-wide level of a feature; 0 if it is disabled or unknown.
     pub fn feature(&self, name: &str) -> i16 {
         let set = self.features.get(name).copied();
@@ -184,6 +215,11 @@ impl ClusterImage {
     }
 }
 
+/// `.` and `_` are the same in the names of Kafka's metrics. `None` for a name with neither.
+fn metric_name(topic: &str) -> Option<String> {
+    topic.contains(['.', '_']).then(|| topic.replace('.', "_"))
+}
+
 impl Broker {
     /// The advertised address of a listener.
     pub fn endpoint(&self, listener: &str) -> Option<&Endpoint> {
@@ -194,5 +230,31 @@ impl Broker {
 impl Topic {
     pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionInfo> {
         self.partitions.get(usize::try_from(index.0).ok()?)
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_collides_until_its_last_lookalike_is_deleted() {
+        let mut created = ClusterImage::default();
+        for (id, name) in [(1, "a.b.c"), (2, "a_b_c")] {
+            created.create_topic(name.to_owned(), Uuid::from_u128(id), false, vec![vec![1]], BTreeMap::new()).unwrap();
+        }
+        let mut restored = ClusterImage::default();
+        created.records().for_each(|record| restored.restore(record));
+
+        for mut image in [created, restored] {
+            assert_eq!(image.colliding_topic("a-b.c"), None);
+            for (id, name) in [(1, "a.b.c"), (2, "a_b_c")] {
+                assert_eq!(image.colliding_topic("a.b_c"), Some(name));
+                image.delete_topic(Uuid::from_u128(id)).unwrap();
+            }
+            assert!(image.lookalikes.is_empty());
+            assert_eq!(image.retired_groups(), 2);
+        }
     }
 }

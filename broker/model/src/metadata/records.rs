@@ -149,6 +149,7 @@ impl ClusterImage {
             version,
             topics,
             names: _,
+            lookalikes: _,
             brokers,
             broker_configs,
             level,
@@ -263,7 +264,7 @@ impl ClusterImage {
                 for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
                     self.groups.insert(GroupId(partition.group), (Arc::clone(&name), index));
                 }
-                self.names.insert(id, Arc::clone(&name));
+                self.add_name(id, &name);
                 let partitions = partitions.into_iter().map(PartitionRecord::into_info).collect();
                 let (mirror, fence, origin) = (mirror.map(Arc::new), fence.map(Arc::new), origin.map(Arc::new));
                 let topic = Topic { id, name, internal, partitions, configs, mirror, fence, succession, origin };

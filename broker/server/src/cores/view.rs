@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use thalweg_model::config::Config;
-use thalweg_model::metadata::ClusterImage;
+use thalweg_model::metadata::{ClusterImage, Generation};
 use thalweg_reactor::Signal;
 
 /// The newest image, and this core's progress in applying it.
@@ -17,6 +17,8 @@ pub(crate) struct MetadataView {
     /// The newest image whose removals of replicas are done.
     pub(crate) dropped_version: Cell<u64>,
     pub(crate) dropped: Signal,
+    /// The generation and the retired groups of the last image for whose removals on all cores this one has waited.
+    pub(crate) awaited_deletions: Cell<Option<(Generation, u64)>>,
     /// The newest image that is fully applied.
     pub(crate) settled_version: Cell<u64>,
     pub(crate) settled: Signal,
@@ -32,6 +34,7 @@ impl MetadataView {
             adopted: Signal::default(),
             dropped_version: Cell::new(0),
             dropped: Signal::default(),
+            awaited_deletions: Cell::default(),
             settled_version: Cell::new(0),
             settled: Signal::default(),
             settled_everywhere: Cell::new(0),

@@ -59,7 +59,9 @@ impl Core {
         self.show_image_to_groups(image);
         self.view.dropped_version.set(image.version);
         self.view.dropped.raise();
-        if plan.creates_replicas() {
+        // Each core asks all others, which only a deletion or a recovery calls for.
+        let deletions = Some((image.generation, image.retired_groups()));
+        if plan.creates_replicas() && self.view.awaited_deletions.replace(deletions) != deletions {
             self.make_way(image.version).await;
         }
         reconcile::create(self, plan).await;

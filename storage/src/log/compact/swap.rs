@@ -146,7 +146,7 @@ pub(crate) async fn settle_swaps(log: &LogRef, swaps: &Swaps) -> Result<(), Stor
         for kind in FileKind::ALL {
             let (from, to) = (cleaned_path(&dir, base, kind, generation), file_path(&dir, base, kind));
             // A cached handle for this name refers to the old file.
-            shared.files.close_matching(|open| open == to);
+            shared.files.close(&to);
             match shared.disk.rename(&from, &to).await {
                 // Renamed before the last start.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -185,15 +185,9 @@ impl PartitionLog {
         segment.rewritten.in_place = true;
         // Readers of the `.cleaned` names must open the files again.
         std::mem::take(&mut segment.identity).retire(Files::Replaced);
-        let names: Vec<_> = FileKind::ALL
-            .into_iter()
-            .flat_map(|kind| {
-                [
-                    file_path(&self.descriptor.dir, base, kind),
-                    cleaned_path(&self.descriptor.dir, base, kind, generation),
-                ]
-            })
-            .collect();
-        self.shared.files.close_matching(|open| names.iter().any(|name| name == open));
+        for kind in FileKind::ALL {
+            self.shared.files.close(&file_path(&self.descriptor.dir, base, kind));
+            self.shared.files.close(&cleaned_path(&self.descriptor.dir, base, kind, generation));
+        }
     }
 }

@@ -329,7 +329,7 @@ impl PartitionLog {
                 active.prepared = [false; 4];
             }
         }
-        self.shared.files.close_matching(|open| open.starts_with(&old));
+        self.shared.files.close_dir(&old);
         self.shared.windows.forget(self.group, |_| true);
         self.shared.indexes.forget(self.group, |_| true);
         self.forget_merged();

@@ -19,7 +19,7 @@ pub(super) async fn create_directory(log: &LogRef) -> Result<(), StorageError> {
         return Ok(());
     }
     create_durably(&shared, &dir).await?;
-    shared.files.close_matching(|open| open.starts_with(&dir));
+    shared.files.close_dir(&dir);
     let mut log = log.borrow_mut();
     log.disk_state.tidy = false;
     log.disk_state.incomplete = true;

@@ -1,7 +1,7 @@
 //! An LRU cache of one core's open files. Without a limit, 10 000 partitions would keep 30 000 files open.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -21,6 +21,8 @@ struct State {
     files: HashMap<PathBuf, (Rc<dyn DiskFile>, u64)>,
     /// By time of last use.
     order: BTreeMap<u64, PathBuf>,
+    /// The files below a directory are neighbours here.
+    paths: BTreeSet<PathBuf>,
     clock: u64,
 }
 
@@ -67,18 +69,21 @@ impl FileCache {
         Ok((file, false))
     }
 
-    /// Forgets files that are about to be renamed or deleted.
-    pub(crate) fn close_matching(&self, gone: impl Fn(&Path) -> bool) {
+    /// Forgets the files below a directory that is about to be renamed or deleted.
+    pub(crate) fn close_dir(&self, dir: &Path) {
         let mut state = self.state.borrow_mut();
-        state.files.retain(|path, _| !gone(path));
-        state.order.retain(|_, path| !gone(path));
+        let below = state.paths.range(dir.to_path_buf()..).take_while(|path| path.starts_with(dir));
+        for path in below.cloned().collect::<Vec<_>>() {
+            state.remove(&path);
+        }
     }
 
-    pub(in crate::log) fn close(&self, path: &Path) {
-        let mut state = self.state.borrow_mut();
-        if let Some((_, used)) = state.files.remove(path) {
-            state.order.remove(&used);
-        }
+    pub(crate) fn close(&self, path: &Path) {
+        self.state.borrow_mut().remove(path);
+    }
+
+    pub(crate) fn close_all(&self) {
+        self.state.take();
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -91,6 +96,13 @@ impl FileCache {
 }
 
 impl State {
+    fn remove(&mut self, path: &Path) {
+        if let Some((_, used)) = self.files.remove(path) {
+            self.order.remove(&used);
+            self.paths.remove(path);
+        }
+    }
+
     fn find(&mut self, path: &Path) -> Option<Rc<dyn DiskFile>> {
         let now = self.clock + 1;
         let (file, used) = self.files.get_mut(path)?;
@@ -108,10 +120,11 @@ impl State {
             self.order.remove(&used);
         }
         self.order.insert(self.clock, path.to_path_buf());
+        self.paths.insert(path.to_path_buf());
         let limit = Limit::OpenFiles.for_demand(self.files.len(), limit);
         while self.files.len() > limit {
             let Some((_, oldest)) = self.order.pop_first() else { break };
-            self.files.remove(&oldest);
+            self.remove(&oldest);
         }
     }
 }
@@ -126,6 +139,18 @@ mod tests {
     use crate::io::sim::SimDisk;
 
     #[test]
+    fn closing_a_directory_leaves_its_neighbours_open() {
+        let disk = SimDisk::new(1).disk();
+        let cache = FileCache::new(10);
+        for path in ["/t-0/a", "/t-1/a", "/t-1/b", "/t-1.old/a", "/t-10/a"].map(Path::new) {
+            block_on(disk.create_dir_all(path.parent().unwrap())).unwrap();
+            block_on(cache.open_or_create(disk.as_ref(), path)).unwrap();
+        }
+        cache.close_dir(Path::new("/t-1"));
+        assert!(cache.state.borrow().order.values().eq(["/t-0/a", "/t-1.old/a", "/t-10/a"].map(Path::new)));
+    }
+
+    #[test]
     fn keeps_no_more_than_its_limit_open() {
         let disk = SimDisk::new(1).disk();
         let cache = FileCache::new(2);
@@ -136,7 +161,7 @@ mod tests {
         assert!(cache.state.borrow_mut().find(Path::new("/a")).is_none(), "used longest ago");
         assert!(block_on(cache.open_or_create(disk.as_ref(), Path::new("/a"))).unwrap().1);
         assert!(cache.state.borrow_mut().find(Path::new("/b")).is_none());
-        cache.close_matching(|path| path == Path::new("/c"));
+        cache.close(Path::new("/c"));
         assert_eq!(cache.len(), 1);
         assert!(block_on(cache.open(disk.as_ref(), Path::new("/missing"))).is_err());
     }

@@ -100,7 +100,7 @@ impl Replica {
         let shared = Rc::clone(&self.running.store.inner.shared);
         shared.windows.forget(GROUP, |_| true);
         shared.indexes.forget(GROUP, |_| true);
-        shared.files.close_matching(|_| true);
+        shared.files.close_all();
         self.log().borrow_mut().evict_all();
     }
 

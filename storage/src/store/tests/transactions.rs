@@ -341,7 +341,7 @@ fn a_damaged_transaction_index_is_rebuilt() {
         }
         // Drop the cached indexes and file handles, so that the damaged files are read.
         harness.log.borrow().shared.indexes.forget(GROUP, |_| true);
-        harness.log.borrow().shared.files.close_matching(|_| true);
+        harness.log.borrow().shared.files.close_all();
         harness.verify(&mut random);
     }
     assert!(damaged > 20, "only {damaged} indexes were there to damage");
