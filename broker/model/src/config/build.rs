@@ -118,7 +118,7 @@ impl Config {
             scrub_interval: from.millis("thalweg.scrub.interval.ms")?,
             scrub_bytes_per_second_max: from.integer("thalweg.scrub.io.max.bytes.per.second")? as f64,
             bulk_bytes_per_second: from.integer("thalweg.bulk.core.bytes.per.second")? as f64,
-            recovery_bytes_per_second: from.integer("thalweg.recovery.bytes.per.second")? as f64,
+            recovery_bytes_per_second: from.recovery_bytes_per_second()? as f64,
             leader_throttled_bytes_per_second: from.integer("leader.replication.throttled.rate")? as f64,
             follower_throttled_bytes_per_second: from.integer("follower.replication.throttled.rate")? as f64,
             producer_id_expiration: from.millis("producer.id.expiration.ms")?,
@@ -254,6 +254,15 @@ impl Reader<'_> {
             topic_retention_ms: self.integer("thalweg.audit.topic.retention.ms")?,
             topic_retention_bytes: self.integer("thalweg.audit.topic.retention.bytes")?,
         })
+    }
+
+    fn recovery_bytes_per_second(&self) -> Built<usize> {
+        const PER_DRIVE: usize = 100 << 20;
+
+        match self.optional_size("thalweg.recovery.bytes.per.second")? {
+            Some(rate) => Ok(rate),
+            None => Ok(PER_DRIVE * self.log_dirs()?.len().max(1)),
+        }
     }
 
     fn balance(&self) -> Built<BalanceSettings> {

@@ -127,6 +127,7 @@ fn broker_entry(key: &'static ConfigKey, config: &Config, wanted: Wanted<'_>) ->
         // Both names report the same id, whichever was set.
         "node.id" | "broker.id" => Some(config.node_id.to_string()),
         // Their defaults depend on the machine.
+        "thalweg.recovery.bytes.per.second" => Some(config.recovery_bytes_per_second.to_string()),
         "thalweg.cores" => Some(config.cores.to_string()),
         "thalweg.memory.bytes" => Some(config.memory_bytes.to_string()),
         "thalweg.state.memory.bytes" => Some(config.state_memory_bytes.to_string()),

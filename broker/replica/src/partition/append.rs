@@ -131,6 +131,7 @@ impl Partition {
             self.verifications.end(valid.header.producer_id);
         }
         self.turned_away.forget(valid.header.producer_id);
+        self.replication.ingest.note_appended(bytes);
         core.note_produced(self.group, bytes, valid.header.records_count.unsigned_abs().into());
         let appended = Appended { base_offset, log_append_time, log_start_offset: self.log_start_offset() };
         if is_cached && acks != ACKS_ALL {

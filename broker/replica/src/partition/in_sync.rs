@@ -6,6 +6,7 @@ use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::{Membership, PeerMessage, raft_id};
 use thalweg_raft_types::RaftIndex;
 
+use super::catch_up::IngestCredit;
 use super::followers::{Followers, held_by};
 use super::{Moment, Partition};
 
@@ -16,6 +17,7 @@ const STALL_TIME_MAX: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(super) struct Replication {
     followers: Followers,
+    pub(super) ingest: IngestCredit,
     /// The number of replicas that are expected to store the next write.
     pub(super) available: usize,
     /// The last entry that `min.insync.replicas` replicas hold.

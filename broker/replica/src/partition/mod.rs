@@ -10,6 +10,7 @@
 mod append;
 mod apply;
 mod caching;
+mod catch_up;
 mod followers;
 mod host;
 mod in_sync;

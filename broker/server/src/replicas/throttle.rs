@@ -5,7 +5,7 @@
 //! `follower.replication.throttled.rate`. A follower enforces the latter by deferring appends whose entries are already
 //! committed. In-sync replicas are not throttled.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use thalweg_raft::{PeerMessage, PeerMessageKind};
 use thalweg_raft_types::GroupId;
@@ -22,7 +22,11 @@ impl Core {
     pub(crate) async fn pace_giving(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
         let now = recovery.begun.elapsed();
-        let mut wait = recovery.given.take(now, bytes, config.recovery_bytes_per_second);
+        let beyond_ingest = self.with_partition(group, |partition| partition.beyond_ingest(bytes, Instant::now()));
+        let mut wait = match beyond_ingest.unwrap_or(bytes) {
+            0 => Duration::ZERO,
+            counted => recovery.given.take(now, counted, config.recovery_bytes_per_second),
+        };
         if self.with_partition(group, |partition| partition.is_leader_throttled()) == Some(true) {
             wait = wait.max(recovery.given_throttled.take(now, bytes, config.leader_throttled_bytes_per_second));
         }

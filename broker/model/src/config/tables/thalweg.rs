@@ -103,10 +103,10 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          the page cache. If unset, an eighth of the memory available to the process."
     "thalweg.read.ahead.bytes": Int = Is("1048576"), Between(4_096, 16_777_216), Medium, ReadOnly, Used;
         "Bytes read from a segment at once for a lagging consumer."
-    "thalweg.recovery.bytes.per.second": Long = Is("104857600"), AtLeast(1_048_576), Medium, ClusterWide, Used;
-        "Maximum bytes per second that this node sends to lagging replicas, and that it receives as segments for \
-         its own replicas. The limit protects producers and consumers from recovery traffic. In-sync replicas are \
-         not throttled."
+    "thalweg.recovery.bytes.per.second": Long = Unset, AtLeast(1_048_576), Medium, ClusterWide, Used;
+        "Maximum bytes per second that this node sends to lagging replicas on top of their partitions' ingest, and that \
+         it receives as segments for its own replicas. If unset, 100 MiB for each data directory. The limit protects \
+         producers and consumers from recovery traffic. In-sync replicas are not throttled."
     "thalweg.scrub.interval.ms": Long = Is("1209600000"), Between(0, 31_536_000_000), Medium, ClusterWide, Used;
         "Period within which every segment is re-read, to detect corruption while other replicas still have a \
          good copy. 0 disables automatic scrubbing."
