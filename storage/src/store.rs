@@ -14,7 +14,7 @@ use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{
     CacheShare, CompactionBudget, CoreLimits, CoreShared, Delivery, LogConfig, LogDescriptor, LogPoint, LogRef,
-    LogStartError, PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed, pack,
+    LogStartError, NodePools, PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed, pack,
 };
 use crate::types::{EntryKind, GroupId, GroupMap, HardState, Incarnation, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
@@ -456,6 +456,11 @@ impl Store {
     /// When the disk fails or is full.
     pub async fn finish_removals(&self) -> Result<(), StorageError> {
         self.inner.deleter.finish_removals(&self.inner).await
+    }
+
+    /// Shares the budgets of compaction and of moves with the node's other cores. Call it before [`Store::run`].
+    pub fn join_pools(&self, pools: NodePools) {
+        self.inner.shared.pools.replace(pools);
     }
 
     /// Sets how long an idle producer's state is kept.

@@ -78,9 +78,10 @@ pub fn compaction_budget(config: &Config, cores: usize) -> CompactionBudget {
     CompactionBudget {
         enabled: cleaner.enable,
         key_map_bytes: cleaner.dedupe_buffer_size / cores,
+        node_key_map_bytes: cleaner.dedupe_buffer_size,
         key_map_load_factor: cleaner.io_buffer_load_factor,
-        write_size_bytes: cleaner.io_buffer_size / cores,
-        bytes_per_second_max: cleaner.io_max_bytes_per_second / cores as f64,
+        write_size_bytes: cleaner.io_buffer_size,
+        bytes_per_second_max: cleaner.io_max_bytes_per_second,
         backoff_ms: u64::try_from(milliseconds(cleaner.backoff)).unwrap_or(0),
     }
 }

@@ -34,6 +34,7 @@ mod index;
 mod members;
 mod mirrored;
 mod offset_map;
+mod pools;
 pub mod producers;
 mod read;
 mod recover;
@@ -67,6 +68,7 @@ pub(crate) use self::direct::{Direct, ReferencedSegments, Unlogged, Waiter, load
 pub(crate) use self::disk_state::{DiskState, Unsynced};
 pub(crate) use self::flush::{EarlyFlush, flush_early, sync_files, write_committed_so_far};
 pub use self::flush::{FlushMode, flush};
+pub use self::pools::NodePools;
 // Public only for the microbenchmarks. Readers use `read` and `lookup_timestamp`, which also access the disk.
 #[doc(hidden)]
 pub use self::index::lookup::offset_before as index_lookup_by_timestamp;

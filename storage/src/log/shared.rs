@@ -118,6 +118,8 @@ pub(crate) struct CoreShared {
     pub(crate) date_check: RefCell<Option<DateCheck>>,
     /// The rate limit for copying a log to another directory, in bytes per second.
     pub(crate) move_rate: Cell<f64>,
+    /// This core has its own until it joins its node's.
+    pub(crate) pools: RefCell<super::NodePools>,
     disk_full: Cell<bool>,
     /// The bytes that may be appended before the next free-space check, which can run late on a busy core.
     pub(crate) room_bytes: Cell<u64>,
@@ -173,6 +175,7 @@ impl CoreShared {
             evictable: RefCell::default(),
             last_tick: Cell::new(Moment { instant: disk.instant(), date: disk.wall_clock(), is_agreed: true }),
             date_check: RefCell::default(),
+            pools: RefCell::default(),
             move_rate: Cell::new(f64::MAX),
             disk_full: Cell::new(false),
             room_bytes: Cell::new(u64::MAX),

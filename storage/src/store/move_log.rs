@@ -55,7 +55,7 @@ pub enum MoveAsked {
 }
 
 impl Store {
-    /// Sets the rate limit for moves on this core. It takes effect with the next chunk.
+    /// Sets the rate limit for all moves on this node. It takes effect with the next chunk.
     pub fn set_move_rate(&self, bytes_per_second: f64) {
         self.inner.shared.move_rate.set(bytes_per_second);
     }
@@ -114,7 +114,10 @@ impl Store {
             }
         }
         let old = log.borrow().descriptor.dir.clone();
-        match inner.copy_and_switch(&log, &dir, &future, token).await {
+        let share = inner.shared.pools.borrow().moves.take(1);
+        let copied = inner.copy_and_switch(&log, &dir, &future, token).await;
+        drop(share);
+        match copied {
             Ok(false) => return Ok(false),
             Ok(true) => {}
             Err(error) => {

@@ -19,7 +19,7 @@ use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::quota::accounts::Accounts;
 use thalweg_model::state_memory::StateMemory;
 use thalweg_replica::replication::forgetting::Witness;
-use thalweg_storage::log::CacheShare;
+use thalweg_storage::log::{CacheShare, NodePools};
 use thalweg_storage::store::LostCores;
 use thalweg_transport::tls;
 use uuid::Uuid;
@@ -82,6 +82,7 @@ pub struct Shared {
     pub state_memory: Arc<StateMemory>,
     /// Below 1 while the process is larger than its budgets.
     pub cache_share: CacheShare,
+    pub(crate) pools: NodePools,
 }
 
 /// The state of a core's storage at its last housekeeping.
@@ -221,6 +222,7 @@ impl Shared {
             drives: WatchedDrives::new(config),
             quotas: Accounts::new(config.quota_windows, config.controller_quota_burst),
             state_memory: StateMemory::new(config.remembered_bytes()),
+            pools: NodePools::default(),
             cache_share: CacheShare::default(),
             node,
         }

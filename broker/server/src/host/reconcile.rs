@@ -127,7 +127,7 @@ impl Core {
             self.shared.services.config.store(Arc::clone(&self.view.config.borrow()));
         }
         self.store.set_producer_id_expiration(self.config().producer_id_expiration_ms());
-        self.store.set_move_rate(self.config().move_bytes_per_second_max / self.shared.cores as f64);
+        self.store.set_move_rate(self.config().move_bytes_per_second_max);
         self.store.set_scrub_budget(settings::scrub_budget(&self.config(), self.shared.cores));
         self.store.set_compaction_budget(settings::compaction_budget(&self.config(), self.shared.cores));
         self.take_group_settings();

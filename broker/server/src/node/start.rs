@@ -119,6 +119,7 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
         shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone(), shared.cores))).collect();
     let backlogs = WatchedDrives::backlogs(&shared.config, id);
     let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone(), backlogs.clone())).await;
+    store.join_pools(shared.pools.clone());
     store.set_date_check(shared.clock.date_check());
     let reach = forgetting::begin(&shared, id, &store).await;
     let (mesh, receivers) = Mesh::new(id, ends);
@@ -165,7 +166,7 @@ async fn run_compaction_and_scrub(core: Core) {
 
 impl Core {
     fn run_background(&self) {
-        self.store.set_move_rate(self.config().move_bytes_per_second_max / self.shared.cores as f64);
+        self.store.set_move_rate(self.config().move_bytes_per_second_max);
         self.store.set_scrub_budget(settings::scrub_budget(&self.config(), self.shared.cores));
         let store = self.store.clone();
         let wal = store.wal().clone();

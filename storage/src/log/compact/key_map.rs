@@ -8,8 +8,12 @@ use std::hash::{BuildHasher as _, RandomState};
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::Limit;
 
+use crate::io::yield_now;
+
 /// The map uses linear probing, whose probe sequences grow long above this load factor.
 const LOAD_FACTOR_MAX: f64 = 0.9;
+/// Slots that are cleared between two yields. Each page of them is a page fault.
+const SLOTS_PER_TURN: usize = 8 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 struct Slot {
@@ -33,19 +37,24 @@ pub(super) struct KeyMap {
 pub(super) struct Full;
 
 impl KeyMap {
-    /// Sizes the map for the given number of keys, within the memory limit. It always has room for one key.
-    pub(super) fn new(keys: u64, memory_bytes: usize, load_factor: f64) -> Self {
-        let load_factor = load_factor.clamp(0.01, LOAD_FACTOR_MAX);
-        let wanted = (keys.max(1) as f64 / load_factor) as usize + 2;
-        let slots = wanted.min((memory_bytes / size_of::<Slot>()).max(2));
-        let used_max = ((slots as f64 * load_factor) as usize).clamp(1, slots - 1);
-        Self {
-            slots: vec![Slot::default(); slots],
-            used: 0,
-            used_max,
-            hashers: Default::default(),
-            up_to: KafkaOffset::ZERO,
+    /// The memory of a map with room for this many keys.
+    pub(super) fn bytes_for(keys: u64, load_factor: f64) -> usize {
+        let slots = (keys.max(1) as f64 / load_factor.clamp(0.01, LOAD_FACTOR_MAX)) as usize + 2;
+        slots.saturating_mul(size_of::<Slot>())
+    }
+
+    /// It always has room for one key.
+    pub(super) async fn new(memory_bytes: usize, load_factor: f64) -> Self {
+        let count = (memory_bytes / size_of::<Slot>()).max(2);
+        let used_max = ((count as f64 * load_factor.clamp(0.01, LOAD_FACTOR_MAX)) as usize).clamp(1, count - 1);
+
+        let mut slots = Vec::with_capacity(count);
+        while slots.len() + SLOTS_PER_TURN < count {
+            slots.resize(slots.len() + SLOTS_PER_TURN, Slot::default());
+            yield_now().await;
         }
+        slots.resize(count, Slot::default());
+        Self { slots, used: 0, used_max, hashers: Default::default(), up_to: KafkaOffset::ZERO }
     }
 
     /// Records the newest offset of a key. Offsets must arrive in increasing order.
@@ -98,11 +107,13 @@ impl KeyMap {
 
 #[cfg(test)]
 mod tests {
+    use futures::executor::block_on;
+
     use super::*;
 
     #[test]
     fn keeps_the_newest_offset_of_each_key() {
-        let mut map = KeyMap::new(1000, 1 << 20, 0.9);
+        let mut map = block_on(KeyMap::new(KeyMap::bytes_for(1000, 0.9), 0.9));
         for offset in 0..5000_i64 {
             assert_eq!(map.put(&(offset % 1000).to_be_bytes(), KafkaOffset(offset)), Ok(()));
         }
@@ -114,11 +125,11 @@ mod tests {
 
     #[test]
     fn is_full_at_its_budget_and_still_takes_known_keys() {
-        let mut map = KeyMap::new(1 << 40, 24 * 100, 0.9);
+        let mut map = block_on(KeyMap::new(24 * 100, 0.9));
         let taken = (0..1000_i64).take_while(|key| map.put(&key.to_be_bytes(), KafkaOffset(*key)).is_ok()).count();
         assert_eq!(taken, 90);
         assert_eq!(map.put(&7_i64.to_be_bytes(), KafkaOffset(2000)), Ok(()));
         assert_eq!(map.get(&7_i64.to_be_bytes()), Some(KafkaOffset(2000)));
-        assert_eq!(KeyMap::new(5, 0, 0.9).put(b"one", KafkaOffset(0)), Ok(()), "room for one key in any case");
+        assert_eq!(block_on(KeyMap::new(0, 0.9)).put(b"one", KafkaOffset(0)), Ok(()), "room for one key in any case");
     }
 }

@@ -22,6 +22,7 @@ pub(super) use self::output::Output;
 use self::plan::Cleanable;
 use self::survey::{Survey, map_keys};
 use self::transactions::MarkerWalk;
+use super::pools::Pool;
 use super::read::piece::{Scan, SegmentView};
 use super::segment::Rewritten;
 use super::transactions::Control;
@@ -52,11 +53,13 @@ pub struct CompactionBudget {
     pub enabled: bool,
     /// This core's share of `log.cleaner.dedupe.buffer.size`.
     pub key_map_bytes: usize,
+    /// All of it. A pass whose share is too small borrows what the other cores do not use.
+    pub node_key_map_bytes: usize,
     /// `log.cleaner.io.buffer.load.factor`
     pub key_map_load_factor: f64,
-    /// This core's share of `log.cleaner.io.buffer.size`, which is the size of a write.
+    /// The size of a write, from `log.cleaner.io.buffer.size`.
     pub write_size_bytes: usize,
-    /// This core's share of `log.cleaner.io.max.bytes.per.second`.
+    /// `log.cleaner.io.max.bytes.per.second`, which the running passes of all cores share.
     pub bytes_per_second_max: f64,
     /// `log.cleaner.backoff.ms`
     pub backoff_ms: u64,
@@ -67,6 +70,7 @@ impl Default for CompactionBudget {
         Self {
             enabled: true,
             key_map_bytes: 128 << 20,
+            node_key_map_bytes: 0,
             key_map_load_factor: 0.9,
             write_size_bytes: 512 << 10,
             bytes_per_second_max: f64::MAX,
@@ -89,6 +93,8 @@ pub(crate) struct Pace<'a> {
     shared: &'a CoreShared,
     stop: &'a Cell<bool>,
     bytes_per_second_max: f64,
+    /// The tasks that share that rate.
+    sharers: Pool,
     spent_bytes: u64,
     unyielded_bytes: usize,
     owed_seconds: f64,
@@ -99,7 +105,15 @@ const PAUSE_LEAST_SECONDS: f64 = 0.02;
 
 impl<'a> Pace<'a> {
     pub(crate) fn new(shared: &'a CoreShared, bytes_per_second_max: f64, stop: &'a Cell<bool>) -> Self {
-        Self { shared, stop, bytes_per_second_max, spent_bytes: 0, unyielded_bytes: 0, owed_seconds: 0.0 }
+        Self {
+            shared,
+            stop,
+            bytes_per_second_max,
+            sharers: Pool::default(),
+            spent_bytes: 0,
+            unyielded_bytes: 0,
+            owed_seconds: 0.0,
+        }
     }
 
     pub(crate) fn spent_bytes(&self) -> u64 {
@@ -110,7 +124,7 @@ impl<'a> Pace<'a> {
     pub(crate) async fn spend(&mut self, bytes: usize) -> Result<(), StorageError> {
         self.spent_bytes += bytes as u64;
         self.unyielded_bytes += bytes;
-        self.owed_seconds += bytes as f64 / self.bytes_per_second_max.max(1.0);
+        self.owed_seconds += bytes as f64 / self.sharers.share_of(self.bytes_per_second_max).max(1.0);
         if self.owed_seconds >= PAUSE_LEAST_SECONDS {
             let pause = std::time::Duration::from_secs_f64(std::mem::take(&mut self.owed_seconds));
             self.shared.disk.sleep(pause).await;
@@ -134,7 +148,9 @@ pub(crate) async fn compact(
     stop: &Cell<bool>,
 ) -> Result<Option<Compacted>, StorageError> {
     let shared = Rc::clone(&log.borrow().shared);
-    let mut pace = Pace::new(&shared, budget.bytes_per_second_max, stop);
+    let pools = shared.pools.borrow().clone();
+    let _running = pools.compactions.take(1);
+    let mut pace = Pace { sharers: pools.compactions, ..Pace::new(&shared, budget.bytes_per_second_max, stop) };
     tidy(log).await?;
     // Retention may have deleted segments after the log was selected.
     let Some(cleanable) = log.borrow().cleanable(now) else { return Ok(None) };
@@ -147,9 +163,21 @@ pub(crate) async fn compact(
         log.borrow_mut().compaction.passes += 1;
         return Ok(None);
     };
-    let mut keys = KeyMap::new(survey.records, budget.key_map_bytes, budget.key_map_load_factor);
-    keys.set_up_to(cleanable.first_dirty);
-    map_keys(&mut keys, &dirty, cleanable.first_dirty, &survey.decisions, &mut pace).await?;
+
+    // Most logs have far fewer keys than records, so a pass borrows only once its own share has proved too small.
+    let wanted_bytes = KeyMap::bytes_for(survey.records, budget.key_map_load_factor);
+    let mut memory = pools.key_map_bytes.take(wanted_bytes.min(budget.key_map_bytes));
+    let mut map_within = async |memory_bytes| {
+        let mut keys = KeyMap::new(memory_bytes, budget.key_map_load_factor).await;
+        keys.set_up_to(cleanable.first_dirty);
+        map_keys(&mut keys, &dirty, cleanable.first_dirty, &survey.decisions, &mut pace).await.map(|()| keys)
+    };
+    let mut keys = map_within(memory.amount()).await?;
+    if keys.up_to() < dirty_end && memory.raise(wanted_bytes, budget.node_key_map_bytes) {
+        drop(keys);
+        keys = map_within(memory.amount()).await?;
+    }
+
     let (last_batches, delete_retention_ms) = {
         let log = log.borrow();
         (LastBatches::of(&log.committed_producers()), log.config.delete_retention_ms)

@@ -103,7 +103,8 @@ impl LogCopy {
         if self.hurries {
             return;
         }
-        let rate = self.log.borrow().shared.move_rate.get();
+        let shared = Rc::clone(&self.log.borrow().shared);
+        let rate = shared.pools.borrow().moves.share_of(shared.move_rate.get());
         let pause = Duration::try_from_secs_f64(bytes as f64 / rate).unwrap_or(PAUSE_MAX).min(PAUSE_MAX);
         if pause >= PAUSE_LEAST {
             self.disk.sleep(pause).await;
