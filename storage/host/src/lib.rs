@@ -17,6 +17,7 @@ mod resources;
 mod rings;
 #[cfg(test)]
 mod tests;
+mod topology;
 mod wal_drive;
 
 use std::fs;
@@ -33,6 +34,7 @@ pub use self::limits::Limits;
 pub use self::mounts::Mount;
 pub use self::resources::{Allowance, Resources};
 pub use self::rings::{RingObstacle, explain_ring_error};
+pub use self::topology::cpus_in_order;
 pub use self::wal_drive::{WalDrive, WalSpace};
 
 /// The host as a broker would see it.

@@ -1,6 +1,7 @@
 //! Node startup: opens each core's storage, starts elections, reads the controller's log and registers the node.
 
 use std::net::TcpListener;
+use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -98,7 +99,9 @@ pub fn check_cpus(config: &Config) -> Result<(), String> {
 fn cpus_for(cores: usize) -> Result<Vec<usize>, String> {
     let allowed = sched_getaffinity(None)
         .map_err(|error| format!("thalweg.cpu.pin: cannot read the CPU affinity of this process: {error}"))?;
-    let cpus: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu)).take(cores).collect();
+    let allowed: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_set(*cpu)).collect();
+    let mut cpus = thalweg_host::cpus_in_order(Path::new("/"), &allowed);
+    cpus.truncate(cores);
     if cpus.len() < cores {
         let few = cpus.len();
         return Err(format!("thalweg.cpu.pin: this process may use {few} CPUs, too few for thalweg.cores={cores}"));

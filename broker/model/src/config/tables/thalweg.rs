@@ -11,7 +11,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          available to the process, but at most one per 128 MiB of its memory."
     "thalweg.cpu.pin": Boolean = Is("false"), Any, High, ReadOnly, Used;
         "Whether each core is pinned to a CPU. Enable it only on dedicated CPUs: a pinned core that shares its \
-         CPU has much higher tail latency."
+         CPU has much higher tail latency. Cores take whole physical cores first, one NUMA node after the other."
     "thalweg.cpu.poll.us": Int = Is("0"), Between(0, 1_000_000), High, ReadOnly, Used;
         "How long an idle core busy-polls before it sleeps. Use it only on dedicated CPUs: 200 lowers the \
          latency of isolated requests, but uses a whole CPU even under light load."
