@@ -13,6 +13,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, join_at_most, within};
+use thalweg_replica::replication::in_sync;
 
 use crate::ClusterHost;
 use crate::controller::GROUP;
@@ -125,10 +126,9 @@ pub(crate) async fn give_all(host: &impl ClusterHost, wanted: Vec<(GroupId, Node
 
 /// The partitions that this core leads although their preferred replica could.
 fn led_for_others(host: &impl ClusterHost) -> Vec<(GroupId, NodeId)> {
-    let (image, me) = (host.metadata(), host.node().config.node_id);
+    let me = host.node().config.node_id;
     let successor = |group: GroupId| {
-        let preferred =
-            host.replicas().with(group, |it| image.preferred_leaders(it.replicas(), &it.config.leader_racks))?;
+        let preferred = in_sync::preferred_leaders(host, group);
         let mut better = preferred.into_iter().take_while(|node| *node != me);
         Some((group, better.find(|to| may_take_over(host, group, *to))?))
     };

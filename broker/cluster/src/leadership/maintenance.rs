@@ -7,6 +7,7 @@ use thalweg_model::limits::RELIEF_INTERVAL;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
+use thalweg_replica::replication::in_sync;
 
 use crate::ClusterHost;
 use crate::leadership::elections;
@@ -39,6 +40,5 @@ fn heir(host: &impl ClusterHost, group: GroupId) -> Option<NodeId> {
     let members = host.replicas().raft.borrow().membership(group)?;
     let voters = members.voters.iter().filter_map(|id| thalweg_raft::node_id(*id));
     let heirs: Vec<NodeId> = voters.filter(|node| elections::may_take_over(host, group, *node)).collect();
-    let turn = usize::try_from(group.0).unwrap_or(0).checked_rem(heirs.len())?;
-    heirs.get(turn).copied()
+    in_sync::choose_heir(group, &in_sync::preferred_leaders(host, group), &heirs)
 }

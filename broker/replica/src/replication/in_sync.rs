@@ -69,18 +69,41 @@ fn voters(raft: &MultiRaft, group: GroupId) -> Option<(Membership, Vec<(u64, Raf
     (!matched.is_empty()).then_some((members, matched))
 }
 
-/// The best other voter to lead: a live one, and if possible on quick drives, eligible, up to date and in sync.
+/// The best other voter to lead: a live one, and if possible on quick drives, eligible, up to date, in sync and
+/// preferred.
 pub fn successor(host: &impl ReplicaHost, group: GroupId) -> Option<NodeId> {
     let (replicas, image) = (host.replicas(), host.metadata());
     let (raft, in_sync) = (replicas.raft.borrow(), replicas.with(group, |partition| partition.in_sync())?);
     let (voters, committed) = (raft.membership(group)?.voters, raft.status(group)?.commit);
     let others = raft.matched(group).into_iter().filter(|(id, _)| voters.contains(id));
     let others = others.filter_map(|(id, matched)| Some((node_id(id)?, matched)));
+    let mut live: Vec<_> = others.filter(|(node, _)| *node != replicas.node && host.is_node_up(*node)).collect();
+
+    let preferred = preferred_leaders(host, group);
     let rank = |(node, matched): &(NodeId, RaftIndex)| {
         let is_ready = *matched >= committed && image.may_lead(*node);
-        (is_ready, !replicas.avoids(*node), in_sync.contains(&node.0), *matched)
+        // The uncommitted entries are on their way to every follower that is ready.
+        (is_ready, !replicas.avoids(*node), in_sync.contains(&node.0), committed.min(*matched))
     };
-    others.filter(|(node, _)| *node != replicas.node && host.is_node_up(*node)).max_by_key(rank).map(|(node, _)| node)
+    let best = live.iter().map(rank).max()?;
+    live.retain(|voter| rank(voter) == best);
+    choose_heir(group, &preferred, &live.iter().map(|(node, _)| *node).collect::<Vec<_>>())
+}
+
+/// The replicas that should lead, best first.
+pub fn preferred_leaders(host: &impl ReplicaHost, group: GroupId) -> Vec<NodeId> {
+    let image = host.metadata();
+    let preferred = host
+        .replicas()
+        .with(group, |partition| image.preferred_leaders(partition.replicas(), &partition.config.leader_racks));
+    preferred.unwrap_or_default()
+}
+
+/// Chooses among equally fit successors. Without a preferred one, a node's leaderships spread over all.
+pub fn choose_heir(group: GroupId, preferred: &[NodeId], heirs: &[NodeId]) -> Option<NodeId> {
+    // Group ids follow the order of placement, so their remainders would favour one node.
+    let turn = (crc32c::crc32c(&group.0.to_le_bytes()) as usize).checked_rem(heirs.len())?;
+    preferred.iter().find(|node| heirs.contains(node)).or(heirs.get(turn)).copied()
 }
 
 /// Starts a leadership transfer. Returns false if this replica does not lead.
@@ -88,4 +111,21 @@ pub fn transfer(host: &impl ReplicaHost, group: GroupId, to: NodeId) -> bool {
     let started = host.replicas().raft.borrow_mut().transfer_leader(group, raft_id(to));
     host.replicas().turn.raise();
     started.inspect_err(|error| tracing::debug!(%group, %error, "cannot transfer leadership")).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn successors_share_the_groups_unless_one_is_preferred() {
+        let heirs = [NodeId(1), NodeId(2)];
+        for stride in [1, 2, 3, 12, 64] {
+            let taken = |preferred: &[NodeId]| {
+                (0..200).filter(|at| choose_heir(GroupId(at * stride), preferred, &heirs) == Some(NodeId(2))).count()
+            };
+            assert!((80..=120).contains(&taken(&[NodeId(3)])), "every {stride}th group");
+            assert_eq!(taken(&[NodeId(3), NodeId(2), NodeId(1)]), 200);
+        }
+    }
 }

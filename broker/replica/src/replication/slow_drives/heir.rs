@@ -7,6 +7,7 @@ use thalweg_raft_types::GroupId;
 
 use super::gauge::Delay;
 use super::watch::{Outlook, PeerDrives};
+use crate::replication::in_sync::choose_heir;
 
 /// An election takes a write of the candidate and then one of each voter, and times out after a second.
 const VOTE_DELAY_MAX: Duration = Duration::from_millis(500);
@@ -32,11 +33,8 @@ impl Outlook {
             return None;
         }
 
-        let heirs: Vec<&Voter> =
-            others.iter().filter(|voter| voter.is_eligible && self.can_vote(voter) && self.is_better(voter)).collect();
-        // Group ids follow the order of placement, so their remainders would favour one node.
-        let turn = (crc32c::crc32c(&group.0.to_le_bytes()) as usize).checked_rem(heirs.len())?;
-        heirs.get(turn).map(|voter| voter.node)
+        let heirs = others.iter().filter(|voter| voter.is_eligible && self.can_vote(voter) && self.is_better(voter));
+        choose_heir(group, &[], &heirs.map(|voter| voter.node).collect::<Vec<_>>())
     }
 
     fn can_vote(&self, voter: &Voter) -> bool {
