@@ -78,7 +78,7 @@ impl ReplicaHost for Core {
     }
 
     fn place(&self, topic: &str, partition: PartitionIndex) -> PathBuf {
-        self.shared.place(topic, partition)
+        crate::replicas::placement::place(self, topic, partition)
     }
 
     fn first_members(&self, group: GroupId, descriptor: &LogDescriptor) -> (Membership, RaftIndex) {

@@ -7,7 +7,7 @@ mod hand_over;
 pub(crate) mod migration;
 mod moves;
 mod peers;
-mod placement;
+pub(crate) mod placement;
 mod returned;
 mod sizes;
 mod throttle;

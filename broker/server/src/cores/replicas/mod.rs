@@ -2,6 +2,7 @@
 
 mod back_pressure;
 mod byte_rate;
+pub(crate) mod drive_shares;
 mod migration;
 pub(crate) mod throttle;
 
@@ -17,6 +18,7 @@ use thalweg_storage::store::Store;
 use thalweg_storage::types::WalSequence;
 
 use self::back_pressure::Admission;
+use self::drive_shares::DriveShares;
 use self::migration::Migrations;
 use self::throttle::HeldAppends;
 
@@ -31,6 +33,8 @@ pub(crate) struct Replicas {
     /// This core is renewing the registration of a node that was marked absent.
     pub(crate) is_registering: Cell<bool>,
     pub(crate) migrations: Migrations,
+    /// With the number of open replicas for which they were counted.
+    pub(crate) drive_shares: RefCell<Option<(usize, DriveShares)>>,
 }
 
 impl Replicas {
@@ -40,6 +44,7 @@ impl Replicas {
             timed_writes: RefCell::default(),
             admission: Admission::default(),
             held_appends: HeldAppends::default(),
+            drive_shares: RefCell::default(),
             is_registering: Cell::new(false),
             migrations: Migrations::new(store.owners_at_start().clone()),
         }
