@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use arc_swap::ArcSwap;
 use thalweg_model::config::Config;
 use thalweg_model::counters::{Counter, Gauge};
 use thalweg_model::metadata::KnownLevels;
@@ -11,7 +12,7 @@ use thalweg_transport::tls;
 use uuid::Uuid;
 
 use crate::Concerns;
-use crate::balance::Space;
+use crate::balance::{Census, Space};
 use crate::clocks::NodeClock;
 use crate::generations::Generations;
 use crate::membership::identity::ClusterIdentity;
@@ -38,6 +39,8 @@ pub struct LocalNode {
     pub directory: Directory,
     /// The disk space of each node, as last seen by the balancer.
     pub spaces: Mutex<BTreeMap<i32, Space>>,
+    /// The one from the last placement on any core.
+    pub census: ArcSwap<Census>,
     /// Set once the node serves; `GET /ready` reads it.
     pub ready: AtomicBool,
     /// Set when a shutdown is requested. The node keeps serving while it transfers its leaderships.

@@ -34,7 +34,7 @@ use crate::leadership::elections::{Election, ask_to_elect};
 use crate::leadership::leaders;
 use crate::question::{Question, Reply, ask_question};
 pub use loads::{NodeLoad, Space};
-pub use placement::Placer;
+pub use placement::{Census, Placer};
 
 /// The fixed cost of a request, in bytes. Every partition also has a base load of `IDLE_BYTES`, so idle partitions are
 /// spread by count and light traffic moves nothing.
@@ -219,9 +219,10 @@ async fn look_at_loads(host: &impl ClusterHost) {
     host.balancer().loads.borrow_mut().note(reports, Instant::now());
 }
 
-fn cores_of(host: &impl ClusterHost, node: NodeId) -> usize {
+/// `None` for a node that is not up.
+fn cores_of(host: &impl ClusterHost, node: NodeId) -> Option<usize> {
     let is_me = node == host.node().config.node_id;
-    if is_me { host.node().cores } else { host.peers().life(node).map_or(1, |life| life.cores) }
+    if is_me { Some(host.node().cores) } else { host.peers().life(node).map(|life| life.cores) }
 }
 
 /// Whether to rebuild a node's replicas elsewhere. A node in maintenance is expected to return.
@@ -241,7 +242,7 @@ fn situation(host: &impl ClusterHost, image: &ClusterImage) -> Situation {
             state: broker.state,
             is_up,
             is_gone: is_gone(host, broker),
-            cores: cores_of(host, NodeId(broker.node_id)),
+            cores: cores_of(host, NodeId(broker.node_id)).unwrap_or(1),
             capacity_bytes,
             free_bytes,
         };

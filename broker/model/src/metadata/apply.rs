@@ -293,10 +293,17 @@ impl ClusterImage {
     }
 
     /// From [`ClusterLevel::SNAPSHOTS`] on, partitions with the same preferred leader get consecutive group ids. Groups
-    /// map to cores round-robin, so a node's leaders spread over all its cores at any cluster size.
+    /// map to cores round-robin, so a node's leaders spread over all its cores at any cluster size. From
+    /// [`ClusterLevel::IDENTITIES`] on, the leaders are in the order of their first partitions, which placement chooses.
     fn place_all(&mut self, topic: &Arc<str>, first: usize, assignments: Vec<Vec<i32>>) -> Vec<PartitionInfo> {
         let mut assignments: Vec<_> = assignments.into_iter().enumerate().collect();
-        if self.level >= ClusterLevel::SNAPSHOTS {
+        if self.level >= ClusterLevel::IDENTITIES {
+            let mut first_places = BTreeMap::new();
+            for (place, replicas) in &assignments {
+                first_places.entry(replicas.first().copied()).or_insert(*place);
+            }
+            assignments.lean_sort_by_key(|(_, replicas)| first_places.get(&replicas.first().copied()).copied());
+        } else if self.level >= ClusterLevel::SNAPSHOTS {
             assignments.lean_sort_by_key(|(_, replicas)| replicas.first().copied());
         }
         let index = |place| PartitionIndex(i32::try_from(first + place).unwrap_or(i32::MAX));

@@ -185,6 +185,7 @@ impl Shared {
             known_levels: thalweg_cluster::membership::levels::known_levels(),
             cluster_level: AtomicU16::new(ClusterLevel::FIRST.0),
             directory: Directory::default(),
+            census: arc_swap::ArcSwap::default(),
             spaces: Mutex::default(),
             ready: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
