@@ -46,6 +46,8 @@ pub(crate) struct Rate {
 #[derive(Default)]
 pub(crate) struct Loads {
     nodes: BTreeMap<i32, Reported>,
+    /// See [`Self::of`].
+    totals: HashMap<GroupId, (u64, Rate)>,
     /// The number of report rounds so far.
     looks: u32,
 }
@@ -57,12 +59,20 @@ struct Reported {
 }
 
 impl Loads {
-    /// Records a round of reports and forgets the nodes that sent none.
-    pub(crate) fn note(&mut self, reports: Vec<(i32, NodeLoad)>, now: Instant) {
-        let mut former = std::mem::take(&mut self.nodes);
-        let nodes = reports.into_iter().map(|(node, load)| (node, Reported::new(load, former.remove(&node), now)));
-        self.nodes = nodes.collect();
-        self.looks = self.looks.saturating_add(1);
+    /// The loads after a further round of reports. The nodes that sent none are forgotten.
+    pub(crate) fn after(&self, reports: Vec<(i32, NodeLoad)>, now: Instant) -> Self {
+        let mut loads = Self { looks: self.looks.saturating_add(1), ..Self::default() };
+        for (node, load) in reports {
+            let reported = Reported::new(load, self.nodes.get(&node), now);
+            for (group, (load, rate)) in &reported.partitions {
+                let (size_bytes, sum) = loads.totals.entry(*group).or_default();
+                *size_bytes = load.size_bytes.max(*size_bytes);
+                sum.bytes += rate.bytes;
+                sum.requests += rate.requests;
+            }
+            loads.nodes.insert(node, reported);
+        }
+        loads
     }
 
     /// Whether rates and sizes are usable. The first round yields no rates and may miss a starting node.
@@ -85,19 +95,25 @@ impl Loads {
 
     /// The size of the partition's largest replica, and the summed rates of all its replicas.
     pub(crate) fn of(&self, group: GroupId) -> (u64, Rate) {
-        let replicas = self.nodes.values().filter_map(|reported| reported.partitions.get(&group));
-        replicas.fold((0, Rate::default()), |(size, sum), (load, rate)| {
-            let rate = Rate { bytes: sum.bytes + rate.bytes, requests: sum.requests + rate.requests };
-            (size.max(load.size_bytes), rate)
-        })
+        self.totals.get(&group).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn has_replica(&self, node: i32, group: GroupId) -> bool {
+        self.nodes.get(&node).is_some_and(|reported| reported.partitions.contains_key(&group))
+    }
+
+    /// The bytes of each replica in a node's report.
+    pub(crate) fn sizes_on(&self, node: i32) -> impl Iterator<Item = (GroupId, u64)> {
+        let replicas = self.nodes.get(&node).into_iter().flat_map(|reported| &reported.partitions);
+        replicas.map(|(group, (load, _))| (*group, load.size_bytes))
     }
 }
 
 impl Reported {
-    fn new(load: NodeLoad, former: Option<Self>, now: Instant) -> Self {
+    fn new(load: NodeLoad, former: Option<&Self>, now: Instant) -> Self {
         let partitions = load.partitions.into_iter().map(|load| {
             let group = GroupId(load.group);
-            let before = former.as_ref().and_then(|former| Some((former.partitions.get(&group)?, former.at)));
+            let before = former.and_then(|former| Some((former.partitions.get(&group)?, former.at)));
             let rate = before.map(|((last, rate), at)| smooth(*rate, &load, last, now.duration_since(at)));
             (group, (load, rate.unwrap_or_default()))
         });
@@ -128,7 +144,7 @@ mod tests {
                 let load = PartitionLoad { group: 7, size_bytes: *size_bytes, bytes: *bytes, requests: *requests };
                 (*node, NodeLoad { partitions: vec![load], ..NodeLoad::default() })
             };
-            loads.note(of.iter().map(report).collect(), start + Duration::from_secs(second));
+            loads = loads.after(of.iter().map(report).collect(), start + Duration::from_secs(second));
             let (size, rate) = loads.of(GroupId(7));
             (loads.are_known(), size, rate.bytes, rate.requests)
         };

@@ -1,33 +1,35 @@
 //! The balancer spreads replicas and leaders over the nodes. It also drains decommissioning nodes and replaces the
 //! replicas of nodes that stay down (ADR 0016).
 //!
-//! The controller's leader periodically collects every node's load (`loads`), chooses moves (`plan`) and proposes them
-//! as ordinary reassignments. The next leader can therefore continue from the image. `placement` places the replicas of
-//! new partitions.
+//! The controller's leader periodically collects every node's load (`loads`), chooses moves on a worker (`survey`,
+//! `plan`) and proposes them as ordinary reassignments. The next leader can therefore continue from the image.
+//! `placement` places the replicas of new partitions.
 
 mod loads;
 pub mod measure;
 mod placement;
 mod plan;
 pub mod report;
+mod survey;
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::limits::{
     BALANCE_LEADERS_AT_ONCE_MAX, BALANCE_REST_TIME, BALANCE_STEP_INTERVAL, PEER_ANSWER_TIME_MAX,
 };
-use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{MoveReason, NodeState};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Signal, join_all, within};
+use thalweg_reactor::{Signal, join_all, unblock, within};
 use thalweg_replica::collections::Grouped;
 
 use self::loads::Loads;
-use self::plan::{Aims, Host, Move, Placed, Situation, plan};
+use self::plan::{Aims, Move, plan};
+use self::survey::Survey;
 use crate::ClusterHost;
 use crate::controller::{GROUP, propose};
 use crate::leadership::elections::{Election, ask_to_elect};
@@ -36,22 +38,18 @@ use crate::question::{Question, Reply, ask_question};
 pub use loads::{NodeLoad, Space};
 pub use placement::{Census, Placer};
 
-/// The fixed cost of a request, in bytes. Every partition also has a base load of `IDLE_BYTES`, so idle partitions are
-/// spread by count and light traffic moves nothing.
-const REQUEST_BYTES: f64 = 8.0 * 1024.0;
-const IDLE_BYTES: f64 = 64.0 * 1024.0;
-
 /// The balancer's state, on the first core of the controller's leader. Losing it is harmless.
 #[derive(Default)]
 pub struct Balancer {
-    loads: RefCell<Loads>,
+    loads: RefCell<Arc<Loads>>,
     looked: Cell<Option<Instant>>,
     /// When this node first saw each node down.
     down: RefCell<HashMap<i32, Instant>>,
-    /// When a partition's replicas or leader last moved.
-    moved: RefCell<HashMap<(GroupId, Kind), Instant>>,
+    moved: RefCell<Moved>,
     /// An operator requested a rebalance.
     asked: Cell<bool>,
+    /// Operators' requests take one worker at a time.
+    reporting: futures::lock::Mutex<()>,
     pub wake: Signal,
 }
 
@@ -59,6 +57,24 @@ pub struct Balancer {
 enum Kind {
     Replicas,
     Leader,
+}
+
+/// When each partition's replicas or leader last moved.
+#[derive(Clone, Default)]
+struct Moved(HashMap<(GroupId, Kind), Instant>);
+
+impl Moved {
+    fn is_pausing(&self, group: GroupId, kind: Kind) -> bool {
+        self.0.get(&(group, kind)).is_some_and(|at| at.elapsed() < BALANCE_REST_TIME)
+    }
+}
+
+/// The result of planning one step.
+struct Step {
+    moves: Vec<Move>,
+    under_way: usize,
+    /// A decommissioning node still has replicas.
+    is_leaving: bool,
 }
 
 impl Balancer {
@@ -86,12 +102,8 @@ impl Balancer {
         self.down.borrow().get(&node).is_some_and(|since| since.elapsed() >= time)
     }
 
-    fn is_pausing(&self, group: GroupId, kind: Kind) -> bool {
-        self.moved.borrow().get(&(group, kind)).is_some_and(|at| at.elapsed() < BALANCE_REST_TIME)
-    }
-
     fn note_moved(&self, moves: &[Move]) {
-        let mut moved = self.moved.borrow_mut();
+        let Moved(moved) = &mut *self.moved.borrow_mut();
         moved.retain(|_, at| at.elapsed() < BALANCE_REST_TIME);
         // Replacing a down node starts no cooldown, so the node regains its share as soon as it returns.
         moved.extend(moves.iter().filter(|one| one.reason != MoveReason::Down).map(|one| {
@@ -129,14 +141,17 @@ async fn balance(host: &impl ClusterHost) -> bool {
     }
     let image = host.metadata();
     host.balancer().note_down(image.brokers.keys().copied().filter(|node| !host.is_node_up(NodeId(*node))));
-    let situation = situation(host, &image);
-    let under_way = situation.partitions.iter().filter(|placed| placed.is_moving && !placed.is_stuck).count();
-    let leaves = |node: &i32| image.brokers.get(node).is_some_and(|broker| broker.state == NodeState::Decommissioning);
-    let is_leaving = situation.partitions.iter().any(|placed| placed.replicas.iter().any(leaves));
     let are_known = are_loads_known(host, &image);
-    let spreads = are_known && (settings.enable || host.balancer().asked.get());
-    let moves = plan(situation, aims(host, spreads, settings.moves_max.saturating_sub(under_way)));
-    if moves.is_empty() && under_way == 0 && are_known {
+    let was_asked = host.balancer().asked.get();
+    let aims = aims(host, are_known && (settings.enable || was_asked), settings.moves_max);
+
+    let survey = Survey::take(host);
+    let Step { moves, under_way, is_leaving } = unblock(move || plan_step(&survey, aims)).await;
+    if host.metadata().brokers != image.brokers || !host.replicas().serves(GROUP) {
+        return true;
+    }
+
+    if was_asked && moves.is_empty() && under_way == 0 && are_known {
         host.balancer().asked.set(false);
     }
     let is_busy = under_way > 0 || is_leaving || !moves.is_empty() || host.balancer().asked.get();
@@ -144,6 +159,16 @@ async fn balance(host: &impl ClusterHost) -> bool {
         carry_out_moves(host, &image, moves).await;
     }
     is_busy
+}
+
+fn plan_step(survey: &Survey, aims: Aims) -> Step {
+    let situation = survey.situation();
+    let under_way = situation.partitions.iter().filter(|placed| placed.is_moving && !placed.is_stuck).count();
+    let leaves = |node: &i32| situation.nodes.get(node).is_some_and(|host| host.state == NodeState::Decommissioning);
+    let is_leaving = situation.partitions.iter().any(|placed| placed.replicas.iter().any(leaves));
+
+    let moves = plan(situation, Aims { moves_max: aims.moves_max.saturating_sub(under_way), ..aims });
+    Step { moves, under_way, is_leaving }
 }
 
 /// Whether every live node has reported. A node without a report would look empty and attract replicas.
@@ -216,71 +241,15 @@ async fn look_at_loads(host: &impl ClusterHost) {
         Ok(Reply::Load(load)) => Some((node.0, load)),
         _ => None,
     }));
-    host.balancer().loads.borrow_mut().note(reports, Instant::now());
+
+    let former = Arc::clone(&host.balancer().loads.borrow());
+    let now = Instant::now();
+    let loads = unblock(move || former.after(reports, now)).await;
+    host.balancer().loads.replace(Arc::new(loads));
 }
 
 /// `None` for a node that is not up.
 fn cores_of(host: &impl ClusterHost, node: NodeId) -> Option<usize> {
     let is_me = node == host.node().config.node_id;
     if is_me { Some(host.node().cores) } else { host.peers().life(node).map(|life| life.cores) }
-}
-
-/// Whether to rebuild a node's replicas elsewhere. A node in maintenance is expected to return.
-fn is_gone(host: &impl ClusterHost, broker: &Broker) -> bool {
-    let settings = host.settings().balance;
-    let is_wanted = settings.enable || host.balancer().asked.get();
-    is_wanted && broker.state == NodeState::Active && host.balancer().is_down_for(broker.node_id, settings.down_max)
-}
-
-fn situation(host: &impl ClusterHost, image: &ClusterImage) -> Situation {
-    let loads = host.balancer().loads.borrow();
-    let nodes = image.brokers.values().map(|broker| {
-        let Space { capacity_bytes, free_bytes } = loads.space(broker.node_id);
-        let is_up = host.is_node_up(NodeId(broker.node_id));
-        let member = Host {
-            rack: broker.rack.clone(),
-            state: broker.state,
-            is_up,
-            is_gone: is_gone(host, broker),
-            cores: cores_of(host, NodeId(broker.node_id)).unwrap_or(1),
-            capacity_bytes,
-            free_bytes,
-        };
-        (broker.node_id, member)
-    });
-    let partitions =
-        image.topics.values().enumerate().flat_map(|(at, topic)| topic.partitions.iter().map(move |it| (at, it)));
-    let nodes: BTreeMap<i32, Host> = nodes.lean_collect();
-    let placed = partitions.map(|(topic, info)| {
-        // A reassignment to a node that is gone needs a new target.
-        let arrives = info.adding.iter().all(|node| nodes.get(node).is_none_or(|member| !member.is_gone));
-        let placed = describe_placed(host, &loads, topic, info);
-        Placed { is_moving: placed.is_moving && arrives, ..placed }
-    });
-    Situation { partitions: placed.collect(), nodes }
-}
-
-fn describe_placed(host: &impl ClusterHost, loads: &Loads, topic: usize, info: &PartitionInfo) -> Placed {
-    let (size_bytes, rate) = loads.of(info.group);
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a sum of positive numbers, to compare"
-    )]
-    let work = (rate.bytes + rate.requests * REQUEST_BYTES + IDLE_BYTES) as u64;
-    Placed {
-        group: info.group,
-        topic,
-        replicas: info.target(),
-        adding: info.adding.clone(),
-        is_moving: info.is_reassigning(),
-        is_stuck: host.peers().leader_of(info).node.is_none(),
-        // A recovered partition returns to its former nodes first.
-        replicas_rest: info.is_pinned
-            || !info.kept_of.is_empty()
-            || host.balancer().is_pausing(info.group, Kind::Replicas),
-        leader_rests: info.is_pinned || host.balancer().is_pausing(info.group, Kind::Leader),
-        size_bytes,
-        work,
-    }
 }

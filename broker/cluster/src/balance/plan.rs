@@ -1,13 +1,14 @@
 //! The balancer's planner: computes a bounded list of moves from the cluster's state. Sans-IO.
 //!
-//! Its goals, in order of priority: drain nodes that are leaving or gone, spread replicas over racks, spread each
-//! topic's replicas, even out disk usage, spread each topic's leaders, and even out leader load over nodes and then over
-//! cores. No goal undoes an earlier one.
+//! Its goals, in order of priority: drain nodes that are leaving or gone, relieve full ones, spread replicas over racks,
+//! spread each topic's replicas, even out disk usage, spread each topic's leaders, and even out leader load over nodes
+//! and then over cores. No goal undoes an earlier one.
 //!
 //! Reassignments in progress count as complete, so each plan continues the previous one. To prevent oscillation, load
 //! moves only between nodes that differ by more than [`Aims::spread`], and never reverses their order (ADR 0016).
 
 mod scale;
+mod space;
 mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,8 @@ pub(crate) struct Host {
     /// The capacity of its data directories; 0 if unknown.
     pub(crate) capacity_bytes: u64,
     pub(crate) free_bytes: u64,
+    /// The replicas that it gives away, and that `free_bytes` does not show as deleted.
+    pub(crate) leaving_bytes: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -55,6 +58,8 @@ pub(crate) struct Placed {
     pub(crate) replicas: Vec<i32>,
     /// The target replicas that are still being added.
     pub(crate) adding: Vec<i32>,
+    /// The replicas outside the rack that the topic prefers for its leaders.
+    pub(crate) unpreferred: Vec<i32>,
     pub(crate) is_moving: bool,
     /// The partition has no leader. A reassignment would stall and hold up others.
     pub(crate) is_stuck: bool,
@@ -92,6 +97,7 @@ pub(crate) fn plan(situation: Situation, aims: Aims) -> Vec<Move> {
     let mut planner = Planner::new(situation, aims);
     planner.empty_leaving();
     if aims.replicas {
+        planner.relieve_full_nodes();
         planner.mend_racks();
         planner.spread_topics(Role::Replica, aims.moves_max);
         planner.spread_replicas();
@@ -249,8 +255,8 @@ impl Planner {
             .filter(|(_, placed)| placed.replicas.first() == Some(&from) && !placed.is_moving && !placed.leader_rests);
         let gain = &gain;
         let candidates = led.flat_map(|(at, placed)| {
-            let others =
-                placed.replicas.iter().skip(1).filter(move |to| self.topics.allows(Role::Leader, placed, from, **to));
+            let others = placed.replicas.iter().skip(1).filter(|to| !placed.unpreferred.contains(to));
+            let others = others.filter(move |to| self.topics.allows(Role::Leader, placed, from, **to));
             others.filter_map(move |to| Some((gain(placed, *to)?, at, *to)))
         });
         candidates.max_by(|(a, ..), (b, ..)| a.total_cmp(b)).map(|(_, at, to)| (at, from, to))
@@ -293,7 +299,8 @@ impl Planner {
 
     /// Whether a replica may move to even out the nodes.
     fn fits(&self, placed: &Placed, from: i32, to: i32) -> bool {
-        self.may_take(placed, to) && self.crowd(placed, from, to) <= self.crowd(placed, from, from)
+        let stays_roomy = self.situation.nodes.get(&to).is_some_and(|host| host.stays_roomy_with(placed));
+        stays_roomy && self.may_take(placed, to) && self.crowd(placed, from, to) <= self.crowd(placed, from, from)
     }
 
     fn may_take(&self, placed: &Placed, node: i32) -> bool {
@@ -331,6 +338,9 @@ impl Planner {
             self.topics.shift(Role::Replica, placed, from, to);
             self.hosted.entry(from).or_default().remove(&at);
             self.hosted.entry(to).or_default().insert(at);
+            if let Some(host) = self.situation.nodes.get_mut(&from) {
+                host.leaving_bytes += placed.size_bytes;
+            }
             if let Some(host) = self.situation.nodes.get_mut(&to) {
                 host.free_bytes = host.free_bytes.saturating_sub(placed.size_bytes);
             }

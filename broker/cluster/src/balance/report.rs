@@ -6,11 +6,11 @@ use thalweg_model::CoreId;
 use thalweg_model::limits::{
     BALANCE_PLANNED_MAX, CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, PEER_ANSWER_TIME_MAX,
 };
-use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::NodeId;
 use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, NodeShare, NodeState, PlannedMove};
+use thalweg_reactor::unblock;
 
 use super::plan::{Aims, Situation, plan};
+use super::survey::Survey;
 use crate::ClusterHost;
 use crate::controller::GROUP;
 use crate::question::{Question, Reply, ask_question};
@@ -25,7 +25,7 @@ async fn find_balancer(host: &impl ClusterHost, request: AdminRequest) -> Option
     loop {
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
         let reply = match leader {
-            Some(node) if node == host.node().config.node_id => answer_as_balancer(host, &request),
+            Some(node) if node == host.node().config.node_id => answer_as_balancer(host, &request).await,
             Some(node) => {
                 match ask_question(host, node, Question::Admin(request.clone()), PEER_ANSWER_TIME_MAX).await {
                     Ok(Reply::Admin(reply)) => Some(reply),
@@ -43,12 +43,11 @@ async fn find_balancer(host: &impl ClusterHost, request: AdminRequest) -> Option
 
 /// Runs on the first core. Returns `None` unless this node leads the controller and the request is for the
 /// balancer.
-pub fn answer_as_balancer(host: &impl ClusterHost, request: &AdminRequest) -> Option<AdminReply> {
+pub async fn answer_as_balancer(host: &impl ClusterHost, request: &AdminRequest) -> Option<AdminReply> {
     host.replicas().with(GROUP, |partition| partition.serves()).filter(|serves| *serves)?;
-    let image = host.metadata();
     match request {
-        AdminRequest::Balance => Some(AdminReply::Balance(balance_report(host, &image))),
-        AdminRequest::Plan { without } => Some(AdminReply::Plan(planned(host, &image, *without))),
+        AdminRequest::Balance => Some(AdminReply::Balance(balance_report(host).await)),
+        AdminRequest::Plan { without } => Some(AdminReply::Plan(dry_run(host, *without).await)),
         AdminRequest::Rebalance => {
             host.balancer().asked.set(true);
             host.balancer().wake.raise();
@@ -71,15 +70,21 @@ pub fn answer_as_balancer(host: &impl ClusterHost, request: &AdminRequest) -> Op
     }
 }
 
-fn planned(host: &impl ClusterHost, image: &ClusterImage, without: Option<i32>) -> Vec<PlannedMove> {
-    let mut situation = super::situation(host, image);
-    let leaving = without.and_then(|node| situation.nodes.get_mut(&node));
-    leaving.into_iter().for_each(|member| member.state = NodeState::Decommissioning);
+async fn dry_run(host: &impl ClusterHost, without: Option<i32>) -> Vec<PlannedMove> {
+    let _turn = host.balancer().reporting.lock().await;
+    let survey = Survey::take(host);
     let aims =
         Aims { leader_moves_max: BALANCE_PLANNED_MAX, ..super::aims(host, without.is_none(), BALANCE_PLANNED_MAX) };
+    unblock(move || planned(&survey, aims, without)).await
+}
+
+fn planned(survey: &Survey, aims: Aims, without: Option<i32>) -> Vec<PlannedMove> {
+    let mut situation = survey.situation();
+    let leaving = without.and_then(|node| situation.nodes.get_mut(&node));
+    leaving.into_iter().for_each(|member| member.state = NodeState::Decommissioning);
     let moves = plan(situation, aims).into_iter().filter(|one| without.is_none_or(|node| one.from == node));
     let named = moves.filter_map(|one| {
-        let (topic, index) = image.groups.get(&one.group)?;
+        let (topic, index) = survey.image.groups.get(&one.group)?;
         Some(PlannedMove {
             topic: topic.to_string(),
             partition: index.0,
@@ -92,28 +97,35 @@ fn planned(host: &impl ClusterHost, image: &ClusterImage, without: Option<i32>) 
     named.collect()
 }
 
-fn balance_report(host: &impl ClusterHost, image: &ClusterImage) -> BalanceReport {
+async fn balance_report(host: &impl ClusterHost) -> BalanceReport {
+    let _turn = host.balancer().reporting.lock().await;
     let settings = host.settings().balance;
-    let situation = super::situation(host, image);
-    BalanceReport {
-        enabled: settings.enable,
-        asked: host.balancer().asked.get(),
-        moving: situation.partitions.iter().filter(|placed| placed.is_moving).count(),
-        moving_max: settings.moves_max,
-        nodes: image.brokers.keys().filter_map(|node| share(host, &situation, *node)).collect(),
-    }
+    let asked = host.balancer().asked.get();
+    let survey = Survey::take(host);
+
+    unblock(move || {
+        let situation = survey.situation();
+        BalanceReport {
+            enabled: settings.enable,
+            asked,
+            moving: situation.partitions.iter().filter(|placed| placed.is_moving).count(),
+            moving_max: settings.moves_max,
+            nodes: situation.nodes.keys().filter_map(|node| share(&survey, &situation, *node)).collect(),
+        }
+    })
+    .await
 }
 
-fn share(host: &impl ClusterHost, situation: &Situation, node: i32) -> Option<NodeShare> {
+fn share(survey: &Survey, situation: &Situation, node: i32) -> Option<NodeShare> {
     let member = situation.nodes.get(&node)?;
-    let loads = host.balancer().loads.borrow();
+    let loads = &survey.loads;
     let hosted = situation.partitions.iter().filter(|placed| placed.replicas.contains(&node));
     let preferred = hosted.clone().filter(|placed| placed.replicas.first() == Some(&node));
     let rates = preferred.clone().map(|placed| loads.of(placed.group).1);
     let (bytes, requests) = rates.fold((0.0, 0.0), |sum, rate| (sum.0 + rate.bytes, sum.1 + rate.requests));
     Some(NodeShare {
         node,
-        up: host.is_node_up(NodeId(node)),
+        up: member.is_up,
         state: member.state,
         rack: member.rack.clone(),
         replicas: hosted.clone().count(),

@@ -49,7 +49,8 @@ impl Core {
                 Reply::Load(measure_load(&self).await)
             }
             Question::Admin(request) => {
-                let asked = self.on(CoreId::FIRST, move |core| std::future::ready(answer_as_balancer(&core, &request)));
+                let asked =
+                    self.on(CoreId::FIRST, move |core| async move { answer_as_balancer(&core, &request).await });
                 asked.await.ok().flatten().map_or(Reply::NotController, Reply::Admin)
             }
             Question::Place(placing) => {

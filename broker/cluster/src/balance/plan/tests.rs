@@ -207,6 +207,36 @@ fn nodes_that_are_down_resting_or_full_get_nothing() {
 }
 
 #[test]
+fn a_full_node_gives_its_largest_replicas_away_although_their_topic_is_even() {
+    let moves = |free_gib: [u64; 2], leaving_gib: u64| {
+        let mut nodes = hosts(&["", ""]);
+        for (host, free_gib) in nodes.values_mut().zip(free_gib) {
+            host.free_bytes = free_gib * GIB;
+            host.leaving_bytes = leaving_gib * GIB;
+        }
+        let sized = |(group, gib): (u64, u64)| Placed {
+            topic: 0,
+            size_bytes: gib * GIB,
+            ..placed(group, &[1 + group as i32 / 3])
+        };
+        let partitions = (0..).zip([80, 100, 90, 90, 90, 90]).map(sized).collect();
+        short(&plan(Situation { nodes, partitions }, AIMS))
+    };
+
+    assert_eq!(moves([50, 700], 0), ["1: 1>2 Space", "2: 1>2 Space"]);
+    assert_eq!(moves([50, 700], 190), [""; 0], "earlier moves make room");
+    assert_eq!(moves([50, 200], 0), [""; 0], "the other node would be short next");
+}
+
+#[test]
+fn leaders_stay_in_their_topics_preferred_rack() {
+    let partitions = (0..12).map(|group| Placed { topic: 0, unpreferred: vec![3], ..placed(group, &[1, 2, 3]) });
+    let mut situation = Situation { nodes: hosts(&["a", "a", "b"]), partitions: partitions.collect() };
+    settle(&mut situation, AIMS);
+    assert_eq!([1, 2, 3].map(|node| led(&situation, node)), [6, 6, 0]);
+}
+
+#[test]
 fn leaders_are_spread_by_work_and_not_by_count() {
     let busy = |group, work| Placed { work, ..placed(group, &[1, 2]) };
     let partitions =

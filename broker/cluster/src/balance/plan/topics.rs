@@ -153,7 +153,7 @@ impl Planner {
                 placed.replicas.contains(&from) && self.movable(*at).is_some() && self.fits(placed, from, to)
             }
             Role::Leader => {
-                let is_free = !placed.is_moving && !placed.leader_rests;
+                let is_free = !placed.is_moving && !placed.leader_rests && !placed.unpreferred.contains(&to);
                 is_free && placed.replicas.first() == Some(&from) && placed.replicas.contains(&to)
             }
         })
