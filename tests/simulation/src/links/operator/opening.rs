@@ -17,6 +17,8 @@ pub(crate) enum Opening {
     Trouble,
     /// The end of a chain does so, after the middle was promoted.
     TroubleInChain,
+    /// A standby is promoted while the clients are stopped, so its source is quiet even without a fence.
+    PlannedSwitch,
     /// A standby is promoted right after its source has created a topic.
     LateTopic,
     /// A failover is undone after the standby has taken records, and a group has read them.
@@ -28,8 +30,15 @@ pub(crate) enum Opening {
 }
 
 impl Opening {
-    const ALL: [Self; 6] =
-        [Self::Trouble, Self::TroubleInChain, Self::LateTopic, Self::Rehearsal, Self::Revocation, Self::Crossing];
+    const ALL: [Self; 7] = [
+        Self::Trouble,
+        Self::TroubleInChain,
+        Self::PlannedSwitch,
+        Self::LateTopic,
+        Self::Rehearsal,
+        Self::Revocation,
+        Self::Crossing,
+    ];
 
     /// Half of the runs have none.
     pub(super) fn draw(run: &mut Run) -> Option<Self> {
@@ -54,6 +63,12 @@ impl Opening {
                 work_in_trouble(sites, WEST)?;
                 command(sites, WEST, promotion)?;
                 command(sites, NORTH, failover)
+            }
+            Self::PlannedSwitch => {
+                sites.watch.as_mut().unwrap().are_clients_stopped = true;
+                command(sites, WEST, promotion)?;
+                sites.watch.as_mut().unwrap().are_clients_stopped = false;
+                Ok(())
             }
             Self::LateTopic => {
                 let number = sites.watch.as_mut().unwrap().next_number();

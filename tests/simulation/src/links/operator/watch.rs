@@ -29,6 +29,7 @@ pub(crate) struct Watch {
     may_be_torn: bool,
     /// A message or a link may have been lost, and with it the ties of commits that the middle of a chain has.
     pub(super) may_lack_ties: bool,
+    pub(super) are_clients_stopped: bool,
     /// At any site. A mirror is then all that is left of the topic, as far as its link can tell.
     pub(super) deleted: BTreeSet<Uuid>,
     ever_hidden: BTreeSet<String>,

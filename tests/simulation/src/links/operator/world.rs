@@ -94,12 +94,14 @@ impl Sites {
     pub(in crate::links) fn work_anywhere(&mut self, site: usize) {
         let run = &mut self.runs[site];
         let image = run.model.image();
+        let are_stopped = self.watch.as_ref().unwrap().are_clients_stopped;
         if let Some(workload) = &mut self.workloads[site] {
-            workload.is_ending = !TOPICS.iter().all(|name| image.topic(name).is_some_and(|topic| takes_writes(topic)));
+            workload.is_ending =
+                are_stopped || !TOPICS.iter().all(|name| image.topic(name).is_some_and(|topic| takes_writes(topic)));
         }
 
         let topics: Vec<_> = image.topics.values().filter(|topic| is_watched(topic)).collect();
-        let Some(topic) = run.any(&topics).filter(|_| run.random.one_in(8)) else { return };
+        let Some(topic) = run.any(&topics).filter(|_| !are_stopped && run.random.one_in(8)) else { return };
         let text = format!("site {site} record {}", self.watch.as_mut().unwrap().next_number());
         let mut builder = BatchBuilder::new();
         builder.push(BEGIN, Some(text.as_bytes()), Some(text.as_bytes()), &[]).unwrap();
