@@ -137,6 +137,15 @@ pub enum CutStep {
         topics: Vec<String>,
         from: Vec<(u64, i64)>,
     },
+    /// Like `Ties`, without [`Survey::without_transactions`], which takes a look at every producer.
+    Commits {
+        topics: Vec<String>,
+        from: Vec<(u64, i64)>,
+    },
+    /// The leaders of these Raft groups report their transactional producers.
+    Producers {
+        groups: Vec<u64>,
+    },
     /// The leaders report the transactions that were open at these ends.
     OpenAt {
         ends: Vec<SavedEnd>,
@@ -182,6 +191,9 @@ pub struct Survey {
     /// The partitions whose leaders know no transactional producer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without_transactions: Vec<u64>,
+    /// Each transactional producer with a partition in `led` that knows it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub producers: Vec<(i64, u64)>,
     /// The partitions in `led` that only a link may change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrored: Vec<u64>,
@@ -206,6 +218,7 @@ impl Survey {
         self.unmarked.extend(other.unmarked);
         self.ties.extend(other.ties);
         self.without_transactions.extend(other.without_transactions);
+        self.producers.extend(other.producers);
         self.mirrored.extend(other.mirrored);
         self.fenced.extend(other.fenced);
         self.staging.extend(other.staging);

@@ -208,6 +208,10 @@ pub enum RemoteRequest {
     CopiedOffsets {
         cluster: String,
     },
+    /// Asks for the keys of the rules, quotas and groups' settings that the receiver had from this cluster at a switch.
+    CopiedEntries {
+        cluster: String,
+    },
     /// Asks for the ends of those of these topics that the link has fenced.
     Fenced {
         name: String,
@@ -270,6 +274,7 @@ pub enum LinkReply {
     Switch(SwitchPlan),
     Offer(Offer),
     Roles(Roles),
+    Entries(BTreeSet<String>),
     Fenced(FencedEnds),
     /// The source's release or cluster level lacks the request.
     Unsupported,

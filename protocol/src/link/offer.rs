@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Bounds, CutKind, GroupOffsets, MetadataVersion, TieStep};
+use super::{Bounds, CutHold, CutKind, GroupOffsets, MetadataVersion, TieStep};
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OfferRequest {
@@ -82,6 +82,12 @@ pub struct OfferedTopic {
     pub age_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "CutKind::is_exact")]
     pub kind: CutKind,
+    /// The reason why that cut stays behind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<CutHold>,
+    /// A link or a restore has filled it, so it may have commits from before its creation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_copy: bool,
     /// The reason why the topic has no bounds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,

@@ -9,6 +9,7 @@ pub enum Problem {
     Circle,
     Cut,
     CutOffsets,
+    HeldGroups,
     SourceGroups,
     GroupOffsets,
     SharePositions,
@@ -29,7 +30,8 @@ impl Problem {
     /// Settings that the mirrors or the groups lack.
     pub const SETTINGS: [Self; 3] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings];
     /// Positions, rules and quotas that this cluster lacks.
-    pub const STATE: [Self; 9] = [
+    pub const STATE: [Self; 10] = [
+        Self::HeldGroups,
         Self::CutOffsets,
         Self::SourceGroups,
         Self::GroupOffsets,
@@ -51,6 +53,7 @@ impl Problem {
             Self::Circle => "no site takes writes",
             Self::Cut => "the cut",
             Self::CutOffsets => "the cut's offsets",
+            Self::HeldGroups => "these groups keep the offsets of an earlier cut",
             Self::SourceGroups => "the source's groups",
             Self::GroupOffsets => "the groups' offsets",
             Self::SharePositions => "the share groups' positions",

@@ -3,11 +3,16 @@
 use std::path::Path;
 use std::process::Command;
 
-use thalweg_testkit::Secured;
+use thalweg_testkit::{Options, Secured};
 
 use super::{becomes, eventually, numbers, one, one_with, options, three};
 use crate::provider::{ISSUER, Provider, Signer};
 use crate::share_member::create_group;
+
+fn guarded() -> Options {
+    let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    options().property("authorizer.class.name", authorizer).property("super.users", "User:ANONYMOUS")
+}
 
 /// The files below `dir` that hold this text.
 fn holders(dir: &Path, text: &str) -> String {
@@ -52,14 +57,7 @@ fn a_login_over_tls_works_on_every_node_and_is_stored_only_encrypted() {
 
 #[test]
 fn rules_quotas_and_schemas_are_followed_on_request() {
-    let guarded = || {
-        let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-        options()
-            .with_registry()
-            .property("authorizer.class.name", authorizer)
-            .property("super.users", "User:ANONYMOUS")
-    };
-    let ((source, east), (node, west)) = (one_with(guarded()), one_with(guarded()));
+    let ((source, east), (node, west)) = (one_with(guarded().with_registry()), one_with(guarded().with_registry()));
     let file = source.dir().join("schema.avsc");
     std::fs::write(&file, r#"{"type":"record","name":"Order","fields":[]}"#).unwrap();
     eventually(|| {
@@ -131,4 +129,20 @@ fn a_share_groups_refused_settings_are_named_and_cost_nothing_else() {
     west.says("link status", "the source does not describe those of `queue`");
     west.await_equal(&east, "orders", 0);
     west.says("link promote east --dry-run", "the source does not describe those of `queue`");
+}
+
+#[test]
+fn a_revocation_reaches_an_old_site_that_rejoins_without_a_failback() {
+    let ((_east, east), (_west, west)) = (one_with(guarded()), one_with(guarded()));
+    east.run("topic create orders");
+    east.run("acl grant alice --topic orders --produce");
+    west.run(&format!("link create east --from {} --topics .* --follow rules", east.bootstrap));
+    west.says("acl list", "alice");
+    west.await_cut();
+    west.run("link failover east");
+    west.run("acl revoke alice --topic orders --produce");
+
+    east.run(&format!("link create east --from {} --topics .* --follow rules", west.bootstrap));
+    east.run("link follow east");
+    becomes(false, || east.run("acl list").contains("alice"));
 }

@@ -216,3 +216,21 @@ fn of_a_failback_and_a_follow_at_the_same_moment_one_is_refused() {
     serving.write("orders", &numbers(5..6));
     assert_eq!(serving.read("orders", 0), numbers(0..6));
 }
+
+#[test]
+fn no_follow_in_a_chain_makes_a_second_writer_or_a_circle() {
+    let ((_first, first), (_middle, middle), (_last, last)) = (one(), one(), one());
+    mirrored(&first, &middle);
+    first.run("topic create circle");
+    last.mirror(&middle);
+    last.await_equal(&first, "circle", 0);
+    last.await_cut();
+
+    [&middle, &last].iter().for_each(|site| _ = site.run("link promote east --topics orders --quiet 0s"));
+    middle.refuses("link follow east --topics orders --force", "the link's source must stay fenced");
+
+    last.run("link failover east --topics circle");
+    assert!(first.mirror(&last).contains("`thalweg link follow` makes it a mirror"));
+    first.run("link follow east --topics circle");
+    last.refuses("link follow east --topics circle --force", "perhaps no site would take any");
+}

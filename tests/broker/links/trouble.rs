@@ -1,7 +1,9 @@
 //! A topic in trouble holds up only itself, and those that transactions tie to it.
 
-use super::site::transact;
-use super::{Site, becomes, eventually, numbers, one};
+use rdkafka::producer::Producer as _;
+
+use super::site::{send, transact};
+use super::{PATIENCE, Site, becomes, eventually, numbers, one, one_with, options};
 
 /// The age of a mirror's cut, and the topic that holds it back.
 fn cut_of(site: &Site, topic: &str) -> Option<(u64, Option<String>)> {
@@ -92,6 +94,7 @@ fn the_end_of_a_chain_fails_over_at_a_cut_of_the_first_site() {
     transact(&producer, &["debits", "credits"], "in part", Some(true)).unwrap();
     source.restart();
     becomes(2, || last.read("debits", 0).len());
+    last.says("link status", "`credits` holds back the cut of `credits`, `debits`: at the source");
 
     last.run("link failover east");
     assert_eq!([last.read("debits", 0), last.read("credits", 0)], [["whole"], ["whole"]]);
@@ -144,4 +147,33 @@ fn at_the_end_of_a_chain_a_stopped_partition_holds_back_only_the_first_sites_tie
     last.run("link failover east");
     assert_eq!(last.read("free", 0), ["early", "copied", "own"]);
     assert_eq!([last.read("broken", 0), last.read("tied", 0)], [["early"], ["early"]]);
+}
+
+#[test]
+fn a_compacted_transaction_log_ties_only_the_topics_of_one_producer() {
+    let compacting = options().settings(&["transaction.state.log.segment.bytes=1048576", "log.cleaner.backoff.ms=200"]);
+    let ((source, east), (mut node, west)) = (one_with(compacting.cores(1)), one());
+    east.run("topic create broken tied free");
+    west.mirror(&east);
+    west.await_cut();
+
+    node.stop();
+    let tying = east.transactional("tying");
+    tying.begin_transaction().and_then(|()| east.commit_in(&tying, "app", "free", 0)).unwrap();
+    ["broken", "tied"].iter().for_each(|topic| _ = send(&tying, topic, 0, "late").unwrap());
+    tying.commit_transaction(PATIENCE).unwrap();
+    east.write("broken", &numbers(0..10));
+    east.run("topic trim broken --before 8");
+
+    // Its long id fills a segment.
+    let apart = east.transactional(&"x".repeat(20_000));
+    numbers(0..30).iter().for_each(|value| transact(&apart, &["free"], value, Some(true)).unwrap());
+    becomes(true, || source.metric("thalweg_compaction_passes_total") > 0);
+    node.restart();
+
+    west.says("link status", "`broken` holds back the cut of `broken`, `tied`: partition 0 is stopped");
+    west.says("link status", "these groups keep the offsets of an earlier cut: app");
+    await_cut_of(&west, "free");
+    west.run("link failover east");
+    assert_eq!([west.read("free", 0), west.read("tied", 0)], [numbers(0..30), Vec::new()]);
 }

@@ -98,7 +98,12 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
         }
         CutStep::HoldLeniently { id } => hold_leniently(host, &image, *id, &mut survey).await,
         CutStep::PauseDeletion { is_paused, compacted } => pause_deletion(host, *is_paused, compacted),
-        CutStep::Ties { topics, from } => history::report_ties(host, topics, from, &mut survey).await,
+        CutStep::Ties { topics, from } => {
+            history::report_ties(host, topics, from, &mut survey).await;
+            history::report_plain(host, topics, &mut survey);
+        }
+        CutStep::Commits { topics, from } => history::report_ties(host, topics, from, &mut survey).await,
+        CutStep::Producers { groups } => history::report_producers(host, groups, &mut survey),
         CutStep::OpenAt { ends } => history::report_open(host, ends, &mut survey).await,
     }
     survey

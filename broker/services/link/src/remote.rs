@@ -1,5 +1,7 @@
 //! A link's requests to a Thalweg source. Each falls back on what release 0.3.0 offers.
 
+use std::collections::BTreeSet;
+
 use thalweg_client::offsets::Moment;
 use thalweg_model::metadata::{Link, Topic};
 use thalweg_protocol::ErrorCode;
@@ -44,6 +46,21 @@ pub(crate) async fn roles(source: &impl SourceCluster, link: &Link, with_ends: b
         Ok(LinkReply::Roles(roles)) => Ok(Some(roles)),
         Err(error) if !is_forbidden(&error) => Err(error),
         _ => Ok(None),
+    }
+}
+
+/// The entries that a source which has taken over from this cluster got from it. Their removals there must travel back.
+pub(crate) async fn copied_entries(
+    site: &impl Site,
+    source: &impl SourceCluster,
+    link: &Link,
+) -> Result<BTreeSet<String>> {
+    if !link.has_cuts || !link.spec.prefix.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    match source.ask(RemoteRequest::CopiedEntries { cluster: site.cluster_id() }).await? {
+        LinkReply::Entries(keys) => Ok(keys),
+        _ => Ok(BTreeSet::new()),
     }
 }
 

@@ -87,7 +87,7 @@ pub struct Succession {
     pub has_failed_over: bool,
     /// The last word of a link on the topic's fence.
     pub claim: Option<Claim>,
-    /// The version at which another cluster last announced that it will follow the topic.
+    /// The version at which another cluster last announced that it will follow the topic, or fenced it.
     #[serde(default, skip_serializing_if = "MetadataVersion::is_unknown")]
     pub announced: MetadataVersion,
 }

@@ -81,9 +81,13 @@ impl ClusterImage {
         }
 
         let fence = Arc::new(fence);
+        let version = MetadataVersion(self.version);
         for (id, _) in topics {
             self.change_topic(*id, |topic| {
-                topic.fence.get_or_insert_with(|| Arc::clone(&fence));
+                if topic.fence.is_none() {
+                    topic.fence = Some(Arc::clone(&fence));
+                    topic.succession.announced = version;
+                }
                 topic.succession.claim = Some(claim);
             })?;
         }
@@ -116,7 +120,7 @@ impl ClusterImage {
         let topic = self.topic_by_id(new.id).ok_or(Rejection::UnknownTopic)?;
         if new.as_of.is_some_and(|as_of| topic.succession.announced > as_of) {
             return refuse(format!(
-                "another cluster was told to follow `{}` at the same moment; check `thalweg link status` there, and try again",
+                "another cluster was told to follow or take over `{}` at the same moment; check `thalweg link status` there, and try again",
                 topic.name
             ));
         }

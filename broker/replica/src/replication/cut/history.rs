@@ -17,6 +17,8 @@ use crate::replication::ReplicaHost;
 
 /// A core reads for this long in one step. It gives no answer for its remaining partitions.
 pub const READING_TIME_MAX: Duration = Duration::from_secs(6);
+/// Pairs of a producer and a partition, from one core.
+const REPORTED_PRODUCERS_MAX: usize = 20_000;
 const READ_BYTES: usize = 512 << 10;
 /// Lets the core's other tasks run between two reads.
 const READ_PAUSE: Duration = Duration::from_micros(200);
@@ -45,18 +47,34 @@ pub(super) async fn report_ties(host: &impl ReplicaHost, topics: &[String], from
         report(host, GroupId(*group), is_complete, survey);
     }
     survey.ties.extend(tied.sets().cloned());
+}
 
+pub(super) fn report_plain(host: &impl ReplicaHost, topics: &[String], survey: &mut Survey) {
+    let image = host.metadata();
     for group in topics.iter().flat_map(|topic| replicas_of(host, &image, topic)) {
-        if served_log(host, group).is_some_and(|log| !has_transactional_producers(&log)) {
+        if served_log(host, group).is_some_and(|log| transactional_producers(&log).is_empty()) {
             survey.without_transactions.push(group.0);
         }
     }
 }
 
-fn has_transactional_producers(log: &LogRef) -> bool {
+/// Reports a partition as done only if the answer has room for all its producers.
+pub(super) fn report_producers(host: &impl ReplicaHost, groups: &[u64], survey: &mut Survey) {
+    for group in groups {
+        let producers = served_log(host, GroupId(*group)).map(|log| transactional_producers(&log));
+        let producers = producers.filter(|more| survey.producers.len() + more.len() <= REPORTED_PRODUCERS_MAX);
+
+        report(host, GroupId(*group), producers.is_some(), survey);
+        survey.producers.extend(producers.into_iter().flatten().map(|producer| (producer, *group)));
+    }
+}
+
+fn transactional_producers(log: &LogRef) -> Vec<i64> {
     let log = log.borrow();
-    let mut own = log.producers().iter().filter(|(_, producer)| !producer.is_mirrored());
-    own.any(|(_, producer)| producer.coordinator_epoch >= 0 || producer.transaction_first_offset.is_some())
+    let own = log.producers().iter().filter(|(_, producer)| !producer.is_mirrored());
+    let transactional =
+        own.filter(|(_, producer)| producer.coordinator_epoch >= 0 || producer.transaction_first_offset.is_some());
+    transactional.map(|(id, _)| id.0).collect()
 }
 
 /// Reports a partition as done only if it has committed the records up to its end.

@@ -49,6 +49,8 @@ pub(crate) enum Skip {
     Undescribed(String),
     #[error("this cluster has a topic `{0}`; delete it, or use a prefix")]
     Taken(String),
+    #[error("this cluster has a topic `{0}` with the same origin; `thalweg link follow` makes it a mirror")]
+    Related(String),
     #[error("this cluster's registry has schemas")]
     OwnSchemas,
     #[error("it has more than {PARTITIONS_PER_REQUEST_MAX} partitions")]
@@ -103,6 +105,7 @@ pub(crate) fn judge<'a>(
         _ if !is_eligible || !selection.has(&topic.name) => Verdict::Unselected,
         _ if topic.name == SCHEMAS_TOPIC && !link.spec.follows.schemas => Verdict::Skipped(Skip::Unwanted),
         Some(local) if name == SCHEMAS_TOPIC && mirror.is_none() => Verdict::Vacant(local),
+        Some(local) if local.id == topic.id && local.active_mirror().is_none() => Verdict::Skipped(Skip::Related(name)),
         Some(_) => Verdict::Skipped(Skip::Taken(name)),
         None if topic.partitions.len() > PARTITIONS_PER_REQUEST_MAX => Verdict::Skipped(Skip::TooLarge),
         // It is being created.

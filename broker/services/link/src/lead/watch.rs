@@ -42,8 +42,16 @@ async fn find<S: Site>(lead: &Lead<S>) -> Result<BTreeMap<String, i64>> {
     let mut stranded = BTreeMap::new();
     let is_turned = image.links.get(lead.name()).is_none_or(|link| link.state == LinkState::Turned);
     let promoted = image.mirrors(lead.name()).filter(|(_, mirror)| mirror.stage == Stage::Promoted && !is_turned);
-    let promoted: BTreeMap<_, _> =
+    let mut promoted: BTreeMap<_, _> =
         promoted.map(|(topic, mirror)| (lead.link.source_name(&topic.name), mirror)).lean_collect();
+
+    // Its further records are this cluster's own.
+    let own_cluster = lead.site.cluster_id();
+    for (name, role) in lead.roles.borrow().iter().flatten() {
+        if role.mirrors.as_ref().is_some_and(|original| original.cluster == own_cluster) {
+            promoted.remove(name.as_str());
+        }
+    }
     if promoted.is_empty() {
         return Ok(stranded);
     }

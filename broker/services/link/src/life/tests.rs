@@ -73,7 +73,7 @@ impl Standby {
     }
 
     pub(crate) fn stop(&mut self, topic: &str) {
-        self.apply(LinkChange::Stop { id: id_of(topic), partition: 0, stop: Stop::Diverged { offset: 1 } });
+        self.apply(LinkChange::Stop { id: id_of(topic), partition: 0, stop: Stop::Diverged { offset: 5 } });
     }
 
     /// Each leader has finished its stage.

@@ -5,15 +5,15 @@
 //! reply shows, or before that, which voids the source's change unless the source has begun later. Not every cluster of
 //! a circle can begin later than its follower, so one of them is refused.
 
-use thalweg_model::metadata::{Link, NewMirror};
+use thalweg_model::metadata::{ClusterImage, Link, NewMirror};
 use thalweg_protocol::link::{LinkReply, Mirrored, RemoteRequest, Roles, TopicGeneration};
 
 use super::Refusal;
-use crate::{Result, Site, SourceCluster, remote};
+use crate::{Result, SourceCluster, remote};
 
-/// Fails if the source of a returning mirror has switched since its roles were `checked`.
+/// Fails if the source of a returning mirror has switched since its roles were `checked` against `image`.
 pub(super) async fn announce(
-    site: &impl Site,
+    image: &ClusterImage,
     source: &impl SourceCluster,
     link: &Link,
     checked: Option<&Roles>,
@@ -25,7 +25,7 @@ pub(super) async fn announce(
         return Ok(());
     }
 
-    let as_of = site.image().version_for_links();
+    let as_of = image.version_for_links();
     for mirror in &mut returning {
         mirror.as_of = as_of;
     }

@@ -5,10 +5,11 @@ use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Alteration, LinkSpec, LinkState, Login, Plan, Stage, Stop};
 
 use super::{Refusal, differences, find, promotion};
+use crate::lead::entries::Baseline;
 use crate::lead::missing::{Listing, Missing};
 use crate::lead::plan::Skip;
 use crate::limits::{LINKS_MAX, NAME_BYTES_MAX};
-use crate::remote::LATEST;
+use crate::remote::{self, LATEST};
 use crate::status::View;
 use crate::{Error, Record, Result, Site, SourceCluster};
 
@@ -69,6 +70,10 @@ pub(super) async fn create(site: &impl Site, spec: LinkSpec, login: &Login, is_d
     let (mut link, source) = probe(site, spec, login).await?;
     if !is_dry {
         link.login = site.seal(login).await?;
+        let shared = remote::copied_entries(site, &source, &link).await?;
+        if !shared.is_empty() {
+            Record::Entries.store(site, link.id, &Baseline::of_shared(shared)).await?;
+        }
     }
 
     let differences = differences::find(site, &source, &link).await?;

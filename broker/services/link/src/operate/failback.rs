@@ -143,7 +143,7 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
     }
 
     let returning = missing.mirrors.iter_mut().map(|(mirror, _)| mirror).filter(|mirror| mirror.is_returning);
-    announce(site, &source, &link, listing.roles.as_ref(), returning.collect()).await?;
+    announce(&image, &source, &link, listing.roles.as_ref(), returning.collect()).await?;
 
     if earlier.is_none() {
         link.login = site.seal(&login).await?;
@@ -152,7 +152,15 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
         }
         site.submit(vec![creation(site, &link).into()]).await?;
     }
-    missing.create(site, &link).await?;
+    if let Err(error) = missing.create(site, &link).await {
+        // A link without mirrors would still reserve names. The deletion is refused once it has one.
+        let deletion = LinkChange::Delete { link: link.spec.name.clone(), with_mirrors: false };
+        let is_refused = matches!(error, Error::Invalid(_));
+        if earlier.is_none() && is_refused && site.submit(vec![deletion.into()]).await.is_ok() {
+            forget(site, &link).await;
+        }
+        return Err(error);
+    }
     if let Some(replaced) = there.filter(|there| there.id != link.id) {
         forget(site, &replaced).await;
     }

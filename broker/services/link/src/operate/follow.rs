@@ -18,7 +18,7 @@ use super::{Refusal, find};
 use crate::lead::entries;
 use crate::lead::missing::{Listing, Missing};
 use crate::lead::plan::{self, Skip};
-use crate::{Error, Record, Result, Site};
+use crate::{Error, Record, Result, Site, remote};
 
 pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let image = site.image();
@@ -87,13 +87,15 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     }
 
     let mut mirrors: Vec<_> = mirrors.into_iter().map(|(mirror, _)| mirror).collect();
-    announce(site, &source, &link, listing.roles.as_ref(), mirrors.iter_mut().collect()).await?;
+    announce(&image, &source, &link, listing.roles.as_ref(), mirrors.iter_mut().collect()).await?;
 
     if request.login.is_some() {
         link.login = site.seal(&login).await?;
     }
     if !is_same_source {
-        Record::Entries.store(site, link.id, &entries::load(site, before.id).await?).await?;
+        let mut baseline = entries::load(site, before.id).await?;
+        baseline.add_shared(remote::copied_entries(site, &source, &link).await?);
+        Record::Entries.store(site, link.id, &baseline).await?;
     }
     site.submit(vec![LinkChange::Follow { link: link.clone(), mirrors, as_of }.into()]).await?;
 
@@ -200,9 +202,15 @@ impl<'a> Search<'a> {
         }
 
         let Some(role) = role else { return Ok(()) };
+        // The link would lift the source's fence, although a third cluster has taken the topic over from this one.
+        if local.fence.is_some() && role.fence.as_ref().is_some_and(|owner| owner.link == Some(self.link.id)) {
+            return Err(Refusal::TakenOver(topic));
+        }
+
         // The mirror of a mirror may lead back to this cluster, unless this cluster has only left it in a failover.
         let takes_writes = local.active_mirror().is_none() && local.fence.is_none();
-        let has_left_it = self.is_same_source && role.generation < local.succession.generation;
+        let is_followed = local.mirror.as_ref().is_some_and(|mirror| local.succession.announced > mirror.changed);
+        let has_left_it = self.is_same_source && !is_followed && role.generation < local.succession.generation;
         let is_circle = |original: &Mirrored| original.cluster == self.own_cluster || takes_writes && !has_left_it;
         let follows_us = role.mirrors.as_ref().is_some_and(is_circle);
         // The link lifts its own fence once it follows.

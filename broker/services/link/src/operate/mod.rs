@@ -26,6 +26,7 @@ use thalweg_protocol::link::{
 
 pub(crate) use self::define::{check_free, put};
 use self::refusal::Refusal;
+use crate::lead::entries;
 use crate::status::{Seen, View};
 use crate::{Error, Result, Site, serve};
 
@@ -48,12 +49,14 @@ pub fn answer<S: Site>(site: &S, request: LinkRequest) -> LocalBoxFuture<'_, Res
 
 /// A node with older metadata would overlook topics.
 const fn needs_current_metadata(request: &LinkRequest) -> bool {
-    use RemoteRequest::{CopiedOffsets, Cut, Fenced, Offer, Roles};
+    use RemoteRequest::{CopiedEntries, CopiedOffsets, Cut, Fenced, Offer, Roles};
 
     !matches!(
         request,
         LinkRequest::Status { .. }
-            | LinkRequest::Remote(Offer(_) | Cut { .. } | Roles { .. } | Fenced { .. } | CopiedOffsets { .. })
+            | LinkRequest::Remote(
+                Offer(_) | Cut { .. } | Roles { .. } | Fenced { .. } | CopiedOffsets { .. } | CopiedEntries { .. }
+            )
     )
 }
 
@@ -104,6 +107,7 @@ async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkRep
         RemoteRequest::Cut { topics, groups } => LinkReply::Cut(serve::whole_cut(site, topics, groups).await?),
         RemoteRequest::Roles { with_ends } => LinkReply::Roles(serve::roles(&site.image(), with_ends)),
         RemoteRequest::CopiedOffsets { cluster } => LinkReply::Cut(serve::copied_offsets(site, &cluster).await?),
+        RemoteRequest::CopiedEntries { cluster } => LinkReply::Entries(copied_entries(site, &cluster).await?),
         RemoteRequest::Claim(request) => serve::claim(site, request).await?,
         RemoteRequest::Announce { topics } => serve::note_follower(site, topics).await?,
         RemoteRequest::Fenced { name, link, topics } => serve::fenced_ends(site, &name, link, topics).await,
@@ -119,6 +123,16 @@ async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkRep
             LinkReply::Plan(failback::turn_around(site, request).await?)
         }
     })
+}
+
+async fn copied_entries(site: &impl Site, cluster: &str) -> Result<BTreeSet<String>> {
+    let mut keys = BTreeSet::new();
+    for link in
+        site.image().links.values().filter(|link| link.source_cluster == cluster && link.state != LinkState::Active)
+    {
+        keys.extend(entries::load(site, link.id).await?.keys());
+    }
+    Ok(keys)
 }
 
 async fn switch(site: &impl Site, request: &Switch) -> Result<SwitchPlan> {

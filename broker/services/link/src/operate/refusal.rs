@@ -91,6 +91,10 @@ pub(crate) enum Refusal {
     #[error("`{0}` takes no writes in the cluster that would become the source, so perhaps no site would take any")]
     Unwritable(String),
     #[error(
+        "another cluster has taken `{0}` over from this one, so the link's source must stay fenced; --from names that cluster"
+    )]
+    TakenOver(String),
+    #[error(
         "`{0}` has just been switched in the cluster that would become the source; check `thalweg link status` there"
     )]
     SourceSwitched(String),

@@ -8,7 +8,7 @@ use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::link::{
     Bounds, Cut, CutKind, CutStep, CutTopic, Digests, GroupOffsets, History, Mark, MirrorCut, Offer, OfferRequest,
-    OfferedTopic, Since, Stage, Tie,
+    OfferedTopic, Since, Stage, Tie, TiedSets,
 };
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, ask, partitions};
@@ -104,7 +104,8 @@ impl Draft<'_> {
         let are_mirrors_reported = self.image.version_for_links().is_some();
 
         for topic in names.iter().filter_map(|name| self.image.topic(name)) {
-            let mut offered = OfferedTopic { id: topic.id, ..OfferedTopic::default() };
+            let is_copy = topic.mirror.is_some() || !topic.succession.generation.is_first() || topic.origin.is_some();
+            let mut offered = OfferedTopic { id: topic.id, is_copy, ..OfferedTopic::default() };
             let judged = topic.partitions.iter().enumerate().try_for_each(|(index, info)| {
                 let (leader, bounds) = rounds.partition(info).ok_or(Trouble::NoLeader(index))?;
                 if unmarked.contains(&info.group.0) {
@@ -176,7 +177,7 @@ impl Draft<'_> {
         let mut topics: Vec<String> = self.offer.topics.keys().cloned().chain([OFFSETS_TOPIC.to_owned()]).collect();
         topics.lean_sort();
         let findings =
-            ask(site, self.image, &rounds.starts.nodes, CutStep::Ties { topics: topics.clone(), from }).await;
+            ask(site, self.image, &rounds.starts.nodes, CutStep::Commits { topics: topics.clone(), from }).await;
 
         let mut history = History {
             ties: findings.rest.ties.iter().map(|groups| self.tie_of(groups)).collect(),
@@ -186,12 +187,41 @@ impl Draft<'_> {
         if !history.unread.is_empty() {
             // A partition forgets a producer some time after its last transaction.
             let is_remembered = u128::from(since.age_ms) < site.settings().producer_id_expiration.as_millis();
+            let step = CutStep::Ties { topics: topics.clone(), from: Vec::new() };
+            let findings = ask(site, self.image, &rounds.starts.nodes, step).await;
             let plain: BTreeSet<&u64> = findings.rest.without_transactions.iter().lean_collect();
             let all = topics.iter().flat_map(|topic| partitions(self.image, topic)).map(|info| info.group.0);
-            history.possible =
-                self.tie_of(&all.filter(|group| !is_remembered || !plain.contains(group)).collect::<Vec<_>>());
+            let suspects: Vec<u64> = all.filter(|group| !is_remembered || !plain.contains(group)).collect();
+
+            let have_all_held = self.offer.marks.len() == coordinators().count();
+            if is_remembered
+                && have_all_held
+                && let Some(ties) = self.ties_by_producer(site, rounds, &suspects).await
+            {
+                history.ties.extend(ties);
+                history.unread.clear();
+            } else {
+                history.possible = self.tie_of(&suspects);
+            }
         }
         history
+    }
+
+    /// Stands in for transaction logs that are compacted or too long: a commit spans only partitions that know its
+    /// producer. `None` unless all of these partitions answer.
+    async fn ties_by_producer(&self, site: &impl Site, rounds: &Rounds, groups: &[u64]) -> Option<Vec<Tie>> {
+        let step = CutStep::Producers { groups: groups.to_vec() };
+        let findings = ask(site, self.image, &rounds.starts.nodes, step).await;
+        for group in groups {
+            findings.leader(self.image.partition_of_group(GroupId(*group))?)?;
+        }
+
+        let mut first_groups = BTreeMap::new();
+        let mut tied = TiedSets::default();
+        for (producer, group) in &findings.rest.producers {
+            tied.tie(&[*first_groups.entry(producer).or_insert(*group), *group]);
+        }
+        Some(tied.sets().map(|groups| self.tie_of(groups)).collect())
     }
 
     /// A coordinator that has not held may have written a part of a commit's markers meanwhile.
@@ -276,7 +306,12 @@ impl Draft<'_> {
 }
 
 fn note_trouble(topic: &mut OfferedTopic, trouble: &Trouble) {
-    *topic = OfferedTopic { id: topic.id, trouble: Some(trouble.to_string()), ..OfferedTopic::default() };
+    *topic = OfferedTopic {
+        id: topic.id,
+        is_copy: topic.is_copy,
+        trouble: Some(trouble.to_string()),
+        ..OfferedTopic::default()
+    };
 }
 
 /// A link does not store a cut that differs only in its date, so its leader knows later dates.
@@ -292,8 +327,13 @@ fn move_to(
     reported: Option<&MirrorCut>,
     now_ms: i64,
 ) -> Result<(), Trouble> {
+    offered.hold = reported.and_then(|cut| cut.hold.clone());
     match cover.kind {
-        CutKind::Deleted => return Ok(()),
+        // The mirror may lack the last commits of its source.
+        CutKind::Deleted => {
+            offered.kind = CutKind::Loose;
+            return Ok(());
+        }
         CutKind::Loose => offered.kind = CutKind::Loose,
         CutKind::Exact => {}
     }

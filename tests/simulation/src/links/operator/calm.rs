@@ -71,8 +71,11 @@ fn expected_cut(sites: &Sites, site: usize) -> Option<(Uuid, i64)> {
     // A copied commit whose ties were lost may span any of the copied topics.
     let is_copy = source.mirror.is_some() || !source.succession.generation.is_first();
     let is_tied = |cut: Cut| cut.ties.iter().any(|tie| tie.topics.contains(FREE_TOPIC));
+    // The link's own log of ties counts once the source has lost records.
+    let has_logged_it =
+        |cut: Cut| cut.tie_log.iter().flat_map(|log| &log.entries).any(|entry| entry.tie.topics.contains(FREE_TOPIC));
     let mut links = image.links.values().chain(source_image.links.values());
-    if is_copy
+    if (is_copy || sites.wire.cut_of(link).is_some_and(has_logged_it))
         && sites.watch.as_ref()?.may_lack_ties
         && links.any(|link| sites.wire.cut_of(link.id).is_some_and(is_tied))
     {

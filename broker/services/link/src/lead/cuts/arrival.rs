@@ -19,6 +19,8 @@ pub(crate) enum Trouble {
     Returning,
     #[error("partition {0} is stopped: {1}")]
     Stopped(i32, Stop),
+    #[error("the source has lost records of partition {0} that its cut has")]
+    Lost(usize),
     #[error("partition {0} is not copied: {1}")]
     Failing(i32, String),
     #[error("partition {0} has no leader")]
@@ -48,6 +50,10 @@ pub(super) fn check(
     offered: &OfferedTopic,
     before: Option<Cover<'_>>,
 ) -> Result<(), Trouble> {
+    let before = before.filter(|cover| cover.kind.is_exact() && !seen.lacks(cover));
+    if let Some(index) = before.and_then(|cover| first_loss(seen, offered, cover)) {
+        return Err(Trouble::Lost(index));
+    }
     if let Some(trouble) = &offered.trouble {
         return Err(Trouble::Source(trouble.clone()));
     }
@@ -55,7 +61,6 @@ pub(super) fn check(
         return Err(Trouble::Returning);
     }
 
-    let before = before.filter(|cover| cover.kind.is_exact() && !seen.lacks(cover));
     let mut troubles = Vec::new();
     for (index, bounds) in offered.partitions.iter().enumerate() {
         // An idle partition needs no leader for a later cut.
@@ -72,6 +77,18 @@ pub(super) fn check(
         }
     }
     troubles.into_iter().min_by_key(Trouble::patience).map_or(Ok(()), Err)
+}
+
+/// The first partition in which the source has gone back before the cut, as after a restore or a failback.
+fn first_loss(seen: &Seen<'_>, offered: &OfferedTopic, cover: Cover<'_>) -> Option<usize> {
+    seen.mirror.partitions.iter().enumerate().position(|(index, partition)| {
+        let shared_end = match partition.stop {
+            Some(Stop::Truncated { source_end: offset, .. } | Stop::Diverged { offset }) => offset,
+            _ if offered.trouble.is_some() => return false,
+            _ => offered.partitions.get(index).map_or(0, |bounds| bounds.end.offset),
+        };
+        shared_end < cover.bounds(index).end.offset
+    })
 }
 
 /// A copy may have cached records that its source has lost. It has the cut's own only if it was compared since.

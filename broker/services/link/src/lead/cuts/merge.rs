@@ -7,12 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use thalweg_coordinator::partition_for;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{
-    Bounds, Cut, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Stop, Tie, TieLog,
+    Bounds, Cut, CutHold, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Stop, Tie, TieLog,
 };
 use thalweg_raft_types::Limit;
 use thalweg_service::cut::Covers;
@@ -73,6 +73,8 @@ pub(crate) struct Cuts {
     possible: Tie,
     /// By the topic's name at the source.
     holds: BTreeMap<String, Hold>,
+    /// Those whose offsets have moved on at the source.
+    held_groups: Vec<String>,
     is_any_held: bool,
     hidden: BTreeSet<String>,
 }
@@ -136,6 +138,10 @@ impl Cuts {
         &self.holds
     }
 
+    pub(super) fn held_groups(&self) -> &[String] {
+        &self.held_groups
+    }
+
     /// The topics that the offers have, and that discovery does not find.
     pub(super) const fn hidden(&self) -> &BTreeSet<String> {
         &self.hidden
@@ -168,11 +174,7 @@ impl Cuts {
         }
 
         let known: Vec<&Tie> = history.ties.iter().chain([&history.possible]).collect();
-        for tie in Components::of(&known).ties_with(&|part| sealed.contains(part)) {
-            if !cut.ties.contains(&tie) {
-                cut.ties.push(tie);
-            }
-        }
+        add_ties(cut, Components::of(&known).ties_with(&|part| sealed.contains(part)));
     }
 
     /// The cut, if it must be written before anything follows it.
@@ -214,6 +216,7 @@ impl Cuts {
         for at in (0..pending.len()).rev() {
             let Some(offered) = pending.get(at) else { continue };
             let judged = self.judge(view, discovery, offered);
+            self.tie_lost_commits(&judged);
             let is_excused =
                 |(part, trouble): (&Part, &Trouble)| view.now >= self.since_of(part, view) + trouble.patience();
             if !judged.culprits.iter().all(is_excused) {
@@ -225,7 +228,7 @@ impl Cuts {
             let may_split = spread.is_some();
             let held = spread.unwrap_or_else(|| hold_all(&judged));
             if !std::mem::replace(&mut has_decided, true) {
-                self.note_holds(view, &judged, &held);
+                self.note_holds(view, offered, &judged, &held);
             }
 
             let is_whole = held.is_empty();
@@ -239,6 +242,19 @@ impl Cuts {
             }
         }
         self.pending = pending;
+    }
+
+    /// A source that has gone back lacks commits that the cut has. Their other parts must not follow it either.
+    fn tie_lost_commits(&mut self, judged: &Judged) {
+        let is_lost = |part: &Part| matches!(judged.culprits.get(part), Some(Trouble::Lost(_)));
+        if !judged.culprits.keys().any(is_lost) {
+            return;
+        }
+        let Some(cut) = self.cut.as_mut().map(Rc::make_mut) else { return };
+
+        let logged: Vec<&Tie> = cut.tie_log.iter().flat_map(|log| &log.entries).map(|entry| &entry.tie).collect();
+        let ties = Components::of(&logged).ties_with(&is_lost);
+        add_ties(cut, ties);
     }
 
     fn since_of(&self, part: &Part, view: &View) -> Instant {
@@ -387,9 +403,21 @@ impl Cuts {
         readers
     }
 
-    fn note_holds(&mut self, view: &View, judged: &Judged, held: &Held) {
+    fn note_holds(&mut self, view: &View, pending: &Pending, judged: &Judged, held: &Held) {
         self.is_any_held = !held.is_empty();
+
+        let is_behind = |(group, offsets): &(&String, _)| {
+            held.contains_key(&pending.coordinator_of(group))
+                && self.cut.as_ref().and_then(|cut| cut.groups.get(*group)) != Some(*offsets)
+        };
+        self.held_groups = pending.groups.iter().filter(is_behind).map(|(group, _)| group.clone()).collect();
+
         let mut holds = BTreeMap::new();
+        for (name, offered) in &pending.offer.topics {
+            let Some(CutHold { topic, reason, for_ms }) = offered.hold.clone() else { continue };
+            let since = pending.asked_at.checked_sub(Duration::from_millis(for_ms)).unwrap_or(pending.asked_at);
+            holds.insert(name.clone(), Hold { culprit: Part::Topic(topic), trouble: Trouble::Source(reason), since });
+        }
         for (part, culprit) in held {
             let (Part::Topic(name), Some(trouble)) = (part, judged.culprits.get(culprit)) else { continue };
             let since = self.since_of(culprit, view);
@@ -485,6 +513,11 @@ impl Cuts {
     }
 }
 
+fn add_ties(cut: &mut Cut, mut ties: Vec<Tie>) {
+    ties.retain(|tie| !cut.ties.contains(tie));
+    cut.ties.extend(ties);
+}
+
 /// Without the ties, any commit may span all parts.
 fn hold_all(judged: &Judged) -> Held {
     let Some(first) = judged.culprits.keys().next() else { return Held::new() };
@@ -506,7 +539,8 @@ fn note_uncovered(cut: &mut Cut, before: Option<&Cut>, view: &View, pending: &Pe
             continue;
         }
         match covers.as_ref().and_then(|covers| covers.of_later_topic(name)) {
-            Some(later) if is_awaited(name) => {
+            // A copy has brought commits that are older than the cut.
+            Some(later) if is_awaited(name) && !offered.is_copy => {
                 let entry = CutTopic { id: offered.id, as_of_ms: Some(later.as_of_ms), ..CutTopic::default() };
                 cut.topics.insert(name.clone(), entry);
             }

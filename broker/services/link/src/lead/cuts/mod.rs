@@ -212,6 +212,9 @@ async fn store_arrived<S: Site>(lead: &Lead<S>, cuts: &mut Cuts, view: &View) ->
         covers.as_ref().and_then(|covers| covers.of(seen.topic)).is_some_and(|cover| seen.lacks(&cover))
     });
 
+    let held_groups = cuts.held_groups().join(", ");
+    lead.tell(Problem::HeldGroups, (!held_groups.is_empty()).then(|| format!("{held_groups:.500}")));
+
     let mut notes = lead.notes.borrow_mut();
     notes.lacking = lacking.map(|seen| seen.status.name.clone()).lean_collect();
     notes.holds = cuts.holds().clone();

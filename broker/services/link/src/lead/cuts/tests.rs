@@ -90,3 +90,34 @@ fn a_tie_is_logged_when_its_parts_move() {
     assert_eq!(offer(&mut cuts, &standby, 9, Some(History::default())), [9; 3]);
     assert_eq!(log(&mut cuts).after(before).unwrap().collect::<Vec<_>>(), [&tie()]);
 }
+
+#[test]
+fn a_cut_does_not_follow_a_source_that_has_gone_back() {
+    let mut cuts = Cuts::new(None);
+    let mut standby = Standby::new(&TOPICS, 9);
+    offer(&mut cuts, &standby, 8, Some(History { ties: vec![tie()], ..History::default() }));
+    assert_eq!(offer(&mut cuts, &standby, 0, Some(History::default())), [8; 3]);
+
+    // The source has other records by now, and its history lacks the commit.
+    standby.stop("broken");
+    standby.now += TROUBLE_PATIENCE;
+    assert_eq!(offer(&mut cuts, &standby, 9, Some(History::default())), [8, 9, 8]);
+}
+
+#[test]
+fn a_later_topic_in_trouble_has_an_empty_cut_unless_it_is_a_copy() {
+    for is_copy in [false, true] {
+        let mut cuts = Cuts::new(Some(Cut { expression: Some(".*".to_owned()), ..Cut::default() }));
+        let mut standby = Standby::new(&["late"], 0);
+        let mut pending = Pending::new(standby.now, 1, BTreeMap::new());
+        let offered =
+            OfferedTopic { id: id_of("late"), is_copy, trouble: Some(String::new()), ..OfferedTopic::default() };
+        pending.offer.topics.insert("late".to_owned(), offered);
+        pending.offer.history = Some(History::default());
+        cuts.add(pending);
+
+        standby.now += TROUBLE_PATIENCE;
+        cuts.merge(&standby.view(), &Discovery { skipped: &BTreeMap::new(), began: None });
+        assert_eq!(cuts.unstored().unwrap().uncovered.contains("late"), is_copy);
+    }
+}

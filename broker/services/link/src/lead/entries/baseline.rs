@@ -41,6 +41,12 @@ impl Baseline {
         Self(keys.into_iter().map(|key| (key, None)).lean_collect())
     }
 
+    pub(crate) fn add_shared(&mut self, keys: BTreeSet<String>) {
+        for key in keys {
+            self.0.entry(key).or_default();
+        }
+    }
+
     pub(crate) fn keys(&self) -> BTreeSet<String> {
         self.0.keys().cloned().lean_collect()
     }
