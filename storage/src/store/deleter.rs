@@ -196,13 +196,14 @@ impl Deleter {
         self.doomed.borrow_mut().push(Doomed { path, is_directory, due });
     }
 
-    /// Removes the files and directories whose delay has passed.
+    /// Removes the files and directories whose delay has passed. Removed replicas do not keep a drive full that long.
     pub(super) async fn sweep(&self, inner: &Inner, now: Instant) -> Result<(), StorageError> {
         let _guard = self.gate.pass().await;
         loop {
             let due = {
                 let mut doomed = self.doomed.borrow_mut();
-                let at = doomed.iter().position(|doomed| doomed.due <= now);
+                let is_full = inner.is_low_on_space.get();
+                let at = doomed.iter().position(|doomed| doomed.due <= now || is_full && doomed.is_directory);
                 at.map(|at| doomed.swap_remove(at))
             };
             let Some(due) = due else { return Ok(()) };

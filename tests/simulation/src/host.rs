@@ -47,6 +47,10 @@ impl Host for SimCore {
         &self.store
     }
 
+    fn is_node_full(&self, node: NodeId) -> bool {
+        self.metadata().brokers.get(&node.0).is_some_and(|broker| broker.is_full)
+    }
+
     fn verifies_transactions(&self) -> bool {
         false
     }

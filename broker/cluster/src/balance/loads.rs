@@ -6,6 +6,9 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use thalweg_raft_types::GroupId;
 
+/// The default of `file.delete.delay.ms`. A removed replica may take up its space for this long.
+const DELETION_TIME: Duration = Duration::from_secs(60);
+
 /// The space of a node's data directories.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Space {
@@ -56,6 +59,8 @@ struct Reported {
     at: Instant,
     space: Space,
     partitions: HashMap<GroupId, (PartitionLoad, Rate)>,
+    /// The bytes of the replicas that each recent report was the first to lack.
+    removals: Vec<(Instant, u64)>,
 }
 
 impl Loads {
@@ -102,6 +107,11 @@ impl Loads {
         self.nodes.get(&node).is_some_and(|reported| reported.partitions.contains_key(&group))
     }
 
+    /// The bytes of a node's removed replicas whose files may have existed at its report.
+    pub(crate) fn removed_bytes(&self, node: i32) -> u64 {
+        self.nodes.get(&node).into_iter().flat_map(|reported| &reported.removals).map(|(_, bytes)| bytes).sum()
+    }
+
     /// The bytes of each replica in a node's report.
     pub(crate) fn sizes_on(&self, node: i32) -> impl Iterator<Item = (GroupId, u64)> {
         let replicas = self.nodes.get(&node).into_iter().flat_map(|reported| &reported.partitions);
@@ -117,7 +127,15 @@ impl Reported {
             let rate = before.map(|((last, rate), at)| smooth(*rate, &load, last, now.duration_since(at)));
             (group, (load, rate.unwrap_or_default()))
         });
-        Self { at: now, space: load.space, partitions: partitions.collect() }
+        let partitions: HashMap<_, _> = partitions.collect();
+
+        let mut removals = Vec::new();
+        if let Some(former) = former {
+            removals.extend(former.removals.iter().filter(|(at, _)| now < *at + DELETION_TIME));
+            let removed = former.partitions.iter().filter(|(group, _)| !partitions.contains_key(group));
+            removals.push((now, removed.map(|(_, (load, _))| load.size_bytes).sum()));
+        }
+        Self { at: now, space: load.space, partitions, removals }
     }
 }
 

@@ -107,6 +107,7 @@ impl Survey {
             let stays = |group| self.image.partition_of_group(group).is_some_and(|info| info.target().contains(node));
             host.leaving_bytes =
                 self.loads.sizes_on(*node).filter(|(group, _)| !stays(*group)).map(|(_, bytes)| bytes).sum();
+            host.leaving_bytes += self.loads.removed_bytes(*node);
         }
 
         for placed in &situation.partitions {

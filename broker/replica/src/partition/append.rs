@@ -188,6 +188,11 @@ impl Partition {
             let why = "the disk is full; free space or lower retention";
             return Err(ProduceRejection::new(ErrorCode::KafkaStorageError, why));
         }
+        // That replica takes no batch, so its own removal would wait behind this one for ever.
+        if self.voters == 2 && self.leaving.is_some_and(|node| core.is_node_full(node)) {
+            let why = "the partition is moving off a full disk, and takes writes afterwards";
+            return Err(ProduceRejection::new(ErrorCode::KafkaStorageError, why));
+        }
         Ok(())
     }
 

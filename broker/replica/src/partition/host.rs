@@ -1,6 +1,7 @@
 //! The environment that a partition needs for appending.
 
 use bytes::Bytes;
+use thalweg_protocol::NodeId;
 use thalweg_raft::ProposeError;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_storage::store::Store;
@@ -16,6 +17,8 @@ pub trait Host {
     fn cache(&self, group: GroupId, index: RaftIndex) -> bool;
 
     fn store(&self) -> &Store;
+    /// Whether the metadata has the node's drives as full.
+    fn is_node_full(&self, node: NodeId) -> bool;
     /// Whether the coordinator must verify a transaction before it begins on a partition.
     fn verifies_transactions(&self) -> bool;
     /// Records the size of an accepted batch.

@@ -68,6 +68,8 @@ pub struct Partition {
     replicas_expected: usize,
     /// A recovery of this partition is unfinished.
     is_recovering: bool,
+    /// A replica that a reassignment removes.
+    leaving: Option<NodeId>,
     /// The minimum number of replicas that hold a committed entry.
     majority: usize,
     voters: usize,
@@ -146,6 +148,7 @@ impl Partition {
             replicas: vec![node.0],
             replicas_expected: 1,
             is_recovering: false,
+            leaving: None,
             majority: 1,
             voters: 1,
             role: Role::Follower,
@@ -195,6 +198,7 @@ impl Partition {
         self.replicas.clone_from(&info.replicas);
         self.replicas_expected = (info.replicas.len() - info.adding.len()).max(info.kept_of.len());
         self.is_recovering = !info.kept_of.is_empty();
+        self.leaving = info.removing.first().copied().map(NodeId);
         self.publish_leader();
     }
 

@@ -173,6 +173,10 @@ mod tests {
             &self.0
         }
 
+        fn is_node_full(&self, _: thalweg_protocol::NodeId) -> bool {
+            false
+        }
+
         fn verifies_transactions(&self) -> bool {
             false
         }

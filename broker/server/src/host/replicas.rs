@@ -42,6 +42,10 @@ impl Host for Core {
         &self.store
     }
 
+    fn is_node_full(&self, node: NodeId) -> bool {
+        self.image().brokers.get(&node.0).is_some_and(|broker| broker.is_full)
+    }
+
     fn verifies_transactions(&self) -> bool {
         self.view.config.borrow().transaction_partition_verification_enable
     }
