@@ -18,6 +18,7 @@ mod quotas;
 mod registry;
 mod remote;
 mod sasl;
+mod scale;
 mod share;
 mod state_memory;
 mod transactions;
