@@ -290,8 +290,8 @@ impl Group {
     /// A leader without one must stay awake, so that it steps down.
     fn has_quorum_without(&self, down: &BTreeSet<u64>) -> bool {
         let members = self.node.raft.prs();
-        down.is_empty()
-            || members.has_quorum(&members.iter().map(|(id, _)| *id).filter(|id| !down.contains(id)).collect())
+        let is_up = |id: &u64| *id == self.node.raft.id || !down.contains(id);
+        down.is_empty() || members.has_quorum(&members.iter().map(|(id, _)| *id).filter(is_up).collect())
     }
 
     /// Whether the whole log is durable, committed and applied.
