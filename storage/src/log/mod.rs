@@ -157,6 +157,7 @@ pub struct PartitionLog {
     /// Each shipment in progress holds a clone.
     shipped: Rc<()>,
     delivered: ship::Delivered,
+    bookmarks: RefCell<read::bookmarks::Bookmarks>,
     pub(crate) damage: damage::Damage,
     rewinding: rewind::Rewinding,
     remote: RemoteList,
@@ -208,6 +209,7 @@ impl PartitionLog {
             compaction: compact::CompactionState::default(),
             shipped: Rc::default(),
             delivered: ship::Delivered::default(),
+            bookmarks: RefCell::default(),
             damage: damage::Damage::default(),
             rewinding: rewind::Rewinding::default(),
             remote: RemoteList::default(),

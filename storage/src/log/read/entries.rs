@@ -2,6 +2,7 @@
 
 use thalweg_raft_types::Limit;
 
+use super::bookmarks::{Bookmark, EntryStart};
 use super::piece::Scan;
 use crate::error::StorageError;
 use crate::log::{LogRef, PartitionLog};
@@ -63,7 +64,9 @@ async fn read_from(
         (scan, first)
     };
     let (mut entries, mut size_bytes) = (Vec::new(), 0);
+    let (mut first, mut last) = (None, None);
     loop {
+        let cursor = scan.cursor();
         // A damaged batch is reported by the read that starts with it.
         let (header, position) = match scan.next_header().await {
             Ok(Some(found)) => found,
@@ -91,8 +94,14 @@ async fn read_from(
             let Some(term) = term else { break };
             size_bytes += data.len();
             entries.push(LogEntry { index, term, kind: EntryKind::Batch, data });
+            last = Some(EntryStart { index, cursor });
+            first = first.or(last);
         }
         index = index.next();
+    }
+
+    if let Some((first, last)) = first.zip(last) {
+        log.borrow().bookmarks.borrow_mut().put(Bookmark { segment: scan.segment(), first, last });
     }
     entries.retain(|entry| entry.index < high);
     Ok((!entries.is_empty()).then_some(entries))
@@ -107,13 +116,16 @@ impl PartitionLog {
         self.offset_map.get(index).map(|held| held.entry.clone())
     }
 
-    /// A scan from the start of the segment that holds entry `index`, and the index of that segment's first batch.
+    /// A scan that reaches entry `index`, and the index of the scan's first batch.
     fn scan_from(&self, index: RaftIndex) -> Option<(Scan, RaftIndex)> {
         if index < self.first_index() || index > self.flushed.index {
             return None;
         }
         let after = self.segments.partition_point(|segment| segment.base_index <= index);
         let segment = self.segments.get(after.checked_sub(1)?)?;
-        Some((Scan::new(self.view(segment), SCAN_CHUNK_BYTES), segment.base_index))
+        let view = self.view(segment);
+        let bookmarked = self.bookmarks.borrow_mut().take(segment, index);
+        let start = bookmarked.unwrap_or_else(|| EntryStart { index: segment.base_index, cursor: view.start() });
+        Some((Scan::at(view, start.cursor, SCAN_CHUNK_BYTES), start.index))
     }
 }

@@ -4,6 +4,7 @@
 //! regardless of its size (`LogSegment.read`, KIP-74). Batches from a segment form one contiguous slice.
 
 pub(super) mod ahead;
+pub(super) mod bookmarks;
 pub(super) mod cache;
 pub(super) mod entries;
 pub(super) mod extent;

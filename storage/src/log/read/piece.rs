@@ -182,6 +182,15 @@ impl Scan {
         Self { view, cursor, headers, chunk: Bytes::new(), chunk_at: cursor.position, chunk_size }
     }
 
+    /// The boundary before the next batch.
+    pub(in crate::log) fn cursor(&self) -> Cursor {
+        self.cursor
+    }
+
+    pub(in crate::log) fn segment(&self) -> Identity {
+        self.view.identity.clone()
+    }
+
     /// Continues in a later view of the same files.
     pub(in crate::log) fn extend(&mut self, view: SegmentView) {
         self.view = view;

@@ -67,6 +67,25 @@ fn a_read_detects_corruption() {
 }
 
 #[test]
+fn a_followers_read_does_not_walk_the_batches_before_its_last_one() {
+    let sim = SimDisk::new(1);
+    flushed(&sim).close();
+    let mut running = Running::open(&sim);
+    let log = running.store.log(GROUP).unwrap();
+    let earlier = running.run(read_entries(&log, RaftIndex(2), RaftIndex(5), usize::MAX)).unwrap();
+    assert_eq!(earlier.len(), 3);
+
+    // The first batch's offset.
+    assert!(sim.rot(&file_path(Path::new("/data/t-1"), KafkaOffset(0), FileKind::Log), 0, 1));
+    let mut read_one = |index: RaftIndex| running.run(read_entries(&log, index, index.next(), 1));
+    for entry in earlier {
+        let read = read_one(entry.index).unwrap();
+        assert_eq!(read, [entry]);
+    }
+    assert!(matches!(read_one(RaftIndex(2)), Err(StorageError::SegmentDamaged { .. })));
+}
+
+#[test]
 fn a_crash_during_a_reset_leaves_the_old_log_or_a_restricted_vote() {
     let (mut old, mut new) = (0, 0);
     for seed in 0..60 {
