@@ -22,8 +22,8 @@ pub(crate) struct Watch {
     /// Each site's last one.
     images: [Rc<ClusterImage>; SITES_MAX],
     last_number: u64,
-    /// The operator has asked for a second writer.
-    has_failed_over: bool,
+    /// These topics may have a second writer.
+    failed_over: BTreeSet<Uuid>,
     has_unfenced: bool,
     /// The operator has done without a cut, or has moved only one of the transactor's topics.
     may_be_torn: bool,
@@ -72,7 +72,6 @@ impl Watch {
         match request {
             LinkRequest::Unfence { .. } => self.has_unfenced = true,
             LinkRequest::Switch(Switch { kind: SwitchKind::Failover { .. }, is_forced, is_dry: false, .. }) => {
-                self.has_failed_over = true;
                 self.may_be_torn |= is_forced;
             }
             LinkRequest::Switch(Switch { topics: None, is_dry: false, .. })
@@ -104,6 +103,9 @@ impl Watch {
             if has_entered(topic, Stage::Sealed) {
                 self.check_sealed(runs, site, topic)?;
                 runs[site].model.seen.note(Count::Seals);
+            }
+            if matches!(stage_of(topic), Some(Stage::Abandoned | Stage::Cutting)) {
+                self.failed_over.insert(topic.id);
             }
             runs[site].model.seen.add(Count::Returns, has_entered(topic, Stage::Returning));
         }
@@ -145,13 +147,14 @@ impl Watch {
     }
 
     fn check_writers(&self) -> Verdict {
-        if self.has_failed_over || self.has_unfenced {
+        if self.has_unfenced {
             return Ok(());
         }
+        let is_excused = |id| self.deleted.contains(&id) || self.failed_over.contains(&id);
         let mut writers = BTreeMap::new();
         for (site, image) in self.images.iter().enumerate() {
             let writable = image.topics.values().filter(|topic| is_watched(topic) && takes_writes(topic));
-            for topic in writable.filter(|topic| !self.deleted.contains(&topic.id)) {
+            for topic in writable.filter(|topic| !is_excused(topic.id)) {
                 if let Some(other) = writers.insert(topic.id, site) {
                     return Err(format!("sites {other} and {site} both take writes for {}", topic.name));
                 }
