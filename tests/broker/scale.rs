@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use rustix::process::Signal;
 use thalweg_protocol::messages::MetadataRequest;
-use thalweg_testkit::{Broker, Cluster, Options, operate};
+use thalweg_testkit::{Broker, Cluster, Options, Signal, operate};
 
 use crate::links::becomes;
 use crate::links::site::Site;
@@ -21,7 +20,7 @@ fn a_burst_of_connections_waits_for_a_node_that_pauses() {
     broker.pause();
     let connect = |_| TcpStream::connect_timeout(&address, Duration::from_secs(20)).ok();
     let connected = (0..kernel_max.min(300)).map_while(connect).count();
-    broker.signal(Signal::CONT);
+    broker.signal(Signal::Continue);
     assert_eq!(connected, kernel_max.min(300));
 }
 
