@@ -121,6 +121,14 @@ impl<S: Clone> Outgoing<S> {
         }
     }
 
+    /// Discards the shipments that no member needs, and returns their groups. Other groups may be waiting for a place.
+    pub(super) fn drop_finished(&mut self, have_all_caught_up: impl Fn(GroupId) -> bool) -> Vec<GroupId> {
+        let groups = self.packed.values().map(|packed| packed.group);
+        let finished: Vec<GroupId> = groups.filter(|group| have_all_caught_up(*group)).collect();
+        self.packed.retain(|_, packed| !finished.contains(&packed.group));
+        finished
+    }
+
     /// Discards idle shipments and returns their groups. That closes their files, and lets compaction resume.
     pub(super) fn drop_idle(&mut self, now: Instant) -> Vec<GroupId> {
         self.paused.retain(|_, until| now < *until);
@@ -159,6 +167,19 @@ mod tests {
     fn a_shipment_of_an_earlier_incarnation_is_not_offered() {
         let now = Instant::now();
         assert_eq!(with_one_packed(now).wanted(GROUP, Incarnation(9), now), Next::Pack);
+    }
+
+    #[test]
+    fn a_finished_shipment_gives_its_place_to_another_group_at_once() {
+        let now = Instant::now();
+        let mut outgoing = Outgoing::default();
+        for id in 1..=SHIPMENTS_PER_CORE_MAX as u64 {
+            outgoing.packed(GroupId(id), FIRST, id, "files", now);
+        }
+        assert_eq!(outgoing.wanted(GroupId(1000), FIRST, now), Next::Wait);
+
+        assert_eq!(outgoing.drop_finished(|group| group == GROUP), [GROUP]);
+        assert_eq!(outgoing.wanted(GroupId(1000), FIRST, now), Next::Pack);
     }
 
     #[test]

@@ -49,9 +49,18 @@ async fn pack(host: impl ReplicaHost, group: GroupId, incarnation: Incarnation) 
 
 pub(in crate::replication) fn drop_idle(host: &impl ReplicaHost) {
     let replicas = host.replicas();
-    for group in replicas.shipments.outgoing.borrow_mut().drop_idle(host.instant()) {
+    let mut outgoing = replicas.shipments.outgoing.borrow_mut();
+    let finished = outgoing.drop_finished(|group| have_all_caught_up(host, group));
+    for group in finished.into_iter().chain(outgoing.drop_idle(host.instant())) {
         replicas.raft.borrow_mut().discard_snapshot(group);
     }
+}
+
+/// Only a leader knows. Compaction then removes no entry that a receiver still needs.
+fn have_all_caught_up(host: &impl ReplicaHost, group: GroupId) -> bool {
+    let raft = host.replicas().raft.borrow();
+    let slowest = raft.matched(group).iter().map(|(_, index)| *index).min();
+    slowest.zip(raft.status(group)).is_some_and(|(slowest, status)| slowest >= status.commit)
 }
 
 /// Serves a peer's request for a piece of a file.
