@@ -458,6 +458,16 @@ impl Model {
         of_group.map(|(_, facts)| facts.requested_start).max().unwrap_or(0)
     }
 
+    /// The offset of each rewind of the group, and the records before that rewind.
+    pub(super) fn rewound(&self, group: GroupId) -> Vec<(i64, &Records)> {
+        let mut all = Vec::new();
+        for (_, facts) in self.histories.iter().filter(|(history, _)| history.group == group) {
+            let offset_of = |index| Rewind::decode(&facts.entries[index].data).unwrap().offset.0;
+            all.extend(facts.rewound.iter().map(|(index, records)| (offset_of(index), records)));
+        }
+        all
+    }
+
     pub(super) fn rewinds(&self) -> usize {
         self.histories.values().map(|facts| facts.rewound.len()).sum()
     }

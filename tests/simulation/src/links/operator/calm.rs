@@ -10,7 +10,7 @@ use super::{FREE_TOPIC, READER, is_watched, source_of, takes_writes, world};
 use crate::links::site::{leader_of, offsets_on};
 use crate::links::sites::Sites;
 use crate::links::{EAST, LINK, SITES_MAX, TOPICS};
-use crate::model::Verdict;
+use crate::model::{CommittedRecord, Verdict};
 use crate::seen::Count;
 
 /// Enough for each link to compare its rules, and to note what it has written.
@@ -124,22 +124,46 @@ fn check_readers(sites: &mut Sites, site: usize) -> Verdict {
     })
 }
 
-/// Each record that a site has ever committed is in its topic there, or set aside.
+/// Each committed record that a rewind has removed is in its topic again, or set aside.
 pub(super) fn check_nothing_lost(sites: &mut Sites) -> Verdict {
-    let lost = |sites: &Sites| {
-        sites.runs.iter().enumerate().find_map(|(site, run)| {
-            run.model.image().topics.values().filter(|topic| is_watched(topic)).find_map(|topic| {
-                let mut kept = values(&records(run, topic));
-                kept.extend(values(&sites.records(site, &format!("{}{SET_ASIDE_SUFFIX}", topic.name))));
-
-                let mut all = run.model.records(topic.partitions[0].group).flat_map(values);
-                let value = all.find(|value| !kept.contains(value))?;
-                Some(format!("site {site} has dropped `{value}` of {}", topic.name))
-            })
-        })
-    };
-    // A partition that is copied again from its start lacks its records for a while.
     sites.wire.hidden.borrow_mut().clear();
     sites.calm_rounds(RULES_ROUNDS)?;
-    lost(sites).map_or(Ok(()), |what| Err(format!("{what}{}", sites.standing())))
+
+    for (site, run) in sites.runs.iter().enumerate() {
+        for topic in run.model.image().topics.values().filter(|topic| is_watched(topic)) {
+            if let Some(what) = dropped_record(sites, site, topic) {
+                return Err(format!("site {site} has dropped {what} of {}{}", topic.name, sites.standing()));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn dropped_record(sites: &Sites, site: usize, topic: &Topic) -> Option<String> {
+    let kept: [_; SITES_MAX] = std::array::from_fn(|site| {
+        let aside = sites.records(site, &format!("{}{SET_ASIDE_SUFFIX}", topic.name));
+        &values(&sites.records(site, &topic.name)) | &values(&aside)
+    });
+    let is_deleted = sites.watch.as_ref()?.deleted.contains(&topic.id);
+
+    let model = &sites.runs[site].model;
+    model.rewound(topic.partitions[0].group).into_iter().find_map(|(end, before)| {
+        let committed = before.committed();
+        // A copy that starts over leaves the shared records to its source, and the operator may end it early.
+        let is_at_source = |value| end == 0 && (is_deleted || kept.iter().any(|values| values.contains(value)));
+        let lost = committed.iter().find(|record| {
+            !kept[site].contains(&record.value) && !is_at_source(&record.value) && !may_expire(sites, topic, record)
+        })?;
+        Some(format!("{lost:?} in a rewind to {end}"))
+    })
+}
+
+/// By DeleteRecords at any site, or by compaction.
+fn may_expire(sites: &Sites, topic: &Topic, record: &CommittedRecord) -> bool {
+    let requested_starts = sites.runs.iter().filter_map(|run| {
+        let group = run.model.image().topic_by_id(topic.id)?.partitions[0].group;
+        Some(run.model.requested_start(group))
+    });
+    let is_compacted = *topic.name == *TOPICS[1] && sites.compacted()[1];
+    Some(record.offset) < requested_starts.max() || is_compacted && !record.is_transactional
 }
