@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use rdkafka::producer::Producer as _;
-use thalweg_protocol::messages::{GroupId, MetadataRequest, ShareGroupHeartbeatRequest, StreamsGroupHeartbeatRequest};
+use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use thalweg_protocol::messages::{
+    GroupId, JoinGroupRequest, MetadataRequest, ShareGroupHeartbeatRequest, StreamsGroupHeartbeatRequest,
+};
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ErrorCode, StrBytes};
 
@@ -84,6 +87,30 @@ fn members_that_have_moved_are_told_to_join_again() {
     becomes([ErrorCode::GroupIdNotFound.code(); 2], &mut codes);
     west.mirror(&east);
     becomes([ErrorCode::UnknownMemberId.code(); 2], &mut codes);
+}
+
+#[test]
+fn a_group_with_a_dead_member_at_the_old_site_gets_its_offset_back() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..3));
+    east.commit("readers", "orders", 1);
+    west.mirror(&east);
+    west.run("link promote east --quiet 0s");
+    west.commit("readers", "orders", 3);
+
+    let join = JoinGroupRequest::default()
+        .with_group_id(GroupId(StrBytes::from_static_str("readers")))
+        .with_session_timeout_ms(12_000)
+        .with_rebalance_timeout_ms(12_000)
+        .with_protocol_type(StrBytes::from_static_str("consumer"))
+        .with_protocols(vec![JoinGroupRequestProtocol::default().with_name(StrBytes::from_static_str("range"))]);
+    assert_eq!(wire::Client::connect(&east.bootstrap).ask(3, &join).error_code, 0);
+
+    west.run("link failback east");
+    east.says("link status", "`east`: mirroring");
+    east.run("link promote east --quiet 0s --wait 90s");
+    assert_eq!(east.committed("readers", "orders"), Some(3));
 }
 
 /// Situation 9.

@@ -47,5 +47,7 @@ pub(crate) const TROUBLE_PATIENCE: Duration = Duration::from_secs(3);
 pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(30);
 /// A switch waits this long for a group or a leader, and then goes on without it.
 pub(crate) const SWITCH_PATIENCE: Duration = Duration::from_secs(10);
+/// Above the default session timeout of 45 s.
+pub(crate) const DEAD_MEMBERS_PATIENCE: Duration = Duration::from_secs(60);
 /// A promotion is cancelled after this time with an obstacle, so that its source takes writes again.
 pub(crate) const OBSTACLE_PATIENCE: Duration = Duration::from_secs(30);

@@ -15,11 +15,11 @@ use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 
 use self::carrier::{Book, Carrier, Outcome};
-use self::decide::Targets;
+use self::decide::{Rule, Targets};
 use self::echoes::Echoes;
 pub(super) use self::rewind::lower;
 use super::Lead;
-use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_INTERVAL, WATCH_INTERVAL};
+use crate::limits::{DEAD_MEMBERS_PATIENCE, GROUPS_IN_FLIGHT_MAX, OFFSETS_INTERVAL, WATCH_INTERVAL};
 use crate::status::View;
 use crate::{Error, GroupKind, Record, Result, Site, SourceCluster, remote};
 
@@ -143,6 +143,8 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
     lead.tell(Problem::SourceGroups, read.problem());
 
     let positions = &mut lead.standby.lock().await.positions;
+    positions.check_no_dead_members(lead, view, &read).await?;
+
     let loaded = positions.load(lead).await;
     let mut targets = Targets::default();
     targets.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
@@ -183,6 +185,22 @@ impl Positions {
         lead.note(Problem::RewoundGroups, self.save(lead).await);
     }
 
+    /// An old site that starts again has the members from before its failure, until their sessions expire. Their groups
+    /// would keep that time's positions, and repeat all that the other site has processed.
+    async fn check_no_dead_members<S: Site>(&mut self, lead: &Lead<S>, view: &View, read: &Read) -> Result<()> {
+        // The site has started before the link's leader, so later members are alive.
+        if view.now >= lead.began + DEAD_MEMBERS_PATIENCE {
+            return Ok(());
+        }
+        let mut returned = Targets::default();
+        returned.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
+        returned.topics.retain(|_, target| target.rule == Rule::Exact);
+
+        let outcome = self.carry(lead, &read.consumers, &read.shares, &returned).await;
+        let waiting = |group| Error::Unavailable(format!("for the members of group `{group:.100}` here to leave"));
+        outcome.active.first().map(waiting).map_or(Ok(()), Err)
+    }
+
     async fn carry<S: Site>(
         &mut self,
         lead: &Lead<S>,
@@ -196,6 +214,7 @@ impl Positions {
             if targets.has_mirrors() {
                 tell_active(lead, carrier.kind, &outcome);
             }
+            all.active.extend(outcome.active);
             all.failed.extend(outcome.failed);
         }
         all
