@@ -265,7 +265,7 @@ fn run_all(seeds: std::ops::Range<u64>, fault: Fault) {
 /// `RAFT_SEEDS=1000..5000` selects the seeds. `RAFT_FAULT` plants a [`Fault`], and `RAFT_TRACE` prints every event.
 #[test]
 fn selected_seeds_keep_the_invariants() {
-    let Ok(range) = std::env::var("RAFT_SEEDS") else { return run_all(3000..3010, Fault::None) };
+    let Ok(range) = std::env::var("RAFT_SEEDS") else { return run_all(3000..3100, Fault::None) };
     let (from, to) = range.split_once("..").expect("RAFT_SEEDS=from..to");
     run_all(from.parse().unwrap()..to.parse().unwrap(), Fault::from_env());
 }
