@@ -152,12 +152,7 @@ impl Sites {
     pub(super) fn set_up(&mut self, twist: Twist) -> Verdict {
         self.create_topics()?;
         self.start_workload(EAST);
-        if self.features.has(Feature::ShareGroups) {
-            self.until("the share group gets no position", |sites| {
-                sites.runs[EAST].application().unwrap();
-                sites.runs[EAST].sharer.kept > 0
-            })?;
-        }
+        self.start_share_group()?;
 
         if twist == Twist::EarlyLostCache && self.features.has(Feature::Caching) {
             self.calm(20)?;
@@ -168,6 +163,16 @@ impl Sites {
         self.calm(100)?;
         self.storm(STORM_STEPS_MAX)?;
         if self.features.has(Feature::Link) { self.create_link() } else { Ok(()) }
+    }
+
+    pub(super) fn start_share_group(&mut self) -> Verdict {
+        if !self.features.has(Feature::ShareGroups) {
+            return Ok(());
+        }
+        self.until("the share group gets no position", |sites| {
+            sites.runs[EAST].application().unwrap();
+            sites.runs[EAST].sharer.kept > 0
+        })
     }
 
     pub(super) fn stormy_stretch(&mut self) -> Verdict {

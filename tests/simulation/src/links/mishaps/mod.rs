@@ -104,6 +104,9 @@ impl Mishap {
 
         sites.create_topics()?;
         sites.start_workload(EAST);
+        if self == Self::Standby {
+            sites.start_share_group()?;
+        }
         sites.churn(30)?;
         // The search for a planted bug saves that time.
         if draw.plot.remote_bug.is_none() {
