@@ -57,6 +57,8 @@ fn a_cluster_serves_the_released_series_the_whole_table_and_the_lag_of_other_nod
     let names =
         include_str!("../../docs/reference/metrics.md").lines().filter_map(|row| row.strip_prefix("| `thalweg_"));
     let names = names.filter_map(|row| row.split('`').next());
+    // A task gets these series with its first stall, which a fast host never has.
+    let names = names.filter(|name| !["core_stalls_total", "core_longest_stall_seconds"].contains(name));
     let absent: Vec<_> = names.filter(|name| !page.0.contains(&format!("# TYPE thalweg_{name} "))).collect();
     assert_eq!(
         absent,
