@@ -77,7 +77,11 @@ impl<T> ReadyTasks<T> {
     }
 
     pub(crate) fn pop(&mut self) -> Option<T> {
-        let class = self.due()?;
+        self.pop_of(self.due()?)
+    }
+
+    /// For the class that is due.
+    pub(crate) fn pop_of(&mut self, class: Class) -> Option<T> {
         self.present_ns = self.queue(class).clock_ns;
         self.queue(class).tasks.pop_front()
     }

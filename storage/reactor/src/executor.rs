@@ -120,15 +120,15 @@ impl Local {
                 break;
             }
             has_run_urgent |= class != Class::Background;
-            now = self.run_step(now);
+            now = self.run_step(class, now);
         }
         now
     }
 
-    /// Resumes the task that is due. Returns the time afterwards.
-    fn run_step(&self, began: Instant) -> Instant {
-        let Some(task) = self.next() else { return began };
-        let Label { class, name } = *task.metadata();
+    /// Resumes the class's next task. Returns the time afterwards.
+    fn run_step(&self, class: Class, began: Instant) -> Instant {
+        let Some(task) = self.ready.borrow_mut().pop_of(class) else { return began };
+        let name = task.metadata().name;
         self.runs.update(|runs| runs + 1);
         self.step_began.set(began);
         self.stalls.borrow_mut().begin_step(began, thread_cpu_time);
