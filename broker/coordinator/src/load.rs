@@ -49,8 +49,8 @@ impl LogOf {
         }
     }
 
-    /// Calls `each` for every decoded record that has a key. Skips control batches, so it suits only coordinators that
-    /// make no transactional writes.
+    /// Calls `each` for every decoded record that has a key. Skips control batches, so it does not tell the outcome of
+    /// a transactional write.
     pub(super) fn each_record<R>(
         self,
         bytes: &[u8],

@@ -47,7 +47,7 @@ pub async fn ask(cluster: &impl Cluster, image: &ClusterImage, nodes: &[i32], st
 
 async fn answers(cluster: &impl Cluster, nodes: &[i32], step: CutStep) -> Vec<Option<Survey>> {
     let time_max = match step {
-        CutStep::Ties { .. } | CutStep::Commits { .. } | CutStep::OpenAt { .. } => {
+        CutStep::Ties { .. } | CutStep::Commits { .. } | CutStep::Staged { .. } | CutStep::OpenAt { .. } => {
             NODE_ANSWER_TIME_MAX + READING_TIME_MAX
         }
         _ => NODE_ANSWER_TIME_MAX,

@@ -100,7 +100,7 @@ pub struct GroupOffset {
     pub has_epoch: bool,
 }
 
-/// The rounds of a cut, which go to every node, and the question before a rewind. Those after `Compaction` need cluster
+/// The rounds of a cut, which go to every node, and the steps around a rewind. Those after `Compaction` need cluster
 /// level 6.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -137,7 +137,8 @@ pub enum CutStep {
         topics: Vec<String>,
         from: Vec<(u64, i64)>,
     },
-    /// Like `Ties`, without [`Survey::without_transactions`], which takes a look at every producer.
+    /// Like `Ties`, without [`Survey::without_transactions`], which takes a look at every producer. A commit's
+    /// group coordinators are in [`Survey::producers`] instead of its tie, with one of its other partitions.
     Commits {
         topics: Vec<String>,
         from: Vec<(u64, i64)>,
@@ -145,6 +146,18 @@ pub enum CutStep {
     /// The leaders of these Raft groups report their transactional producers.
     Producers {
         groups: Vec<u64>,
+    },
+    /// The group coordinators report [`Survey::staged`], from an offset for each one's Raft group on.
+    Staged {
+        from: Vec<(u64, i64)>,
+    },
+    /// The leaders report [`Survey::checksums`] for these Raft groups and offsets.
+    Checksums {
+        before: Vec<(u64, i64)>,
+    },
+    /// The group coordinators remove the readers of these topics that they know only from their logs.
+    EndSessions {
+        topics: Vec<String>,
     },
     /// The leaders report the transactions that were open at these ends.
     OpenAt {
@@ -191,9 +204,15 @@ pub struct Survey {
     /// The partitions whose leaders know no transactional producer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without_transactions: Vec<u64>,
-    /// Each transactional producer with a partition in `led` that knows it.
+    /// Each transactional producer with a partition that knows it. A hold reports those of `ties`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub producers: Vec<(i64, u64)>,
+    /// Each producer with a group whose offsets it has written in a transaction.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub staged: Vec<(i64, String)>,
+    /// A Raft group, an offset, and the CRC of the batch before it, unless that is compacted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checksums: Vec<(u64, i64, u32)>,
     /// The partitions in `led` that only a link may change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrored: Vec<u64>,
@@ -219,6 +238,8 @@ impl Survey {
         self.ties.extend(other.ties);
         self.without_transactions.extend(other.without_transactions);
         self.producers.extend(other.producers);
+        self.staged.extend(other.staged);
+        self.checksums.extend(other.checksums);
         self.mirrored.extend(other.mirrored);
         self.fenced.extend(other.fenced);
         self.staging.extend(other.staging);

@@ -32,13 +32,16 @@ pub struct Since {
     pub is_thorough: bool,
 }
 
-/// A place in the log of each transaction coordinator, by its Raft group.
+/// A place in the log of each coordinator of transactions or groups, by its Raft group.
 pub type Marks = BTreeMap<u64, Mark>;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Mark {
     pub incarnation: u64,
     pub offset: i64,
+    /// Of the batch before it. A cluster that has gone back to a snapshot has another one there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<u32>,
 }
 
 /// By the id of each link whose mirrors the source offers.
@@ -64,7 +67,7 @@ pub struct Offer {
     pub coordinators: u32,
     /// Those whose offsets are unknown, or may lack a commit.
     pub silent_coordinators: BTreeSet<i32>,
-    /// Every later commit is decided after these marks, or is in `ties`.
+    /// Every later commit is decided after these marks, or is in `ties`. Its offsets are after them too.
     pub marks: Marks,
     pub link_marks: LinkMarks,
     pub ties: Vec<Tie>,
@@ -93,11 +96,12 @@ pub struct OfferedTopic {
     pub trouble: Option<String>,
 }
 
-/// Topics and group coordinators that commits span. A cut has such commits in all of them, or in none.
+/// Topics and groups that commits span. A cut has such commits in all of them, or in none.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Tie {
     pub topics: BTreeSet<String>,
-    /// Partitions of `__consumer_offsets`.
+    pub groups: BTreeSet<String>,
+    /// Partitions of `__consumer_offsets` in which the commits' groups are unknown. Each stands for all its groups.
     pub coordinators: BTreeSet<i32>,
 }
 
@@ -105,7 +109,7 @@ pub struct Tie {
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct History {
     pub ties: Vec<Tie>,
-    /// The transaction coordinators whose commits are unknown.
+    /// The marks from which unknown commits must be read again.
     pub unread: Vec<u64>,
     /// All that those may have tied together.
     pub possible: Tie,

@@ -45,7 +45,13 @@ impl Stage {
 #[serde(rename_all = "snake_case")]
 pub enum Stop {
     #[error("the source was truncated: it ends at offset {source_end}, and the mirror at {end}")]
-    Truncated { end: i64, source_end: i64 },
+    Truncated {
+        end: i64,
+        source_end: i64,
+        /// The first offset at which the source has other records, if it has any. Needs cluster level 6.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        fork: Option<i64>,
+    },
     #[error("the source has other records at offset {offset} than the mirror")]
     Diverged { offset: i64 },
     #[error("the source's topic was deleted and created again")]
@@ -54,6 +60,18 @@ pub enum Stop {
     Overtaken { end: i64, source_start: i64 },
     #[error("the source's batch at offset {offset} cannot be stored: {problem}")]
     Invalid { offset: i64, problem: String },
+}
+
+impl Stop {
+    /// The offset from which the source lacks the mirror's records, if that is the reason.
+    pub const fn lost_from(&self) -> Option<i64> {
+        match self {
+            Self::Truncated { fork: Some(offset), .. }
+            | Self::Truncated { source_end: offset, .. }
+            | Self::Diverged { offset } => Some(*offset),
+            _ => None,
+        }
+    }
 }
 
 /// One node's part of a link.

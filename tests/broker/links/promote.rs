@@ -6,6 +6,7 @@ use rdkafka::producer::Producer as _;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::{
     GroupId, JoinGroupRequest, MetadataRequest, ShareGroupHeartbeatRequest, StreamsGroupHeartbeatRequest,
+    SyncGroupRequest,
 };
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{ErrorCode, StrBytes};
@@ -91,7 +92,7 @@ fn members_that_have_moved_are_told_to_join_again() {
 
 #[test]
 fn a_group_with_a_dead_member_at_the_old_site_gets_its_offset_back() {
-    let ((_east, east), (_west, west)) = (one(), one());
+    let ((mut node, east), (_west, west)) = (one(), one());
     east.run("topic create orders");
     east.write("orders", &numbers(0..3));
     east.commit("readers", "orders", 1);
@@ -101,15 +102,20 @@ fn a_group_with_a_dead_member_at_the_old_site_gets_its_offset_back() {
 
     let join = JoinGroupRequest::default()
         .with_group_id(GroupId(StrBytes::from_static_str("readers")))
-        .with_session_timeout_ms(12_000)
-        .with_rebalance_timeout_ms(12_000)
+        .with_session_timeout_ms(600_000)
+        .with_rebalance_timeout_ms(600_000)
         .with_protocol_type(StrBytes::from_static_str("consumer"))
         .with_protocols(vec![JoinGroupRequestProtocol::default().with_name(StrBytes::from_static_str("range"))]);
-    assert_eq!(wire::Client::connect(&east.bootstrap).ask(3, &join).error_code, 0);
+    let mut member = wire::Client::connect(&east.bootstrap);
+    let joined = member.ask(3, &join);
+    let sync = SyncGroupRequest::default().with_group_id(join.group_id).with_generation_id(joined.generation_id);
+    assert_eq!(member.ask(3, &sync.with_member_id(joined.member_id)).error_code, 0);
+    node.kill9();
+    node.restart();
 
     west.run("link failback east");
     east.says("link status", "`east`: mirroring");
-    east.run("link promote east --quiet 0s --wait 90s");
+    east.run("link promote east --quiet 0s");
     assert_eq!(east.committed("readers", "orders"), Some(3));
 }
 
@@ -136,6 +142,7 @@ fn a_waiting_promotion_is_cancelled() {
     west.mirror(&east);
     west.refuses("link promote east --quiet 1h --wait 0s", "the switch is not finished");
     west.says("link status", "for the source to be quiet");
+    west.refuses("topic delete orders", "`orders` is being promoted");
     west.run("link promote east --cancel");
     send(&east.producer(&[]), "orders", 0, "still the source").unwrap();
     west.await_equal(&east, "orders", 0);

@@ -2,7 +2,8 @@
 
 use std::process::Command;
 
-use super::{Site, becomes, numbers, one};
+use super::site::transact;
+use super::{Broker, Site, becomes, numbers, one};
 
 /// Ten records of `orders` arrive. `other` goes on whatever becomes of `orders`.
 fn mirrored(east: &Site, west: &Site) {
@@ -51,22 +52,30 @@ fn a_topic_that_is_created_again_is_not_merged() {
     west.await_equal(&east, "orders", 0);
 }
 
+fn take_snapshot(node: &mut Broker) {
+    node.stop();
+    assert!(Command::new("cp").arg("-a").args([node.data_dir(), node.dir().join("saved")]).status().unwrap().success());
+    node.restart();
+}
+
+fn return_to_snapshot(node: &mut Broker) {
+    node.stop();
+    std::fs::remove_dir_all(node.data_dir()).unwrap();
+    std::fs::rename(node.dir().join("saved"), node.data_dir()).unwrap();
+    node.restart();
+}
+
 /// The source returns with an older copy of its data, as after an unclean election, and then grows to this end.
 fn with_older_source(end: usize, reason: &str) {
     let ((mut source, east), (mut node, west)) = (one(), one());
-    let [data, saved] = [source.data_dir(), source.dir().join("saved")];
     east.run("topic create orders other");
     east.write("orders", &numbers(0..5));
-    source.stop();
-    assert!(Command::new("cp").arg("-a").args([&data, &saved]).status().unwrap().success());
-    source.restart();
+    take_snapshot(&mut source);
     east.write("orders", &numbers(5..10));
     west.mirror(&east);
     west.await_equal(&east, "orders", 0);
     node.stop();
-    source.stop();
-    std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(&saved, &data)).unwrap();
-    source.restart();
+    return_to_snapshot(&mut source);
     east.write("orders", &numbers(105..100 + end));
     node.restart();
     is_stopped(&east, &west, reason);
@@ -79,5 +88,57 @@ fn a_truncated_source_stops_the_partition() {
 
 #[test]
 fn a_source_that_was_truncated_and_has_grown_again_stops_the_partition() {
-    with_older_source(20, "the source has other records at offset 9");
+    with_older_source(20, "the source has other records at offset 5");
+}
+
+#[test]
+fn the_loss_of_one_offset_stops_the_partition() {
+    with_older_source(9, "the source was truncated: it ends at offset 9, and the mirror at 10");
+}
+
+#[test]
+fn a_source_that_has_gone_back_neither_tears_a_transaction_nor_moves_a_group() {
+    let ((mut source, east), (mut node, west)) = (one(), one());
+    let commit = |times, topics: &[&str], value| {
+        let producer = east.transactional("bank");
+        (0..times).for_each(|_| transact(&producer, topics, value, Some(true)).unwrap());
+    };
+    east.run("topic create debits credits other");
+    commit(1, &["other"], "first");
+    east.commit("billing", "debits", 0);
+    take_snapshot(&mut source);
+    commit(3, &["debits"], "lost");
+    west.mirror(&east);
+    becomes(Some(0), || west.committed("billing", "debits"));
+
+    // The transaction log grows past the link's mark.
+    node.stop();
+    return_to_snapshot(&mut source);
+    commit(1, &["debits", "credits"], "transfer");
+    commit(5, &["other"], "later");
+    east.commit("billing", "debits", 2);
+    east.commit("billing", "other", 2);
+    node.restart();
+
+    becomes(Some(2), || west.committed("billing", "other"));
+    west.run("link failover east");
+    assert_eq!([west.read("debits", 0).len(), west.read("credits", 0).len()], [3, 0]);
+    assert_eq!(west.committed("billing", "debits"), Some(0));
+}
+
+#[test]
+fn an_archive_keeps_its_records_when_the_source_has_deleted_up_to_the_fork() {
+    let ((mut source, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link alter east --ignore log-start");
+    take_snapshot(&mut source);
+    east.write("orders", &numbers(100..105));
+    west.await_equal(&east, "orders", 0);
+    return_to_snapshot(&mut source);
+    west.says("link status", "orders-0: stopped");
+
+    east.write("orders", &numbers(10..20));
+    east.run("topic trim orders --before 10");
+    west.run("link follow east --topics orders");
+    becomes(numbers(0..20), || west.read("orders", 0));
 }

@@ -1,6 +1,6 @@
 //! A topic in trouble holds up only itself, and those that transactions tie to it.
 
-use rdkafka::producer::Producer as _;
+use rdkafka::producer::{FutureProducer, Producer as _};
 
 use super::site::{send, transact};
 use super::{PATIENCE, Site, becomes, eventually, numbers, one, one_with, options};
@@ -51,6 +51,7 @@ fn a_stopped_partition_costs_a_healthy_topic_no_transaction() {
     assert_eq!(set_aside[1], Some(0), "{plan}");
     west.refuses("link failover east --max-age 1s", "more than --max-age");
 
+    west.says("link failover east --topics tied --dry-run", "`broken` may share transactions");
     west.run("link failover east --topics free");
     west.write("free", &numbers(20..21));
     assert_eq!(west.read("free", 0), numbers(0..21));
@@ -74,6 +75,32 @@ fn a_purged_repartition_topic_goes_on_after_an_outage() {
     node.restart();
     west.await_equal(&east, topic, 0);
     assert_eq!(west.read(topic, 0), numbers(15..20));
+}
+
+#[test]
+fn a_purged_topic_keeps_its_cut_when_a_marker_is_lost() {
+    let ((_east, east), (mut node, west)) = (one(), one());
+    let topic = "app-words-repartition";
+    east.run(&format!("topic create {topic} output"));
+    east.write(topic, &numbers(0..5));
+    let producer = east.transactional("app");
+    transact(&producer, &[topic, "output"], "open", None).unwrap();
+    west.mirror(&east);
+    west.await_cut();
+
+    // The stopped output keeps both topics at that cut.
+    node.stop();
+    producer.commit_transaction(PATIENCE).unwrap();
+    for topic in [topic, "output"] {
+        east.write(topic, &numbers(10..20));
+        east.run(&format!("topic trim {topic} --before 10"));
+    }
+    node.restart();
+    becomes(Some("19".to_owned()), || west.read(topic, 0).pop());
+
+    west.run("link failover east");
+    assert_eq!(west.read(topic, 0), [numbers(0..5), numbers(13..20)].concat());
+    west.refuses("link drill east", "it copies nothing");
 }
 
 #[test]
@@ -176,4 +203,66 @@ fn a_compacted_transaction_log_ties_only_the_topics_of_one_producer() {
     await_cut_of(&west, "free");
     west.run("link failover east");
     assert_eq!([west.read("free", 0), west.read("tied", 0)], [numbers(0..30), Vec::new()]);
+}
+
+/// One transaction of an application that has read `input` up to this offset. Its group is named after its output.
+fn process(site: &Site, producer: &FutureProducer, output: &str, offset: i64) {
+    producer.begin_transaction().and_then(|()| site.commit_in(producer, output, "input", offset)).unwrap();
+    send(producer, output, 0, &offset.to_string()).unwrap();
+    producer.commit_transaction(PATIENCE).unwrap();
+}
+
+#[test]
+fn a_stopped_partition_costs_another_group_of_the_same_coordinator_nothing() {
+    let ((_east, east), (mut node, west)) = (one_with(options().settings(&["offsets.topic.num.partitions=1"])), one());
+    east.run("topic create input broken free");
+    east.write("input", &numbers(0..9));
+    let [tying, apart] = ["tying", "apart"].map(|id| east.transactional(id));
+    process(&east, &tying, "broken", 1);
+    west.mirror(&east);
+    becomes(Some(1), || west.committed("broken", "input"));
+
+    node.stop();
+    east.write("broken", &numbers(0..10));
+    east.run("topic trim broken --before 8");
+    process(&east, &tying, "broken", 2);
+    node.restart();
+    west.says("link status", "these groups keep the offsets of an earlier cut: broken");
+
+    (1..4).for_each(|offset| process(&east, &apart, "free", offset));
+    becomes(Some(3), || west.committed("free", "input"));
+    west.run("link failover east");
+    assert_eq!([west.read("broken", 0).len(), west.read("free", 0).len()], [1, 3]);
+    assert_eq!([west.committed("broken", "input"), west.committed("free", "input")], [Some(1), Some(3)]);
+}
+
+#[test]
+fn a_source_that_has_lost_a_commit_and_written_on_leaves_it_whole() {
+    let ((_first, first), (_east, east), (mut node, west)) = (one(), one(), one());
+    first.run("topic create input output");
+    first.write("input", &numbers(0..9));
+    east.mirror(&first);
+    east.await_equal(&first, "input", 0);
+    east.await_cut();
+    east.run("link failover east");
+    process(&east, &east.transactional("app"), "output", 1);
+    west.mirror(&east);
+    becomes(Some(1), || west.committed("output", "input"));
+
+    // The source goes back to the first site's records, of which there are more by then.
+    east.write("output", &numbers(0..3));
+    west.await_equal(&east, "output", 0);
+    node.stop();
+    first.write("output", &numbers(10..30));
+    first.commit("output", "input", 7);
+    east.run("link follow east --force");
+    east.await_equal(&first, "output", 0);
+    east.run("link promote east --quiet 0s");
+
+    node.restart();
+    west.says("link status", "the source has other records at offset 0");
+    west.says("link status", "these groups keep the offsets of an earlier cut: output");
+    west.run("link failover east");
+    assert_eq!(west.read("output", 0).first().unwrap(), "1");
+    assert_eq!(west.committed("output", "input"), Some(1));
 }

@@ -17,7 +17,7 @@ use super::{ErrorCode, record_codec};
 use crate::load::{LoadError, LogOf};
 use crate::{Now, Phase};
 
-const LOG: LogOf = LogOf { topic: super::OFFSETS_TOPIC, batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
+pub(super) const LOG: LogOf = LogOf { topic: super::OFFSETS_TOPIC, batch_size_max_bytes: LOAD_BATCH_SIZE_MAX_BYTES };
 
 impl GroupShard {
     /// Replays one or more whole record batches. The caller passes them in order from the start of the log, with
@@ -104,6 +104,7 @@ impl GroupShard {
             group.weigh(0, &self.cx.memory);
         }
         self.watch_consumers();
+        self.cx.timers.note_restored();
         self.schedule_expiry();
         self.finish()
     }

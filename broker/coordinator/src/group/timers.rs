@@ -36,11 +36,14 @@ pub(crate) struct TimerKey {
 pub(crate) struct Timers {
     queue: BTreeSet<(MonotonicMs, TimerKey)>,
     deadlines: IndexMap<TimerKey, MonotonicMs>,
+    /// Those that are unchanged since the shard was loaded.
+    restored: BTreeSet<TimerKey>,
 }
 
 impl Timers {
     /// Sets or replaces the deadline of `key`.
     pub(crate) fn schedule(&mut self, key: TimerKey, at: MonotonicMs) {
+        self.restored.remove(&key);
         if let Some(previous) = self.deadlines.insert(key.clone(), at) {
             self.queue.remove(&(previous, key.clone()));
         }
@@ -56,6 +59,7 @@ impl Timers {
     }
 
     pub(crate) fn cancel(&mut self, key: &TimerKey) {
+        self.restored.remove(key);
         if let Some(at) = self.deadlines.swap_remove(key) {
             self.queue.remove(&(at, key.clone()));
         }
@@ -63,6 +67,14 @@ impl Timers {
 
     pub(crate) fn is_set(&self, key: &TimerKey) -> bool {
         self.deadlines.contains_key(key)
+    }
+
+    pub(crate) fn note_restored(&mut self) {
+        self.restored.extend(self.deadlines.keys().cloned());
+    }
+
+    pub(crate) fn restored(&self) -> impl Iterator<Item = &TimerKey> {
+        self.restored.iter()
     }
 
     pub(crate) fn next(&self) -> Option<MonotonicMs> {
@@ -76,12 +88,14 @@ impl Timers {
         }
         let (_, key) = self.queue.pop_first()?;
         self.deadlines.swap_remove(&key);
+        self.restored.remove(&key);
         Some(key)
     }
 
     pub(crate) fn clear(&mut self) {
         self.queue.clear();
         self.deadlines.clear();
+        self.restored.clear();
     }
 }
 

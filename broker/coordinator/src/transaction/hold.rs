@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_protocol::StrBytes;
+use thalweg_protocol::{ProducerId, StrBytes};
 
 use super::effect::{Effect, TopicPartition};
 use super::shard::TransactionShard;
@@ -47,11 +47,11 @@ impl TransactionShard {
         in_progress.flat_map(|transaction| &transaction.current.partitions)
     }
 
-    /// The partitions of each commit whose decision is being written.
-    pub fn deciding(&self) -> impl Iterator<Item = &BTreeSet<TopicPartition>> {
+    /// The producer and the partitions of each commit whose decision is being written.
+    pub fn deciding(&self) -> impl Iterator<Item = (ProducerId, &BTreeSet<TopicPartition>)> {
         let deciding =
             self.transactions.values().filter(|transaction| transaction.pending == Some(State::PrepareCommit));
-        deciding.map(|transaction| &transaction.current.partitions)
+        deciding.map(|transaction| (transaction.current.producer.id, &transaction.current.partitions))
     }
 
     /// Whether the hold is lenient, or no transaction has only a part of its markers. `None` if the hold has ended.

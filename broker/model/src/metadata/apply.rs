@@ -65,7 +65,7 @@ impl ClusterImage {
             Command::CreateTopic { name, id, internal, assignments, configs } => {
                 self.create_topic(name, id, internal, assignments, configs)
             }
-            Command::DeleteTopic { id } => self.delete_topic(id),
+            Command::DeleteTopic { id } => self.check_no_promotion(id).and_then(|()| self.delete_topic(id)),
             Command::AddPartitions { id, existing, assignments } => self.add_partitions(id, existing, assignments),
             Command::ReassignPartition { id, partition, assigned: Some(seen), .. }
                 if self.assigned(id, partition).is_some_and(|now| now != seen) =>

@@ -1,5 +1,7 @@
 //! A link's requests to a mirror's leader on its own node. [`crate::replication::mirror`] carries them out.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use thalweg_protocol::link::{End, Stage};
 use thalweg_protocol::records::BatchHeader;
@@ -15,6 +17,9 @@ pub enum Order {
     Rest(Stage),
     /// Gives the end after the commit.
     Append(Append),
+    /// Aborts the open transactions whose markers the source has deleted, as far as these offsets have room. The log must
+    /// end at the first. Gives the position.
+    AbortWithin(Range<i64>),
     /// Gives some batches from this offset on.
     Read { from: i64 },
     /// The log must end at `end`, in this stage. The replica closes at the commit.

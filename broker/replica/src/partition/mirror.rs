@@ -1,11 +1,13 @@
 //! A partition's part in a link: as a mirror, as a promoted one, or as a fenced source.
 
+use std::ops::Range;
+
 use bytes::{Bytes, BytesMut};
 use thalweg_coordinator::{MonotonicMs, Now};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::link::{Stage, Stop};
-use thalweg_protocol::records::{BatchHeader, FILLER_OFFSETS_MAX, Marker, ProduceRejection, control, filler};
-use thalweg_protocol::{KafkaOffset, TimestampMs};
+use thalweg_protocol::records::{BatchHeader, FILLER_OFFSETS_MAX, Marker, ProduceRejection, control, filler, stamp};
+use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_storage::log::LogConfig;
 use thalweg_storage::log::producers::MIRRORED;
 
@@ -133,15 +135,36 @@ impl Partition {
         let open = self.log.borrow().mirrored_transactions();
         for (producer, epoch) in open {
             self.check_appendable(core)?;
-            // With this coordinator epoch the producer still counts as mirrored.
-            let marker = control::marker_batch(Marker::Abort, MIRRORED, producer, epoch, now);
-            self.lead_append(
-                core,
-                BytesMut::from(marker.map_err(|error| OrderError::Unavailable(error.to_string()))?),
-            )?;
+            self.lead_append(core, abort_marker(producer, epoch, now)?)?;
         }
         Ok(())
     }
+
+    /// Ends the open transactions with markers that take the place of the source's deleted records.
+    pub(crate) fn abort_within(
+        &mut self,
+        core: &impl Host,
+        gap: Range<i64>,
+        now: TimestampMs,
+    ) -> Result<(), OrderError> {
+        if self.log.borrow().next_offset().0 != gap.start {
+            return Err(OrderError::Moved);
+        }
+        let open = self.log.borrow().mirrored_transactions();
+        for ((producer, epoch), offset) in open.into_iter().zip(gap) {
+            self.check_appendable(core)?;
+            let mut marker = abort_marker(producer, epoch, now)?;
+            stamp(&mut marker, KafkaOffset(offset), self.log.borrow().filler_epoch());
+            self.append_mirrored(core, marker.freeze())?;
+        }
+        Ok(())
+    }
+}
+
+/// With its coordinator epoch, the producer still counts as mirrored.
+fn abort_marker(producer: ProducerId, epoch: ProducerEpoch, now: TimestampMs) -> Result<BytesMut, OrderError> {
+    let marker = control::marker_batch(Marker::Abort, MIRRORED, producer, epoch, now);
+    marker.map(BytesMut::from).map_err(|error| OrderError::Unavailable(error.to_string()))
 }
 
 /// The end of a fence's time for retries. A date in the future counts as the present (ADR 0048).

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
-use thalweg_coordinator::partition_for;
 use thalweg_coordinator::transaction::{STATE_TOPIC, TopicPartition, TransactionShard};
+use thalweg_coordinator::{Now, partition_for};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Bounds, CutStep, End, Quorum, Stage, Survey};
@@ -33,7 +33,7 @@ const SETTLE_INTERVAL: Duration = Duration::from_millis(1);
 const CACHED_COMMIT_TIME_MAX: Duration = Duration::from_millis(300);
 
 /// Gives the loaded shard of a partition that this core serves.
-pub trait CutHost: ReplicaHost + ShardHost<TransactionShard> {
+pub trait CutHost: ReplicaHost + ShardHost<TransactionShard> + ShardHost<GroupShard> {
     fn transactions(&self, group: GroupId) -> Option<Rc<Hosted<TransactionShard>>>;
     fn groups(&self, group: GroupId) -> impl Future<Output = Option<Rc<Hosted<GroupShard>>>>;
 }
@@ -44,10 +44,10 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
     let here = |topic: &str| replicas_of(host, &image, topic);
     match step {
         CutStep::Hold { id } => {
-            let until = host.coordinator_time().monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
+            let until = coordinator_time(host).monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
             let mut shards: Vec<_> = here(STATE_TOPIC).into_iter().filter_map(|it| host.transactions(it)).collect();
             shards.retain(|hosted| hosted.shard.borrow_mut().hold(*id, until));
-            shards.iter().for_each(|hosted| host.note_deadline(hosted));
+            shards.iter().for_each(|hosted| host.note_deadline(hosted.as_ref()));
             let is_held = |hosted: &Rc<Hosted<TransactionShard>>| hosted.shard.borrow().is_held(*id);
             let began = host.instant();
             while shards.iter().any(|it| is_held(it) == Some(false)) && host.instant() < began + SETTLE_TIME_MAX {
@@ -83,7 +83,7 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
         CutStep::Release { id } => {
             for group in here(STATE_TOPIC) {
                 let has_lasted = host.transactions(group).is_some_and(|hosted| {
-                    let (has_lasted, effects) = hosted.shard.borrow_mut().release(*id, host.coordinator_time());
+                    let (has_lasted, effects) = hosted.shard.borrow_mut().release(*id, coordinator_time(host));
                     drive::act_on(host, &hosted, effects);
                     has_lasted
                 });
@@ -102,7 +102,10 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
             history::report_ties(host, topics, from, &mut survey).await;
             history::report_plain(host, topics, &mut survey);
         }
-        CutStep::Commits { topics, from } => history::report_ties(host, topics, from, &mut survey).await,
+        CutStep::Commits { topics, from } => history::report_commits(host, topics, from, &mut survey).await,
+        CutStep::Staged { from } => history::report_staged(host, from, &mut survey).await,
+        CutStep::Checksums { before } => history::report_checksums(host, before, &mut survey).await,
+        CutStep::EndSessions { topics } => end_sessions(host, &image, topics, &mut survey).await,
         CutStep::Producers { groups } => history::report_producers(host, groups, &mut survey),
         CutStep::OpenAt { ends } => history::report_open(host, ends, &mut survey).await,
     }
@@ -116,13 +119,17 @@ pub fn coordinator_of<'a>(image: &'a ClusterImage, group: &str) -> Option<&'a Pa
 }
 
 async fn hold_leniently(host: &impl CutHost, image: &ClusterImage, id: u64, survey: &mut Survey) {
-    let until = host.coordinator_time().monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
+    let until = coordinator_time(host).monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
     let replicas = replicas_of(host, image, STATE_TOPIC);
     let mut shards: Vec<_> = replicas.iter().filter_map(|group| host.transactions(*group)).collect();
     shards.retain(|hosted| hosted.shard.borrow_mut().hold_leniently(id, until));
     for hosted in &shards {
-        host.note_deadline(hosted);
-        survey.ties.extend(hosted.shard.borrow().deciding().map(|partitions| groups_of(image, partitions.iter())));
+        host.note_deadline(hosted.as_ref());
+        for (producer, partitions) in hosted.shard.borrow().deciding() {
+            let groups = groups_of(image, partitions.iter());
+            survey.producers.extend(groups.iter().map(|group| (producer.0, *group)));
+            survey.ties.push(groups);
+        }
     }
 
     // Waiting for a partition without a leader would only delay the other transactions.
@@ -141,6 +148,23 @@ async fn hold_leniently(host: &impl CutHost, image: &ClusterImage, id: u64, surv
     for group in replicas {
         report(host, group, shards.iter().any(|hosted| hosted.group == group), survey);
     }
+}
+
+async fn end_sessions(host: &impl CutHost, image: &ClusterImage, topics: &[String], survey: &mut Survey) {
+    for group in replicas_of(host, image, OFFSETS_TOPIC) {
+        let hosted = if host.replicas().serves(group) { host.groups(group).await } else { None };
+        let hosted = hosted.filter(|hosted| hosted.shard.borrow().is_serving());
+        if let Some(hosted) = &hosted {
+            let effects = hosted.shard.borrow_mut().end_restored_sessions(topics, coordinator_time(host));
+            drive::act_on(host, hosted, effects);
+        }
+        report(host, group, hosted.is_some(), survey);
+    }
+}
+
+/// All kinds of shards have the same clock.
+fn coordinator_time(host: &impl ShardHost<TransactionShard>) -> Now {
+    host.coordinator_time()
 }
 
 fn pause_deletion(host: &impl ReplicaHost, is_paused: bool, compacted: &[u64]) {

@@ -1,5 +1,6 @@
 //! Carries out a link's orders on a mirror's leader.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,6 +42,7 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, epoch: LeaderEpoch
         Order::Follow { source_epoch } => leading.follow(LeaderEpoch(source_epoch)).await.map(Done::Position),
         Order::Rest(stage) => leading.rest(stage).await.map(Done::Position),
         Order::Append(append) => leading.append(append).await.map(Done::Appended),
+        Order::AbortWithin(gap) => leading.abort_within(gap).await.map(Done::Position),
         Order::Read { from } => {
             leading.read(KafkaOffset(from), Limit::BulkReadBytes.of(READ_BYTES)).await.map(Done::Batches)
         }
@@ -192,6 +194,12 @@ impl<H: ReplicaHost> Leading<'_, H> {
         }
         self.commit().await?;
         self.with(|_| true, |partition| Ok(Self::position(partition).end))
+    }
+
+    async fn abort_within(&self, gap: Range<i64>) -> Result<Position> {
+        self.with(Stage::is_copying, |partition| partition.abort_within(self.host, gap, self.host.timestamp()))?;
+        self.commit().await?;
+        self.with(Stage::is_copying, |partition| Ok(Self::position(partition)))
     }
 
     /// Returns the size of the next slice. A switch does not yield, because producers wait for it.

@@ -16,6 +16,7 @@
 
 mod copy;
 mod digests;
+mod fork;
 mod lead;
 mod life;
 mod limits;

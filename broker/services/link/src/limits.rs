@@ -35,8 +35,10 @@ pub(crate) const GROUPS_IN_FLIGHT_MAX: usize = 16;
 /// A failed cut has held transactions up, so the next one waits.
 pub(crate) const CUT_RETRY: Duration = Duration::from_secs(3);
 pub(crate) const PENDING_CUTS_MAX: usize = 16;
-/// The offsets of transaction logs that a source reads for one cut of a link without trouble.
+/// The offsets of transaction logs that a source reads for one cut of a link without trouble, and of each group
+/// coordinator's log.
 pub(crate) const ROUTINE_HISTORY_OFFSETS_MAX: u64 = 200_000;
+pub(crate) const ROUTINE_CUT_AGE_MAX: Duration = Duration::from_secs(3);
 pub(crate) const LAST_TIES_PATIENCE: Duration = Duration::from_secs(2);
 /// Each settling is a command of the controller, so compaction follows the cuts only this often.
 pub(crate) const SETTLE_INTERVAL: Duration = Duration::from_secs(30);
@@ -47,7 +49,5 @@ pub(crate) const TROUBLE_PATIENCE: Duration = Duration::from_secs(3);
 pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(30);
 /// A switch waits this long for a group or a leader, and then goes on without it.
 pub(crate) const SWITCH_PATIENCE: Duration = Duration::from_secs(10);
-/// Above the default session timeout of 45 s.
-pub(crate) const DEAD_MEMBERS_PATIENCE: Duration = Duration::from_secs(60);
 /// A promotion is cancelled after this time with an obstacle, so that its source takes writes again.
 pub(crate) const OBSTACLE_PATIENCE: Duration = Duration::from_secs(30);

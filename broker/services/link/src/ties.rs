@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_coordinator::partition_for;
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::Link;
 use thalweg_protocol::lean::LeanCollect as _;
@@ -12,21 +13,29 @@ use thalweg_protocol::link::{LoggedTie, Tie, TieLog, TiedSets};
 pub(crate) enum Part {
     /// By its name at the source.
     Topic(String),
-    /// A partition of `__consumer_offsets`, which stands for the offsets of its groups.
+    /// The offsets of a group that a tie names. It is never ahead of its coordinator.
+    Group(String),
+    /// A partition of `__consumer_offsets`, which stands for the offsets of its other groups.
     Coordinator(i32),
 }
 
 impl Part {
+    pub(crate) fn coordinator_of(group: &str, coordinators: u32) -> Self {
+        Self::Coordinator(partition_for(group, coordinators).0)
+    }
+
     pub(crate) fn local_name(&self, link: &Link) -> String {
         match self {
             Self::Topic(name) => link.mirror_name(name),
-            Self::Coordinator(_) => OFFSETS_TOPIC.to_owned(),
+            Self::Group(_) | Self::Coordinator(_) => OFFSETS_TOPIC.to_owned(),
         }
     }
 }
 
 pub(crate) fn parts_of(tie: &Tie) -> impl Iterator<Item = Part> {
-    tie.topics.iter().cloned().map(Part::Topic).chain(tie.coordinators.iter().copied().map(Part::Coordinator))
+    let topics = tie.topics.iter().cloned().map(Part::Topic);
+    let groups = tie.groups.iter().cloned().map(Part::Group);
+    topics.chain(groups).chain(tie.coordinators.iter().copied().map(Part::Coordinator))
 }
 
 pub(crate) fn tie_of<'a>(parts: impl IntoIterator<Item = &'a Part>) -> Tie {
@@ -34,6 +43,7 @@ pub(crate) fn tie_of<'a>(parts: impl IntoIterator<Item = &'a Part>) -> Tie {
     for part in parts {
         match part {
             Part::Topic(name) => tie.topics.insert(name.clone()),
+            Part::Group(name) => tie.groups.insert(name.clone()),
             Part::Coordinator(index) => tie.coordinators.insert(*index),
         };
     }
@@ -73,10 +83,19 @@ pub(crate) struct Components {
 }
 
 impl Components {
-    pub(crate) fn of(ties: &[&Tie]) -> Self {
+    /// `coordinators` is their number at the source. One that a tie names is tied to all its groups.
+    pub(crate) fn of(ties: &[&Tie], coordinators: u32) -> Self {
         let mut components = Self::apart(ties);
         for tie in ties {
             components.join(tie);
+        }
+
+        for (part, number) in &components.numbers {
+            if let Part::Group(name) = part
+                && let Some(coordinator) = components.numbers.get(&Part::coordinator_of(name, coordinators))
+            {
+                components.sets.tie(&[*number, *coordinator]);
+            }
         }
         components
     }
@@ -130,7 +149,7 @@ mod tests {
     fn a_log_stays_short_and_ties_the_same_parts_after_each_step() {
         let existing = [1, 2, 3].map(Part::Coordinator);
         let sets = |ties: Vec<&Tie>| {
-            let components = Components::of(&ties);
+            let components = Components::of(&ties, 4);
             existing.each_ref().map(|part| tie_of(components.tied_to(part).filter(|tied| existing.contains(tied))))
         };
 

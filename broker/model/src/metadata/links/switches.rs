@@ -50,6 +50,21 @@ impl ClusterImage {
         self.change_topic(id, advance).map(drop)
     }
 
+    /// Without its mirror, a fenced source would leave the topic without a writer.
+    pub(in crate::metadata) fn check_no_promotion(&self, id: Uuid) -> Applied {
+        let Some(topic) = self.topic_by_id(id) else { return Ok(()) };
+        let Some(Mirror { link, stage, .. }) = topic.mirror.as_deref() else { return Ok(()) };
+
+        let fences = self.links.get(link.as_str()).is_some_and(|link| link.is_thalweg);
+        if fences && matches!(stage, Stage::Draining | Stage::Sealed) && self.version_for_links().is_some() {
+            return refuse(format!(
+                "`{}` is being promoted; wait for that, or run `thalweg link promote {link} --cancel`",
+                topic.name
+            ));
+        }
+        Ok(())
+    }
+
     /// The fence has no known owner afterwards.
     pub(super) fn set_fence(&mut self, topics: Vec<Uuid>, fence: Option<Fence>) {
         let fence = fence.map(Arc::new);

@@ -1,9 +1,10 @@
 //! The steps of a cut that read logs: the ties of recent transactions, and the open transactions at an earlier end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use thalweg_coordinator::group::{OFFSETS_TOPIC, each_staged};
 use thalweg_coordinator::transaction::each_commit;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::link::{Survey, TiedSets};
@@ -19,34 +20,120 @@ use crate::replication::ReplicaHost;
 pub const READING_TIME_MAX: Duration = Duration::from_secs(6);
 /// Pairs of a producer and a partition, from one core.
 const REPORTED_PRODUCERS_MAX: usize = 20_000;
+/// The names of groups from one core, each with [`STAGED_OVERHEAD_BYTES`].
+const STAGED_BYTES_MAX: usize = 1 << 20;
+const STAGED_OVERHEAD_BYTES: usize = 24;
 const READ_BYTES: usize = 512 << 10;
 /// Lets the core's other tasks run between two reads.
 const READ_PAUSE: Duration = Duration::from_micros(200);
 
-/// Reports a coordinator as done only if its log still has every commit from its offset in `from` on.
+/// A commit's partitions, by their Raft groups.
+struct Commit {
+    producer: i64,
+    records: Vec<u64>,
+    offsets: Vec<u64>,
+}
+
 pub(super) async fn report_ties(host: &impl ReplicaHost, topics: &[String], from: &[(u64, i64)], survey: &mut Survey) {
+    let mut tied = TiedSets::default();
+    read_commits(host, topics, from, survey, &mut |commit| tied.tie(&[commit.records, commit.offsets].concat())).await;
+    survey.ties.extend(tied.sets().cloned());
+}
+
+/// A group coordinator is in a tie only once the answer has no room for further producers.
+pub(super) async fn report_commits(
+    host: &impl ReplicaHost,
+    topics: &[String],
+    from: &[(u64, i64)],
+    survey: &mut Survey,
+) {
+    let mut tied = TiedSets::default();
+    let mut producers = BTreeSet::new();
+    let mut add = |Commit { producer, mut records, offsets }| {
+        if producers.len() >= REPORTED_PRODUCERS_MAX {
+            records.extend(offsets);
+        } else if !offsets.is_empty() {
+            producers.extend(offsets.iter().chain(records.first()).map(|group| (producer, *group)));
+        }
+        tied.tie(&records);
+    };
+    read_commits(host, topics, from, survey, &mut add).await;
+
+    survey.ties.extend(tied.sets().cloned());
+    survey.producers.extend(producers);
+}
+
+async fn read_commits(
+    host: &impl ReplicaHost,
+    topics: &[String],
+    from: &[(u64, i64)],
+    survey: &mut Survey,
+    each: &mut dyn FnMut(Commit),
+) {
     let image = host.metadata();
-    let deadline = host.instant() + READING_TIME_MAX;
     let is_wanted = |name: &str| topics.binary_search_by(|topic| topic.as_str().cmp(name)).is_ok();
 
-    let mut tied = TiedSets::default();
     let mut add = |batch: &BatchView<'_>| {
-        let decoded = each_commit(batch.bytes, &mut |partitions| {
-            let wanted = partitions.iter().filter(|partition| is_wanted(&partition.topic));
-            tied.tie(&groups_of(&image, wanted));
+        let decoded = each_commit(batch.bytes, &mut |producer, partitions| {
+            let wanted = || partitions.iter().filter(|partition| is_wanted(&partition.topic));
+            each(Commit {
+                producer: producer.0,
+                records: groups_of(&image, wanted().filter(|partition| *partition.topic != *OFFSETS_TOPIC)),
+                offsets: groups_of(&image, wanted().filter(|partition| *partition.topic == *OFFSETS_TOPIC)),
+            });
         });
         decoded.is_ok()
     };
+    read_coordinators(host, from, survey, &mut add).await;
+}
+
+pub(super) async fn report_staged(host: &impl ReplicaHost, from: &[(u64, i64)], survey: &mut Survey) {
+    let mut staged = BTreeSet::new();
+    let mut size_bytes = 0;
+    let mut add = |batch: &BatchView<'_>| {
+        let decoded = each_staged(batch, &mut |group| {
+            if size_bytes <= STAGED_BYTES_MAX && staged.insert((batch.header.producer_id.0, group.to_owned())) {
+                size_bytes += group.len() + STAGED_OVERHEAD_BYTES;
+            }
+        });
+        decoded.is_ok() && size_bytes <= STAGED_BYTES_MAX
+    };
+    read_coordinators(host, from, survey, &mut add).await;
+    survey.staged.extend(staged);
+}
+
+/// Reports a coordinator as done only if its log still has every record from its offset in `from` on.
+async fn read_coordinators(
+    host: &impl ReplicaHost,
+    from: &[(u64, i64)],
+    survey: &mut Survey,
+    accept: &mut dyn FnMut(&BatchView<'_>) -> bool,
+) {
+    let deadline = host.instant() + READING_TIME_MAX;
     for (group, offset) in from {
         let mut is_complete = false;
         if let Some(log) = served_log(host, GroupId(*group)) {
             let offsets = KafkaOffset(*offset)..log.borrow().committed_offset();
             let is_uncompacted = || log.borrow().compacted_up_to().0 <= *offset;
-            is_complete = is_uncompacted() && scan(host, &log, offsets, deadline, &mut add).await && is_uncompacted();
+            is_complete = is_uncompacted() && scan(host, &log, offsets, deadline, accept).await && is_uncompacted();
         }
         report(host, GroupId(*group), is_complete, survey);
     }
-    survey.ties.extend(tied.sets().cloned());
+}
+
+pub(super) async fn report_checksums(host: &impl ReplicaHost, before: &[(u64, i64)], survey: &mut Survey) {
+    for (group, offset) in before {
+        let Some(log) = served_log(host, GroupId(*group)) else { continue };
+        let end = log.borrow().committed_offset();
+        if *offset <= log.borrow().compacted_up_to().0 || *offset > end.0 {
+            continue;
+        }
+
+        // A read returns at least one batch.
+        let Ok(found) = read(&log, KafkaOffset(offset - 1), end, 1).await else { continue };
+        let first = found.batches.first().and_then(|chunk| batches(chunk).next()?.ok());
+        survey.checksums.extend(first.map(|batch| (*group, *offset, batch.header.crc)));
+    }
 }
 
 pub(super) fn report_plain(host: &impl ReplicaHost, topics: &[String], survey: &mut Survey) {

@@ -6,6 +6,7 @@ use thalweg_protocol::LeaderEpoch;
 use thalweg_protocol::link::Stop;
 use thalweg_protocol::records::{BatchHeader, RecordError, batches, is_filler};
 
+use crate::fork::may_stand_for;
 use crate::{Error, Result};
 
 pub(super) struct Cursor {
@@ -70,7 +71,7 @@ impl Cursor {
     pub(super) fn relocate(&mut self, source_start: i64, source_end: i64, may_skip_to: i64) -> Result<bool, Stop> {
         let end = self.end;
         if source_end < end {
-            return Err(Stop::Truncated { end, source_end });
+            return Err(Stop::Truncated { end, source_end, fork: None });
         }
         if source_start > end.max(may_skip_to) {
             return Err(Stop::Overtaken { end, source_start });
@@ -85,16 +86,6 @@ impl Cursor {
     pub(super) const fn note_filled(&mut self) {
         self.end = self.from;
     }
-}
-
-/// Whether the source's first batch at the last offset of `last` fits it. Compaction removes records and whole batches.
-pub(crate) fn may_stand_for(found: &BatchHeader, last: &BatchHeader) -> bool {
-    if found.base_offset >= last.next_offset() {
-        return found.leader_epoch >= last.leader_epoch;
-    }
-    let place = |it: &BatchHeader| (it.base_offset, it.last_offset(), it.leader_epoch, it.producer_id);
-    let is_compacted = found.records_count != last.records_count || found.delete_horizon() != last.delete_horizon();
-    place(found) == place(last) && (found.crc == last.crc || is_compacted)
 }
 
 #[cfg(test)]
@@ -154,6 +145,6 @@ mod tests {
         assert_eq!(relocate(6, 9, 0), Ok((false, 6)));
         assert_eq!(relocate(7, 9, 7), Ok((true, 7)));
         assert_eq!(relocate(7, 9, 6), Err(Stop::Overtaken { end: 6, source_start: 7 }));
-        assert_eq!(relocate(0, 3, 9), Err(Stop::Truncated { end: 6, source_end: 3 }));
+        assert_eq!(relocate(0, 3, 9), Err(Stop::Truncated { end: 6, source_end: 3, fork: None }));
     }
 }

@@ -1,6 +1,7 @@
 //! Copies one partition: a lane fills its queue, and this task appends it.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Instant;
 
@@ -50,6 +51,10 @@ impl Skipping {
             before: if is_purged { i64::MAX } else { known.may_skip_to },
             is_only_at_start: knows_resumes && !mirror.follows_start && !known.is_resumed,
         }
+    }
+
+    const fn is_purged(self) -> bool {
+        self.before == i64::MAX
     }
 
     const fn limit(self, end: i64) -> i64 {
@@ -118,6 +123,7 @@ impl Stream {
         }
         let Some(fetched) = fetched else { return self.replica.lag.borrow_mut().note_source(None, now) };
         let state = match ErrorCode::from_code(fetched.error_code) {
+            Some(ErrorCode::None) if self.lacks_last_batch(fetched) => State::OutOfRange,
             Some(ErrorCode::None) => self.take(asked, fetched, now).map_or_else(State::Failed, |()| State::Fetching),
             Some(ErrorCode::OffsetOutOfRange) => State::OutOfRange,
             Some(ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch | ErrorCode::NotLeaderOrFollower) => {
@@ -130,6 +136,12 @@ impl Stream {
         };
         self.state.replace(state);
         self.replica.news.notify_one();
+    }
+
+    /// The comparison fetches the mirror's last offset, which is still in range if the source has lost only that one.
+    fn lacks_last_batch(&self, fetched: &Fetched) -> bool {
+        let cursor = self.cursor.borrow();
+        !cursor.is_confirmed() && fetched.records.is_empty() && fetched.high_watermark < cursor.end()
     }
 
     fn take(&self, asked: i64, fetched: &Fetched, now: Instant) -> Result<()> {
@@ -228,7 +240,7 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         if stream.cursor.borrow_mut().relocate(source_start, source_end, route.skipping.limit(end.offset))? {
             replica.status.borrow_mut().whole_from = source_start;
             if end.stable < end.offset {
-                return restart(site, replica, end.offset).await;
+                return end_transactions(site, replica, route.skipping, end.offset..source_start).await;
             }
             if end.offset == 0 {
                 first_start = source_start;
@@ -262,8 +274,18 @@ async fn source_bounds<S: Site>(copier: &Copier<S>, replica: &Replica, route: &R
     Ok((find(Moment::Earliest).await?, find(Moment::Latest { read_committed: false }).await?))
 }
 
-/// Empties a mirror whose open transactions would never end, because the source has deleted their markers.
-async fn restart(site: &impl Site, replica: &Replica, end: i64) -> Result<()> {
+/// The source has deleted the markers of the mirror's open transactions. In a purged topic they are aborted, because
+/// their records were read, and the stored cut needs the earlier ones. Any other mirror is emptied.
+async fn end_transactions(site: &impl Site, replica: &Replica, skipping: Skipping, gap: Range<i64>) -> Result<()> {
+    let mut end = gap.start;
+    if skipping.is_purged() {
+        let after = replica.look(site, Order::AbortWithin(gap)).await?.end;
+        if after.stable == after.offset {
+            return Err(Error::Moved);
+        }
+        end = after.offset;
+    }
+
     let rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
     replica.order(site, Order::Rewind { stage: Stage::Following, end, rewind }).await?;
     Err(Error::Moved)

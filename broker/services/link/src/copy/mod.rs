@@ -19,17 +19,17 @@ use thalweg_client::metadata;
 use thalweg_model::metadata::{ClusterImage, Command, LinkChange, Mirror, MirrorPartition};
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{End, MetadataVersion, PartitionStatus, Problem, Stage, Stop};
-use thalweg_protocol::{LeaderEpoch, NodeId};
+use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order, Position};
 use thalweg_service::tasks::{Task, unless};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-pub(crate) use self::cursor::may_stand_for;
 use self::lag::Lag;
 use self::lane::{Budget, Lanes};
 pub(crate) use self::scan::{Scan, marker_of};
+use crate::fork::{self, Side};
 use crate::life::is_other_topic;
 use crate::limits::{RETRY_MAX, RETRY_MIN, SOURCE_LEADERS_INTERVAL, SUPERVISION_INTERVAL};
 use crate::node::Running;
@@ -218,7 +218,7 @@ impl<S: Site> Copier<S> {
         loop {
             let began = site.now();
             let outcome = match &job {
-                Job::Follow(route) => follow::follow(&self, &replica, route).await,
+                Job::Follow(route) => self.follow(&replica, route).await,
                 Job::Wait(_) | Job::Idle => replica.look(site, Order::Follow { source_epoch: -1 }).await.map(drop),
                 Job::Stop(stop) => self.stop(&replica, stop).await,
                 Job::Rest(stage) => replica.look(site, Order::Rest(*stage)).await.map(drop),
@@ -239,6 +239,38 @@ impl<S: Site> Copier<S> {
             Job::Wait(reason) => (None, reason.map(str::to_owned)),
             Job::Follow(_) | Job::Idle | Job::Stop(_) => (None, None),
         };
+    }
+
+    /// The copy notices a loss at its own end, but a cut needs the first record that the source has lost.
+    async fn follow(self: &Rc<Self>, replica: &Rc<Replica>, route: &follow::Route) -> Result<()> {
+        let outcome = follow::follow(self, replica, route).await;
+        if let Err(Error::Stopped(stop)) = &outcome
+            && let Some(noticed) = stop.lost_from()
+            && self.run.link.has_cuts
+            && self.run.site.image().version_for_links().is_some()
+        {
+            replica.status.borrow_mut().confirmed_epoch = None;
+            let fork = self.find_fork(replica).await?;
+            if fork.0 < noticed {
+                return Err(Error::Stopped(match *stop {
+                    Stop::Truncated { end, source_end, .. } => Stop::Truncated { end, source_end, fork: Some(fork.0) },
+                    _ => Stop::Diverged { offset: fork.0 },
+                }));
+            }
+        }
+        outcome
+    }
+
+    async fn find_fork(&self, replica: &Replica) -> Result<KafkaOffset> {
+        let Running { site, source, link, .. } = &*self.run;
+        let source_name = link.source_name(&replica.topic);
+        let own = site.own();
+        let ours = Side::read(&own, &[&replica.topic]).await?;
+        let theirs = Side::read(source, &[source_name]).await?;
+
+        let mirror = ours.log(&replica.topic, replica.index as usize).ok_or(Error::Moved)?;
+        let original = theirs.log(source_name, replica.index as usize).ok_or(Error::Moved)?;
+        fork::find(&mirror, &original, None).await
     }
 
     async fn stop(&self, replica: &Replica, stop: &Stop) -> Result<()> {

@@ -42,7 +42,6 @@ use crate::{Site, SourceCluster as _};
 
 /// The state that a leader's tasks share.
 struct Lead<S: Site> {
-    began: Instant,
     run: Rc<Running<S>>,
     /// Its connections carry no records.
     control: S::Source,
@@ -76,7 +75,6 @@ impl<S: Site> Deref for Lead<S> {
 pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
     let lead = &Lead {
         control: run.site.source(&run.link),
-        began: run.site.now(),
         pace: RefCell::new(Pace::new(run.link.spec.bandwidth, run.site.now())),
         standby: Mutex::default(),
         baseline: Mutex::default(),
@@ -111,12 +109,16 @@ impl<S: Site> Lead<S> {
 
     /// Waits between two rounds of a task, of which the last began at `began`.
     async fn rest(&self, began: Instant, interval: Duration) {
+        self.rest_within(&self.control, &self.pace, began, interval).await;
+    }
+
+    async fn rest_within(&self, source: &S::Source, pace: &RefCell<Pace>, began: Instant, interval: Duration) {
         // Thousands of groups take seconds, and must not keep the source busy.
         self.site.sleep(interval.max((self.site.now() - began).min(10 * interval))).await;
 
         // Producers wait for a promotion, so it is not paced.
         while !self.has_mirror(|stage| stage == Stage::Draining) {
-            let wait = self.pace.borrow_mut().spend(self.control.received_bytes(), self.site.now());
+            let wait = pace.borrow_mut().spend(source.received_bytes(), self.site.now());
             if wait.is_zero() {
                 return;
             }

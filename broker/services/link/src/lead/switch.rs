@@ -85,7 +85,7 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
             Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries))
         }
         Action::AbortTransactions(topics) => run.site.abort_transactions(&topics).await.map(|()| Event::Done)?,
-        Action::LowerPositions(ends) => Event::Lowered(positions::lower(lead, view, &ends).await?),
+        Action::LowerPositions(ends, silence) => Event::Lowered(positions::lower(lead, view, &ends, silence).await?),
         Action::Inspect { is_fenced } => {
             let skipped = run.notes.borrow().skipped.clone();
             Event::Inspected(inspect(control, view, &view.in_stage(Stage::Draining), &skipped, is_fenced).await?)

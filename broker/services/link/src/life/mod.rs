@@ -56,13 +56,21 @@ pub(crate) enum Action {
     /// `Done`.
     AbortTransactions(Vec<String>),
     /// Move every group's position back that lies beyond these ends. `Lowered`.
-    LowerPositions(Ends),
+    LowerPositions(Ends, Silence),
     /// Look at the source's topics of the draining mirrors. `Inspected`.
     Inspect { is_fenced: bool },
     /// `Done`.
     Fence(FenceOrder),
     /// Lift the link's fences of the mirrors that follow by then. `Done`.
     LiftFences,
+}
+
+/// The effect of a group coordinator without a leader.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Silence {
+    Fails,
+    /// Its groups are moved when it returns.
+    IsRemembered,
 }
 
 /// The result of the last [`Action`].
@@ -158,7 +166,10 @@ impl Life {
             (Step::ChooseCut, Event::Cut(cut)) => Some(cut_abandoned(view, cut.as_deref())),
             (Step::LowerCut, Event::Lowered(_)) => Some(promote_cut(view)),
             (Step::LowerCut, Event::Failed(_)) if self.has_waited(phase, view.now) => Some(promote_cut(view)),
-            (Step::AbortReturning, Event::Done) => Some(lower_returning(view)),
+            (Step::AbortReturning, Event::Done) => {
+                let silence = if self.has_waited(phase, view.now) { Silence::IsRemembered } else { Silence::Fails };
+                Some(lower_returning(view, silence))
+            }
             (Step::LowerReturning, Event::Lowered(readers)) => self.follow_returned(view, &readers),
             (Step::CarryRest, Event::Carried(None)) => Some(promote_sealed(view)),
             (Step::CarryRest, Event::Carried(Some(missing))) => match self.has_waited(phase, view.now) {
@@ -376,7 +387,7 @@ fn lower_cut(view: &View) -> Next {
 
     let offsets = |seen: &Seen<'_>| reported_ends(seen).iter().map(|end| end.offset).collect();
     let ends = rewound.iter().map(|seen| (seen.status.name.clone(), offsets(seen)));
-    Some((Step::LowerCut, Action::LowerPositions(ends.lean_collect())))
+    Some((Step::LowerCut, Action::LowerPositions(ends.lean_collect(), Silence::Fails)))
 }
 
 fn promote_cut(view: &View) -> (Step, Action) {
@@ -387,11 +398,11 @@ fn promote_cut(view: &View) -> (Step, Action) {
 }
 
 /// The positions go to the fork, also where a partition is copied again from its start.
-fn lower_returning(view: &View) -> (Step, Action) {
+fn lower_returning(view: &View, silence: Silence) -> (Step, Action) {
     let forks = |seen: &Seen<'_>| seen.mirror.partitions.iter().map(|partition| partition.end.offset).collect();
     let returned = finished(view, Stage::Returning);
     let ends = returned.iter().map(|seen| (seen.status.name.clone(), forks(seen)));
-    (Step::LowerReturning, Action::LowerPositions(ends.lean_collect()))
+    (Step::LowerReturning, Action::LowerPositions(ends.lean_collect(), silence))
 }
 
 fn promote_sealed(view: &View) -> (Step, Action) {

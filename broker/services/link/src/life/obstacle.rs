@@ -44,7 +44,8 @@ pub(crate) enum Obstacle {
     #[error("the source of `{0}` is a mirror itself; promote it there first, or fail over")]
     SourceIsMirror(String),
     #[error(
-        "link `{link}` of another cluster has taken `{topic}` over; `thalweg link follow --from` mirrors that cluster"
+        "link `{link}` of another cluster has taken `{topic}` over; `thalweg link follow --from` mirrors that cluster. \
+         If that has deleted the topic, delete or unfence it at the source"
     )]
     TakenOver { topic: String, link: String },
     #[error("the source of `{0}` has records in further partitions; run `thalweg link alter --follow partitions`")]

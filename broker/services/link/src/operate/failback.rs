@@ -195,7 +195,7 @@ fn check_succession(
 }
 
 /// A link deletes no topic, so one that the promoted site has deleted or never had stays.
-fn unshared(image: &ClusterImage, link: &Link, listing: &Listing) -> Result<Option<String>> {
+fn unshared(image: &ClusterImage, link: &Link, listing: &Listing) -> Result<Vec<String>> {
     let selection = Selection::parse(&link.spec.topics)?;
     let is_matching = |name: &str| is_mirrorable(name) && selection.has(name) && name != plan::SCHEMAS_TOPIC;
     let own = image
@@ -204,7 +204,16 @@ fn unshared(image: &ClusterImage, link: &Link, listing: &Listing) -> Result<Opti
         .filter(|topic| !topic.internal && is_matching(&topic.name) && topic.active_mirror().is_none());
     let unshared = own.filter(|own| listing.topics.iter().all(|topic| topic.name != *own.name));
 
-    let names = unshared.map(|topic| &*topic.name).collect::<Vec<_>>().join("`, `");
-    Ok((!names.is_empty())
-        .then(|| format!("Only the old site has `{names:.300}`, which stay as they are and take writes there.")))
+    let (fenced, writable): (Vec<_>, Vec<_>) = unshared.partition(|topic| topic.fence.is_some());
+    let fates = [
+        (writable, "stay as they are and take writes there"),
+        (fenced, "stay fenced there; delete them there too, or run `thalweg link unfence`"),
+    ];
+
+    let mut notes = Vec::new();
+    for (topics, fate) in fates.iter().filter(|(topics, _)| !topics.is_empty()) {
+        let names = topics.iter().map(|topic| &*topic.name).collect::<Vec<_>>().join("`, `");
+        notes.push(format!("Only the old site has `{names:.300}`, which {fate}."));
+    }
+    Ok(notes)
 }

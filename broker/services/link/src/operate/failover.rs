@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::link::{Cut, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic};
+use thalweg_protocol::link::{Cut, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic, Tie};
 use thalweg_service::cut::{Cover, Covers};
 
 use super::preview::Preview;
 use super::{Move, Refusal, Switching};
 use crate::life::KEEP_ALL;
 use crate::status::{Seen, age_ms};
+use crate::ties::{Components, Part};
 use crate::{Error, Record, Result, Site};
 
 /// An abandoned mirror waits for its cut, which a forced repetition can do without.
@@ -61,6 +62,9 @@ pub(super) async fn fail_over(
         .filter(|_| !request.is_forced)
         .map(|topic| Refusal::NoCut { topic: topic.clone(), others: uncut.len() - 1 });
     plan.left_behind = view.status.left_behind.clone();
+    if let Ok(Some(cut)) = &stored {
+        plan.notes.extend(split_note(switching, cut));
+    }
     if !switching.decide(&mut plan, no_cut.or(too_old))? {
         return Ok(plan);
     }
@@ -75,6 +79,24 @@ pub(super) async fn fail_over(
     }
     abandon.submit(site, link, ends_link.then_some(LinkState::FailedOver), selection.as_ref()).await?;
     Ok(plan)
+}
+
+/// Names the mirrors that stay, although commits have tied them to one that fails over.
+fn split_note(switching: &Switching<'_>, cut: &Cut) -> Option<String> {
+    let selection = switching.selection.as_ref()?;
+    let log = cut.tie_log.as_ref()?;
+    let link = &switching.view.link;
+    let is_selected = |part: &Part| matches!(part, Part::Topic(name) if selection.has(&link.mirror_name(name)));
+
+    let logged: Vec<&Tie> = log.entries.iter().map(|entry| &entry.tie).collect();
+    let ties = Components::of(&logged, log.coordinators).ties_with(&is_selected);
+    let staying =
+        switching.view.mirrors().filter(|seen| seen.mirror.stage.is_copying() && !selection.has(&seen.status.name));
+    let tied = staying.filter(|seen| ties.iter().any(|tie| tie.topics.contains(seen.source_name)));
+
+    let names = tied.map(|seen| seen.status.name.as_str()).collect::<Vec<_>>().join("`, `");
+    (!names.is_empty())
+        .then(|| format!("`{names:.300}` may share transactions with these topics, and will get later ones in part"))
 }
 
 /// The link's leader knows a later date than the stored one, if nothing else has changed.

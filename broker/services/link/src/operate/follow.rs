@@ -9,7 +9,7 @@ use thalweg_client::metadata;
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, Topic};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{End, Follow, LinkSpec, LinkState, Mirrored, Plan, Role, Stage};
+use thalweg_protocol::link::{End, Follow, LinkSpec, LinkState, Mirrored, Plan, Role, Stage, Stop};
 
 use super::announce::announce;
 use super::define::{forget, probe};
@@ -163,11 +163,21 @@ impl<'a> Search<'a> {
                 local,
                 source_name: topic.name.clone(),
                 generation: role.map(|role| role.generation).unwrap_or_default(),
-                copy_ends: copy_ends(local, role),
+                copy_ends: copy_ends(local, role).or_else(|| self.known_forks(own_mirror?)),
                 known_settings: own_mirror.and_then(|mirror| mirror.settings.clone()),
             });
         }
         Ok(candidates)
+    }
+
+    /// The forks at which the copy has stopped. The source may have deleted the records around them by now.
+    fn known_forks(&self, mirror: &Mirror) -> Option<Vec<End>> {
+        if !self.is_same_source || mirror.stage != Stage::Following {
+            return None;
+        }
+        let forks =
+            mirror.partitions.iter().map(|partition| partition.stop.as_ref().map_or(Some(i64::MAX), Stop::lost_from));
+        forks.map(|fork| Some(End { offset: fork?, stable: 0 })).collect()
     }
 
     /// A mirror keeps its source's id, or notes it.

@@ -6,7 +6,6 @@ mod differences;
 mod failback;
 mod failover;
 mod follow;
-mod fork;
 mod parting;
 mod preview;
 mod promotion;

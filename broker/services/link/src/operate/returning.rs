@@ -5,18 +5,14 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use thalweg_client::metadata;
-use thalweg_client::offsets::Moment;
 use thalweg_model::metadata::{Link, MirrorPartition, NewMirror, Topic};
-use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::link::{End, PlannedTopic, TopicGeneration};
-use thalweg_protocol::records::BatchHeader;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
-use super::fork::{self, Extent, Log};
 use super::parting::{self, Parting};
+use crate::fork::{self, Side};
 use crate::lead::positions;
-use crate::remote::LATEST;
-use crate::{EpochEnd, Error, GroupKind, Result, Site, SourceCluster};
+use crate::{Error, GroupKind, Result, Site, SourceCluster};
 
 const SEARCHES_AT_ONCE_MAX: usize = 64;
 /// A partition gets this long for an election.
@@ -40,19 +36,6 @@ pub(super) struct Returns {
     /// The topics whose forks are unknown, with the reasons.
     pub(super) failed: BTreeMap<String, Error>,
     pub(super) notes: Vec<String>,
-}
-
-/// One cluster's topics, with their bounds.
-struct Side<'a, C> {
-    cluster: &'a C,
-    topics: BTreeMap<String, (metadata::Topic, Vec<Option<Extent>>)>,
-}
-
-struct PartitionLog<'a, C> {
-    cluster: &'a C,
-    topic: &'a metadata::Topic,
-    partition: &'a metadata::Partition,
-    extent: Extent,
 }
 
 /// A topic in trouble does not prevent the others.
@@ -178,51 +161,6 @@ fn mirror_of(
         });
     }
     (mirror, planned)
-}
-
-impl<'a, C: SourceCluster> Side<'a, C> {
-    async fn read(cluster: &'a C, names: &[&str]) -> Result<Self> {
-        let topics = cluster.topics(Some(names)).await?;
-        let starts = cluster.bounds(&topics, Moment::Earliest).await?;
-        let ends = cluster.bounds(&topics, LATEST).await?;
-
-        let described = topics.into_iter().zip(starts.into_iter().zip(ends)).map(|(topic, (starts, ends))| {
-            let extents = topic.partitions.iter().zip(starts.into_iter().zip(ends)).map(|(partition, (start, end))| {
-                Some(Extent {
-                    start: KafkaOffset(start?),
-                    end: KafkaOffset(end?),
-                    epoch: LeaderEpoch(partition.leader_epoch?),
-                })
-            });
-            let extents = extents.collect();
-            (topic.name.clone(), (topic, extents))
-        });
-        Ok(Self { cluster, topics: described.lean_collect() })
-    }
-
-    fn log(&self, name: &str, index: usize) -> Option<PartitionLog<'_, C>> {
-        let (topic, extents) = self.topics.get(name)?;
-        Some(PartitionLog {
-            cluster: self.cluster,
-            topic,
-            partition: topic.partitions.get(index)?,
-            extent: (*extents.get(index)?)?,
-        })
-    }
-}
-
-impl<C: SourceCluster> Log for PartitionLog<'_, C> {
-    fn extent(&self) -> Extent {
-        self.extent
-    }
-
-    async fn epoch_end(&self, epoch: LeaderEpoch) -> Result<Option<EpochEnd>> {
-        self.cluster.epoch_end(&self.topic.name, self.partition, epoch).await
-    }
-
-    async fn batch_at(&self, offset: KafkaOffset) -> Result<Option<BatchHeader>> {
-        self.cluster.batch_at(self.topic, self.partition, offset).await
-    }
 }
 
 impl Returns {

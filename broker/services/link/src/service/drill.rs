@@ -46,6 +46,10 @@ fn behind_ms(status: &LinkStatus) -> Result<u64> {
     let unknown = |why: String| {
         Err(Error::Unavailable(format!("the recovery point of link `{}` is unknown: {why}", status.spec.name)))
     };
+    if !status.mirrors.is_empty() && status.mirrors.iter().all(|mirror| mirror.stage == Stage::Promoted) {
+        return unknown("all its topics are promoted or failed over, so it copies nothing".to_owned());
+    }
+
     let mut behind_ms = 0;
     for mirror in status.mirrors.iter().filter(|mirror| mirror.stage != Stage::Promoted) {
         let name = &mirror.name;

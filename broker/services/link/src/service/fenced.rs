@@ -50,14 +50,15 @@ pub(super) async fn run(site: &Local) {
 }
 
 async fn abort(site: &Local, image: &ClusterImage, sightings: &Sightings) -> Result<()> {
-    let is_fenced = |name: &str| {
+    let is_fenced = |name: &str, _| {
         let fence = image.topic(name).and_then(|topic| topic.fence.as_ref());
         fence.and_then(|fence| sightings.get(&fence.at_ms)).is_some_and(|seen| site.now() >= *seen + GRACE)
     };
     abort_on(site, site.node(), &is_fenced, &[]).await
 }
 
-/// Includes those that have only offsets of these topics. Fails if a coordinator has no leader, because its transactions are then unknown.
+/// Includes those that have only offsets of these topics. Fails if a transaction coordinator has no leader, because its
+/// transactions are then unknown.
 pub(super) async fn abort_everywhere(site: &Local, topics: &[String]) -> Result<()> {
     let image = site.image();
     let up = site.members().await.up;
@@ -74,18 +75,20 @@ pub(super) async fn abort_everywhere(site: &Local, topics: &[String]) -> Result<
     topics.lean_sort();
     let step = CutStep::Read { topics: topics.clone(), groups: Some(NO_GROUP.to_owned()) };
     let findings = ask(site, &image, &up, step).await;
-    if let Some(index) = partitions(&image, OFFSETS_TOPIC).position(|info| findings.leader(info).is_none()) {
-        outcome = Err(Error::Unavailable(format!("for the leader of {OFFSETS_TOPIC}-{index}")));
-    }
-    let staging = findings.rest.staging;
+    // A transaction that has written to a group coordinator without a leader may have such offsets.
+    let is_silent = |index: i32| {
+        partitions(&image, OFFSETS_TOPIC).nth(index as usize).is_some_and(|info| findings.leader(info).is_none())
+    };
+    let is_affected =
+        |name: &str, index| topics.iter().any(|topic| topic == name) || name == OFFSETS_TOPIC && is_silent(index);
 
     for node in leaders {
-        outcome = outcome.and(abort_on(site, node, &|name| topics.iter().any(|topic| topic == name), &staging).await);
+        outcome = outcome.and(abort_on(site, node, &is_affected, &findings.rest.staging).await);
     }
     outcome
 }
 
-async fn abort_on(site: &Local, node: i32, is_topic: &dyn Fn(&str) -> bool, producers: &[i64]) -> Result<()> {
+async fn abort_on(site: &Local, node: i32, is_partition: &dyn Fn(&str, i32) -> bool, producers: &[i64]) -> Result<()> {
     let mut client = site.cluster.client().await?;
     let request = ListTransactionsRequest::default().with_state_filters(vec![text("Ongoing")]).with_duration_filter(-1);
     let response = client.call_loaded(node, &request, |response| response.error_code).await?;
@@ -93,8 +96,11 @@ async fn abort_on(site: &Local, node: i32, is_topic: &dyn Fn(&str) -> bool, prod
 
     for listed in response.transaction_states {
         let described = transactions::describe(&mut client, &listed.transactional_id).await?;
-        let is_affected =
-            described.topics.iter().any(|topic| is_topic(&topic.topic)) || producers.contains(&described.producer_id.0);
+        let is_affected = described
+            .topics
+            .iter()
+            .any(|topic| topic.partitions.iter().any(|index| is_partition(&topic.topic, *index)))
+            || producers.contains(&described.producer_id.0);
         if described.transaction_state.as_str() == "Ongoing" && is_affected {
             transactions::abort(&mut client, &described).await?;
         }

@@ -82,10 +82,10 @@ pub(super) fn check(
 /// The first partition in which the source has gone back before the cut, as after a restore or a failback.
 fn first_loss(seen: &Seen<'_>, offered: &OfferedTopic, cover: Cover<'_>) -> Option<usize> {
     seen.mirror.partitions.iter().enumerate().position(|(index, partition)| {
-        let shared_end = match partition.stop {
-            Some(Stop::Truncated { source_end: offset, .. } | Stop::Diverged { offset }) => offset,
-            _ if offered.trouble.is_some() => return false,
-            _ => offered.partitions.get(index).map_or(0, |bounds| bounds.end.offset),
+        let shared_end = match partition.stop.as_ref().and_then(Stop::lost_from) {
+            Some(offset) => offset,
+            None if offered.trouble.is_some() => return false,
+            None => offered.partitions.get(index).map_or(0, |bounds| bounds.end.offset),
         };
         shared_end < cover.bounds(index).end.offset
     })

@@ -9,15 +9,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use thalweg_coordinator::partition_for;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{
-    Bounds, Cut, CutHold, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Stop, Tie, TieLog,
+    Cut, CutHold, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Stop, Tie, TieLog,
 };
 use thalweg_raft_types::Limit;
 use thalweg_service::cut::Covers;
 
 use super::arrival::{self, Trouble};
+use super::readers::{keep_needed, keep_positions, needs};
 use crate::lead::plan::Skip;
 use crate::life::is_other_topic;
 use crate::limits::{PENDING_CUTS_MAX, SETTLE_INTERVAL};
@@ -66,6 +66,7 @@ pub(crate) struct Cuts {
     last_number: OfferNumber,
     /// The offer whose marks the cut has.
     newest: OfferNumber,
+    /// A group without an entry has reached the same offer as its coordinator.
     reached: BTreeMap<Part, OfferNumber>,
     /// The time of the first offer that each part has not reached.
     behind_since: BTreeMap<Part, Instant>,
@@ -107,7 +108,32 @@ impl Pending {
     }
 
     fn coordinator_of(&self, group: &str) -> Part {
-        Part::Coordinator(partition_for(group, self.offer.coordinators).0)
+        Part::coordinator_of(group, self.offer.coordinators)
+    }
+
+    /// A group's coordinator, or any other part itself.
+    fn whole_of(&self, part: &Part) -> Part {
+        match part {
+            Part::Group(name) => self.coordinator_of(name),
+            _ => part.clone(),
+        }
+    }
+
+    /// Whether the offer lacks the offsets of this group or coordinator.
+    fn is_silent(&self, part: &Part) -> bool {
+        matches!(self.whole_of(part), Part::Coordinator(index) if self.offer.silent_coordinators.contains(&index))
+    }
+
+    /// Whether the group's own part or its coordinator is among these.
+    fn is_among<T>(&self, group: &str, parts: &BTreeMap<Part, T>) -> bool {
+        parts.contains_key(&self.coordinator_of(group)) || parts.contains_key(&Part::Group(group.to_owned()))
+    }
+
+    /// False for a group that is deleted or not copied.
+    fn may_have_offsets(&self, group: &str, cut: Option<&Cut>) -> bool {
+        self.groups.contains_key(group)
+            || cut.is_some_and(|cut| cut.groups.contains_key(group))
+            || self.is_silent(&self.coordinator_of(group))
     }
 
     fn coordinators(&self) -> impl Iterator<Item = i32> + use<> {
@@ -174,7 +200,7 @@ impl Cuts {
         }
 
         let known: Vec<&Tie> = history.ties.iter().chain([&history.possible]).collect();
-        add_ties(cut, Components::of(&known).ties_with(&|part| sealed.contains(part)));
+        add_ties(cut, Components::of(&known, offer.coordinators).ties_with(&|part| sealed.contains(part)));
     }
 
     /// The cut, if it must be written before anything follows it.
@@ -217,8 +243,9 @@ impl Cuts {
             let Some(offered) = pending.get(at) else { continue };
             let judged = self.judge(view, discovery, offered);
             self.tie_lost_commits(&judged);
-            let is_excused =
-                |(part, trouble): (&Part, &Trouble)| view.now >= self.since_of(part, view) + trouble.patience();
+            let is_excused = |(part, trouble): (&Part, &Trouble)| {
+                view.now >= self.since_of(part, offered, view) + trouble.patience()
+            };
             if !judged.culprits.iter().all(is_excused) {
                 continue;
             }
@@ -251,14 +278,19 @@ impl Cuts {
             return;
         }
         let Some(cut) = self.cut.as_mut().map(Rc::make_mut) else { return };
+        let Some(log) = &cut.tie_log else { return };
 
-        let logged: Vec<&Tie> = cut.tie_log.iter().flat_map(|log| &log.entries).map(|entry| &entry.tie).collect();
-        let ties = Components::of(&logged).ties_with(&is_lost);
+        let logged: Vec<&Tie> = log.entries.iter().map(|entry| &entry.tie).collect();
+        let ties = Components::of(&logged, log.coordinators).ties_with(&is_lost);
         add_ties(cut, ties);
     }
 
-    fn since_of(&self, part: &Part, view: &View) -> Instant {
-        self.behind_since.get(part).copied().unwrap_or(view.now)
+    fn since_of(&self, part: &Part, pending: &Pending, view: &View) -> Instant {
+        self.behind_since.get(&pending.whole_of(part)).copied().unwrap_or(view.now)
+    }
+
+    fn reached_by(&self, part: &Part, pending: &Pending) -> OfferNumber {
+        self.reached.get(part).or_else(|| self.reached.get(&pending.whole_of(part))).copied().unwrap_or_default()
     }
 
     /// A topic is hidden if a discovery has missed it, and has begun after the source had offered it.
@@ -331,15 +363,16 @@ impl Cuts {
             judged.ready.insert(part, Some(entry));
         }
 
-        for index in pending.coordinators() {
-            if pending.offer.silent_coordinators.contains(&index) {
-                judged.culprits.insert(Part::Coordinator(index), Trouble::Coordinator);
+        let named = self.known_ties(pending).into_iter().flat_map(|tie| &tie.groups).cloned().map(Part::Group);
+        for part in named.chain(pending.coordinators().map(Part::Coordinator)) {
+            if pending.is_silent(&part) {
+                judged.culprits.insert(part, Trouble::Coordinator);
             } else {
-                judged.ready.insert(Part::Coordinator(index), None);
+                judged.ready.insert(part, None);
             }
         }
 
-        let is_before = |part: &Part| self.reached.get(part).is_none_or(|number| *number < pending.number);
+        let is_before = |part: &Part| self.reached_by(part, pending) < pending.number;
         judged.ready.retain(|part, _| is_before(part));
         judged.culprits.retain(|part, _| is_before(part));
         judged
@@ -347,15 +380,19 @@ impl Cuts {
 
     /// The sets of parts that the commits between the cut and an offer may tie. `None` if the source has not told them.
     fn components(&self, pending: &Pending) -> Option<Components> {
+        let are_told = pending.number <= self.newest || pending.offer.history.is_some();
+        are_told.then(|| Components::of(&self.known_ties(pending), pending.offer.coordinators))
+    }
+
+    fn known_ties<'a>(&'a self, pending: &'a Pending) -> Vec<&'a Tie> {
         let mut ties: Vec<&Tie> = self.cut.iter().flat_map(|cut| &cut.ties).collect();
-        if pending.number > self.newest {
-            let history = pending.offer.history.as_ref()?;
+        if pending.number <= self.newest {
+            ties.push(&self.possible);
+        } else if let Some(history) = &pending.offer.history {
             ties.extend(pending.offer.ties.iter().chain(&history.ties));
             ties.push(&history.possible);
-        } else {
-            ties.push(&self.possible);
         }
-        Some(Components::of(&ties))
+        ties
     }
 
     /// Adds the parts that must stay with the ones in trouble.
@@ -370,13 +407,13 @@ impl Cuts {
                 }
             }
             fresh = self.readers_beyond(pending, &held, components);
-            fresh.retain(|(coordinator, _)| judged.ready.contains_key(coordinator));
+            fresh.retain(|(reader, _)| judged.ready.contains_key(reader));
             held.extend(fresh.clone());
         }
         held
     }
 
-    /// The coordinators with a group that may have committed results of records which a held topic's cut lacks.
+    /// The parts with a group that may have committed results of records which a held topic's cut lacks.
     fn readers_beyond(&self, pending: &Pending, held: &Held, components: &Components) -> Vec<(Part, Part)> {
         let stable_end = |topic: &str, index: i32| {
             let bounds = self.cut.as_ref()?.topics.get(topic)?.partitions.get(usize::try_from(index).ok()?)?;
@@ -385,10 +422,9 @@ impl Cuts {
 
         let mut readers = Vec::new();
         for (group, topics) in pending.groups.iter() {
-            let coordinator = pending.coordinator_of(group);
-            if held.contains_key(&coordinator) || !components.has(&coordinator) {
-                continue;
-            }
+            let parts = [Part::Group(group.clone()), pending.coordinator_of(group)];
+            let committed = parts.into_iter().find(|part| components.has(part));
+            let Some(reader) = committed.filter(|part| !held.contains_key(part)) else { continue };
 
             for (topic, offsets) in topics {
                 let Some(culprit) = held.get(&Part::Topic(topic.clone())) else { continue };
@@ -397,7 +433,7 @@ impl Cuts {
                     earlier.and_then(|earlier| earlier.get(index)) != Some(at)
                         && at.offset > stable_end(topic, *index).unwrap_or(0)
                 });
-                readers.extend(is_beyond.then(|| (coordinator.clone(), culprit.clone())));
+                readers.extend(is_beyond.then(|| (reader.clone(), culprit.clone())));
             }
         }
         readers
@@ -407,8 +443,7 @@ impl Cuts {
         self.is_any_held = !held.is_empty();
 
         let is_behind = |(group, offsets): &(&String, _)| {
-            held.contains_key(&pending.coordinator_of(group))
-                && self.cut.as_ref().and_then(|cut| cut.groups.get(*group)) != Some(*offsets)
+            pending.is_among(group, held) && self.cut.as_ref().and_then(|cut| cut.groups.get(*group)) != Some(*offsets)
         };
         self.held_groups = pending.groups.iter().filter(is_behind).map(|(group, _)| group.clone()).collect();
 
@@ -420,7 +455,7 @@ impl Cuts {
         }
         for (part, culprit) in held {
             let (Part::Topic(name), Some(trouble)) = (part, judged.culprits.get(culprit)) else { continue };
-            let since = self.since_of(culprit, view);
+            let since = self.since_of(culprit, pending, view);
             holds.insert(name.clone(), Hold { culprit: culprit.clone(), trouble: trouble.clone(), since });
         }
         self.holds = holds;
@@ -442,12 +477,20 @@ impl Cuts {
             self.adopt_ties(&mut cut, view, pending, held);
         }
 
-        let has_moved = |group: &String| judged.ready.contains_key(&pending.coordinator_of(group));
+        let has_moved = |group: &String| pending.is_among(group, &judged.ready) && !pending.is_among(group, held);
         cut.groups.retain(|group, _| !has_moved(group));
         let moved = pending.groups.iter().filter(|(group, _)| has_moved(group));
         cut.groups.extend(moved.map(|(group, topics)| (group.clone(), topics.clone())));
 
-        let needed = needed_starts(&cut, pending, held);
+        for culprit in &judged.culprits {
+            if let (Part::Topic(name), Trouble::Lost(_) | Trouble::Stopped(_, Stop::Recreated)) = culprit {
+                keep_positions(name, &mut cut.groups, before.as_ref().map(|before| &before.groups));
+                keep_positions(name, &mut cut.shares, before.as_ref().map(|before| &before.shares));
+            }
+        }
+        self.note_reached(&cut, pending, &judged, held);
+
+        let needed = needs(&cut.groups, &pending.groups, &|group| pending.is_among(group, held));
         for (part, entry) in judged.ready {
             if let (Part::Topic(name), Some(mut entry)) = (&part, entry) {
                 keep_needed(&mut entry.partitions, cut.topics.get(name), needed.get(name.as_str()));
@@ -459,9 +502,23 @@ impl Cuts {
                 Some(next_at) => self.behind_since.get_mut(&part).into_iter().for_each(|since| *since = next_at),
                 None => drop(self.behind_since.remove(&part)),
             }
-            self.reached.insert(part, pending.number);
         }
         self.cut = Some(Rc::new(cut));
+    }
+
+    fn note_reached(&mut self, cut: &Cut, pending: &Pending, judged: &Judged, held: &Held) {
+        let mut behind = Vec::new();
+        for part in self.reached.keys().chain(held.keys()) {
+            let Part::Group(name) = part else { continue };
+            let number = if judged.ready.contains_key(part) { pending.number } else { self.reached_by(part, pending) };
+            if number < self.newest && cut.ties.iter().any(|tie| tie.groups.contains(name)) {
+                behind.push((part.clone(), number));
+            }
+        }
+
+        self.reached.extend(judged.ready.keys().map(|part| (part.clone(), pending.number)));
+        self.reached.retain(|part, _| !matches!(part, Part::Group(_)));
+        self.reached.extend(behind);
     }
 
     /// The cut's log, with the commits that the ready parts get from this offer.
@@ -482,6 +539,7 @@ impl Cuts {
         log.sealed.retain(|name, _| has_topic(name));
         ties::append(&mut log, added, &|part| match part {
             Part::Topic(name) => has_topic(name),
+            Part::Group(name) => pending.may_have_offsets(name, cut),
             Part::Coordinator(_) => true,
         });
         log
@@ -497,7 +555,11 @@ impl Cuts {
             view.mirrors().filter(|seen| matches!(seen.mirror.stage, Stage::Sealed | Stage::Cutting | Stage::Promoted));
         let left: BTreeSet<Part> = left.map(|seen| Part::Topic(seen.source_name.to_owned())).lean_collect();
 
-        let mut ties = Components::of(&known).ties_with(&|part| is_held(part) || left.contains(part));
+        let components = Components::of(&known, pending.offer.coordinators);
+        let mut ties = components.ties_with(&|part| is_held(part) || left.contains(part));
+        for tie in &mut ties {
+            tie.groups.retain(|group| pending.may_have_offsets(group, Some(cut)));
+        }
         ties.extend(pending.offer.ties.iter().cloned());
         cut.ties = ties;
 
@@ -551,30 +613,6 @@ fn note_uncovered(cut: &mut Cut, before: Option<&Cut>, view: &View, pending: &Pe
     cut.taken_ms = pending.asked_ms;
     cut.expression = Some(pending.expression.clone());
     cut.shares = GroupOffsets::clone(&pending.shares);
-}
-
-/// The offsets of the held groups that have moved on at the source, by topic and partition.
-fn needed_starts(cut: &Cut, pending: &Pending, held: &Held) -> BTreeMap<String, Vec<(i32, i64)>> {
-    let mut needed = BTreeMap::<String, Vec<_>>::new();
-    for (group, topics) in cut.groups.iter().filter(|(group, _)| held.contains_key(&pending.coordinator_of(group))) {
-        for (topic, offsets) in topics {
-            let later = pending.groups.get(group).and_then(|topics| topics.get(topic));
-            let moved = offsets.iter().filter(|(index, at)| later.and_then(|later| later.get(index)) != Some(at));
-            needed.entry(topic.clone()).or_default().extend(moved.map(|(index, at)| (*index, at.offset)));
-        }
-    }
-    needed
-}
-
-/// An application deletes its input once it has read it. A group that stays behind needs that input again.
-fn keep_needed(partitions: &mut [Bounds], before: Option<&CutTopic>, needed: Option<&Vec<(i32, i64)>>) {
-    for (index, offset) in needed.into_iter().flatten() {
-        let Ok(index) = usize::try_from(*index) else { continue };
-        let earlier_start = before.and_then(|topic| topic.partitions.get(index)).map_or(0, |bounds| bounds.start);
-        if let Some(bounds) = partitions.get_mut(index).filter(|_| *offset >= earlier_start) {
-            bounds.start = bounds.start.min(*offset);
-        }
-    }
 }
 
 /// Earlier marks only give more ties, and earlier dates a higher age. Neither may become much too old.

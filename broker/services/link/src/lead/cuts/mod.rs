@@ -3,6 +3,7 @@
 
 mod arrival;
 mod merge;
+mod readers;
 #[cfg(test)]
 mod tests;
 
@@ -186,7 +187,7 @@ pub(super) async fn store_last_ties<S: Site>(lead: &Lead<S>, view: &View) -> Res
     let since = loaded(lead, &mut lead.standby.lock().await.cuts).await?.since(lead.site.date_ms());
     let request = OfferRequest {
         topics: expression(&plan::expression(&lead.link), view.mirrors().map(|seen| seen.source_name))?,
-        // The ties then name the groups' coordinators, and no offsets travel.
+        // The ties then name groups, and no offsets travel.
         groups: lead.link.spec.follows.offsets.then(String::new),
         since: Some(Since { is_thorough: false, ..since }),
         ..OfferRequest::default()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::link::{Bounds, History, OfferedTopic, Tie};
+use thalweg_protocol::link::{Bounds, GroupOffset, History, OfferedTopic, Tie};
 
 use super::*;
 use crate::life::tests::{Standby, end, id_of};
@@ -10,8 +10,10 @@ use crate::limits::TROUBLE_PATIENCE;
 use crate::ties::Part;
 
 const TOPICS: [&str; 3] = ["broken", "free", "tied"];
+/// They share a coordinator, and read `free`.
+const GROUPS: [&str; 3] = ["apart", "plain", "tying"];
 
-/// Offers all topics at this offset, and returns the ends of the cut afterwards.
+/// Offers all topics and groups at this offset, and returns the ends of the cut afterwards.
 fn offer(cuts: &mut Cuts, standby: &Standby, offset: i64, history: Option<History>) -> [i64; 3] {
     let view = standby.view();
     let copies = view.mirrors().map(|seen| (seen.source_name.to_owned(), seen.mirror.began));
@@ -23,6 +25,9 @@ fn offer(cuts: &mut Cuts, standby: &Standby, offset: i64, history: Option<Histor
         let offered = OfferedTopic { id: id_of(topic), partitions, epochs: vec![0], ..OfferedTopic::default() };
         pending.offer.topics.insert(topic.to_owned(), offered);
     }
+    let at = GroupOffset { offset, metadata: String::new(), has_epoch: false };
+    let offsets = BTreeMap::from([("free".to_owned(), [(0, at)].into())]);
+    pending.groups = Rc::new(GROUPS.map(|group| (group.to_owned(), offsets.clone())).into());
 
     cuts.add(pending);
     cuts.merge(&view, &Discovery { skipped: &BTreeMap::new(), began: None });
@@ -60,6 +65,39 @@ fn a_stopped_topic_holds_back_only_those_that_a_commit_ties_to_it() {
     offer(&mut cuts, &standby, 9, Some(History::default()));
     standby.now += TROUBLE_PATIENCE;
     assert_eq!(offer(&mut cuts, &standby, 9, Some(History::default())), [5, 9, 5]);
+}
+
+fn tie_with_group(topic: &str, group: &str) -> Tie {
+    Tie { topics: [topic.to_owned()].into(), groups: [group.to_owned()].into(), ..Tie::default() }
+}
+
+fn positions(cuts: &mut Cuts) -> Vec<i64> {
+    let cut = cuts.unstored().unwrap();
+    cut.groups.values().flat_map(BTreeMap::values).flat_map(BTreeMap::values).map(|at| at.offset).collect()
+}
+
+#[test]
+fn a_group_stays_behind_without_the_others_of_its_coordinator() {
+    let (mut cuts, mut standby) = with_stopped_topic();
+    let ties = vec![tie(), tie_with_group("tied", "tying"), tie_with_group("free", "apart")];
+    assert_eq!(offer(&mut cuts, &standby, 8, Some(History { ties, ..History::default() })), [5, 8, 5]);
+    assert_eq!(offer(&mut cuts, &standby, 9, Some(History::default())), [5, 9, 5]);
+    assert_eq!(positions(&mut cuts), [9, 9, 5]);
+    assert_eq!(cuts.held_groups(), ["tying"]);
+
+    // It catches up through the offers that its coordinator has passed.
+    standby.apply(LinkChange::Resume { id: id_of("broken"), source_ends: vec![9] });
+    standby.copy("broken", 8);
+    assert_eq!(offer(&mut cuts, &standby, 9, Some(History::default())), [8, 9, 8]);
+    assert_eq!(positions(&mut cuts), [9, 9, 8]);
+}
+
+#[test]
+fn a_commit_with_an_unknown_group_holds_back_all_of_its_coordinator() {
+    let (mut cuts, standby) = with_stopped_topic();
+    let ties = vec![Tie { coordinators: [0].into(), ..tie() }, tie_with_group("free", "apart")];
+    assert_eq!(offer(&mut cuts, &standby, 8, Some(History { ties, ..History::default() })), [5; 3]);
+    assert_eq!(positions(&mut cuts), [5; 3]);
 }
 
 #[test]

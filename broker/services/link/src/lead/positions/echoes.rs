@@ -17,7 +17,7 @@ pub(super) struct Echoes {
 
 impl Echoes {
     /// Those of the source's positions that no consumer has committed there, under this cluster's names.
-    pub(super) async fn find<S: Site>(&mut self, lead: &Lead<S>, read: &Read) -> Result<Read> {
+    pub(super) async fn find<S: Site>(&mut self, lead: &Lead<S>, source: &S::Source, read: &Read) -> Result<Read> {
         let cluster = lead.site.cluster_id();
         let own_names: BTreeMap<String, String> = {
             let (image, roles) = (lead.site.image(), lead.roles.borrow());
@@ -28,7 +28,7 @@ impl Echoes {
             return Ok(Read::default());
         }
 
-        let copied = match lead.control.ask(RemoteRequest::CopiedOffsets { cluster }).await {
+        let copied = match source.ask(RemoteRequest::CopiedOffsets { cluster }).await {
             Ok(LinkReply::Cut(copied)) => copied,
             Err(error) if !remote::is_forbidden(&error) => return Err(error),
             _ => Cut::default(),

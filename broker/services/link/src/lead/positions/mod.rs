@@ -5,6 +5,7 @@ mod decide;
 mod echoes;
 mod rewind;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, stream};
@@ -15,11 +16,12 @@ use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 
 use self::carrier::{Book, Carrier, Outcome};
-use self::decide::{Rule, Targets};
+use self::decide::Targets;
 use self::echoes::Echoes;
 pub(super) use self::rewind::lower;
-use super::Lead;
-use crate::limits::{DEAD_MEMBERS_PATIENCE, GROUPS_IN_FLIGHT_MAX, OFFSETS_INTERVAL, WATCH_INTERVAL};
+use self::rewind::{Deferred, defer};
+use super::{Lead, Pace};
+use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_INTERVAL, WATCH_INTERVAL};
 use crate::status::View;
 use crate::{Error, GroupKind, Record, Result, Site, SourceCluster, remote};
 
@@ -41,6 +43,7 @@ pub(super) struct Positions {
     shares: Carrier,
     /// `None` until the record is loaded.
     stored: Option<Books>,
+    deferred: Deferred,
 }
 
 /// The record `positions`.
@@ -48,6 +51,8 @@ pub(super) struct Positions {
 struct Books {
     consumers: Book,
     shares: Book,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    deferred: Deferred,
 }
 
 impl Read {
@@ -89,18 +94,25 @@ pub(crate) async fn read(source: &impl SourceCluster, link: &Link, kinds: &[Grou
 /// Follows the mirrors of a link without cuts, and the topics that this cluster serves.
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     let mut echoes = Echoes::default();
+    // Each round reads all offsets. Within the cuts' share of the bandwidth, that would make them rare.
+    let own = lead.link.has_cuts.then(|| {
+        let pace = Pace::new(lead.link.spec.bandwidth.map(|rate| rate.div_ceil(2)), lead.site.now());
+        (lead.site.source(&lead.link), RefCell::new(pace))
+    });
+    let (source, pace) = own.as_ref().map_or((&lead.control, &lead.pace), |(source, pace)| (source, pace));
+
     loop {
         let began = lead.site.now();
         let with_mirrors = !lead.link.has_cuts && lead.has_mirror(Stage::is_copying);
-        let outcome = round(lead, with_mirrors, &mut echoes).await;
+        let outcome = round(lead, source, with_mirrors, &mut echoes).await;
 
         // A source that is switched off after a promotion is in order.
         lead.note(Problem::GroupOffsets, if with_mirrors { outcome } else { Ok(()) });
-        lead.rest(began, if with_mirrors { OFFSETS_INTERVAL } else { WATCH_INTERVAL }).await;
+        lead.rest_within(source, pace, began, if with_mirrors { OFFSETS_INTERVAL } else { WATCH_INTERVAL }).await;
     }
 }
 
-async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool, echoes: &mut Echoes) -> Result<()> {
+async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, echoes: &mut Echoes) -> Result<()> {
     let debts = lead.standby.lock().await.positions.pay_debts(lead).await;
     lead.note(Problem::RewoundGroups, debts);
 
@@ -112,9 +124,9 @@ async fn round<S: Site>(lead: &Lead<S>, with_mirrors: bool, echoes: &mut Echoes)
     if !lead.link.spec.follows.offsets || !with_mirrors && !has_served() {
         return Ok(());
     }
-    let read = read(&lead.control, &lead.link, &KINDS).await?;
+    let read = read(source, &lead.link, &KINDS).await?;
     lead.tell(Problem::SourceGroups, read.problem());
-    let echoed = echoes.find(lead, &read).await?;
+    let echoed = echoes.find(lead, source, &read).await?;
 
     // The view comes after the offsets, so that they are clamped as little as possible.
     let positions = &mut lead.standby.lock().await.positions;
@@ -143,8 +155,6 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
     lead.tell(Problem::SourceGroups, read.problem());
 
     let positions = &mut lead.standby.lock().await.positions;
-    positions.check_no_dead_members(lead, view, &read).await?;
-
     let loaded = positions.load(lead).await;
     let mut targets = Targets::default();
     targets.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
@@ -156,7 +166,12 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
 
 impl Default for Positions {
     fn default() -> Self {
-        Self { consumers: Carrier::new(GroupKind::Consumer), shares: Carrier::new(GroupKind::Share), stored: None }
+        Self {
+            consumers: Carrier::new(GroupKind::Consumer),
+            shares: Carrier::new(GroupKind::Share),
+            stored: None,
+            deferred: Deferred::new(),
+        }
     }
 }
 
@@ -174,6 +189,7 @@ impl Positions {
         let mut targets = Targets::default();
         targets.add_mirrors(view, Some(&Covers::new(cut, &view.link)), &|stage| stage == Stage::Abandoned);
         let targets = targets.exact();
+        let _ = self.lower_deferred(&lead.site).await;
 
         for (carrier, source) in [(&mut self.consumers, &cut.groups), (&mut self.shares, &cut.shares)] {
             carrier.forget_written();
@@ -185,22 +201,6 @@ impl Positions {
         lead.note(Problem::RewoundGroups, self.save(lead).await);
     }
 
-    /// An old site that starts again has the members from before its failure, until their sessions expire. Their groups
-    /// would keep that time's positions, and repeat all that the other site has processed.
-    async fn check_no_dead_members<S: Site>(&mut self, lead: &Lead<S>, view: &View, read: &Read) -> Result<()> {
-        // The site has started before the link's leader, so later members are alive.
-        if view.now >= lead.began + DEAD_MEMBERS_PATIENCE {
-            return Ok(());
-        }
-        let mut returned = Targets::default();
-        returned.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
-        returned.topics.retain(|_, target| target.rule == Rule::Exact);
-
-        let outcome = self.carry(lead, &read.consumers, &read.shares, &returned).await;
-        let waiting = |group| Error::Unavailable(format!("for the members of group `{group:.100}` here to leave"));
-        outcome.active.first().map(waiting).map_or(Ok(()), Err)
-    }
-
     async fn carry<S: Site>(
         &mut self,
         lead: &Lead<S>,
@@ -208,6 +208,9 @@ impl Positions {
         shares: &GroupOffsets,
         targets: &Targets,
     ) -> Outcome {
+        // The next payment of debts tells of a failure.
+        let _ = self.lower_deferred(&lead.site).await;
+
         let mut all = Outcome::default();
         for (carrier, source) in [(&mut self.consumers, consumers), (&mut self.shares, shares)] {
             let outcome = carrier.carry(&lead.site, source, targets).await;
@@ -222,6 +225,7 @@ impl Positions {
 
     async fn pay_debts<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
         self.load(lead).await?;
+        let lowered = self.lower_deferred(&lead.site).await;
         let image = lead.site.image();
 
         let mut failed = BTreeMap::new();
@@ -230,7 +234,7 @@ impl Positions {
             failed.extend(carrier.pay_debts(&lead.site).await.failed);
         }
         self.save(lead).await?;
-        Outcome { failed, ..Outcome::default() }.failure().map_or(Ok(()), |failure| Err(Error::Unavailable(failure)))
+        Outcome { failed, ..Outcome::default() }.failure().map_or(lowered, |failure| Err(Error::Unavailable(failure)))
     }
 
     async fn load<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
@@ -238,20 +242,28 @@ impl Positions {
             let books: Books = Record::Positions.load(&lead.site, lead.link.id).await?.unwrap_or_default();
             self.consumers.book.add_earlier(books.consumers.clone());
             self.shares.book.add_earlier(books.shares.clone());
+            books.deferred.iter().for_each(|(index, ends)| defer(&mut self.deferred, *index, ends));
             self.stored = Some(books);
         }
         Ok(())
     }
 
     async fn save<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
-        let is_unchanged =
-            |stored: &Books| stored.consumers == self.consumers.book && stored.shares == self.shares.book;
+        let is_unchanged = |stored: &Books| {
+            stored.consumers == self.consumers.book
+                && stored.shares == self.shares.book
+                && stored.deferred == self.deferred
+        };
         if is_unchanged(self.stored.as_ref().unwrap_or(&Books::default())) {
             return Ok(());
         }
         self.load(lead).await?;
 
-        let books = Books { consumers: self.consumers.book.clone(), shares: self.shares.book.clone() };
+        let books = Books {
+            consumers: self.consumers.book.clone(),
+            shares: self.shares.book.clone(),
+            deferred: self.deferred.clone(),
+        };
         Record::Positions.store(&lead.site, lead.link.id, &books).await?;
         self.stored = Some(books);
         Ok(())

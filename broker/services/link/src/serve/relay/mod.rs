@@ -100,7 +100,7 @@ impl<'a> Relay<'a> {
         }
 
         // Two offered parts may be joined through one that is not offered.
-        let joined = Components::of(&known).ties_with(&|_| true);
+        let joined = Components::of(&known, log.coordinators).ties_with(&|_| true);
         let mut ties: Vec<Tie> = joined.iter().map(|tie| self.localize(tie, log, offer)).collect();
         if !unknown.is_empty() {
             ties.push(tie_with_all_groups(unknown, offer));
@@ -116,6 +116,7 @@ impl<'a> Relay<'a> {
         let may_share_groups = |local: &i32| tie.coordinators.iter().any(|index| index % period == local % period);
         Tie {
             topics: mirrors.map(|(topic, _)| topic.name.to_string()).lean_collect(),
+            groups: tie.groups.clone(),
             coordinators: (0..offer.coordinators.cast_signed()).filter(may_share_groups).lean_collect(),
         }
     }
@@ -144,6 +145,7 @@ fn tie_with_all_groups(topics: Vec<&Topic>, offer: &Offer) -> Tie {
     Tie {
         topics: topics.into_iter().map(|topic| topic.name.to_string()).lean_collect(),
         coordinators: (0..offer.coordinators.cast_signed()).lean_collect(),
+        ..Tie::default()
     }
 }
 

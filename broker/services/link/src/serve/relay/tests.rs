@@ -13,6 +13,7 @@ fn tie(topics: &[&str], coordinators: &[i32]) -> Tie {
     Tie {
         topics: topics.iter().map(ToString::to_string).collect(),
         coordinators: coordinators.iter().copied().collect(),
+        ..Tie::default()
     }
 }
 
@@ -55,6 +56,13 @@ fn the_ties_after_the_mark_are_passed_on_once() {
     let since = &mut since(1);
     assert_eq!(ask(&middle, &cut, since), [tie(&["a", "b"], &[1, 3])]);
     assert_eq!(ask(&middle, &cut, since), []);
+}
+
+#[test]
+fn groups_are_passed_on_by_name() {
+    let named = Tie { groups: ["readers".to_owned()].into(), ..tie(&["a"], &[]) };
+    let cut = cut_with(std::slice::from_ref(&named));
+    assert_eq!(ask(&Standby::new(&OFFERED, 5), &cut, &mut since(0)), [named]);
 }
 
 #[test]

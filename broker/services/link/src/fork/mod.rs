@@ -3,32 +3,34 @@
 //! The leader epochs give a candidate, as for a follower in Kafka (KIP-101, KIP-279). Two clusters may have used the same
 //! number for an epoch, so the batches before the candidate are compared too.
 
+mod side;
+
 use thalweg_protocol::records::{BatchHeader, is_filler};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
-use crate::copy::may_stand_for;
+pub(crate) use self::side::Side;
 use crate::{EpochEnd, Error, Result};
 
 /// Each step passes an epoch with records. Beyond this many, the whole log counts as different.
 const STEPS_MAX: usize = 200;
 
-pub(super) trait Log {
+pub(crate) trait Log {
     fn extent(&self) -> Extent;
     async fn epoch_end(&self, epoch: LeaderEpoch) -> Result<Option<EpochEnd>>;
     async fn batch_at(&self, offset: KafkaOffset) -> Result<Option<BatchHeader>>;
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Extent {
-    pub(super) start: KafkaOffset,
-    pub(super) end: KafkaOffset,
+pub(crate) struct Extent {
+    pub(crate) start: KafkaOffset,
+    pub(crate) end: KafkaOffset,
     /// The leader's.
-    pub(super) epoch: LeaderEpoch,
+    pub(crate) epoch: LeaderEpoch,
 }
 
 /// The records from `own_from` on are known to exist in only one of the logs. In doubt the result is too low, which
 /// costs a copy and loses nothing.
-pub(super) async fn find(ours: &impl Log, theirs: &impl Log, own_from: Option<KafkaOffset>) -> Result<KafkaOffset> {
+pub(crate) async fn find(ours: &impl Log, theirs: &impl Log, own_from: Option<KafkaOffset>) -> Result<KafkaOffset> {
     let our = ours.extent();
     let their = theirs.extent();
     let limit = our.end.min(their.end).min(own_from.unwrap_or(our.end));
@@ -85,6 +87,16 @@ async fn differ_before(ours: &impl Log, theirs: &impl Log, fork: KafkaOffset) ->
     let Some(own) = ours.batch_at(last).await?.filter(is_comparable) else { return Ok(false) };
     let other = theirs.batch_at(last).await?.filter(is_comparable);
     Ok(other.is_some_and(|other| !may_stand_for(&other, &own)))
+}
+
+/// Whether the source's first batch at the last offset of `last` fits it. Compaction removes records and whole batches.
+pub(crate) fn may_stand_for(found: &BatchHeader, last: &BatchHeader) -> bool {
+    if found.base_offset >= last.next_offset() {
+        return found.leader_epoch >= last.leader_epoch;
+    }
+    let place = |it: &BatchHeader| (it.base_offset, it.last_offset(), it.leader_epoch, it.producer_id);
+    let is_compacted = found.records_count != last.records_count || found.delete_horizon() != last.delete_horizon();
+    place(found) == place(last) && (found.crc == last.crc || is_compacted)
 }
 
 #[cfg(test)]

@@ -1,21 +1,22 @@
 //! Takes a cut of this cluster for a link. A topic in trouble is named, and does not prevent the others' bounds.
 
+mod history;
+mod marks;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, Link, is_mirrorable};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
+use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::link::{
-    Bounds, Cut, CutKind, CutStep, CutTopic, Digests, GroupOffsets, History, Mark, MirrorCut, Offer, OfferRequest,
-    OfferedTopic, Since, Stage, Tie, TiedSets,
+    Bounds, Cut, CutKind, CutTopic, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
 };
-use thalweg_raft_types::{GroupId, Term};
-use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, ask, partitions};
+use thalweg_raft_types::Term;
+use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, partitions};
 use thalweg_service::tasks::unless;
 
 use super::relay::{self, Relay};
-use crate::limits::ROUTINE_HISTORY_OFFSETS_MAX;
 use crate::{Error, Record, Result, Site, digests};
 
 /// The reason why a topic has no bounds in an offer.
@@ -66,9 +67,11 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     draft.add_marks(&rounds);
 
     if let Some(since) = request.since.as_ref().filter(|_| image.version_for_links().is_some()) {
-        draft.offer.history = Some(draft.read_history(site, &rounds, since).await);
+        let since = draft.check_marks(site, &rounds, since).await;
+        draft.add_history(site, &rounds, &since).await;
     }
     draft.distrust_unheld();
+    draft.drop_silent_marks();
 
     let active: BTreeSet<String> = rounds.offsets.rest.active_groups.drain(..).lean_collect();
     for link in image.links.values() {
@@ -139,94 +142,14 @@ impl Draft<'_> {
         self.groups = rounds.offsets.take_offsets(self.image);
     }
 
-    fn add_marks(&mut self, rounds: &Rounds) {
-        for info in partitions(self.image, TRANSACTIONS_TOPIC) {
-            if let Some(offset) = rounds.mark(info) {
-                self.offer.marks.insert(info.group.0, Mark { incarnation: info.recovery.incarnation.0, offset });
-            }
-        }
-        // These decisions may precede the marks, while their markers follow the cut.
-        self.offer.ties = rounds.held.rest.ties.iter().map(|groups| self.tie_of(groups)).collect();
-    }
-
-    fn tie_of(&self, groups: &[u64]) -> Tie {
-        let mut tie = Tie::default();
-        for (topic, index) in groups.iter().filter_map(|group| self.image.groups.get(&GroupId(*group))) {
-            if self.offer.topics.contains_key(&**topic) {
-                tie.topics.insert(topic.to_string());
-            } else if &**topic == OFFSETS_TOPIC && self.selection.is_some() {
-                tie.coordinators.insert(index.0);
-            }
-        }
-        tie
-    }
-
-    async fn read_history(&self, site: &impl Site, rounds: &Rounds, since: &Since) -> History {
-        let coordinators = || partitions(self.image, TRANSACTIONS_TOPIC);
-        let mut from = Vec::new();
-        let mut offsets_left = if since.is_thorough { u64::MAX } else { ROUTINE_HISTORY_OFFSETS_MAX };
-        for (group, end) in &self.offer.marks {
-            let mark = since.marks.get(group).copied().unwrap_or_default();
-            let offsets = end.offset.abs_diff(mark.offset);
-            if mark.incarnation == end.incarnation && offsets <= offsets_left {
-                offsets_left -= offsets;
-                from.push((*group, mark.offset));
-            }
-        }
-
-        let mut topics: Vec<String> = self.offer.topics.keys().cloned().chain([OFFSETS_TOPIC.to_owned()]).collect();
-        topics.lean_sort();
-        let findings =
-            ask(site, self.image, &rounds.starts.nodes, CutStep::Commits { topics: topics.clone(), from }).await;
-
-        let mut history = History {
-            ties: findings.rest.ties.iter().map(|groups| self.tie_of(groups)).collect(),
-            unread: coordinators().filter(|info| findings.leader(info).is_none()).map(|info| info.group.0).collect(),
-            possible: Tie::default(),
-        };
-        if !history.unread.is_empty() {
-            // A partition forgets a producer some time after its last transaction.
-            let is_remembered = u128::from(since.age_ms) < site.settings().producer_id_expiration.as_millis();
-            let step = CutStep::Ties { topics: topics.clone(), from: Vec::new() };
-            let findings = ask(site, self.image, &rounds.starts.nodes, step).await;
-            let plain: BTreeSet<&u64> = findings.rest.without_transactions.iter().lean_collect();
-            let all = topics.iter().flat_map(|topic| partitions(self.image, topic)).map(|info| info.group.0);
-            let suspects: Vec<u64> = all.filter(|group| !is_remembered || !plain.contains(group)).collect();
-
-            let have_all_held = self.offer.marks.len() == coordinators().count();
-            if is_remembered
-                && have_all_held
-                && let Some(ties) = self.ties_by_producer(site, rounds, &suspects).await
-            {
-                history.ties.extend(ties);
-                history.unread.clear();
-            } else {
-                history.possible = self.tie_of(&suspects);
-            }
-        }
-        history
-    }
-
-    /// Stands in for transaction logs that are compacted or too long: a commit spans only partitions that know its
-    /// producer. `None` unless all of these partitions answer.
-    async fn ties_by_producer(&self, site: &impl Site, rounds: &Rounds, groups: &[u64]) -> Option<Vec<Tie>> {
-        let step = CutStep::Producers { groups: groups.to_vec() };
-        let findings = ask(site, self.image, &rounds.starts.nodes, step).await;
-        for group in groups {
-            findings.leader(self.image.partition_of_group(GroupId(*group))?)?;
-        }
-
-        let mut first_groups = BTreeMap::new();
-        let mut tied = TiedSets::default();
-        for (producer, group) in &findings.rest.producers {
-            tied.tie(&[*first_groups.entry(producer).or_insert(*group), *group]);
-        }
-        Some(tied.sets().map(|groups| self.tie_of(groups)).collect())
+    /// Whether every transaction coordinator has held its markers back.
+    fn have_all_held(&self) -> bool {
+        partitions(self.image, TRANSACTIONS_TOPIC).all(|info| self.offer.marks.contains_key(&info.group.0))
     }
 
     /// A coordinator that has not held may have written a part of a commit's markers meanwhile.
     fn distrust_unheld(&mut self) {
-        if self.offer.marks.len() == partitions(self.image, TRANSACTIONS_TOPIC).count() {
+        if self.have_all_held() {
             return;
         }
         let Offer { topics, silent_coordinators, coordinators, history, .. } = &mut self.offer;

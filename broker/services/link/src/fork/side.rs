@@ -1,0 +1,71 @@
+//! A cluster's logs, as the search for a fork reads them.
+
+use std::collections::BTreeMap;
+
+use thalweg_client::metadata;
+use thalweg_client::offsets::Moment;
+use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::records::BatchHeader;
+use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+
+use super::{Extent, Log};
+use crate::remote::LATEST;
+use crate::{EpochEnd, Result, SourceCluster};
+
+/// One cluster's topics, with their bounds.
+pub(crate) struct Side<'a, C> {
+    cluster: &'a C,
+    pub(crate) topics: BTreeMap<String, (metadata::Topic, Vec<Option<Extent>>)>,
+}
+
+pub(crate) struct PartitionLog<'a, C> {
+    cluster: &'a C,
+    topic: &'a metadata::Topic,
+    partition: &'a metadata::Partition,
+    pub(crate) extent: Extent,
+}
+
+impl<'a, C: SourceCluster> Side<'a, C> {
+    pub(crate) async fn read(cluster: &'a C, names: &[&str]) -> Result<Self> {
+        let topics = cluster.topics(Some(names)).await?;
+        let starts = cluster.bounds(&topics, Moment::Earliest).await?;
+        let ends = cluster.bounds(&topics, LATEST).await?;
+
+        let described = topics.into_iter().zip(starts.into_iter().zip(ends)).map(|(topic, (starts, ends))| {
+            let extents = topic.partitions.iter().zip(starts.into_iter().zip(ends)).map(|(partition, (start, end))| {
+                Some(Extent {
+                    start: KafkaOffset(start?),
+                    end: KafkaOffset(end?),
+                    epoch: LeaderEpoch(partition.leader_epoch?),
+                })
+            });
+            let extents = extents.collect();
+            (topic.name.clone(), (topic, extents))
+        });
+        Ok(Self { cluster, topics: described.lean_collect() })
+    }
+
+    pub(crate) fn log(&self, name: &str, index: usize) -> Option<PartitionLog<'_, C>> {
+        let (topic, extents) = self.topics.get(name)?;
+        Some(PartitionLog {
+            cluster: self.cluster,
+            topic,
+            partition: topic.partitions.get(index)?,
+            extent: (*extents.get(index)?)?,
+        })
+    }
+}
+
+impl<C: SourceCluster> Log for PartitionLog<'_, C> {
+    fn extent(&self) -> Extent {
+        self.extent
+    }
+
+    async fn epoch_end(&self, epoch: LeaderEpoch) -> Result<Option<EpochEnd>> {
+        self.cluster.epoch_end(&self.topic.name, self.partition, epoch).await
+    }
+
+    async fn batch_at(&self, offset: KafkaOffset) -> Result<Option<BatchHeader>> {
+        self.cluster.batch_at(self.topic, self.partition, offset).await
+    }
+}
