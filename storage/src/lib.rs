@@ -3,6 +3,7 @@
 //! All state belongs to one core, so it uses `Rc` and `RefCell` and no locks. This crate stores and reads data. Its
 //! callers decide which entries are committed, and which a client may see.
 
+mod annex;
 pub mod codec;
 pub mod dirs;
 pub mod error;

@@ -9,13 +9,18 @@ const SHARED_MIN_BYTES: usize = 256;
 
 pub(crate) struct Rope {
     parts: Vec<Bytes>,
+    parts_bytes: usize,
     /// The bytes after the last part.
     end: BytesMut,
 }
 
 impl Rope {
     pub(crate) fn new() -> Self {
-        Self { parts: Vec::new(), end: BytesMut::with_capacity(CHUNK_BYTES) }
+        Self { parts: Vec::new(), parts_bytes: 0, end: BytesMut::with_capacity(CHUNK_BYTES) }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.parts_bytes + self.end.len()
     }
 
     /// The buffer for the next values. It may hold earlier ones.
@@ -31,6 +36,7 @@ impl Rope {
             return self.end().put_slice(bytes);
         }
         self.cut();
+        self.parts_bytes += bytes.len();
         self.parts.push(bytes.clone());
     }
 
@@ -46,6 +52,7 @@ impl Rope {
 
     fn cut(&mut self) {
         if !self.end.is_empty() {
+            self.parts_bytes += self.end.len();
             self.parts.push(self.end.split().freeze());
         }
     }
@@ -66,6 +73,7 @@ mod tests {
             expected.put_u32_le(number);
             expected.put_slice(&value);
         }
+        assert_eq!(rope.len(), expected.len());
         let parts = rope.into_parts();
         assert!(parts.iter().all(|part| (1..=CHUNK_BYTES).contains(&part.len())));
         assert_eq!(parts.concat(), expected);

@@ -19,6 +19,7 @@ use crate::log::{
 use crate::types::{EntryKind, GroupId, GroupMap, HardState, Incarnation, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
 
+mod annexes;
 mod background;
 mod checkpoint;
 mod checkpoint_file;
@@ -184,6 +185,7 @@ struct Inner {
     owners_generation: Cell<u64>,
     /// One checkpoint at a time.
     checkpointing: Gate,
+    annexes: annexes::Annexes,
     checkpoint_wanted: Signal,
     direct: DirectBytes,
     writer: Writer,

@@ -50,6 +50,8 @@ limits! {
     SegmentWriteBlocks,
     /// The logs in one step of a checkpoint.
     CheckpointLogs,
+    /// The producers of a log that stay in the checkpoint itself.
+    InlineProducers,
     /// A core's open segments and indexes.
     OpenFiles,
     /// A core's cached indexes.

@@ -5,7 +5,7 @@ use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::RemoteChange;
 
 use super::PartitionLog;
-use super::producers::ProducerState;
+use super::producers::{ProducerState, ProducerUndo};
 use super::shared::add;
 use crate::types::{EntryKind, RaftIndex};
 
@@ -131,9 +131,10 @@ impl PartitionLog {
 
     /// The producer state at the commit index. Recovery applies the uncommitted entries to it again.
     pub(crate) fn committed_producers(&self) -> ProducerState {
-        let mut producers = self.producers.clone();
-        let uncommitted: Vec<_> = self.tail.from(self.commit.next()).filter_map(|entry| entry.undo.clone()).collect();
-        uncommitted.into_iter().rev().for_each(|undo| producers.undo(undo));
-        producers
+        self.producers.without(&self.uncommitted_producers())
+    }
+
+    pub(super) fn uncommitted_producers(&self) -> Vec<ProducerUndo> {
+        self.tail.from(self.commit.next()).filter_map(|entry| entry.undo.clone()).collect()
     }
 }

@@ -14,6 +14,7 @@ use super::{
     Active, Content, LogConfig, LogDescriptor, LogPoint, Members, OffsetMap, PartitionLog, ProducerState, RaftOnly,
     RemoteList, Segment, Stamp, TermStart, Terms,
 };
+use crate::annex::Annex;
 use crate::codec::{CodecError, Reader, WriteExt as _};
 use crate::rope::Rope;
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
@@ -65,6 +66,19 @@ impl PartitionLog {
     /// left out, because their records follow.
     pub(crate) fn encode_state(&self, out: &mut Rope) {
         self.encode_without_tail(&self.committed_producers(), self.commit, out.end());
+        self.encode_tail(out);
+    }
+
+    /// Like [`Self::encode_state`], but the producers that have not changed stay in an annex.
+    pub(crate) fn encode_state_with(&mut self, annex: &mut Annex, out: &mut Rope) {
+        let uncommitted = self.uncommitted_producers();
+        self.encode_before_producers(self.commit, out.end());
+        self.producers.encode_changes(&uncommitted, annex, out);
+        self.encode_after_producers(out.end());
+        self.encode_tail(out);
+    }
+
+    fn encode_tail(&self, out: &mut Rope) {
         let count = self.tail.len_from(self.flushed.index.next()) - self.tail.len_from(self.last_logged().next());
         let unflushed = self.tail.from(self.flushed.index.next()).take(count);
         out.end().put_count(count);
@@ -78,6 +92,12 @@ impl PartitionLog {
 
     /// Encodes the state without the unflushed entries. `producers` is their state at `commit`.
     pub(crate) fn encode_without_tail(&self, producers: &ProducerState, commit: RaftIndex, out: &mut BytesMut) {
+        self.encode_before_producers(commit, out);
+        producers.encode(out);
+        self.encode_after_producers(out);
+    }
+
+    fn encode_before_producers(&self, commit: RaftIndex, out: &mut BytesMut) {
         out.put_u64_le(self.group.0);
         out.put_prefixed(&self.descriptor.encode());
         encode_hard_state(&self.hard_state, out);
@@ -105,7 +125,9 @@ impl PartitionLog {
                 segment.encode_integrity(self.is_suspect(segment.base_offset), out);
             }
         }
-        producers.encode(out);
+    }
+
+    fn encode_after_producers(&self, out: &mut BytesMut) {
         let open = self.flushed_transactions.open();
         out.put_count(open.len());
         for (producer, first_offset) in open {

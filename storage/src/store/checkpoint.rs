@@ -12,6 +12,7 @@ use thalweg_raft_types::Limit;
 
 use super::checkpoint_file::CheckpointWriter;
 use super::{Inner, Store};
+use crate::annex::Annex;
 use crate::error::StorageError;
 use crate::io::yield_now;
 use crate::log::{
@@ -31,6 +32,12 @@ impl Store {
     /// Releases before cluster level 5 can read neither.
     pub fn raise_to_level_5(&self) {
         self.inner.shared.has_level_5.set(true);
+    }
+
+    /// Lets checkpoints leave idle producers in annexes, which releases before cluster level 6 cannot read.
+    pub fn raise_to_level_6(&self) {
+        self.raise_to_level_5();
+        self.inner.annexes.are_allowed.set(true);
     }
 
     /// Whether [`Self::raise_to_level_5`] was called, in this process or an earlier one.
@@ -71,25 +78,33 @@ impl Inner {
     pub(super) async fn checkpoint_at(&self, speed: Speed) -> Result<(), StorageError> {
         let _guard = self.checkpointing.pass().await;
         let began = Instant::now();
+        let disk = self.shared.disk.as_ref();
+        let path = self.config.checkpoint_path();
+        let annex = self.annexes.begin(disk, &path).await?;
+
         // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees
         // it.
         let (sequence, direct_bytes) = (self.wal.durable(), self.direct.written_bytes.get());
         self.deleter.settle_removals(self, sequence).await?;
         let logs = self.all_logs();
-        let draft = RefCell::new(Draft { file: CheckpointWriter::new(sequence, self.config.core), swaps: Vec::new() });
+        let draft =
+            RefCell::new(Draft { file: CheckpointWriter::new(sequence, self.config.core), annex, swaps: Vec::new() });
         self.parked.borrow().values().for_each(|parked| draft.borrow_mut().file.add_encoded(&parked.state.0));
         self.add_all(&draft, &logs, speed).await?;
         self.add_all(&draft, &self.deleter.pending(), Speed::Full).await?;
-        let Draft { mut file, swaps } = draft.into_inner();
+        let Draft { mut file, mut annex, swaps } = draft.into_inner();
         // Parked logs are already encoded.
         if self.shared.has_level_5.get() {
             file.raise_version(WITH_CHECKSUMS);
         }
-        let parts = file.finish();
-        let path = self.config.checkpoint_path();
+
+        if let Some(annex) = &mut annex {
+            self.annexes.write(disk, &path, annex).await?;
+        }
+        let parts = file.finish_with(annex.as_ref().map_or(&[], |annex| &annex.inserts));
         let size_bytes: usize = parts.iter().map(Bytes::len).sum();
         self.shared.check_no_failure()?;
-        self.shared.disk.replace_file_with_parts(&path, parts).await.map_err(StorageError::io("write", &path))?;
+        disk.replace_file_with_parts(&path, parts).await.map_err(StorageError::io("write", &path))?;
         self.wal.trim(sequence);
         self.direct.covered_bytes.set(direct_bytes);
         logs.iter().for_each(|log| log.borrow_mut().direct.checkpointed(sequence));
@@ -100,6 +115,10 @@ impl Inner {
             };
             contain(log, settled).await?;
         }
+        if let Some(annex) = &annex {
+            self.annexes.delete_unused(disk, &path, annex).await;
+        }
+
         self.shared.set_disk_full(self.is_low_on_space.get());
         tracing::debug!(core = self.config.core, %sequence, groups = logs.len(), size_bytes, "checkpoint");
         let mut upkeep = self.shared.upkeep.borrow_mut();
@@ -157,6 +176,7 @@ fn is_dirty(log: &LogRef) -> bool {
 
 struct Draft {
     file: CheckpointWriter,
+    annex: Option<Annex>,
     /// Compacted segments whose files may be renamed once the checkpoint is durable.
     swaps: Vec<(LogRef, Swaps)>,
 }
@@ -166,7 +186,10 @@ async fn add(draft: &RefCell<Draft>, log: &LogRef) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     contain(log, write_committed_so_far(log)).await?;
-    draft.borrow_mut().file.add(&log.borrow());
+    match &mut *draft.borrow_mut() {
+        Draft { file, annex: Some(annex), .. } => file.add_with(annex, &mut log.borrow_mut()),
+        Draft { file, .. } => file.add(&log.borrow()),
+    }
     let swaps = log.borrow().swaps();
     if !swaps.is_empty() {
         draft.borrow_mut().swaps.push((LogRef::clone(log), swaps));

@@ -1,10 +1,13 @@
 //! The checkpoint file of one core: head, the state of every group, checksum. Format: `docs/formats/checkpoint.md`.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
+use crate::annex::{Annex, AnnexNumber, Insert, decode_inserts, encode_inserts, used_bytes};
 use crate::codec::{CodecError, Reader};
 use crate::error::StorageError;
 use crate::log::{CoreShared, LogConfig, PartitionLog, STATE_VERSION, STATE_VERSION_LEAST, WITH_CHECKSUMS};
@@ -13,8 +16,10 @@ use crate::types::WalSequence;
 
 /// "THALWEGC", little-endian.
 const MAGIC: u64 = u64::from_le_bytes(*b"THALWEGC");
-/// Version 1 lacks transactions, version 2 memberships, and version 3 the checksums of segments.
-const VERSION: u16 = STATE_VERSION;
+/// Version 1 lacks transactions, version 2 memberships, version 3 the checksums of segments, and version 4 annexes.
+const VERSION: u16 = WITH_ANNEXES;
+/// Its groups are those of the version before.
+const WITH_ANNEXES: u16 = 5;
 const OLDEST_VERSION: u16 = 1;
 const CHECKSUM_LEN: usize = 4;
 
@@ -49,6 +54,12 @@ impl CheckpointWriter {
         self.raise_version(log.state_version());
     }
 
+    pub(super) fn add_with(&mut self, annex: &mut Annex, log: &mut PartitionLog) {
+        log.encode_state_with(annex, &mut self.groups);
+        self.head.groups += 1;
+        self.raise_version(log.state_version());
+    }
+
     pub(super) fn raise_version(&mut self, version: u16) {
         self.version = self.version.max(version);
     }
@@ -60,12 +71,20 @@ impl CheckpointWriter {
 
     /// The file's content, in parts.
     pub(super) fn finish(self) -> Vec<Bytes> {
+        self.finish_with(&[])
+    }
+
+    pub(super) fn finish_with(self, inserts: &[Insert]) -> Vec<Bytes> {
         let mut head = BytesMut::new();
         head.put_u64_le(MAGIC);
-        head.put_u16_le(self.version);
+        head.put_u16_le(if inserts.is_empty() { self.version } else { WITH_ANNEXES });
         head.put_u64_le(self.head.sequence.0);
         head.put_u32_le(self.head.core);
         head.put_u32_le(self.head.groups);
+        if !inserts.is_empty() {
+            encode_inserts(inserts, &mut head);
+        }
+
         let mut parts = self.groups.into_parts();
         parts.insert(0, head.freeze());
         let checksum = parts.iter().fold(0, |checksum, part| crc32c::crc32c_append(checksum, part));
@@ -74,37 +93,101 @@ impl CheckpointWriter {
     }
 }
 
-/// Reads a whole checkpoint.
-pub(super) fn decode(
-    path: &Path,
-    file: &Bytes,
-    config: &Rc<LogConfig>,
-    shared: &Rc<CoreShared>,
-) -> Result<(CheckpointHead, Vec<PartitionLog>), StorageError> {
-    let damaged = unreadable(path);
-    let (head, version, mut reader) = decode_head(file).map_err(damaged)?;
-    if version >= WITH_CHECKSUMS {
-        shared.has_level_5.set(true);
-    }
-    let mut logs = Vec::with_capacity(head.groups.min(1 << 20) as usize);
-    for _ in 0..head.groups {
-        logs.push(PartitionLog::decode_state(&mut reader, version, config, shared).map_err(damaged)?);
-    }
-    reader.end().map_err(damaged)?;
-    Ok((head, logs))
+/// A checkpoint with a verified checksum. It needs its annexes before it can be decoded.
+pub(super) struct Checkpoint {
+    pub(super) head: CheckpointHead,
+    path: PathBuf,
+    version: u16,
+    groups: Bytes,
+    inserts: Vec<Insert>,
+    annexes: BTreeMap<AnnexNumber, Bytes>,
 }
 
-/// Reads a checkpoint's head and verifies the file's checksum, for `thalweg log dump` and `thalweg log verify`.
+impl Checkpoint {
+    pub(super) fn parse(path: &Path, file: &Bytes) -> Result<Self, StorageError> {
+        let (head, version, mut reader) = decode_head(file).map_err(unreadable(path))?;
+        let inserts =
+            if version >= WITH_ANNEXES { decode_inserts(&mut reader).map_err(unreadable(path))? } else { Vec::new() };
+        Ok(Self { head, path: path.to_owned(), version, groups: reader.rest(), inserts, annexes: BTreeMap::new() })
+    }
+
+    pub(super) fn annex_paths(&self) -> Vec<(AnnexNumber, PathBuf)> {
+        used_bytes(&self.inserts).into_keys().map(|number| (number, self.annex_path(number))).collect()
+    }
+
+    fn annex_path(&self, number: AnnexNumber) -> PathBuf {
+        self.path.with_file_name(number.file_name())
+    }
+
+    /// A missing or damaged annex counts like damage of the checkpoint itself.
+    pub(super) fn add_annex(&mut self, number: AnnexNumber, read: io::Result<Bytes>) -> Result<(), StorageError> {
+        let file = self.annex_path(number);
+        let annex = match read {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(StorageError::FileDamaged {
+                    file,
+                    problem: "it is missing, and the checkpoint needs it".to_owned(),
+                });
+            }
+            read => read.map_err(StorageError::io("read", &file))?,
+        };
+
+        for insert in self.inserts.iter().filter(|insert| insert.span.annex == number) {
+            insert.span.within(&annex).map_err(unreadable(&file))?;
+        }
+        self.annexes.insert(number, annex);
+        Ok(())
+    }
+
+    pub(super) fn decode(
+        self,
+        config: &Rc<LogConfig>,
+        shared: &Rc<CoreShared>,
+    ) -> Result<Vec<PartitionLog>, StorageError> {
+        let damaged = unreadable(&self.path);
+        let mut reader = Reader::new(self.whole_groups().map_err(damaged)?);
+        if self.version >= WITH_CHECKSUMS {
+            shared.has_level_5.set(true);
+        }
+
+        let version = self.version.min(STATE_VERSION);
+        let mut logs = Vec::with_capacity(self.head.groups.min(1 << 20) as usize);
+        for _ in 0..self.head.groups {
+            logs.push(PartitionLog::decode_state(&mut reader, version, config, shared).map_err(damaged)?);
+        }
+        reader.end().map_err(damaged)?;
+        Ok(logs)
+    }
+
+    fn whole_groups(&self) -> Result<Bytes, CodecError> {
+        if self.inserts.is_empty() {
+            return Ok(self.groups.clone());
+        }
+
+        let mut parts = Vec::new();
+        let mut taken = 0;
+        for Insert { at, span } in &self.inserts {
+            let misplaced = CodecError::BadValue { what: "place of an insert", found: *at as u64 };
+            parts.push(self.groups.get(taken..*at).ok_or(misplaced)?);
+            parts.push(span.within(self.annexes.get(&span.annex).ok_or(CodecError::Truncated { what: "annex" })?)?);
+            taken = *at;
+        }
+        parts.extend(self.groups.get(taken..));
+        Ok(parts.concat().into())
+    }
+}
+
+/// Reads a checkpoint's head and verifies it with its annexes, for `thalweg log dump` and `thalweg log verify`.
 ///
 /// # Errors
 /// When the file cannot be read, or is not a whole checkpoint of this version.
 pub fn inspect_checkpoint(path: &Path) -> Result<CheckpointHead, StorageError> {
     let file = Bytes::from(std::fs::read(path).map_err(StorageError::io("read", path))?);
-    head_of(path, &file)
-}
-
-pub(super) fn head_of(path: &Path, file: &Bytes) -> Result<CheckpointHead, StorageError> {
-    decode_head(file).map(|(head, ..)| head).map_err(unreadable(path))
+    let mut checkpoint = Checkpoint::parse(path, &file)?;
+    for (number, path) in checkpoint.annex_paths() {
+        checkpoint.add_annex(number, std::fs::read(path).map(Bytes::from))?;
+    }
+    Ok(checkpoint.head)
 }
 
 fn unreadable(path: &Path) -> impl Fn(CodecError) -> StorageError + Copy {

@@ -13,7 +13,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use self::passes::FirstPass;
-use super::checkpoint_file::{self, CheckpointHead};
+use super::annexes::Annexes;
+use super::checkpoint_file::{Checkpoint, CheckpointHead};
 use super::compaction::Compactor;
 use super::deleter::Deleter;
 use super::direct::DirectBytes;
@@ -75,6 +76,7 @@ impl Store {
             owners_generation: Cell::new(owners.generation),
             owners_at_start: owners,
             checkpointing: Gate::default(),
+            annexes: Annexes::default(),
             checkpoint_wanted: Signal::default(),
             direct,
             writer: Writer::default(),
@@ -108,11 +110,17 @@ pub(super) fn recovered(log: LogRef) -> RecoveredGroup {
 }
 
 /// Reads a checkpoint's file, if it exists.
-pub(super) async fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<Option<Bytes>, StorageError> {
-    match disk.read_file(path).await {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(StorageError::io("read", path)),
+pub(super) async fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<Option<Checkpoint>, StorageError> {
+    let file = match disk.read_file(path).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(StorageError::io("read", path))?,
+    };
+
+    let mut checkpoint = Checkpoint::parse(path, &file)?;
+    for (number, path) in checkpoint.annex_paths() {
+        checkpoint.add_annex(number, disk.read_file(&path).await)?;
     }
+    Ok(Some(checkpoint))
 }
 
 /// The groups that a replay recovers.
@@ -207,7 +215,8 @@ impl Replay {
     pub(super) async fn load_checkpoint(&mut self, config: &StoreConfig) -> Result<WalSequence, StorageError> {
         let path = config.checkpoint_path();
         let Some(file) = read_checkpoint(self.shared.disk.as_ref(), &path).await? else { return Ok(WalSequence::ZERO) };
-        let (head, logs) = checkpoint_file::decode(&path, &file, &self.log_config, &self.shared)?;
+        let head = file.head;
+        let logs = file.decode(&self.log_config, &self.shared)?;
         check_core(&head, config, &path)?;
         let complete = config.files_complete_up_to(self.shared.disk.as_ref()).await == Some(head.sequence);
         self.start_from(logs);

@@ -22,7 +22,7 @@ impl ProducerState {
             let is_needed = had_marker || !before.batches.is_empty() || before.transaction_first_offset.is_some();
             is_needed.then(|| (*id, Rc::new(before)))
         });
-        Self { entries: entries.collect() }
+        Self { entries: entries.collect(), saved: None }
     }
 
     pub fn to_bytes(&self) -> Bytes {

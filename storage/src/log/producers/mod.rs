@@ -13,9 +13,11 @@ use super::transactions::Control;
 
 mod before;
 mod check;
+mod saved;
 mod snapshot;
 
 pub use self::check::{Claim, SequenceCheck};
+use self::saved::Saved;
 
 /// Batches remembered per producer: as many as a client may have in flight
 /// (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
@@ -65,10 +67,19 @@ pub struct ProducerUndo {
 }
 
 /// All producers of one partition.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct ProducerState {
     entries: HashMap<ProducerId, Rc<ProducerEntry>>,
+    saved: Option<Box<Saved>>,
 }
+
+impl PartialEq for ProducerState {
+    fn eq(&self, other: &Self) -> bool {
+        self.entries == other.entries
+    }
+}
+
+impl Eq for ProducerState {}
 
 impl ProducerState {
     pub fn len(&self) -> usize {
@@ -100,7 +111,7 @@ impl ProducerState {
         let previous = self.entries.get(&header.producer_id).cloned();
         let mut entry = previous.as_deref().cloned().unwrap_or_else(|| ProducerEntry::new(header));
         entry.note(header, control, now);
-        self.entries.insert(header.producer_id, Rc::new(entry));
+        self.insert(header.producer_id, entry);
         Some(ProducerUndo { id: header.producer_id, previous })
     }
 
@@ -118,6 +129,7 @@ impl ProducerState {
 
     /// Forgets the batches from `offset` on. `open` has the transactions that are open there.
     pub(super) fn rewind(&mut self, offset: KafkaOffset, open: &[(ProducerId, KafkaOffset)]) {
+        self.saved = None;
         let open: HashMap<_, _> = open.iter().copied().collect();
         self.entries.retain(|id, entry| {
             let entry = Rc::make_mut(entry);
@@ -147,6 +159,7 @@ impl ProducerState {
         if !counts(header, control) {
             return;
         }
+        self.note_changed(header.producer_id);
         let entry = self.entries.entry(header.producer_id).or_insert_with(|| Rc::new(ProducerEntry::new(header)));
         let entry = Rc::make_mut(entry);
         entry.note(header, control, now);
@@ -175,11 +188,12 @@ impl ProducerState {
             let is_open = before.transaction_first_offset.is_some();
             (last.is_some() || !had_batches || is_open).then(|| (*id, Rc::new(before)))
         });
-        Self { entries: entries.collect() }
+        Self { entries: entries.collect(), saved: None }
     }
 
     /// Reverts [`Self::record`]. Batches must be undone newest first.
     pub fn undo(&mut self, undo: ProducerUndo) {
+        self.note_changed(undo.id);
         match undo.previous {
             Some(previous) => self.entries.insert(undo.id, previous),
             None => self.entries.remove(&undo.id),
@@ -193,8 +207,14 @@ impl ProducerState {
             // A date from a clock that was ahead must not keep the producer.
             if entry.written_at > now {
                 Rc::make_mut(entry).written_at = now;
+                self.saved = None;
             }
-            entry.transaction_first_offset.is_some() || now.0.saturating_sub(entry.written_at.0) < expiration_ms
+            let stays =
+                entry.transaction_first_offset.is_some() || now.0.saturating_sub(entry.written_at.0) < expiration_ms;
+            if !stays {
+                self.saved = None;
+            }
+            stays
         });
         if self.entries.is_empty() {
             self.entries = HashMap::new();
@@ -203,6 +223,7 @@ impl ProducerState {
 
     /// Adds `step_ms` to the dates of writes up to `last`.
     pub(super) fn correct_dates(&mut self, last: TimestampMs, step_ms: i64) {
+        self.saved = None;
         for entry in self.entries.values_mut().filter(|entry| entry.written_at <= last) {
             let corrected = TimestampMs(entry.written_at.0.saturating_add(step_ms));
             Rc::make_mut(entry).written_at = corrected;
@@ -210,7 +231,14 @@ impl ProducerState {
     }
 
     pub(super) fn insert(&mut self, id: ProducerId, entry: ProducerEntry) {
+        self.note_changed(id);
         self.entries.insert(id, Rc::new(entry));
+    }
+
+    fn note_changed(&mut self, id: ProducerId) {
+        if let Some(saved) = &mut self.saved {
+            saved.changed.insert(id);
+        }
     }
 }
 

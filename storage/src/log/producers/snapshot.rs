@@ -19,21 +19,11 @@ impl ProducerState {
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         out.put_count(self.len());
         for (id, entry) in self.iter() {
-            out.put_i64_le(id.0);
-            out.put_i16_le(entry.epoch.0);
-            out.put_i64_le(entry.written_at.0);
-            out.put_i32_le(entry.coordinator_epoch);
-            out.put_i64_le(entry.transaction_first_offset.map_or(-1, |offset| offset.0));
-            out.put_u8(entry.batches.len() as u8);
-            for batch in &entry.batches {
-                out.put_i32_le(batch.last_sequence);
-                out.put_i64_le(batch.last_offset.0);
-                out.put_i32_le(batch.offset_delta);
-                out.put_i64_le(batch.timestamp.0);
-            }
+            encode_entry(id, entry, out);
         }
     }
 
+    /// Of two producers with one id, the later counts.
     pub(crate) fn decode(reader: &mut Reader) -> Result<Self, CodecError> {
         let mut state = Self::default();
         for _ in 0..reader.count(31, "producers")? {
@@ -116,6 +106,21 @@ fn kafka_entry(rest: &mut &[u8]) -> (ProducerId, ProducerEntry) {
 
 fn known(offset: i64) -> Option<KafkaOffset> {
     (offset >= 0).then_some(KafkaOffset(offset))
+}
+
+pub(super) fn encode_entry(id: ProducerId, entry: &ProducerEntry, out: &mut BytesMut) {
+    out.put_i64_le(id.0);
+    out.put_i16_le(entry.epoch.0);
+    out.put_i64_le(entry.written_at.0);
+    out.put_i32_le(entry.coordinator_epoch);
+    out.put_i64_le(entry.transaction_first_offset.map_or(-1, |offset| offset.0));
+    out.put_u8(entry.batches.len() as u8);
+    for batch in &entry.batches {
+        out.put_i32_le(batch.last_sequence);
+        out.put_i64_le(batch.last_offset.0);
+        out.put_i32_le(batch.offset_delta);
+        out.put_i64_le(batch.timestamp.0);
+    }
 }
 
 fn decode_entry(reader: &mut Reader) -> Result<ProducerEntry, CodecError> {

@@ -11,7 +11,6 @@ use super::reach::Reach;
 use super::{CHECKPOINT, SALVAGED, WAL, WalId};
 use crate::error::StorageError;
 use crate::io::Disk;
-use crate::store::checkpoint_file::head_of;
 use crate::store::cores::{core_dir, core_named, find_cores, find_missing, has_count, names_in};
 use crate::store::open::read_checkpoint;
 use crate::store::rehome::{staged_cores, staging_in};
@@ -286,10 +285,7 @@ async fn check_core(
     }
 
     let path = dir.join(CHECKPOINT);
-    let checkpoint = match read_checkpoint(disk, &path).await? {
-        Some(file) => Some(head_of(&path, &file)?.sequence),
-        None => None,
-    };
+    let checkpoint = read_checkpoint(disk, &path).await?.map(|checkpoint| checkpoint.head.sequence);
     let covered = checkpoint.unwrap_or_default();
 
     let named = WalId::among(&names);

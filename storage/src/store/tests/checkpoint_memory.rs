@@ -1,6 +1,6 @@
 //! The memory that a checkpoint takes beside its logs.
 
-use super::super::checkpoint_file::{CheckpointWriter, decode};
+use super::super::checkpoint_file::{Checkpoint, CheckpointWriter};
 use super::*;
 
 #[test]
@@ -22,6 +22,7 @@ fn a_checkpoint_copies_no_unflushed_batch() {
     assert!(copied_bytes < 1000, "{copied_bytes}");
 
     let (file, shared) = (Bytes::from(parts.concat()), &running.store.inner.shared);
-    let (_, logs) = decode(Path::new("checkpoint"), &file, &Rc::new(log_config()), shared).unwrap();
+    let logs =
+        Checkpoint::parse(Path::new("checkpoint"), &file).unwrap().decode(&Rc::new(log_config()), shared).unwrap();
     assert_eq!(logs[0].last_index(), RaftIndex(3));
 }

@@ -67,6 +67,9 @@ pub fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
         host.store().replicate_log_starts();
         host.store().raise_to_level_5();
     }
+    if image.level >= ClusterLevel::IDENTITIES {
+        host.store().raise_to_level_6();
+    }
     screening::screen(host, &image);
     host.replicas().reconciler.borrow_mut().plan(image, host)
 }

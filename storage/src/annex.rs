@@ -1,0 +1,125 @@
+//! The annexes of a checkpoint: files with parts of it that seldom change, and that later checkpoints share. Sans-IO.
+//! Format: `docs/formats/checkpoint.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+
+use crate::codec::{CodecError, Reader, WriteExt as _};
+
+const PREFIX: &str = "annex-";
+const INSERT_BYTES: usize = 36;
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct AnnexNumber(u64);
+
+/// Some bytes of an annex.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Span {
+    pub(crate) annex: AnnexNumber,
+    position: usize,
+    pub(crate) len: usize,
+    checksum: u32,
+}
+
+/// A span, and its place among the bytes of a checkpoint's groups.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Insert {
+    pub(crate) at: usize,
+    pub(crate) span: Span,
+}
+
+/// The annex of a checkpoint in the making.
+pub(crate) struct Annex {
+    pub(crate) number: AnnexNumber,
+    pub(crate) parts: Vec<Bytes>,
+    pub(crate) size_bytes: usize,
+    /// In rising order.
+    pub(crate) inserts: Vec<Insert>,
+    /// The earlier annexes that are durable, and worth keeping.
+    shared: BTreeSet<AnnexNumber>,
+}
+
+impl AnnexNumber {
+    /// Also accepts the temporary name of an interrupted write.
+    pub(crate) fn of_file(name: &Path) -> Option<Self> {
+        name.file_stem()?.to_str()?.strip_prefix(PREFIX)?.parse().ok().map(Self)
+    }
+
+    pub(crate) fn file_name(self) -> String {
+        format!("{PREFIX}{}", self.0)
+    }
+
+    pub(crate) const fn next(self) -> Self {
+        Self(self.0 + 1)
+    }
+}
+
+impl Annex {
+    pub(crate) const fn new(number: AnnexNumber, shared: BTreeSet<AnnexNumber>) -> Self {
+        Self { number, parts: Vec::new(), size_bytes: 0, inserts: Vec::new(), shared }
+    }
+
+    pub(crate) fn may_refer_to(&self, span: &Span) -> bool {
+        self.shared.contains(&span.annex)
+    }
+
+    pub(crate) fn add(&mut self, bytes: Bytes) -> Span {
+        let span =
+            Span { annex: self.number, position: self.size_bytes, len: bytes.len(), checksum: crc32c::crc32c(&bytes) };
+        self.size_bytes += bytes.len();
+        self.parts.push(bytes);
+        span
+    }
+
+    pub(crate) fn insert_at(&mut self, at: usize, span: Span) {
+        self.inserts.push(Insert { at, span });
+    }
+}
+
+impl Span {
+    pub(crate) fn within(self, annex: &[u8]) -> Result<&[u8], CodecError> {
+        let bytes = annex.get(self.position..).and_then(|rest| rest.get(..self.len));
+        let bytes = bytes.ok_or(CodecError::Truncated { what: "annex" })?;
+        match crc32c::crc32c(bytes) {
+            computed if computed == self.checksum => Ok(bytes),
+            computed => Err(CodecError::ChecksumMismatch { stored: self.checksum, computed }),
+        }
+    }
+}
+
+/// The bytes that these inserts take from each annex.
+pub(crate) fn used_bytes(inserts: &[Insert]) -> BTreeMap<AnnexNumber, usize> {
+    let mut used = BTreeMap::new();
+    for Insert { span, .. } in inserts {
+        *used.entry(span.annex).or_default() += span.len;
+    }
+    used
+}
+
+pub(crate) fn encode_inserts(inserts: &[Insert], out: &mut BytesMut) {
+    out.put_count(inserts.len());
+    for Insert { at, span } in inserts {
+        out.put_u64_le(*at as u64);
+        out.put_u64_le(span.annex.0);
+        out.put_u64_le(span.position as u64);
+        out.put_u64_le(span.len as u64);
+        out.put_u32_le(span.checksum);
+    }
+}
+
+pub(crate) fn decode_inserts(reader: &mut Reader) -> Result<Vec<Insert>, CodecError> {
+    let mut inserts = Vec::new();
+    for _ in 0..reader.count(INSERT_BYTES, "inserts")? {
+        let at = reader.u64("place of an insert")? as usize;
+        let span = Span {
+            annex: AnnexNumber(reader.u64("annex")?),
+            position: reader.u64("position in an annex")? as usize,
+            len: reader.u64("length of an insert")? as usize,
+            checksum: reader.u32("checksum of an insert")?,
+        };
+        inserts.push(Insert { at, span });
+    }
+    Ok(inserts)
+}

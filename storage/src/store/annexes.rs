@@ -1,0 +1,84 @@
+//! Writes and deletes the annexes of a core's checkpoints.
+//!
+//! **Invariant:** an annex is durable before a checkpoint names it, and stays until a durable checkpoint does without it.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use thalweg_protocol::lean::LeanCollect as _;
+
+use super::cores::names_in;
+use crate::annex::{Annex, AnnexNumber, used_bytes};
+use crate::error::StorageError;
+use crate::io::Disk;
+
+/// Used by one checkpoint at a time. Each method takes the checkpoint's path.
+#[derive(Default)]
+pub(super) struct Annexes {
+    pub(super) are_allowed: Cell<bool>,
+    /// `None` until the files of earlier processes are listed.
+    last_number: Cell<Option<AnnexNumber>>,
+    /// The names of all that may exist.
+    files: RefCell<Vec<PathBuf>>,
+    /// The sizes of those that the next checkpoint may name.
+    shared: RefCell<BTreeMap<AnnexNumber, usize>>,
+}
+
+impl Annexes {
+    /// `None` below cluster level 6.
+    pub(super) async fn begin(&self, disk: &dyn Disk, checkpoint: &Path) -> Result<Option<Annex>, StorageError> {
+        if !self.are_allowed.get() {
+            return Ok(None);
+        }
+        if self.last_number.get().is_none() {
+            let mut names = names_in(disk, checkpoint.parent().unwrap_or(checkpoint)).await?;
+            names.retain(|name| AnnexNumber::of_file(name).is_some());
+            self.last_number.set(names.iter().filter_map(|name| AnnexNumber::of_file(name)).max());
+            self.files.replace(names);
+        }
+
+        let number = self.last_number.get().unwrap_or_default().next();
+        self.last_number.set(Some(number));
+        Ok(Some(Annex::new(number, self.shared.borrow().keys().copied().lean_collect())))
+    }
+
+    pub(super) async fn write(
+        &self,
+        disk: &dyn Disk,
+        checkpoint: &Path,
+        annex: &mut Annex,
+    ) -> Result<(), StorageError> {
+        if annex.parts.is_empty() {
+            return Ok(());
+        }
+        let name = PathBuf::from(annex.number.file_name());
+        let path = checkpoint.with_file_name(&name);
+        let parts = std::mem::take(&mut annex.parts);
+        disk.replace_file_with_parts(&path, parts).await.map_err(StorageError::io("write", &path))?;
+
+        self.files.borrow_mut().push(name);
+        self.shared.borrow_mut().insert(annex.number, annex.size_bytes);
+        Ok(())
+    }
+
+    /// For an annex whose checkpoint is durable.
+    pub(super) async fn delete_unused(&self, disk: &dyn Disk, checkpoint: &Path, annex: &Annex) {
+        let used = used_bytes(&annex.inserts);
+        // The next checkpoint saves the rest of one that is half unused.
+        self.shared
+            .borrow_mut()
+            .retain(|number, size_bytes| used.get(number).is_some_and(|bytes| 2 * bytes > *size_bytes));
+
+        let is_used = |name: &PathBuf| AnnexNumber::of_file(name).is_some_and(|number| used.contains_key(&number));
+        let (kept, unused): (Vec<_>, Vec<_>) = self.files.take().into_iter().partition(is_used);
+        assert_eq!(kept.len(), used.len(), "a checkpoint names an annex that was not written");
+        self.files.replace(kept);
+
+        for path in unused.iter().map(|name| checkpoint.with_file_name(name)) {
+            if let Err(error) = disk.remove_file(&path).await {
+                tracing::warn!(file = %path.display(), %error, "cannot delete an unused annex; it stays until a restart");
+            }
+        }
+    }
+}
