@@ -80,7 +80,7 @@ impl Run {
             clients: Vec::new(),
             next_producer: 1,
             committer: Committer::default(),
-            transactors: (0..TRANSACTORS).map(|it| Transactor::new(format!("transactor-{it}"), false)).collect(),
+            transactors: (0..TRANSACTORS).map(|it| Transactor::new(format!("transactor-{it}"), &[])).collect(),
             sharer: Sharer::default(),
             operator: Operator::default(),
             services: None,

@@ -7,10 +7,10 @@ use futures::channel::oneshot::Receiver;
 use thalweg_coordinator::group::{OFFSETS_TOPIC, Response};
 use thalweg_coordinator::transaction::Producer;
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::messages::TxnOffsetCommitRequest;
 use thalweg_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
+use thalweg_protocol::messages::{TopicName, TxnOffsetCommitRequest};
 use thalweg_storage::io::sim::SimRandom;
 
 use super::committer::{caller, fetch, fetched_offset, topic_name};
@@ -20,6 +20,7 @@ use super::seen::Count;
 
 pub(super) struct StagedOffsets {
     group_id: StrBytes,
+    pub(super) topic: TopicName,
     /// The offset of the current transaction.
     pub(super) offset: i64,
     is_staged: bool,
@@ -34,7 +35,16 @@ pub(super) struct StagedOffsets {
 impl StagedOffsets {
     pub(super) fn new(group_id: &str) -> Self {
         let (group_id, committing) = (StrBytes::from_string(group_id.to_owned()), BTreeSet::from([-1]));
-        Self { group_id, offset: 0, is_staged: false, staging: None, committing, committed: -1, fetch: None }
+        Self {
+            group_id,
+            topic: topic_name(),
+            offset: 0,
+            is_staged: false,
+            staging: None,
+            committing,
+            committed: -1,
+            fetch: None,
+        }
     }
 
     pub(super) fn begin(&mut self) {
@@ -58,7 +68,8 @@ impl StagedOffsets {
 
     fn send(&self, core: &SimCore, producer: Producer) -> Option<Receiver<Response>> {
         let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(self.offset);
-        let topic = TxnOffsetCommitRequestTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
+        let topic =
+            TxnOffsetCommitRequestTopic::default().with_name(self.topic.clone()).with_partitions(vec![partition]);
         let request = TxnOffsetCommitRequest::default()
             .with_group_id(self.group_id.clone().into())
             .with_producer_id(producer.id.0.into())

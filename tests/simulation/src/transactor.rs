@@ -24,8 +24,9 @@ const VERSION: TransactionVersion = TransactionVersion::V2;
 
 pub(super) struct Transactor {
     id: String,
-    /// It writes to every linked topic, instead of some of the others. Its records hold the offset that it commits.
-    is_linked: bool,
+    /// It writes to all of these, and its records hold the offset that it commits. Without any, it writes to some of
+    /// the unlinked topics.
+    linked: &'static [&'static str],
     /// The producer id and epoch, once the coordinator has assigned them.
     producer: Option<Producer>,
     stage: Stage,
@@ -52,9 +53,9 @@ struct Part {
 }
 
 impl Transactor {
-    pub(super) fn new(id: String, is_linked: bool) -> Self {
+    pub(super) fn new(id: String, linked: &'static [&'static str]) -> Self {
         Self {
-            is_linked,
+            linked,
             fetches_offsets: true,
             offsets: StagedOffsets::new(&id),
             id,
@@ -65,8 +66,14 @@ impl Transactor {
         }
     }
 
-    pub(super) fn without_fetches(self) -> Self {
+    /// It commits offsets of its first topic, and does not check them.
+    pub(super) fn without_fetches(mut self) -> Self {
+        self.offsets.topic = StrBytes::from_static_str(self.linked[0]).into();
         Self { fetches_offsets: false, ..self }
+    }
+
+    pub(super) const fn linked(&self) -> &[&str] {
+        self.linked
     }
 
     /// The same application after a restart. Its offsets continue.
@@ -113,9 +120,11 @@ impl Transactor {
     }
 
     fn choose(&mut self, image: &ClusterImage, random: &mut SimRandom) {
-        let is_linked = self.is_linked;
-        let all =
-            image.topics.values().filter(|topic| if is_linked { links::is_linked(topic) } else { is_unlinked(topic) });
+        let is_linked = !self.linked.is_empty();
+        let all = image
+            .topics
+            .values()
+            .filter(|topic| if is_linked { self.linked.contains(&&*topic.name) } else { is_unlinked(topic) });
         let all = all.flat_map(|topic| topic.partitions.iter().zip(0..).map(move |(info, index)| (topic, info, index)));
         for (topic, info, index) in all.filter(|_| is_linked || random.one_in(2)) {
             let topic = StrBytes::from_string(topic.name.to_string());
@@ -178,8 +187,9 @@ impl Transactor {
     /// One batch into each partition; then it ends the transaction.
     fn write(&mut self, cores: &[SimCore], image: &ClusterImage, random: &mut SimRandom) -> Verdict {
         let Some(producer) = self.producer else { return Ok(()) };
-        let (mut commit, text) =
-            (true, if self.is_linked { format!("{} {}", self.id, self.offsets.offset) } else { "part".to_owned() });
+        let mut commit = true;
+        let text =
+            if self.linked.is_empty() { "part".to_owned() } else { format!("{} {}", self.id, self.offsets.offset) };
         for part in self.parts.iter_mut().filter(|part| part.written.is_none()) {
             if image.partition_of_group(part.group).is_none() {
                 // Its topic was deleted.

@@ -17,6 +17,10 @@ pub(crate) enum LinkFault {
     NoTies,
     /// The same in the middle of a chain only.
     NoTiesInChain,
+    /// A tie names a group's coordinator too.
+    TiedCoordinators,
+    /// A tie lacks its groups.
+    UntiedGroups,
     /// The middle of a chain denies that its mirrors have ties.
     UntiedChain,
     /// A cluster follows another without announcing itself there.
@@ -36,7 +40,7 @@ impl LinkFault {
     pub(super) const fn opening(self) -> Option<Opening> {
         Some(match self {
             Self::None | Self::SkippedOffsets => return None,
-            Self::NoCut | Self::NoTies => Opening::Trouble,
+            Self::NoCut | Self::NoTies | Self::TiedCoordinators | Self::UntiedGroups => Opening::Trouble,
             Self::NoTiesInChain | Self::UntiedChain => Opening::TroubleInChain,
             Self::NoFence => Opening::PlannedSwitch,
             Self::NoDiscovery => Opening::LateTopic,
@@ -67,6 +71,16 @@ impl LinkFault {
             }
             (Self::NoTiesInChain | Self::UntiedChain, LinkReply::Offer(mut offer)) if !offer.link_marks.is_empty() => {
                 offer.history = (self == Self::UntiedChain).then(History::default);
+                LinkReply::Offer(offer)
+            }
+            (Self::TiedCoordinators | Self::UntiedGroups, LinkReply::Offer(mut offer)) => {
+                let earlier = offer.history.iter_mut().flat_map(|history| &mut history.ties);
+                for tie in earlier.chain(&mut offer.ties).filter(|tie| !tie.groups.is_empty()) {
+                    match self {
+                        Self::TiedCoordinators => drop(tie.coordinators.insert(0)),
+                        _ => tie.groups.clear(),
+                    }
+                }
                 LinkReply::Offer(offer)
             }
             (Self::NoFence, LinkReply::Roles(_) | LinkReply::Fenced(_)) => LinkReply::Unsupported,

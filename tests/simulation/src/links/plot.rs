@@ -228,7 +228,7 @@ impl Sites {
         self.check_lists()
     }
 
-    fn lose_cache(&mut self, topic: &str) -> Verdict {
+    pub(super) fn lose_cache(&mut self, topic: &str) -> Verdict {
         let workload = self.workloads[EAST].take();
         self.calm_rounds(4 * COPY_ROUNDS)?;
         self.workloads[EAST] = workload;
@@ -343,6 +343,8 @@ fn the_checks_find_planted_bugs_under_an_operator() {
     for (link_bug, sign) in [
         (LinkFault::NoTies, "the cut of a healthy topic is held back"),
         (LinkFault::NoTiesInChain, "at site 2, the cut of a healthy topic is held back"),
+        (LinkFault::TiedCoordinators, "the cut of a healthy topic is held back: side-1"),
+        (LinkFault::UntiedGroups, "and its group's offset is"),
         (LinkFault::NoCut, "in only one topic"),
         (LinkFault::UntiedChain, "in only one topic"),
         (LinkFault::NoAnnouncement, "no site takes writes for"),

@@ -23,7 +23,7 @@ pub(super) struct Backup {
     pub(super) site: usize,
     /// The names under which the topics are restored.
     pub(super) names: [&'static str; 2],
-    /// A cut has share groups from level 6 on, and a link does not copy them.
+    /// A cut has share groups from level 6 on. Those of mirrors are not checked.
     pub(super) has_share_group: bool,
     /// The ends of the topics in it.
     pub(super) ends: [i64; 2],

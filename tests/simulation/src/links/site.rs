@@ -24,7 +24,7 @@ use thalweg_replica::shards::Hosted;
 use thalweg_service::cluster::{Cluster, Members, Placing, TopicOffsets};
 use uuid::Uuid;
 
-use super::operator::READER;
+use super::operator::{READER, application_ids};
 use super::source::SimSource;
 use super::wire::{Wire, unanswered};
 use super::{EAST, LINK, LinkFault, shares};
@@ -130,6 +130,34 @@ impl SimSite {
             is_done.then_some(()).ok_or_else(unanswered)
         };
         self.call(self.site, |run| leader_of(run, OFFSETS_TOPIC), work).await
+    }
+
+    /// Fences a transactor that is writing to these topics, as its successor would.
+    async fn abort(&self, id: String, topics: Vec<String>) -> Result<()> {
+        let work = move |core: SimCore, _| async move {
+            let group = core.internal(STATE_TOPIC).ok_or_else(unanswered)?;
+            let described = core.shards.transactions.get(group).ok_or_else(unanswered)?.shard.borrow().describe(&id);
+            let is_open = match described {
+                Ok(it) => {
+                    it.state == State::Ongoing
+                        && it.partitions.iter().any(|at| topics.iter().any(|name| *name == *at.topic))
+                }
+                Err(ErrorCode::TransactionalIdNotFound) => false,
+                Err(_) => return Err(unanswered()),
+            };
+            if !is_open {
+                return Ok(());
+            }
+
+            let fence = move |shard: &mut TransactionShard, token, now| {
+                shard.init_producer_id(&id, TIMEOUT_MS, None, token, now)
+            };
+            match core.ask(&core.shards.transactions, group, fence).ok_or_else(unanswered)?.await {
+                Ok(transaction::Response::Init(Ok(_))) => Ok(()),
+                _ => Err(unanswered()),
+            }
+        };
+        self.call(self.site, |run| leader_of(run, STATE_TOPIC), work).await
     }
 
     /// A request that needs no particular node.
@@ -309,33 +337,11 @@ impl Site for SimSite {
         self.produce(topic, batch).await
     }
 
-    /// Fences the transactors of the linked topics, as their successors would.
     async fn abort_transactions(&self, topics: &[String]) -> Result<()> {
-        let (id, topics) = (format!("linked-{}", self.site), topics.to_vec());
-        let work = move |core: SimCore, _| async move {
-            let group = core.internal(STATE_TOPIC).ok_or_else(unanswered)?;
-            let described = core.shards.transactions.get(group).ok_or_else(unanswered)?.shard.borrow().describe(&id);
-            let is_open = match described {
-                Ok(it) => {
-                    it.state == State::Ongoing
-                        && it.partitions.iter().any(|at| topics.iter().any(|name| *name == *at.topic))
-                }
-                Err(ErrorCode::TransactionalIdNotFound) => false,
-                Err(_) => return Err(unanswered()),
-            };
-            if !is_open {
-                return Ok(());
-            }
-
-            let fence = move |shard: &mut TransactionShard, token, now| {
-                shard.init_producer_id(&id, TIMEOUT_MS, None, token, now)
-            };
-            match core.ask(&core.shards.transactions, group, fence).ok_or_else(unanswered)?.await {
-                Ok(transaction::Response::Init(Ok(_))) => Ok(()),
-                _ => Err(unanswered()),
-            }
-        };
-        self.call(self.site, |run| leader_of(run, STATE_TOPIC), work).await
+        for id in application_ids(self.site) {
+            self.abort(id, topics.to_vec()).await?;
+        }
+        Ok(())
     }
 
     async fn edit(&self, subject: Subject, edits: &[Edit]) -> Result<()> {

@@ -40,6 +40,8 @@ pub(super) struct Sites {
     pub(super) store: Option<Rc<SimStore>>,
     pub(super) workloads: [Option<Workload>; SITES_MAX],
     pub(super) clocks: Vec<Option<WrongClocks>>,
+    /// The transactors of each site under an operator.
+    pub(super) applications: [Vec<Transactor>; SITES_MAX],
     /// Set while three sites run under an operator.
     pub(super) watch: Option<Watch>,
 }
@@ -85,6 +87,13 @@ impl Services {
     }
 }
 
+pub(super) fn transact(run: &mut Run, transactor: &mut Transactor) -> Verdict {
+    let cores: Vec<_> = run.cores().cloned().collect();
+    let image = run.model.image();
+    transactor.step(&cores, &image, &mut run.random, &mut run.model)?;
+    (0..HOSTS.len()).try_for_each(|at| run.turn(at))
+}
+
 pub(super) const fn seed_of(draw: &Draw, site: usize) -> u64 {
     if site <= WEST { 2 * draw.seed + site as u64 } else { !draw.seed }
 }
@@ -118,6 +127,7 @@ impl Sites {
             wire: Wire::new(plot.link_bug, features.has(Feature::Backups), plot.periods()),
             store: features.has_store().then(|| SimStore::new(seed, plot.store_bug)),
             workloads: Default::default(),
+            applications: Default::default(),
             watch: None,
             clocks,
         }
@@ -134,14 +144,8 @@ impl Sites {
                 run.new_client(current_history(&image, image.topic(topic).unwrap().partitions[0].group).unwrap()),
             );
         }
-        let transactor = Transactor::new(format!("linked-{site}"), true);
+        let transactor = Transactor::new(format!("linked-{site}"), &TOPICS);
         self.workloads[site] = Some(Workload { clients, transactor, is_ending: false });
-    }
-
-    /// Links may move its group, so its offsets are not checked.
-    pub(super) fn start_transactor(&mut self, site: usize) {
-        let transactor = Transactor::new(format!("linked-{site}"), true).without_fetches();
-        self.workloads[site] = Some(Workload { clients: Vec::new(), transactor, is_ending: true });
     }
 
     /// Starts other clients, and the stopped workload's transactor again.
@@ -152,7 +156,7 @@ impl Sites {
 
     fn work(&mut self, site: usize) -> Verdict {
         if self.watch.is_some() {
-            self.work_anywhere(site);
+            return self.work_anywhere(site);
         }
         let Some(workload) = &mut self.workloads[site] else { return Ok(()) };
         let run = &mut self.runs[site];
@@ -165,10 +169,7 @@ impl Sites {
         if !run.has(Feature::Transactions) || workload.is_ending && workload.transactor.is_idle() {
             return Ok(());
         }
-        let cores: Vec<_> = run.cores().cloned().collect();
-        let image = run.model.image();
-        workload.transactor.step(&cores, &image, &mut run.random, &mut run.model)?;
-        (0..HOSTS.len()).try_for_each(|at| run.turn(at))
+        transact(run, &mut workload.transactor)
     }
 
     pub(super) fn services(&self, site: usize) -> Services {

@@ -2,11 +2,12 @@
 
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, Topic};
-use thalweg_protocol::link::{Cut, GroupOffset, SET_ASIDE_SUFFIX, Stage};
+use thalweg_protocol::link::{Cut, GroupOffset, SET_ASIDE_SUFFIX, Stage, Tie};
+use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
 use super::watch::{records, values};
-use super::{FREE_TOPIC, READER, is_watched, source_of, takes_writes, world};
+use super::{APART_TOPIC, HEALTHY_TOPICS, READER, application_ids, is_watched, source_of, takes_writes, world};
 use crate::links::site::{leader_of, offsets_on};
 use crate::links::sites::Sites;
 use crate::links::{EAST, LINK, SITES_MAX, TOPICS};
@@ -25,7 +26,8 @@ pub(super) fn check(sites: &mut Sites) -> Verdict {
 
     check_served(sites)?;
     for site in 0..SITES_MAX {
-        check_cuts_advance(sites, site)?;
+        HEALTHY_TOPICS.iter().try_for_each(|name| check_cuts_advance(sites, site, name))?;
+        check_offsets_are_whole(sites, site)?;
         check_readers(sites, site)?;
     }
 
@@ -47,35 +49,38 @@ fn check_served(sites: &mut Sites) -> Verdict {
         .map_err(|what| unserved(sites).map_or(what.clone(), |name| format!("no site takes writes for {name}{what}")))
 }
 
-/// The free topic at a site that copies it with cuts.
-fn free_mirror(image: &ClusterImage) -> Option<&Topic> {
-    let topic = image.topic(FREE_TOPIC)?;
+/// The topic at a site that copies it with cuts.
+fn healthy_mirror<'a>(image: &'a ClusterImage, name: &str) -> Option<&'a Topic> {
+    let topic = image.topic(name)?;
     let mirror = topic.active_mirror()?;
     (mirror.stage == Stage::Following && mirror.has_cuts && mirror.partitions[0].stop.is_none()).then_some(topic)
 }
 
-/// The site's link, and the offset that its cut of the free topic must reach.
-fn expected_cut(sites: &Sites, site: usize) -> Option<(Uuid, i64)> {
+/// The site's link, and the offset that its cut of the topic must reach.
+fn expected_cut(sites: &Sites, site: usize, name: &str) -> Option<(Uuid, i64)> {
     let image = sites.runs[site].model.image();
-    let id = free_mirror(&image)?.id;
+    let id = healthy_mirror(&image, name)?.id;
     let link = image.links[LINK].id;
 
     let mut origin = &sites.runs[source_of(&image)?];
     let source_image = origin.model.image();
     let source = source_image.topic_by_id(id)?;
     if source.active_mirror().is_some() {
-        free_mirror(&source_image)?;
+        healthy_mirror(&source_image, name)?;
         origin = &sites.runs[source_of(&source_image)?];
     }
 
     // A copied commit whose ties were lost may span any of the copied topics.
     let is_copy = source.mirror.is_some() || !source.succession.generation.is_first();
-    let is_tied = |cut: Cut| cut.ties.iter().any(|tie| tie.topics.contains(FREE_TOPIC));
+    let has_others = |tie: &Tie| tie.topics.contains(name) && (tie.topics.len() > 1 || !tie.coordinators.is_empty());
+    let is_tied = |cut: Cut| cut.ties.iter().any(has_others);
     // The link's own log of ties counts once the source has lost records.
     let has_logged_it =
-        |cut: Cut| cut.tie_log.iter().flat_map(|log| &log.entries).any(|entry| entry.tie.topics.contains(FREE_TOPIC));
+        |cut: Cut| cut.tie_log.iter().flat_map(|log| &log.entries).any(|entry| entry.tie.topics.contains(name));
+    // A source that cannot read a commit's group names its coordinator.
+    let may_be_tied = is_copy || name == APART_TOPIC || sites.wire.cut_of(link).is_some_and(has_logged_it);
     let mut links = image.links.values().chain(source_image.links.values());
-    if (is_copy || sites.wire.cut_of(link).is_some_and(has_logged_it))
+    if may_be_tied
         && sites.watch.as_ref()?.may_lack_ties
         && links.any(|link| sites.wire.cut_of(link.id).is_some_and(is_tied))
     {
@@ -87,19 +92,44 @@ fn expected_cut(sites: &Sites, site: usize) -> Option<(Uuid, i64)> {
     Some((link, records(origin, original).end()))
 }
 
-/// No transaction ties the free topic, so no other topic's trouble holds its cut back.
-fn check_cuts_advance(sites: &mut Sites, site: usize) -> Verdict {
-    let source_end = |sites: &Sites| expected_cut(sites, site);
+/// No transaction ties the topic to another, so no other topic's trouble holds its cut back.
+fn check_cuts_advance(sites: &mut Sites, site: usize, name: &str) -> Verdict {
+    let source_end = |sites: &Sites| expected_cut(sites, site, name);
     let Some((link, end)) = source_end(sites) else { return Ok(()) };
 
-    sites.until(&format!("at site {site}, the cut of a healthy topic is held back"), |sites| {
-        let reached = sites.wire.cut_of(link).and_then(|cut| Some(cut.topics.get(FREE_TOPIC)?.partitions.first()?.end));
+    sites.until(&format!("at site {site}, the cut of a healthy topic is held back: {name}"), |sites| {
+        let reached = sites.wire.cut_of(link).and_then(|cut| Some(cut.topics.get(name)?.partitions.first()?.end));
         reached.is_some_and(|reached| reached.offset >= end) || source_end(sites).is_none()
     })?;
 
     let cut = sites.wire.cut_of(link).unwrap_or_default();
     let is_another_held = cut.topics.values().any(|topic| topic.as_of_ms < Some(cut.taken_ms - 3000));
     sites.runs[site].model.seen.add(Count::CutsBesideTrouble, is_another_held);
+    Ok(())
+}
+
+/// A transactor's offset in a cut is that of its last commit there. After a switch, links also move that offset.
+fn check_offsets_are_whole(sites: &Sites, site: usize) -> Verdict {
+    let image = sites.runs[site].model.image();
+    let source = sites.runs[EAST].model.image();
+    let is_unswitched = |topic: &Topic| topic.mirror.is_none() && topic.succession.generation.is_first();
+    let Some(link) = image.links.get(LINK).filter(|_| source_of(&image) == Some(EAST)) else { return Ok(()) };
+    let Some(cut) = sites.wire.cut_of(link.id) else { return Ok(()) };
+
+    for (group, name) in application_ids(EAST).iter().zip([TOPICS[0], APART_TOPIC]) {
+        let Some(original) = source.topic(name).filter(|topic| is_unswitched(topic)) else { continue };
+        let cover = healthy_mirror(&image, name).and_then(|mirror| Covers::new(&cut, link).of(mirror));
+        let Some(cover) = cover else { continue };
+
+        let committed = records(&sites.runs[EAST], original).before(cover.bounds(0).end.offset).committed();
+        let last = committed.iter().rev().find_map(|record| record.value.strip_prefix(group)?.trim().parse().ok());
+        let found = cut.groups.get(group).and_then(|topics| Some(topics.get(name)?[&0].offset));
+        if found != last {
+            return Err(format!(
+                "at site {site}, the cut of {name} ends with transaction {last:?}, and its group's offset is {found:?}"
+            ));
+        }
+    }
     Ok(())
 }
 

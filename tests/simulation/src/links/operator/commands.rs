@@ -49,9 +49,11 @@ pub(super) fn draw(sites: &mut Sites, may_fail_over: bool) -> (usize, LinkReques
     (site, request(run, site, verb))
 }
 
-/// Any change restarts the link's tasks.
+/// Any change restarts the link's tasks. A mirror goes on when the expression no longer matches it.
 pub(super) fn alteration(run: &mut Run) -> LinkRequest {
-    let alteration = Alteration { bandwidth: Some(1 << (30 + run.below(20))), ..Alteration::default() };
+    let topics = if run.random.one_in(2) { expression() } else { format!("{},{SIDE_TOPICS}", TOPICS[0]) };
+    let alteration =
+        Alteration { topics: Some(topics), bandwidth: Some(1 << (30 + run.below(20))), ..Alteration::default() };
     LinkRequest::Alter { name: LINK.to_owned(), alteration }
 }
 

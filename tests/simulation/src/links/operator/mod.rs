@@ -4,7 +4,7 @@
 //! | rule of docs/applications/guarantees.md | check |
 //! |---|---|
 //! | trouble holds up only itself | `calm::check_cuts_advance` |
-//! | transactions are whole | `watch::check_whole` |
+//! | transactions are whole | `watch::check_whole`, `calm::check_offsets_are_whole` |
 //! | at most one site takes writes, and one does | `Watch::check_writers`, `calm::check_served` |
 //! | success means that everything has moved | `Watch::check_sealed`, `Watch::check_complete` |
 //! | a rewind reaches all that depends on the log | `calm::check_readers`, `calm::check_nothing_lost` |
@@ -32,9 +32,15 @@ use super::{EAST, LINK, SITES_MAX, TOPICS, WEST, creation};
 use crate::model::Verdict;
 use crate::seen::Count;
 
-/// Begins the names of the topics that no transaction writes. The first of them is never deleted.
+/// Begins the names of the topics beside the two that one transactor ties together.
 pub(super) const SIDE: &str = "side-";
+const FIRST_SIDE_TOPICS: u64 = 3;
+/// No transaction writes it.
 const FREE_TOPIC: &str = "side-0";
+/// The only topic of a second transactor, whose group has the same coordinator as the first one's.
+const APART_TOPIC: &str = "side-1";
+/// They are never hidden or deleted.
+const HEALTHY_TOPICS: [&str; 2] = [FREE_TOPIC, APART_TOPIC];
 const SIDE_TOPICS: &str = "side-[0-9]+";
 /// No link copies this group, so only a rewind moves it back.
 pub(super) const READER: &str = "reader";
@@ -42,6 +48,11 @@ pub(super) const READER: &str = "reader";
 const NORTH: usize = SITES_MAX - 1;
 const COMMANDS: usize = 14;
 const STORM_STEPS_MAX: usize = 500;
+
+/// The transactional ids and groups of a site's two transactors.
+pub(super) fn application_ids(site: usize) -> [String; 2] {
+    [format!("linked-{site}"), format!("linked-apart-{site}")]
+}
 
 fn is_watched(topic: &Topic) -> bool {
     super::is_linked(topic) || topic.name.strip_prefix(SIDE).is_some_and(|number| number.parse::<u32>().is_ok())

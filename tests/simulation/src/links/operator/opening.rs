@@ -27,10 +27,12 @@ pub(crate) enum Opening {
     Revocation,
     /// A failback and `link follow` overlap.
     Crossing,
+    /// A standby fails over after its source has lost power, and with it a cached batch that was copied.
+    LostCache,
 }
 
 impl Opening {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Trouble,
         Self::TroubleInChain,
         Self::PlannedSwitch,
@@ -38,6 +40,7 @@ impl Opening {
         Self::Rehearsal,
         Self::Revocation,
         Self::Crossing,
+        Self::LostCache,
     ];
 
     /// Half of the runs have none.
@@ -85,6 +88,17 @@ impl Opening {
                 world::revoke_a_rule(sites, WEST);
                 let alteration = commands::alteration(&mut sites.runs[WEST]);
                 command(sites, WEST, alteration)
+            }
+            Self::LostCache => {
+                let watch = sites.watch.as_mut().unwrap();
+                watch.may_lack_ties = true;
+                watch.are_clients_stopped = true;
+                sites.lose_cache(TOPICS[1])?;
+                sites.watch.as_mut().unwrap().are_clients_stopped = false;
+
+                sites.calm_rounds(WORK_ROUNDS)?;
+                calm::check(sites)?;
+                command(sites, WEST, failover)
             }
             Self::Crossing => {
                 command(sites, WEST, failover)?;

@@ -8,7 +8,7 @@ use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::link::{LinkRequest, LinkState, Stage, Switch, SwitchKind, SwitchPlan};
 use uuid::Uuid;
 
-use super::{is_watched, source_of, takes_writes};
+use super::{FIRST_SIDE_TOPICS, is_watched, source_of, takes_writes};
 use crate::links::{LINK, SITES_MAX, TOPICS};
 use crate::model::{Records, Verdict};
 use crate::run::Run;
@@ -60,7 +60,7 @@ fn stage_of(topic: &Topic) -> Option<Stage> {
 impl Watch {
     pub(super) const fn next_number(&mut self) -> u64 {
         self.last_number += 1;
-        self.last_number + 1
+        self.last_number + FIRST_SIDE_TOPICS
     }
 
     pub(super) fn note_hidden(&mut self, topic: &str) {

@@ -8,21 +8,27 @@ use thalweg_model::metadata::Command;
 use thalweg_protocol::records::BatchBuilder;
 use uuid::Uuid;
 
-use super::{FREE_TOPIC, SIDE, is_watched, takes_writes};
+use super::{APART_TOPIC, FIRST_SIDE_TOPICS, HEALTHY_TOPICS, SIDE, application_ids, is_watched, takes_writes};
 use crate::clock::BEGIN;
 use crate::draw::Feature;
 use crate::links::site::SimSite;
-use crate::links::sites::Sites;
+use crate::links::sites::{Sites, transact};
 use crate::links::source::any_core;
 use crate::links::{EAST, SITES_MAX, TOPICS};
 use crate::model::Verdict;
 use crate::operator::{Cleanup, cached};
 use crate::run::Run;
+use crate::transactor::Transactor;
 
 pub(super) fn start(sites: &mut Sites) -> Verdict {
-    (0..2).try_for_each(|number| add_topic(sites, number))?;
+    (0..FIRST_SIDE_TOPICS).try_for_each(|number| add_topic(sites, number))?;
     sites.wire.entries.borrow_mut().grant(EAST);
-    (0..SITES_MAX).for_each(|site| sites.start_transactor(site));
+    for site in (0..SITES_MAX).filter(|_| sites.features.has(Feature::Transactions)) {
+        let [tying, apart] = application_ids(site);
+        // Links may move their groups.
+        let both = [Transactor::new(tying, &TOPICS), Transactor::new(apart, &[APART_TOPIC])];
+        sites.applications[site] = both.map(Transactor::without_fetches).into();
+    }
     sites.calm(30)
 }
 
@@ -62,7 +68,7 @@ pub(super) fn change(sites: &mut Sites) {
     let (run, wire) = (&mut sites.runs[site], &sites.wire);
     let image = run.model.image();
     let topics: Vec<_> =
-        image.topics.values().filter(|topic| is_watched(topic) && *topic.name != *FREE_TOPIC).collect();
+        image.topics.values().filter(|topic| is_watched(topic) && !HEALTHY_TOPICS.contains(&&*topic.name)).collect();
     let watch = sites.watch.as_mut().unwrap();
 
     match (run.below(12), run.any(&topics)) {
@@ -90,18 +96,29 @@ pub(super) fn revoke_a_rule(sites: &mut Sites, site: usize) {
 }
 
 impl Sites {
-    /// Sends a record to any topic of the site. The transactor begins only where both of its topics take writes.
-    pub(in crate::links) fn work_anywhere(&mut self, site: usize) {
-        let run = &mut self.runs[site];
-        let image = run.model.image();
+    /// A transactor begins only where all of its topics take writes.
+    pub(in crate::links) fn work_anywhere(&mut self, site: usize) -> Verdict {
         let are_stopped = self.watch.as_ref().unwrap().are_clients_stopped;
-        if let Some(workload) = &mut self.workloads[site] {
-            workload.is_ending =
-                are_stopped || !TOPICS.iter().all(|name| image.topic(name).is_some_and(|topic| takes_writes(topic)));
+        if !are_stopped {
+            self.produce_anywhere(site);
         }
 
+        let run = &mut self.runs[site];
+        let image = run.model.image();
+        let is_writable = |name: &&str| image.topic(name).is_some_and(|topic| takes_writes(topic));
+        for transactor in &mut self.applications[site] {
+            if !transactor.is_idle() || !are_stopped && transactor.linked().iter().all(is_writable) {
+                transact(run, transactor)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn produce_anywhere(&mut self, site: usize) {
+        let run = &mut self.runs[site];
+        let image = run.model.image();
         let topics: Vec<_> = image.topics.values().filter(|topic| is_watched(topic)).collect();
-        let Some(topic) = run.any(&topics).filter(|_| !are_stopped && run.random.one_in(8)) else { return };
+        let Some(topic) = run.any(&topics).filter(|_| run.random.one_in(8)) else { return };
         let text = format!("site {site} record {}", self.watch.as_mut().unwrap().next_number());
         let mut builder = BatchBuilder::new();
         builder.push(BEGIN, Some(text.as_bytes()), Some(text.as_bytes()), &[]).unwrap();
