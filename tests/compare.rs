@@ -178,6 +178,19 @@ fn the_console_is_measured() {
 }
 
 #[test]
+fn costs_are_measured_at_two_sizes() {
+    let run = Run::new();
+    let done = wait(run.start(Program::Broker.path(), &["scale", "--grow", "unreplicated"]));
+    assert!(done.status.success(), "{}", text(&done.stderr));
+
+    let [smaller, larger] = run.rows("scale").try_into().unwrap();
+    assert!(smaller["metrics"]["restart_cpu_ms"].as_f64() > Some(0.0), "{smaller}");
+    assert!(larger["metrics"]["rss_mib"].as_f64() > smaller["metrics"]["rss_mib"].as_f64(), "{smaller} {larger}");
+    assert!(text(&done.stdout).contains("2000 ÷ 200"), "{}", text(&done.stdout));
+    run.assert_clean();
+}
+
+#[test]
 fn goals_are_measured_on_one_broker_and_summarised() {
     let run = Run::new();
     let args = ["--goals", "p99,first-read,sessions", "--reps", "2", "--measure", "1", "--first-read-mb", "2"];

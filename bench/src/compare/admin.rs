@@ -3,15 +3,18 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail, ensure};
+use thalweg_client::coordinator::retry_while_moving;
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::{Moment, list_offsets};
-use thalweg_client::{Connection, check, topic_name};
+use thalweg_client::{Connection, check, text, topic_name};
+use thalweg_protocol::TimestampMs;
+use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::{
-    DeleteTopicsRequest, IncrementalAlterConfigsRequest, ProduceRequest, incremental_alter_configs_request as alter,
+    DeleteTopicsRequest, GroupId, IncrementalAlterConfigsRequest, OffsetCommitRequest, ProduceRequest,
+    incremental_alter_configs_request as alter,
 };
 use thalweg_protocol::records::BatchBuilder;
-use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::interrupt::Interrupt;
 use crate::client::{Access, produce_version};
@@ -31,7 +34,6 @@ pub(super) fn delete_topics(bootstrap: &str, topics: &[String]) -> Result<()> {
 }
 
 pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &str) -> Result<()> {
-    let text = |text: &str| StrBytes::from_string(text.to_owned());
     let config = alter::AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
     let resource = alter::AlterConfigsResource::default()
         .with_resource_type(TOPIC)
@@ -123,4 +125,22 @@ pub(super) fn write_batch(connection: &mut Connection, topic: &str, partition: i
         Some(partition) => Ok(check("a record", partition.error_code)?),
         None => bail!("the broker's response has no partition"),
     }
+}
+
+/// Commits offset 0 of each partition, on a connection to the group's coordinator.
+pub(super) fn commit_start(coordinator: &mut Connection, group: &str, topic: &str, partitions: i32) -> Result<()> {
+    let offsets = (0..partitions).map(|index| OffsetCommitRequestPartition::default().with_partition_index(index));
+    let topic = OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(offsets.collect());
+    let request = OffsetCommitRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_generation_id_or_member_epoch(-1)
+        .with_topics(vec![topic]);
+
+    let (code, ()) = retry_while_moving(LIMIT, || {
+        // Later versions have ids instead of names.
+        let answer = coordinator.call_within(&request, 2..=9)?;
+        let codes = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+        Ok((codes.max().unwrap_or(0), ()))
+    })?;
+    Ok(check("a commit", code)?)
 }

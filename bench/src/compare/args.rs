@@ -7,6 +7,7 @@ use anyhow::Result;
 use super::goals::Goal;
 use super::meter::parse_cores;
 use super::phases::Phase;
+use super::phases::scale::Dimension;
 use super::sizes::{Scale, Sizes};
 use super::systems::Kind;
 use crate::host::allowed_cores;
@@ -112,6 +113,9 @@ pub(crate) struct Args {
     /// Initial data for `recovery`, in MiB
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
     recovery_mib: Option<u64>,
+    /// The dimensions of the phase `scale`; by default, all
+    #[arg(long, value_enum, value_delimiter = ',')]
+    grow: Vec<Dimension>,
 }
 
 impl Args {
@@ -144,6 +148,7 @@ impl Args {
         set(&mut sizes.measure_s, self.measure);
         set(&mut sizes.quiet_s, self.quiet);
         set(&mut sizes.idle_s, self.idle);
+        sizes.dimensions = chosen_or_all(&self.grow);
         sizes.warm_records = self.warm_records;
         set(&mut sizes.warm_max_s, self.warm_max);
         set(&mut sizes.first_read_mb, self.first_read_mb);

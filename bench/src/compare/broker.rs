@@ -60,6 +60,10 @@ impl Broker {
         self.started.as_ref()?.launch.tls_bootstrap()
     }
 
+    pub(super) fn admin_address(&self) -> Option<String> {
+        Some(self.started.as_ref()?.launch.admin_address())
+    }
+
     pub(super) fn service_address(&self) -> Option<String> {
         self.started.as_ref()?.launch.service_address()
     }

@@ -20,6 +20,8 @@ use crate::ready::ReadyCheck;
 /// These are below Linux's ephemeral ports.
 const PORTS: std::ops::Range<u16> = 25_000..31_000;
 
+const CONTROLLERS_MAX: usize = 3;
+
 /// The flags that kafka-server-start.sh and kafka-run-class.sh ship.
 const JVM: [&str; 6] = [
     "-server",
@@ -44,6 +46,8 @@ pub(super) struct Setup {
     /// Names the setup in the warm-up's table.
     pub(super) description: &'static str,
     pub(super) nodes: u16,
+    /// The number of data directories of each Thalweg node.
+    pub(super) drives: u32,
     pub(super) settings: Vec<(&'static str, &'static str)>,
     /// The broker's CPUs; by default, those of the comparison.
     pub(super) broker_cores: Option<Vec<usize>>,
@@ -65,6 +69,7 @@ impl Setup {
         Self {
             description,
             nodes: 1,
+            drives: 1,
             settings: Vec::new(),
             broker_cores: None,
             load_cores: None,
@@ -80,11 +85,11 @@ impl Setup {
 /// Plain text, then Thalweg's admin listener or Kafka's controller, then Thalweg's RPC listener, then TLS or a service.
 type Ports = [u16; 4];
 
-/// A broker of a cluster. Each is also a controller.
+/// A broker of a cluster. The first three are also controllers.
 #[derive(Clone)]
 struct Member {
     node: u16,
-    /// The members' controller ports, by node id from 1.
+    /// The controllers' ports, by node id from 1.
     peers: Vec<u16>,
 }
 
@@ -144,7 +149,7 @@ impl Launch {
         let mut launches: Vec<Self> = places
             .map(|(node, ports)| Self::at(kind, system, &dir.join(node.to_string()), ports, setup))
             .collect::<Result<_>>()?;
-        let peers: Vec<u16> = launches.iter().map(Self::peer_port).collect();
+        let peers: Vec<u16> = launches.iter().take(CONTROLLERS_MAX).map(Self::peer_port).collect();
         for (node, launch) in (1..).zip(&mut launches) {
             launch.member = Some(Member { node, peers: peers.clone() });
         }
@@ -170,6 +175,11 @@ impl Launch {
         self.setup.key_store.is_some().then(|| format!("127.0.0.1:{port}"))
     }
 
+    pub(super) fn admin_address(&self) -> String {
+        let [_, port, ..] = self.ports;
+        format!("127.0.0.1:{port}")
+    }
+
     pub(super) fn service_address(&self) -> Option<String> {
         let [.., port] = self.ports;
         self.setup.service.map(|_| format!("127.0.0.1:{port}"))
@@ -192,9 +202,8 @@ impl Launch {
 
     /// The broker's readiness check.
     pub(super) fn ready_check(&self) -> ReadyCheck {
-        let [_, second, ..] = self.ports;
         match self.kind {
-            Kind::Thalweg | Kind::ThalwegCached => ReadyCheck::Http(format!("127.0.0.1:{second}")),
+            Kind::Thalweg | Kind::ThalwegCached => ReadyCheck::Http(self.admin_address()),
             Kind::Kafka | Kind::KafkaDurable => ReadyCheck::Metadata(self.bootstrap()),
         }
     }
@@ -208,7 +217,7 @@ impl Launch {
     }
 
     fn thalweg(&self, programs: &Programs) -> Command {
-        let [_, admin, rpc, _] = self.ports;
+        let [_, _, rpc, _] = self.ports;
         let mut command = Command::new(self.program.as_ref().unwrap_or(&programs.thalwegd));
         let mut set = |key: &str, value: String| {
             command.args(["--override", &format!("{key}={value}")]);
@@ -219,9 +228,9 @@ impl Launch {
         if self.setup.far.is_some() {
             set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,FAR:PLAINTEXT".to_owned());
         }
-        set("thalweg.admin.listener", format!("127.0.0.1:{admin}"));
+        set("thalweg.admin.listener", self.admin_address());
         set("thalweg.rpc.listener", format!("127.0.0.1:{rpc}"));
-        set("log.dirs", self.dir.join("data").display().to_string());
+        set("log.dirs", self.data_dirs());
         if let Some((service, address)) = self.setup.service.zip(self.service_address()) {
             set(&format!("thalweg.{service}.listener"), address);
         }
@@ -233,6 +242,12 @@ impl Launch {
             set(key, value.clone());
         }
         command
+    }
+
+    fn data_dirs(&self) -> String {
+        let first = self.dir.join("data").display().to_string();
+        let others = (1..self.setup.drives).map(|number| format!(",{first}-{number}"));
+        std::iter::once(first.clone()).chain(others).collect()
     }
 
     fn kafka(&self, programs: &Programs, interrupt: &Interrupt) -> Result<Command> {

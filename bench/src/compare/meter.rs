@@ -20,6 +20,14 @@ pub(super) fn cpu_s(pid: u32) -> Option<f64> {
     used_ticks(&stat).map(seconds)
 }
 
+/// Like [`cpu_s`], to the nanosecond, but without the threads that have ended.
+pub(super) fn exact_cpu_s(pid: u32) -> Option<f64> {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten();
+    let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
+    let times_ns = stats.filter_map(|stat| stat.split(' ').next()?.parse().ok());
+    times_ns.map(Duration::from_nanos).reduce(|sum, time| sum + time).map(|time| time.as_secs_f64())
+}
+
 pub(super) fn rss_mib(pid: u32) -> Option<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

@@ -1,5 +1,7 @@
 //! Presets of durations and sizes: a full run or a quick check.
 
+use super::phases::scale::Dimension;
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub(crate) enum Scale {
     /// A few minutes; rough figures only
@@ -54,6 +56,9 @@ pub(super) struct Sizes {
     /// The number of kills, and of stops, of a leader in `cluster`.
     pub(super) cluster_stops: u32,
     pub(super) cluster_partitions: u64,
+    /// The smaller number of topics in `scale`. Its other sizes follow from it.
+    pub(super) scale_unit: u32,
+    pub(super) dimensions: Vec<Dimension>,
 }
 
 impl Sizes {
@@ -101,6 +106,8 @@ impl Sizes {
                 console_search_mib: 400,
                 cluster_stops: 3,
                 cluster_partitions: 3_000,
+                scale_unit: 1_000,
+                dimensions: Vec::new(),
             },
             Scale::Quick => Self {
                 reps: 1,
@@ -136,6 +143,8 @@ impl Sizes {
                 console_search_mib: 2,
                 cluster_stops: 1,
                 cluster_partitions: 300,
+                scale_unit: 20,
+                dimensions: Vec::new(),
             },
         }
     }

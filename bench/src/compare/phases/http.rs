@@ -40,7 +40,7 @@ impl Http {
             ensure!(self.stream.read_line(&mut self.line)? > 0, "the broker closed the connection");
             match self.line.trim_end().split_once(' ') {
                 Some(("HTTP/1.1", rest)) => status = rest.get(..3).unwrap_or(rest).parse()?,
-                Some(("Content-Length:", number)) => length = number.parse()?,
+                Some(("Content-Length:" | "content-length:", number)) => length = number.parse()?,
                 Some(_) => {}
                 None => break,
             }

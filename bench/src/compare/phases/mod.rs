@@ -19,6 +19,7 @@ mod recovery;
 mod registry;
 mod remote;
 mod retention;
+pub(super) mod scale;
 pub(super) mod sessions;
 pub(super) mod small;
 mod start;
@@ -95,6 +96,8 @@ pub(crate) enum Phase {
     OpenMessaging,
     /// Three brokers, three replicas: throughput, latency, failover, idle partitions
     Cluster,
+    /// Thalweg's costs with ten times the cores, nodes, drives, topics, partitions, segments or clients
+    Scale,
 }
 
 impl Phase {
@@ -121,6 +124,9 @@ impl Phase {
     }
 
     fn applies_to(self, system: &System) -> bool {
+        if self == Self::Scale {
+            return system.kind() == Some(Kind::Thalweg);
+        }
         if matches!(self, Self::Registry | Self::Console | Self::Remote) {
             return system.is_thalweg();
         }
@@ -179,6 +185,7 @@ impl Phase {
             Self::Remote => remote::run(session),
             Self::OpenMessaging => cluster::open_messaging::run(session),
             Self::Cluster => cluster::run(session),
+            Self::Scale => unreachable!("it starts its own clusters"),
         }
     }
 }
@@ -243,10 +250,12 @@ impl Stage {
 
 /// Runs one repetition on one system. A failure is recorded, and the next phase runs.
 pub(super) fn repetition(bench: &mut Bench, system: &System, rep: u32, phases: &[Phase]) -> Result<()> {
-    let phases: Vec<Phase> = phases.iter().copied().filter(|phase| phase.applies_to(system)).collect();
-    phases
-        .chunk_by(|one, next| one.stage() == next.stage())
-        .try_for_each(|phases| run_stage(bench, system, rep, phases))
+    let mut phases: Vec<Phase> = phases.iter().copied().filter(|phase| phase.applies_to(system)).collect();
+    let has_scale = phases.pop_if(|phase| *phase == Phase::Scale).is_some();
+    for phases in phases.chunk_by(|one, next| one.stage() == next.stage()) {
+        run_stage(bench, system, rep, phases)?;
+    }
+    if has_scale { scale::run(bench, system, rep) } else { Ok(()) }
 }
 
 fn run_stage(bench: &mut Bench, system: &System, rep: u32, phases: &[Phase]) -> Result<()> {

@@ -5,10 +5,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use serde_json::json;
 use thalweg_client::coordinator::{self, Key, retry_while_moving};
-use thalweg_client::{Connection, NewTopics, check, text, topic_name, wall_clock};
+use thalweg_client::{Connection, NewTopics, wall_clock};
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use thalweg_protocol::messages::{GroupId, OffsetCommitRequest};
 use thalweg_protocol::records::BatchBuilder;
 
 use crate::client::Access;
@@ -142,22 +140,7 @@ pub(super) fn fill_cluster(session: &mut Session<'_>, count: u32) -> Result<(Str
     for name in &names {
         session.bench.interrupt.check()?;
         admin::write_to(&mut connection, name, 0)?;
-        let offsets =
-            (0..PARTITIONS_PER_TOPIC).map(|index| OffsetCommitRequestPartition::default().with_partition_index(index));
-        let topic = OffsetCommitRequestTopic::default().with_name(topic_name(name)).with_partitions(offsets.collect());
-        let request = OffsetCommitRequest::default()
-            .with_group_id(GroupId(text(&format!("readers-of-{name}"))))
-            .with_generation_id_or_member_epoch(-1)
-            .with_topics(vec![topic]);
-        let (code, ()) = retry_while_moving(LIMIT, || {
-            // Later versions have ids instead of names.
-            let answer = connection.call_within(&request, 2..=9)?;
-            Ok((
-                answer.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code).max().unwrap_or(0),
-                (),
-            ))
-        })?;
-        check("a commit", code)?;
+        admin::commit_start(&mut connection, &format!("readers-of-{name}"), name, PARTITIONS_PER_TOPIC)?;
     }
     Ok((last.clone(), format!("readers-of-{last}")))
 }

@@ -1,0 +1,125 @@
+//! The CPU time that all nodes together spend on idling, a request, a new topic, a scrape, a restart and a failover.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result};
+
+use super::Shape;
+use super::state::{PROBE, await_leaders, connect, leader_of, new_topics};
+use crate::compare::admin;
+use crate::compare::broker::Broker;
+use crate::compare::meter::{exact_cpu_s, rss_mib, sum};
+use crate::compare::phases::http::Http;
+use crate::compare::results::{Metrics, metrics};
+use crate::compare::session::Session;
+
+const REQUESTS: u32 = 1000;
+const NEW_TOPICS: u32 = 40;
+const SCRAPES: u32 = 3;
+
+/// Subtracts the idle load from the cost of an event.
+struct Clock {
+    pids: Vec<u32>,
+    idle_cores: f64,
+}
+
+impl Clock {
+    fn cpu_s(&self) -> Result<f64> {
+        sum(&self.pids, exact_cpu_s).context("a broker's processor time cannot be read")
+    }
+
+    /// The mean of several events, in seconds.
+    fn cost(&self, events: u32, event: &mut dyn FnMut(u32) -> Result<()>) -> Result<f64> {
+        let began = Instant::now();
+        let before_s = self.cpu_s()?;
+        (0..events).try_for_each(event)?;
+
+        let idle_s = self.idle_cores * began.elapsed().as_secs_f64();
+        Ok((self.cpu_s()? - before_s - idle_s).max(0.0) / f64::from(events))
+    }
+}
+
+pub(super) fn costs(session: &mut Session<'_>, shape: Shape) -> Result<Metrics> {
+    let mut connections = Vec::new();
+    for _ in 0..shape.connections {
+        let mut connection = connect(session)?;
+        connection.versions()?;
+        connections.push(connection);
+    }
+
+    let mut costs = steady_costs(session)?;
+    let longest_before_ms = longest_task_ms(session.brokers())?;
+    costs.push(("restart_cpu_ms".to_owned(), 1e3 * restart(session, shape)?));
+    if shape.nodes > 1 {
+        costs.push(("failover_cpu_ms".to_owned(), 1e3 * failover(session, shape)?));
+    }
+    costs.push(("longest_task_ms".to_owned(), longest_task_ms(session.brokers())?.max(longest_before_ms)));
+    Ok(costs)
+}
+
+fn idle(session: &Session<'_>) -> Result<()> {
+    session.bench.interrupt.sleep(Duration::from_secs(session.bench.sizes.idle_s))
+}
+
+fn steady_costs(session: &Session<'_>) -> Result<Metrics> {
+    let mut leader = leader_of(session, PROBE)?;
+    let mut first = connect(session)?;
+    idle(session)?;
+
+    let mut clock = Clock { pids: session.pids(), idle_cores: 0.0 };
+    let began = Instant::now();
+    clock.idle_cores = clock.cost(1, &mut |_| idle(session))? / began.elapsed().as_secs_f64();
+    let memory_mib = sum(&clock.pids, rss_mib).context("a broker's memory cannot be read")?;
+
+    let request_s = clock.cost(REQUESTS, &mut |_| admin::write_to(&mut leader, PROBE, 0))?;
+    let topic = new_topics(session, 1);
+    let topic_s =
+        clock.cost(NEW_TOPICS, &mut |number| Ok(topic.create(&mut first, &[&format!("new-{number}")], false)?))?;
+    let scrape_s = clock.cost(SCRAPES, &mut |_| session.brokers().try_for_each(|broker| scrape(broker).map(drop)))?;
+    Ok(metrics(&[
+        ("rss_mib", memory_mib),
+        ("idle_pct_of_a_core", 100.0 * clock.idle_cores),
+        ("request_cpu_us", 1e6 * request_s),
+        ("new_topic_cpu_us", 1e6 * topic_s),
+        ("scrape_cpu_ms", 1e3 * scrape_s),
+    ]))
+}
+
+/// The first node's own time, from its start until it knows all leaders.
+fn restart(session: &mut Session<'_>, shape: Shape) -> Result<f64> {
+    session.restart()?;
+    await_leaders(session, shape.nodes)?;
+    Clock { pids: vec![session.pid()?], idle_cores: 0.0 }.cpu_s()
+}
+
+/// The other nodes' time after a kill of the last one. It includes their idle load.
+fn failover(session: &mut Session<'_>, shape: Shape) -> Result<f64> {
+    idle(session)?;
+    let mut last = session.deployment.others.pop().context("the cluster has one node")?;
+    let clock = Clock { pids: session.pids(), idle_cores: 0.0 };
+    clock.cost(1, &mut |_| last.kill().and_then(|()| await_leaders(session, shape.nodes - 1)))
+}
+
+fn scrape(broker: &Broker) -> Result<String> {
+    let mut http = Http::open(&broker.admin_address().context("the broker has no admin listener")?)?;
+    Ok(String::from_utf8_lossy(http.ask("GET /metrics", "")?).into_owned())
+}
+
+/// The labels and the value of each series of a metric.
+pub(super) fn series(broker: &Broker, metric: &str) -> Result<Vec<(String, f64)>> {
+    let page = scrape(broker)?;
+    let lines = page.lines().filter_map(|line| line.strip_prefix(metric)?.rsplit_once(' '));
+    lines.map(|(labels, value)| Ok((labels.to_owned(), value.parse()?))).collect()
+}
+
+/// Zero if no task has held a core for 10 ms. The longest one is named on stderr.
+pub(super) fn longest_task_ms<'a>(brokers: impl Iterator<Item = &'a Broker>) -> Result<f64> {
+    let mut stalls = Vec::new();
+    for broker in brokers {
+        stalls.extend(series(broker, "thalweg_core_longest_stall_seconds")?);
+    }
+
+    let Some((task, seconds)) = stalls.iter().max_by(|one, other| one.1.total_cmp(&other.1)) else { return Ok(0.0) };
+    eprintln!("scale: {task} has held a core for {:.0} ms", 1e3 * seconds);
+    Ok(1e3 * seconds)
+}
