@@ -193,7 +193,9 @@ pub const RELIEF_INTERVAL: Duration = Duration::from_millis(500);
 pub const BALANCE_STEP_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the balancer leaves a partition alone after it moved it.
 pub const BALANCE_REST_TIME: Duration = Duration::from_secs(600);
-/// Leadership transfers that the balancer starts at once.
+/// The default of `thalweg.balance.moves.max` is this many for each node, and at least 10.
+pub const BALANCE_MOVES_PER_NODE: usize = 2;
+/// Leadership transfers that the balancer starts at once, unless that default is higher.
 pub const BALANCE_LEADERS_AT_ONCE_MAX: usize = 20;
 /// Entries of a plan that the balancer shows.
 pub const BALANCE_PLANNED_MAX: usize = 1_000;
@@ -249,8 +251,10 @@ pub const SHIPMENT_CONTENTS_MAX_BYTES: u64 = 128 * 1024 * 1024;
 
 /// Size of the pieces in which a shipment's files are fetched.
 pub const PIECE_BYTES: u32 = 256 * 1024;
-/// Pieces requested concurrently.
-pub const PIECES_AT_ONCE_MAX: usize = 4;
+/// Pieces that a download from a near node requests concurrently.
+pub const PIECES_AT_ONCE_MIN: usize = 4;
+/// Those of all downloads of a core from distant nodes.
+pub const PIECES_AT_ONCE_MAX: usize = 32;
 /// Timeout for one piece.
 pub const PIECE_ANSWER_TIME_MAX: Duration = Duration::from_secs(60);
 /// Attempts per piece.
@@ -347,6 +351,7 @@ const _: () = {
     assert!(PEER_LANE_UNCONNECTED_MAX_BYTES < PEER_LANE_MAX_BYTES);
     assert!(PEER_QUESTION_MAX_BYTES <= LARGE_FRAME_BYTES);
     assert!(PEER_SNAPSHOT_OFFER_MAX_BYTES <= PEER_FRAME_EXTRA_BYTES);
+    assert!(PIECES_AT_ONCE_MAX * PIECE_BYTES as usize <= PEER_REPLIES_MAX_BYTES / 2);
     assert!(READ_BUFFER_BYTES < LARGE_FRAME_BYTES);
     assert!(SHIPMENT_PAUSE_MAX.as_millis() < SHIPMENT_IDLE_TIME_MAX.as_millis());
     assert!(CONNECTION_REQUESTS_IN_FLIGHT_MAX < MESH_QUEUE_MESSAGES_MAX);

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::limits::{
-    BALANCE_LEADERS_AT_ONCE_MAX, BALANCE_REST_TIME, BALANCE_STEP_INTERVAL, PEER_ANSWER_TIME_MAX,
+    BALANCE_LEADERS_AT_ONCE_MAX, BALANCE_MOVES_PER_NODE, BALANCE_REST_TIME, BALANCE_STEP_INTERVAL, PEER_ANSWER_TIME_MAX,
 };
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
 use thalweg_protocol::NodeId;
@@ -143,7 +143,7 @@ async fn balance(host: &impl ClusterHost) -> bool {
     host.balancer().note_down(image.brokers.keys().copied().filter(|node| !host.is_node_up(NodeId(*node))));
     let are_known = are_loads_known(host, &image);
     let was_asked = host.balancer().asked.get();
-    let aims = aims(host, are_known && (settings.enable || was_asked), settings.moves_max);
+    let aims = aims(host, are_known && (settings.enable || was_asked), settings.moves_among(image.brokers.len()));
 
     let survey = Survey::take(host);
     let Step { moves, under_way, is_leaving } = unblock(move || plan_step(&survey, aims)).await;
@@ -184,7 +184,7 @@ fn aims(host: &impl ClusterHost, spreads: bool, moves_max: usize) -> Aims {
         leaders: spreads && host.node().config.leader_rebalance_interval.is_some(),
         spread: f64::from(host.settings().balance.spread_percent) / 100.0,
         moves_max,
-        leader_moves_max: BALANCE_LEADERS_AT_ONCE_MAX,
+        leader_moves_max: BALANCE_LEADERS_AT_ONCE_MAX.max(BALANCE_MOVES_PER_NODE * host.metadata().brokers.len()),
     }
 }
 

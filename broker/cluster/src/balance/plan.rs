@@ -26,6 +26,9 @@ const REPLICA_BYTES: u64 = 256 * 1024 * 1024;
 /// node can still accept replicas from leaving nodes.
 const RESERVE_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 
+/// A search ends after so many possible moves. A large node has a million, and nearly the best one will do.
+const CANDIDATES_MAX: usize = 1000;
+
 /// The planner's view of the cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Situation {
@@ -158,7 +161,8 @@ impl Planner {
         self.moves.len() < self.aims.moves_max
     }
 
-    /// Drains leaving nodes. Prefers the rack with the fewest of the partition's replicas, then the emptiest node.
+    /// Drains leaving nodes. Prefers the rack with the fewest of the partition's replicas, then the node
+    /// with the least of its topic, then the emptiest one.
     fn empty_leaving(&mut self) {
         let settled = self.situation.partitions.iter().enumerate().filter(|(_, placed)| !placed.is_moving);
         let all: Vec<_> = settled.filter_map(|(at, placed)| Some((at, self.leaving(placed)?))).collect();
@@ -219,16 +223,18 @@ impl Planner {
 
     /// The replica of a node whose move makes the nodes most even.
     fn best_replica_of(&self, from: i32) -> Option<(usize, i32, i32)> {
-        let (hosted, gap) = (self.hosted.get(&from)?.iter(), self.aims.spread * self.fill.mean());
+        let gap = self.aims.spread * self.fill.mean();
+        let targets = &self.fill.emptier_than(from, gap)?;
+        let hosted = self.hosted.get(&from)?.iter();
         let candidates = hosted.filter_map(|at| Some((*at, self.movable(*at)?))).flat_map(|(at, placed)| {
             let fits =
                 move |to: &i32| self.fits(placed, from, *to) && self.topics.allows(Role::Replica, placed, from, *to);
             // Prefer followers, because clients do not notice their moves.
             let worth = if placed.replicas.first() == Some(&from) { 0.5 } else { 1.0 };
             let gain = move |to: i32| Some((self.fill.gain(placed.weight(), from, to, gap)? * worth, at, to));
-            self.fill.nodes().filter(fits).filter_map(gain)
+            targets.iter().copied().filter_map(gain).filter(move |(_, _, to)| fits(to))
         });
-        let best = candidates.max_by(|(a, ..), (b, ..)| a.total_cmp(b));
+        let best = candidates.take(CANDIDATES_MAX).max_by(|(a, ..), (b, ..)| a.total_cmp(b));
         best.map(|(_, at, to)| (at, from, to))
     }
 
@@ -237,6 +243,7 @@ impl Planner {
         while self.moves.len() < end {
             let of_nodes = self.lead.fullest().find_map(|from| {
                 let gap = self.aims.spread * self.lead.mean();
+                self.lead.emptier_than(from, gap)?;
                 self.best_leader_of(from, |placed, to| self.lead.gain(placed.work as f64, from, to, gap))
             });
             let best = of_nodes.or_else(|| self.core_lead.fullest().find_map(|core| self.best_leader_of_core(core)));
@@ -256,10 +263,10 @@ impl Planner {
         let gain = &gain;
         let candidates = led.flat_map(|(at, placed)| {
             let others = placed.replicas.iter().skip(1).filter(|to| !placed.unpreferred.contains(to));
-            let others = others.filter(move |to| self.topics.allows(Role::Leader, placed, from, **to));
-            others.filter_map(move |to| Some((gain(placed, *to)?, at, *to)))
+            let gains = others.filter_map(move |to| Some((gain(placed, *to)?, at, *to)));
+            gains.filter(move |(_, _, to)| self.topics.allows(Role::Leader, placed, from, *to))
         });
-        candidates.max_by(|(a, ..), (b, ..)| a.total_cmp(b)).map(|(_, at, to)| (at, from, to))
+        candidates.take(CANDIDATES_MAX).max_by(|(a, ..), (b, ..)| a.total_cmp(b)).map(|(_, at, to)| (at, from, to))
     }
 
     /// The best leadership transfer from an overloaded core that keeps the nodes even.
@@ -269,9 +276,11 @@ impl Planner {
         let gap = 2.0 * self.aims.spread * self.core_lead.mean();
         let node_gap = self.aims.spread * self.lead.mean() / 4.0;
         self.best_leader_of(core.0, |placed, to| {
-            let (here, there) = (self.core_of(placed, core.0), self.core_of(placed, to));
-            let gain = self.core_lead.gain(placed.work as f64, here, there, gap).filter(|_| here == core);
-            gain.filter(|_| self.lead.stays_even(placed.work as f64, core.0, to, node_gap))
+            if self.core_of(placed, core.0) != core {
+                return None;
+            }
+            let gain = self.core_lead.gain(placed.work as f64, core, self.core_of(placed, to), gap)?;
+            self.lead.stays_even(placed.work as f64, core.0, to, node_gap).then_some(gain)
         })
     }
 
@@ -316,11 +325,11 @@ impl Planner {
     fn least_crowded(&self, at: usize, from: i32) -> Option<i32> {
         let placed = self.situation.partitions.get(at)?;
         let free = self.fill.nodes().filter(|node| self.may_take(placed, *node));
-        let rank = |node: i32| (self.crowd(placed, from, node), self.fill.level(node));
-        free.min_by(|a, b| {
-            let ((crowd_a, level_a), (crowd_b, level_b)) = (rank(*a), rank(*b));
-            crowd_a.cmp(&crowd_b).then(level_a.total_cmp(&level_b))
-        })
+        let ranked = free.map(|node| {
+            let rank = (self.crowd(placed, from, node), self.topics.level(placed, node), self.fill.level(node));
+            (rank, node)
+        });
+        ranked.reduce(|best, next| if next.0 < best.0 { next } else { best }).map(|(_, node)| node)
     }
 
     fn carry_out(&mut self, at: usize, from: i32, to: i32, reason: MoveReason) {
@@ -371,5 +380,7 @@ impl Placed {
     }
 }
 
+#[cfg(test)]
+mod rack_tests;
 #[cfg(test)]
 mod tests;

@@ -109,7 +109,7 @@ async fn balance_report(host: &impl ClusterHost) -> BalanceReport {
             enabled: settings.enable,
             asked,
             moving: situation.partitions.iter().filter(|placed| placed.is_moving).count(),
-            moving_max: settings.moves_max,
+            moving_max: settings.moves_among(situation.nodes.len()),
             nodes: situation.nodes.keys().filter_map(|node| share(&survey, &situation, *node)).collect(),
         }
     })

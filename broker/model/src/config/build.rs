@@ -270,7 +270,7 @@ impl Reader<'_> {
             enable: self.boolean("thalweg.balance.enable")?,
             down_max: self.millis("thalweg.balance.down.ms")?,
             interval: self.millis("thalweg.balance.interval.ms")?,
-            moves_max: self.size("thalweg.balance.moves.max")?,
+            moves_max: self.optional_size("thalweg.balance.moves.max")?,
             spread_percent: self.int("thalweg.balance.spread.percent")?,
         })
     }

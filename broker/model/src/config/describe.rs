@@ -126,6 +126,8 @@ fn broker_entry(key: &'static ConfigKey, config: &Config, wanted: Wanted<'_>) ->
     let value = match key.name {
         // Both names report the same id, whichever was set.
         "node.id" | "broker.id" => Some(config.node_id.to_string()),
+        // Programs read a number here, so it is that of the smallest cluster.
+        "thalweg.balance.moves.max" => Some(config.balance.moves_among(1).to_string()),
         // Their defaults depend on the machine.
         "thalweg.recovery.bytes.per.second" => Some(config.recovery_bytes_per_second.to_string()),
         "thalweg.cores" => Some(config.cores.to_string()),

@@ -162,6 +162,6 @@ impl ReplicaSet {
 pub fn tick(host: &impl ReplicaHost) {
     in_sync::check_all(host);
     log_start::replicate_retention(host);
-    shipments::drop_idle(host);
+    shipments::drop_unneeded(host);
     reconcile::delete_fenced(host);
 }

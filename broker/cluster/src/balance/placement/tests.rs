@@ -149,12 +149,12 @@ fn the_census_follows_deletions_and_added_partitions() {
     assert_eq!(cluster.census.nodes, fresh.nodes);
 }
 
-#[test]
-#[ignore = "long form: .ci/full slow"]
-fn no_node_or_core_of_sixty_large_hosts_has_15_percent_above_its_share() {
+/// Sixty nodes of 64 cores in three racks.
+pub(in crate::balance) fn large_cluster(partitions: usize) -> ClusterImage {
     let mut cluster = Cluster::new(&["a", "b", "c"].repeat(20), 64);
-    for partitions in [1, 1, 1, 3, 6, 12, 12, 24, 60, 64, 128, 688].repeat(500) {
+    for partitions in [1, 1, 1, 3, 6, 12, 12, 24, 60, 64, 128, 688].repeat(partitions / 1000) {
         cluster.create(partitions, 3);
     }
     cluster.assert_even();
+    cluster.image
 }

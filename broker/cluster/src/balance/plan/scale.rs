@@ -34,9 +34,20 @@ impl<Of: Copy + Ord> Scale<Of> {
 
     /// Fullest first.
     pub(super) fn fullest(&self) -> impl Iterator<Item = Of> + use<Of> {
-        let mut nodes: Vec<Of> = self.nodes().collect();
-        nodes.sort_by(|a, b| self.level(*b).total_cmp(&self.level(*a)));
-        nodes.into_iter().take(SOURCES_MAX)
+        let mut levels: Vec<(Of, f64)> = self.levels().collect();
+        levels.sort_by(|(_, a), (_, b)| b.total_cmp(a));
+        levels.into_iter().take(SOURCES_MAX).map(|(node, _)| node)
+    }
+
+    /// Those whose levels are lower by more than `gap`. `None` if there are none.
+    pub(super) fn emptier_than(&self, from: Of, gap: f64) -> Option<Vec<Of>> {
+        let own = self.level(from);
+        let emptier: Vec<Of> = self.levels().filter(|(_, level)| own - level > gap).map(|(node, _)| node).collect();
+        (!emptier.is_empty()).then_some(emptier)
+    }
+
+    fn levels(&self) -> impl Iterator<Item = (Of, f64)> {
+        self.0.iter().map(|(node, (carried, capacity))| (*node, carried / capacity))
     }
 
     /// The level of an even distribution. A move does not change it, not even by rounding, because loads are integers.

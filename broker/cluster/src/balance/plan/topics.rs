@@ -48,6 +48,11 @@ impl Topics {
         }
     }
 
+    /// The node's replicas of the partition's topic, relative to its capacity.
+    pub(super) fn level(&self, placed: &Placed, node: i32) -> f64 {
+        self.all.get(&placed.topic).map_or(0.0, |topic| topic.replicas.level(node))
+    }
+
     /// Whether a move leaves the topic within the tolerated spread. A topic outside it must stay as even as it is.
     pub(super) fn allows(&self, role: Role, placed: &Placed, from: i32, to: i32) -> bool {
         self.all.get(&placed.topic).map(|topic| topic.counts(role)).is_none_or(|counts| {

@@ -44,8 +44,9 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          maintenance are exempt. A node that returns receives its share of replicas again."
     "thalweg.balance.interval.ms": Long = Is("60000"), Between(100, 86_400_000), Medium, ClusterWide, Used;
         "How often the balancer checks each node's replicas and load."
-    "thalweg.balance.moves.max": Int = Is("10"), Between(1, 10_000), Medium, ClusterWide, Used;
-        "Number of concurrent partition reassignments, including manual ones, at which the balancer starts no more."
+    "thalweg.balance.moves.max": Int = Unset, Between(1, 10_000), Medium, ClusterWide, Used;
+        "Number of concurrent partition reassignments, including manual ones, at which the balancer starts no more. \
+         If unset, two for each node, and at least the 10 that DescribeConfigs then reports."
     "thalweg.balance.spread.percent": Int = Is("20"), Between(1, 1_000), Medium, ClusterWide, Used;
         "Tolerated difference between two nodes, as a percentage of the mean of all nodes. Above it, the \
          balancer reassigns replicas. The same threshold applies to leader load."

@@ -7,6 +7,7 @@
 mod outgoing;
 mod receive;
 mod send;
+mod window;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,7 @@ use thalweg_storage::log::{Delivery, Shipment};
 
 use self::outgoing::Outgoing;
 pub(super) use self::receive::receive;
-pub(super) use self::send::{drop_idle, offer, read_piece};
+pub(super) use self::send::{drop_unneeded, offer, read_piece};
 
 /// The pseudo file name of a shipment's table of contents.
 pub const CONTENTS: &str = "contents";

@@ -1,13 +1,15 @@
 //! The receiving side of shipments. During the download the replica is an ordinary lagging one. It then responds to the
 //! current leader as if that leader had sent the offer.
 
+use std::cell::Cell;
 use std::pin::pin;
 
 use bytes::{Bytes, BytesMut};
+use futures::stream::FuturesOrdered;
 use futures::{Stream, StreamExt as _, stream};
 use thalweg_model::limits::{
-    DELIVERIES_PER_CORE_MAX, LEADER_AWAITED_TIME_MAX, PIECE_BYTES, PIECE_TRIES_MAX, PIECES_AT_ONCE_MAX,
-    SHIPMENT_CONTENTS_MAX_BYTES, SHIPMENT_RETRY_INTERVAL,
+    DELIVERIES_PER_CORE_MAX, LEADER_AWAITED_TIME_MAX, PIECE_BYTES, PIECE_TRIES_MAX, SHIPMENT_CONTENTS_MAX_BYTES,
+    SHIPMENT_RETRY_INTERVAL,
 };
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
@@ -15,6 +17,7 @@ use thalweg_raft_types::{GroupId, Limit, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::Delivery;
 
+use super::window::Window;
 use super::{CONTENTS, PieceRequest};
 use crate::replication::snapshots::ShipmentOffer;
 use crate::replication::{ReplicaHost, Request, Transfer, Unanswered};
@@ -43,6 +46,7 @@ struct Download<H> {
     /// The node that packed the shipment.
     source: NodeId,
     offer: ShipmentOffer,
+    window: Cell<Window>,
 }
 
 /// Withholds an offer from Raft until its segments have arrived. Returns any message that Raft should process now.
@@ -61,7 +65,7 @@ pub(in crate::replication) fn receive(
     // The leader repeats an offer that is ignored here.
     let has_room = !Limit::Deliveries.is_reached(downloading.borrow().len(), DELIVERIES_PER_CORE_MAX);
     if has_room && downloading.borrow_mut().insert(group) {
-        let download = Download { host: host.clone(), group, source, offer };
+        let download = Download { host: host.clone(), group, source, offer, window: Cell::new(Window::FIRST) };
         host.spawn(async move {
             match download.run(message).await {
                 Ok(()) => {}
@@ -140,7 +144,7 @@ impl<H: ReplicaHost> Download<H> {
         if delivery.is_wanted() && !self.host.is_stopping() { Ok(()) } else { Err(DeliveryError::Unwanted) }
     }
 
-    /// Streams a file's pieces in order, with up to `PIECES_AT_ONCE_MAX` requests in flight.
+    /// Streams a file's pieces in order, with a window of requests in flight.
     fn pieces(&self, file: String, size_bytes: u64) -> impl Stream<Item = Result<Bytes, Unanswered>> {
         let piece_bytes = Limit::PieceBytes.for_demand(size_bytes as usize, PIECE_BYTES as usize) as u64;
         let count = size_bytes.div_ceil(piece_bytes);
@@ -155,7 +159,15 @@ impl<H: ReplicaHost> Download<H> {
                 length,
             })
         };
-        stream::iter(0..count).map(ask).buffered(Limit::Pieces.for_demand(count as usize, PIECES_AT_ONCE_MAX))
+
+        let mut unasked = (0..count).map(ask);
+        let mut asked = FuturesOrdered::new();
+        stream::poll_fn(move |context| {
+            let downloads = self.host.replicas().shipments.downloading.borrow().len();
+            let window = Limit::Pieces.for_demand(count as usize, self.window.get().pieces(downloads));
+            asked.extend(unasked.by_ref().take(window.saturating_sub(asked.len())));
+            asked.poll_next_unpin(context)
+        })
     }
 
     /// Requests one piece. Retries after a connection failure, or while the peer is busy.
@@ -164,8 +176,12 @@ impl<H: ReplicaHost> Download<H> {
         loop {
             host.throttle(Transfer::Receiving, self.group, length).await;
             tries += 1;
+            let asked_at = host.instant();
             match host.request(self.source, Request::Piece(piece.clone())).await {
-                Ok(bytes) if bytes.len() == length => return Ok(bytes),
+                Ok(bytes) if bytes.len() == length => {
+                    self.window.update(|window| window.after_answer(host.instant() - asked_at));
+                    return Ok(bytes);
+                }
                 Ok(_) => return Err(Unanswered::Failed("a shipment piece has the wrong length".to_owned())),
                 Err(Unanswered::Busy) => {}
                 Err(Unanswered::Failed(_)) if tries < PIECE_TRIES_MAX && !host.is_stopping() => {}

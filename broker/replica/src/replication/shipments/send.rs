@@ -47,7 +47,7 @@ async fn pack(host: impl ReplicaHost, group: GroupId, incarnation: Incarnation) 
     }
 }
 
-pub(in crate::replication) fn drop_idle(host: &impl ReplicaHost) {
+pub(in crate::replication) fn drop_unneeded(host: &impl ReplicaHost) {
     let replicas = host.replicas();
     let mut outgoing = replicas.shipments.outgoing.borrow_mut();
     let finished = outgoing.drop_finished(|group| have_all_caught_up(host, group));
