@@ -3,7 +3,7 @@
 use rdkafka::producer::{FutureProducer, Producer as _};
 
 use super::site::{send, transact};
-use super::{PATIENCE, Site, becomes, eventually, numbers, one, one_with, options};
+use super::{PATIENCE, Site, becomes, eventually, numbers, one, one_with, options, three_with};
 
 /// The age of a mirror's cut, and the topic that holds it back.
 fn cut_of(site: &Site, topic: &str) -> Option<(u64, Option<String>)> {
@@ -265,4 +265,27 @@ fn a_source_that_has_lost_a_commit_and_written_on_leaves_it_whole() {
     west.run("link failover east");
     assert_eq!(west.read("output", 0).first().unwrap(), "1");
     assert_eq!(west.committed("output", "input"), Some(1));
+}
+
+#[test]
+fn a_failback_does_without_a_group_coordinator_and_moves_its_groups_later() {
+    let settings = ["offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1"];
+    let ((mut cluster, east), (_west, west)) = (three_with(|_| settings.map(String::from).into()), one());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..2));
+    west.mirror(&east);
+    west.await_cut();
+    west.run("link failover east");
+    east.write("orders", &numbers(100..103));
+    east.commit("readers", "orders", 5);
+    west.write("orders", &numbers(2..9));
+
+    let coordinator = eventually(|| east.leaders("__consumer_offsets").ok_or("no leader".to_owned()))[0];
+    cluster.node(coordinator).stop();
+    eventually(|| west.try_run("link failback east"));
+    east.await_equal(&west, "orders", 0);
+    east.says("link status", "__consumer_offsets-0, which has no leader");
+
+    cluster.node(coordinator).restart();
+    becomes(Some(2), || east.committed("readers", "orders"));
 }
