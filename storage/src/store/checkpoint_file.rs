@@ -119,7 +119,6 @@ impl Checkpoint {
         self.path.with_file_name(number.file_name())
     }
 
-    /// A missing or damaged annex counts like damage of the checkpoint itself.
     pub(super) fn add_annex(&mut self, number: AnnexNumber, read: io::Result<Bytes>) -> Result<(), StorageError> {
         let file = self.annex_path(number);
         let annex = match read {

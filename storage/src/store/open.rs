@@ -111,16 +111,17 @@ pub(super) fn recovered(log: LogRef) -> RecoveredGroup {
 
 /// Reads a checkpoint's file, if it exists.
 pub(super) async fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<Option<Checkpoint>, StorageError> {
-    let file = match disk.read_file(path).await {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        read => read.map_err(StorageError::io("read", path))?,
-    };
+    match disk.read_file(path).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => Checkpoint::parse(path, &read.map_err(StorageError::io("read", path))?).map(Some),
+    }
+}
 
-    let mut checkpoint = Checkpoint::parse(path, &file)?;
+pub(super) async fn read_annexes(disk: &dyn Disk, checkpoint: &mut Checkpoint) -> Result<(), StorageError> {
     for (number, path) in checkpoint.annex_paths() {
         checkpoint.add_annex(number, disk.read_file(&path).await)?;
     }
-    Ok(Some(checkpoint))
+    Ok(())
 }
 
 /// The groups that a replay recovers.
@@ -214,7 +215,10 @@ impl Replay {
     /// Loads the checkpoint, and returns the last sequence that it covers.
     pub(super) async fn load_checkpoint(&mut self, config: &StoreConfig) -> Result<WalSequence, StorageError> {
         let path = config.checkpoint_path();
-        let Some(file) = read_checkpoint(self.shared.disk.as_ref(), &path).await? else { return Ok(WalSequence::ZERO) };
+        let Some(mut file) = read_checkpoint(self.shared.disk.as_ref(), &path).await? else {
+            return Ok(WalSequence::ZERO);
+        };
+        read_annexes(self.shared.disk.as_ref(), &mut file).await?;
         let head = file.head;
         let logs = file.decode(&self.log_config, &self.shared)?;
         check_core(&head, config, &path)?;

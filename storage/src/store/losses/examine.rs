@@ -12,7 +12,7 @@ use super::{CHECKPOINT, SALVAGED, WAL, WalId};
 use crate::error::StorageError;
 use crate::io::Disk;
 use crate::store::cores::{core_dir, core_named, find_cores, find_missing, has_count, names_in};
-use crate::store::open::read_checkpoint;
+use crate::store::open::{read_annexes, read_checkpoint};
 use crate::store::rehome::{staged_cores, staging_in};
 use crate::store::returned::aside;
 use crate::types::WalSequence;
@@ -40,6 +40,8 @@ pub enum Finding {
     OlderLog { found: WalSequence, expected: WalSequence },
     #[error("the checkpoint of the write-ahead log is missing")]
     NoCheckpoint,
+    #[error("the checkpoint needs {0}, which is missing")]
+    NoAnnex(String),
     #[error("the checkpoint covers the write-ahead log up to record {found}, and had reached record {expected}")]
     OlderCheckpoint { found: WalSequence, expected: WalSequence },
     #[error("records {first} to {last} are neither in the checkpoint nor in the write-ahead log")]
@@ -284,8 +286,7 @@ async fn check_core(
         return Err(Finding::Interrupted.into());
     }
 
-    let path = dir.join(CHECKPOINT);
-    let checkpoint = read_checkpoint(disk, &path).await?.map(|checkpoint| checkpoint.head.sequence);
+    let checkpoint = checkpoint_sequence(disk, dir, &names).await?;
     let covered = checkpoint.unwrap_or_default();
 
     let named = WalId::among(&names);
@@ -325,6 +326,18 @@ async fn check_core(
         }
     }
     Ok(named.map(|_| ends.last_sequence.max(expected)))
+}
+
+/// `names` are the files in the core's directory.
+async fn checkpoint_sequence(disk: &dyn Disk, dir: &Path, names: &[PathBuf]) -> Result<Option<WalSequence>, Unsound> {
+    let Some(mut checkpoint) = read_checkpoint(disk, &dir.join(CHECKPOINT)).await? else { return Ok(None) };
+    let mut annexes = checkpoint.annex_paths().into_iter().map(|(number, _)| number.file_name());
+    if let Some(missing) = annexes.find(|annex| names.iter().all(|name| name != Path::new(annex))) {
+        return Err(Finding::NoAnnex(missing).into());
+    }
+
+    read_annexes(disk, &mut checkpoint).await?;
+    Ok(Some(checkpoint.head.sequence))
 }
 
 fn check_checkpoint(reach: &Reach, checkpoint: Option<WalSequence>) -> Result<(), Finding> {

@@ -1,6 +1,6 @@
 //! A store's life cycle: shutdown, removal and producer snapshots.
 
-mod annexes;
+pub(super) mod annexes;
 mod clocks;
 mod cores;
 mod directories;

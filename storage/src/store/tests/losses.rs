@@ -124,6 +124,16 @@ fn every_loss_of_a_cores_files_is_found_and_the_flushed_batches_are_kept() {
 }
 
 #[test]
+fn a_missing_annex_counts_like_a_missing_checkpoint() {
+    let sim = SimDisk::new(1);
+    life::annexes::with_idle_producers(&sim).0.close();
+    assert_eq!(finding(&sim), None);
+
+    remove(&sim, life::annexes::annexes(&sim).remove(0));
+    assert!(matches!(finding(&sim), Some(Finding::NoAnnex(_))));
+}
+
+#[test]
 fn segments_without_a_checkpoint_are_set_aside() {
     let sim = two_runs(Some(1)).now;
     remove(&sim, CHECKPOINT);

@@ -37,7 +37,7 @@ fn checkpoint(running: &mut Running) {
     running.run(store.checkpoint()).unwrap();
 }
 
-fn annexes(sim: &SimDisk) -> Vec<PathBuf> {
+pub(in crate::store) fn annexes(sim: &SimDisk) -> Vec<PathBuf> {
     let names = block_on(sim.disk().read_dir(Path::new(CORE))).unwrap();
     names
         .iter()
@@ -46,7 +46,7 @@ fn annexes(sim: &SimDisk) -> Vec<PathBuf> {
         .collect()
 }
 
-fn with_idle_producers(sim: &SimDisk) -> (Running, LogRef) {
+pub(in crate::store) fn with_idle_producers(sim: &SimDisk) -> (Running, LogRef) {
     let mut running = open(sim);
     let log = running.create(1);
     write(&mut running, &log, 0..1000);
