@@ -1,11 +1,13 @@
 //! Samples CPU time, memory and other activity on the host during a load.
 
+use std::collections::HashMap;
+use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use thalweg_protocol::lean::LeanSort as _;
 
 use super::interrupt::Interrupt;
@@ -20,12 +22,18 @@ pub(super) fn cpu_s(pid: u32) -> Option<f64> {
     used_ticks(&stat).map(seconds)
 }
 
-/// Like [`cpu_s`], to the nanosecond, but without the threads that have ended.
-pub(super) fn exact_cpu_s(pid: u32) -> Option<f64> {
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?.flatten();
-    let stats = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok());
-    let times_ns = stats.filter_map(|stat| stat.split(' ').next()?.parse().ok());
-    times_ns.map(Duration::from_nanos).reduce(|sum, time| sum + time).map(|time| time.as_secs_f64())
+/// The CPU time of each running thread of these processes, to the nanosecond.
+pub(super) fn thread_times(pids: &[u32]) -> Result<HashMap<OsString, Duration>> {
+    let mut times = HashMap::new();
+    for pid in pids {
+        for thread in std::fs::read_dir(format!("/proc/{pid}/task")).context("a broker has ended")?.flatten() {
+            let stat = std::fs::read_to_string(thread.path().join("schedstat")).unwrap_or_default();
+            let time = stat.split(' ').next().and_then(|time_ns| time_ns.parse().ok()).map(Duration::from_nanos);
+            times.extend(time.map(|time| (thread.file_name(), time)));
+        }
+    }
+    ensure!(!times.is_empty(), "the kernel has no /proc/PID/schedstat");
+    Ok(times)
 }
 
 pub(super) fn rss_mib(pid: u32) -> Option<f64> {

@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 
 use super::Shape;
-use super::state::{PROBE, await_leaders, connect, leader_of, new_topics};
+use super::state::{LIMIT, PROBE, await_leaders, connect, leader_of, new_topics};
+use crate::client::Access;
 use crate::compare::admin;
 use crate::compare::broker::Broker;
-use crate::compare::meter::{exact_cpu_s, rss_mib, sum};
+use crate::compare::meter::{cpu_s, rss_mib, sum, thread_times};
 use crate::compare::phases::http::Http;
 use crate::compare::results::{Metrics, metrics};
 use crate::compare::session::Session;
@@ -24,25 +25,25 @@ struct Clock {
 }
 
 impl Clock {
-    fn cpu_s(&self) -> Result<f64> {
-        sum(&self.pids, exact_cpu_s).context("a broker's processor time cannot be read")
-    }
-
-    /// The mean of several events, in seconds.
+    /// The mean of several events, in seconds. A thread that ends meanwhile was idle.
     fn cost(&self, events: u32, event: &mut dyn FnMut(u32) -> Result<()>) -> Result<f64> {
         let began = Instant::now();
-        let before_s = self.cpu_s()?;
+        let before = thread_times(&self.pids)?;
         (0..events).try_for_each(event)?;
 
+        let after = thread_times(&self.pids)?;
+        let used =
+            after.iter().map(|(thread, time)| time.saturating_sub(before.get(thread).copied().unwrap_or_default()));
         let idle_s = self.idle_cores * began.elapsed().as_secs_f64();
-        Ok((self.cpu_s()? - before_s - idle_s).max(0.0) / f64::from(events))
+        Ok((used.sum::<Duration>().as_secs_f64() - idle_s).max(0.0) / f64::from(events))
     }
 }
 
 pub(super) fn costs(session: &mut Session<'_>, shape: Shape) -> Result<Metrics> {
     let mut connections = Vec::new();
-    for _ in 0..shape.connections {
-        let mut connection = connect(session)?;
+    let addresses: Vec<String> = session.brokers().map(|broker| broker.bootstrap.clone()).collect();
+    for address in addresses.iter().cycle().take(shape.connections as usize) {
+        let mut connection = Access::default().open(address, LIMIT)?;
         connection.versions()?;
         connections.push(connection);
     }
@@ -89,7 +90,7 @@ fn steady_costs(session: &Session<'_>) -> Result<Metrics> {
 fn restart(session: &mut Session<'_>, shape: Shape) -> Result<f64> {
     session.restart()?;
     await_leaders(session, shape.nodes)?;
-    Clock { pids: vec![session.pid()?], idle_cores: 0.0 }.cpu_s()
+    cpu_s(session.pid()?).context("the broker's processor time cannot be read")
 }
 
 /// The other nodes' time after a kill of the last one. It includes their idle load.
