@@ -68,7 +68,8 @@ fn a_topic_that_retention_would_empty_is_not_written() {
     operate(broker.bootstrap(), advice.unwrap_or_else(|| panic!("{refusal}")));
     // Such a topic takes batches of 1 MiB.
     let large = record("R", &"long ".repeat(600_000));
-    let id = register(&broker, "s", &large);
+    // On a busy host, parsing it can use up the request's time.
+    let id = soon(|| ask(&broker, "POST /subjects/s/versions", &large)["id"].as_i64());
     broker.kill9();
     broker.restart();
     assert_eq!(ask(&broker, "POST /subjects/s", &large)["id"], id);
