@@ -1,6 +1,6 @@
 //! The driver: all groups of one core.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 
 use bytes::Bytes;
@@ -20,6 +20,9 @@ use crate::message::{PeerMessage, PeerSnapshot};
 use crate::ready::{GroupReady, GroupStatus, ReadyNumber};
 use crate::timeout::ElectionTimeouts;
 
+/// Bounds the memory of the readies that are taken together, and the time for handling them.
+const READIES_MAX: usize = 256;
+
 /// The Raft groups of one core. The crate's documentation has the driving contract.
 pub struct MultiRaft {
     config: RaftConfig,
@@ -28,7 +31,7 @@ pub struct MultiRaft {
     /// Boxed, because the map moves its values as it grows.
     groups: GroupMap<Box<Group>>,
     /// Groups with a pending ready, in the order in which they got it.
-    dirty: Vec<GroupId>,
+    dirty: VecDeque<GroupId>,
     /// Groups that need ticks.
     ticking: BTreeSet<GroupId>,
     nodes: NodeStates,
@@ -43,7 +46,7 @@ impl MultiRaft {
             config,
             logger: Logger::root(Discard, o!()),
             groups: GroupMap::default(),
-            dirty: Vec::new(),
+            dirty: VecDeque::new(),
             ticking: BTreeSet::new(),
             nodes: NodeStates::default(),
             closing_readies: Vec::new(),
@@ -64,17 +67,24 @@ impl MultiRaft {
     /// heartbeats that wake the followers, so that they elect another leader. A quiescent follower wakes its leader.
     pub fn close(&mut self, group: GroupId) {
         if let Some(it) = self.groups.remove(&group) {
+            if it.is_dirty {
+                self.dirty.retain(|dirty| *dirty != group);
+            }
             let messages = it.closing_heartbeats();
             self.closing_readies
                 .extend((!messages.is_empty()).then(|| GroupReady { messages, ..GroupReady::empty(group) }));
         }
         self.ticking.remove(&group);
-        self.dirty.retain(|dirty| *dirty != group);
     }
 
     /// The open groups, in order.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
         self.groups_where(|_| true).into_iter()
+    }
+
+    /// The groups that this node leads and that have a member on `node`, in order.
+    pub fn groups_led_with(&self, node: u64) -> Vec<GroupId> {
+        self.groups_where(|it| it.is_leader() && it.has_member(node))
     }
 
     /// Sorted, so that runs are deterministic.
@@ -281,14 +291,15 @@ impl MultiRaft {
         !self.dirty.is_empty() || !self.closing_readies.is_empty()
     }
 
-    /// Takes one ready from each group that has one. Handling them can produce more, so call this until it returns
-    /// none.
+    /// Takes one ready from each of the groups that have waited longest. Handling them can produce more, so call this
+    /// until it returns none.
     pub fn take_ready(&mut self) -> Vec<GroupReady> {
-        let dirty = mem::take(&mut self.dirty);
+        let count = self.dirty.len().min(READIES_MAX);
         let mut readies = mem::take(&mut self.closing_readies);
         // Reserve no spare capacity: readies are large, and there is usually only one.
-        readies.reserve_exact(dirty.len());
-        for group in dirty {
+        readies.reserve_exact(count);
+        for _ in 0..count {
+            let Some(group) = self.dirty.pop_front() else { break };
             if let Some(it) = self.groups.get_mut(&group) {
                 it.is_dirty = false;
             }
@@ -392,7 +403,7 @@ impl MultiRaft {
     pub fn node_up(&mut self, node: u64) {
         self.nodes.up.insert(node);
         if self.nodes.down.remove(&node) {
-            for group in self.groups_where(|it| it.is_leader() && it.has_member(node)) {
+            for group in self.groups_led_with(node) {
                 let _open = self.with(group, Group::wake);
             }
         }
@@ -412,7 +423,7 @@ impl MultiRaft {
     pub fn node_down(&mut self, node: u64) {
         self.nodes.up.remove(&node);
         self.nodes.down.insert(node);
-        for group in self.groups_where(|it| it.is_leader() && it.has_member(node)) {
+        for group in self.groups_led_with(node) {
             let _open = self.with(group, |it| {
                 it.forget_receipt(node);
                 it.wake();
@@ -448,7 +459,7 @@ impl MultiRaft {
         }
         if !it.is_dirty && it.has_work() {
             it.is_dirty = true;
-            self.dirty.push(group);
+            self.dirty.push_back(group);
         }
         Ok(result)
     }

@@ -13,8 +13,10 @@ pub mod log;
 pub mod object;
 mod rope;
 pub mod store;
+mod stride;
 pub mod time;
 pub mod types;
 pub mod wal;
 
 pub use error::{StorageError, is_drive_error};
+pub use stride::Stride;

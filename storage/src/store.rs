@@ -236,6 +236,13 @@ impl Store {
         self.inner.logs.borrow().get(&group).cloned()
     }
 
+    /// The groups that have logs, in order. Unlike [`Self::logs`], it touches none of those.
+    pub fn groups(&self) -> Vec<GroupId> {
+        let mut groups: Vec<GroupId> = self.inner.logs.borrow().keys().copied().collect();
+        groups.sort_unstable();
+        groups
+    }
+
     /// All logs, in order of their groups.
     pub fn logs(&self) -> Vec<LogRef> {
         self.inner.all_logs()
@@ -563,7 +570,7 @@ impl Inner {
 
     fn all_logs(&self) -> Vec<LogRef> {
         let mut logs: Vec<_> = self.logs.borrow().iter().map(|(group, log)| (*group, Rc::clone(log))).collect();
-        logs.sort_by_key(|(group, _)| *group);
+        logs.sort_unstable_by_key(|(group, _)| *group);
         logs.into_iter().map(|(_, log)| log).collect()
     }
 

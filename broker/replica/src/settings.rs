@@ -66,10 +66,8 @@ pub fn store_config(config: &Config, core: usize, cores: usize, cache_share: Cac
     }
 }
 
-/// One core's share of the scrubber's read rate.
-pub fn scrub_budget(config: &Config, cores: usize) -> ScrubBudget {
-    let bytes_per_second_max = config.scrub_bytes_per_second_max / cores.max(1) as f64;
-    ScrubBudget { interval: config.scrub_interval, bytes_per_second_max }
+pub const fn scrub_budget(config: &Config) -> ScrubBudget {
+    ScrubBudget { interval: config.scrub_interval, bytes_per_second_max: config.scrub_bytes_per_second_max }
 }
 
 /// One core's share of the `log.cleaner.*` budgets.

@@ -17,6 +17,9 @@ use crate::audit::Entry;
 use crate::cores::Core;
 use crate::refused::Refused;
 
+/// A commit takes topics until they have this many partitions.
+const PARTITIONS_PER_COMMIT: usize = 500;
+
 /// A validated topic, ready to be created.
 #[derive(Clone, Debug)]
 pub struct NewTopic {
@@ -102,8 +105,34 @@ pub fn check_assignments(image: &ClusterImage, assignments: &[Vec<i32>]) -> Resu
     Ok(())
 }
 
-/// Creates topics together; the results are in the topics' order.
+/// The results are in the topics' order. The controller applies a commit in one step, so a long list takes several.
 pub async fn create(core: &Core, new: Vec<NewTopic>) -> Vec<Result<Uuid, Refused>> {
+    let count = new.len();
+    let mut results = Vec::with_capacity(count);
+    let mut rest = new.into_iter();
+    while results.len() < count {
+        let mut together = Vec::new();
+        let mut partitions = 0;
+        while partitions < PARTITIONS_PER_COMMIT
+            && let Some(topic) = rest.next()
+        {
+            partitions += topic.assignments.len();
+            together.push(topic);
+        }
+
+        match create_together(core, together).await {
+            Ok(outcomes) => results.extend(outcomes),
+            Err(error) => results.resize_with(count, || Err(error.clone().into())),
+        }
+    }
+
+    // Clients ask for the new topics' leaders next.
+    let created: Vec<Uuid> = results.iter().flatten().copied().collect();
+    leaders::await_in_sync(core, &created).await;
+    results
+}
+
+async fn create_together(core: &Core, new: Vec<NewTopic>) -> Result<Vec<Result<Uuid, Refused>>, ControllerError> {
     let ids: Vec<Uuid> = new.iter().map(|_| Uuid::new_v4()).collect();
     let commands = new.into_iter().zip(&ids).map(|(topic, id)| Command::CreateTopic {
         name: topic.name,
@@ -112,17 +141,12 @@ pub async fn create(core: &Core, new: Vec<NewTopic>) -> Vec<Result<Uuid, Refused
         assignments: topic.assignments,
         configs: topic.configs,
     });
-    match propose::change_all(core, commands.collect()).await {
-        Ok(outcomes) => {
-            // Clients ask for the new topics' leaders next.
-            leaders::await_in_sync(core, &ids).await;
-            let outcomes = outcomes.into_iter().zip(&ids);
-            outcomes
-                .map(|(outcome, id)| outcome.map(|_| *id).map_err(|why| ControllerError::from(why).into()))
-                .collect()
-        }
-        Err(error) => ids.iter().map(|_| Err(error.clone().into())).collect(),
+    let outcomes = propose::change_all(core, commands.collect()).await?;
+    if outcomes.len() != ids.len() {
+        return Err(ControllerError::Unheard);
     }
+    let outcomes = outcomes.into_iter().zip(ids);
+    Ok(outcomes.map(|(outcome, id)| outcome.map(|_| id).map_err(|why| ControllerError::from(why).into())).collect())
 }
 
 pub(crate) fn audit_entry(topic: &NewTopic, cause: &str) -> Entry {

@@ -48,8 +48,8 @@ limits! {
     UnflushedBytes,
     /// One write to a segment.
     SegmentWriteBlocks,
-    /// The logs in one step of a checkpoint.
-    CheckpointLogs,
+    /// The logs in one step of a checkpoint, or of another walk over a core's replicas.
+    LogsPerStep,
     /// The producers of a log that stay in the checkpoint itself.
     InlineProducers,
     /// A core's open segments and indexes.

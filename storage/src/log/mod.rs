@@ -180,7 +180,7 @@ impl PartitionLog {
         Self {
             group,
             descriptor: Rc::new(descriptor),
-            config,
+            config: shared.enrol(group, &config),
             flushed_at: shared.instant(),
             shared,
             hard_state: HardState { term: start.term, vote: 0, commit: start.index },
@@ -233,7 +233,7 @@ impl PartitionLog {
         if config != *self.config {
             self.expired_end = KafkaOffset::ZERO;
         }
-        self.config = Rc::new(config);
+        self.config = self.shared.enrol(self.group, &config);
     }
 
     /// The monotonic clock as of the store's last tick, for deadlines of many seconds.

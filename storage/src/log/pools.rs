@@ -11,6 +11,8 @@ pub struct NodePools {
     pub(crate) compactions: Pool,
     /// The copies that share `replica.alter.log.dirs.io.max.bytes.per.second`.
     pub(crate) moves: Pool,
+    /// The reads that share the scrub's rate.
+    pub(crate) scrubs: Pool,
 }
 
 /// The sum of some loans. No borrower waits, so a core with a hanging drive stops no other.

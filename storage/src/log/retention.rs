@@ -52,6 +52,9 @@ pub async fn enforce_retention(log: &LogRef, now: Moment) -> Result<Option<Kafka
     let mut log = log.borrow_mut();
     log.limit_held_entries();
     log.expired_end = log.find_expired_end(now);
+    if log.may_move_start() {
+        log.shared.tidied.borrow_mut().insert(log.group);
+    }
     let expired = log.count_deletable(|segment| segment.content.next_offset <= log.expired_end);
     let below_start = log.count_deletable(|segment| log.is_below_start(segment));
     let decides_alone = !log.shared.replicates_log_starts.get() || log.shared.is_disk_full();
@@ -71,6 +74,11 @@ pub async fn enforce_retention(log: &LogRef, now: Moment) -> Result<Option<Kafka
 }
 
 impl PartitionLog {
+    /// Whether a leader may have a log start to propose. The answer does not depend on the time.
+    pub fn may_move_start(&self) -> bool {
+        self.log_start.max(self.expired_end) > self.replicated_start || self.lists_deleted_records()
+    }
+
     /// The log start that a leader must propose: for segments that are expired at present, or because the start has moved
     /// on this replica only.
     pub fn unreplicated_log_start(&self) -> Option<KafkaOffset> {

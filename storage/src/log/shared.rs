@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::TimestampMs;
 
-use super::CacheShare;
 use super::damage::Damages;
 use super::index::cache::IndexCache;
 use super::read::cache::{GROWTH_STEP_BYTES, ReadCache, Window};
 use super::read::flushes::{Flush, Flushes};
 use super::segment::files::FileCache;
+use super::{CacheShare, LogConfig};
 use crate::error::StorageError;
 use crate::event::Signal;
 use crate::io::Disk;
@@ -112,6 +112,12 @@ pub(crate) struct CoreShared {
     /// The logs whose start has moved since the broker last asked.
     moved_starts: RefCell<BTreeSet<GroupId>>,
     start_has_moved: Signal,
+    /// See [`crate::store::Store::take_tidied`].
+    pub(crate) tidied: RefCell<BTreeSet<GroupId>>,
+    /// At least the logs whose topics are compacted.
+    pub(crate) compacted: RefCell<BTreeSet<GroupId>>,
+    /// The next log most likely has the same settings.
+    last_config: RefCell<Rc<LogConfig>>,
     evictable: RefCell<Vec<(GroupId, RaftIndex)>>,
     pub(crate) last_tick: Cell<Moment>,
     /// Without one, the host's clock is believed.
@@ -172,6 +178,9 @@ impl CoreShared {
             eviction_wanted: Signal::default(),
             moved_starts: RefCell::default(),
             start_has_moved: Signal::default(),
+            tidied: RefCell::default(),
+            compacted: RefCell::default(),
+            last_config: RefCell::default(),
             evictable: RefCell::default(),
             last_tick: Cell::new(Moment { instant: disk.instant(), date: disk.wall_clock(), is_agreed: true }),
             date_check: RefCell::default(),
@@ -238,6 +247,19 @@ impl CoreShared {
     /// durable.
     pub(crate) fn check_no_failure(&self) -> Result<(), StorageError> {
         self.failure.borrow().clone().map_or(Ok(()), Err)
+    }
+
+    /// Takes note of a log's settings. Logs with equal ones mostly share the result.
+    pub(super) fn enrol(&self, group: GroupId, config: &LogConfig) -> Rc<LogConfig> {
+        if config.compact_enabled {
+            self.compacted.borrow_mut().insert(group);
+        }
+
+        let mut last = self.last_config.borrow_mut();
+        if **last != *config {
+            *last = Rc::new(config.clone());
+        }
+        Rc::clone(&last)
     }
 
     pub(super) fn want_flush(&self, group: GroupId) {
@@ -311,6 +333,7 @@ impl CoreShared {
 
     pub(super) fn start_moved(&self, group: GroupId) {
         self.moved_starts.borrow_mut().insert(group);
+        self.tidied.borrow_mut().insert(group);
         self.start_has_moved.raise();
     }
 

@@ -132,7 +132,7 @@ impl Inner {
         while let Some(rest) = logs.get(done..).filter(|rest| !rest.is_empty()) {
             let is_paced = speed == Speed::Paced && self.is_on_schedule(done, logs.len());
             let mut dirty = 0;
-            let logs_max = Limit::CheckpointLogs.for_demand(rest.len(), LOGS_PER_TURN);
+            let logs_max = Limit::LogsPerStep.for_demand(rest.len(), LOGS_PER_TURN);
             let step = rest.iter().take(logs_max).take_while(|log| {
                 let has_room = !is_paced || dirty < IN_FLIGHT_MAX;
                 dirty += usize::from(is_dirty(log));

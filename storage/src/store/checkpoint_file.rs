@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
+use crate::Stride;
 use crate::annex::{Annex, AnnexNumber, Insert, decode_inserts, encode_inserts, used_bytes};
 use crate::codec::{CodecError, Reader};
 use crate::error::StorageError;
@@ -138,11 +139,11 @@ impl Checkpoint {
         Ok(())
     }
 
-    pub(super) fn decode(
+    pub(super) async fn decode(
         self,
         config: &Rc<LogConfig>,
         shared: &Rc<CoreShared>,
-    ) -> Result<Vec<PartitionLog>, StorageError> {
+    ) -> Result<Vec<Box<PartitionLog>>, StorageError> {
         let damaged = unreadable(&self.path);
         let mut reader = Reader::new(self.whole_groups().map_err(damaged)?);
         if self.version >= WITH_CHECKSUMS {
@@ -151,8 +152,10 @@ impl Checkpoint {
 
         let version = self.version.min(STATE_VERSION);
         let mut logs = Vec::with_capacity(self.head.groups.min(1 << 20) as usize);
+        let mut stride = Stride::default();
         for _ in 0..self.head.groups {
-            logs.push(PartitionLog::decode_state(&mut reader, version, config, shared).map_err(damaged)?);
+            stride.advance().await;
+            logs.push(Box::new(PartitionLog::decode_state(&mut reader, version, config, shared).map_err(damaged)?));
         }
         reader.end().map_err(damaged)?;
         Ok(logs)

@@ -9,6 +9,7 @@ use futures::future::select;
 use thalweg_protocol::TimestampMs;
 
 use super::{Inner, Store};
+use crate::Stride;
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{Cleanable, CompactionBudget, FlushMode, LogRef, compact, contain, flush};
@@ -132,14 +133,24 @@ impl Store {
 }
 
 impl Inner {
+    /// In the order of their groups.
+    pub(super) fn compacted_logs(&self) -> Vec<LogRef> {
+        let logs = self.logs.borrow();
+        let mut compacted = Vec::new();
+        self.shared.compacted.borrow_mut().retain(|group| {
+            let log = logs.get(group).filter(|log| log.borrow().config().compact_enabled);
+            compacted.extend(log.cloned());
+            log.is_some()
+        });
+        compacted
+    }
+
     /// Flushes the compacted logs. Their committed entries may roll a segment, which makes it eligible for compaction.
     async fn flush_compacted(&self) -> Result<(), StorageError> {
-        for log in self.all_logs() {
-            let has_work = {
-                let log = log.borrow();
-                log.config().compact_enabled && log.flushable_bytes() > 0
-            };
-            if has_work {
+        let mut stride = Stride::default();
+        for log in self.compacted_logs() {
+            stride.advance().await;
+            if log.borrow().flushable_bytes() > 0 {
                 contain(&log, flush(&log, FlushMode::FullBlocks)).await?;
             }
         }
@@ -149,13 +160,13 @@ impl Inner {
     /// The log with the highest dirty ratio among those that are due.
     fn dirtiest(&self, now: Moment, tried: &HashSet<GroupId>) -> Option<LogRef> {
         let (mut found, mut max_dirty_ratio): (Option<(LogRef, Cleanable)>, f64) = (None, 0.0);
-        for (group, log) in self.logs.borrow().iter() {
+        for log in &self.compacted_logs() {
             let held = log.borrow();
             let Some(cleanable) = held.cleanable(now) else { continue };
             max_dirty_ratio = max_dirty_ratio.max(cleanable.dirty_ratio);
             let is_due = held.is_worth_compacting(&cleanable);
             let is_dirtier = found.as_ref().is_none_or(|(_, best)| cleanable.dirty_ratio > best.dirty_ratio);
-            if is_due && !tried.contains(group) && !held.is_held_for_repair(now.instant) && is_dirtier {
+            if is_due && !tried.contains(&held.group()) && !held.is_held_for_repair(now.instant) && is_dirtier {
                 found = Some((LogRef::clone(log), cleanable));
             }
         }

@@ -1,7 +1,7 @@
 //! Background deletion. As in Kafka, a file is renamed at once and removed after `file.delete.delay.ms`.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -11,6 +11,7 @@ use thalweg_protocol::KafkaOffset;
 use super::Inner;
 use super::move_log::{FUTURE_SUFFIX, UnfinishedMove};
 use super::set_aside::FencedDir;
+use crate::Stride;
 use crate::error::StorageError;
 use crate::event::Gate;
 use crate::io::Disk;
@@ -222,27 +223,36 @@ impl Deleter {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 names => names.map_err(StorageError::io("list", log_dir))?,
             };
-            let names: BTreeSet<PathBuf> = names.into_iter().map(|name| log_dir.join(name)).collect();
-            for (path, group) in self.misplaced(inner, &names) {
-                self.remove_directory(inner, &path, group).await?;
+            let names: HashSet<PathBuf> = names.into_iter().collect();
+            let mut stride = Stride::default();
+            for log in inner.all_logs().into_iter().chain(self.pending()) {
+                stride.advance().await;
+                if let Some(path) = self.unused_copy(inner, &log, log_dir, &names) {
+                    let group = log.borrow().group();
+                    self.remove_directory(inner, &path, group).await?;
+                }
             }
         }
         Ok(())
     }
 
-    fn misplaced(&self, inner: &Inner, found: &BTreeSet<PathBuf>) -> Vec<(PathBuf, GroupId)> {
-        let mut logs = inner.all_logs();
-        logs.extend(self.pending());
-        let own: BTreeSet<PathBuf> = logs.iter().map(|log| log.borrow().descriptor().dir.clone()).collect();
-        let twin = |log: &LogRef| {
-            let log = log.borrow();
-            let name = log.descriptor().dir.file_name()?;
-            let twin = found.iter().find(|path| path.file_name() == Some(name) && !own.contains(*path))?;
-            Some((twin.clone(), log.group()))
-        };
+    /// `names` are the entries of `log_dir`.
+    fn unused_copy(&self, inner: &Inner, log: &LogRef, log_dir: &Path, names: &HashSet<PathBuf>) -> Option<PathBuf> {
+        let group = log.borrow().group();
+        let descriptor = log.borrow().descriptor().clone();
+        let name = Path::new(descriptor.dir.file_name()?);
         // The other copy of a damaged log may hold the last intact version of a batch.
-        logs.retain(|log| !inner.shared.damages.has(log.borrow().group()));
-        logs.iter().filter_map(twin).collect()
+        if !names.contains(name) || descriptor.dir.parent() == Some(log_dir) || inner.shared.damages.has(group) {
+            return None;
+        }
+
+        let path = log_dir.join(name);
+        let mut held = inner.all_logs();
+        held.extend(self.pending());
+        // Once the log has left this core, another core may use its name.
+        let is_held = held.iter().any(|other| LogRef::ptr_eq(other, log));
+        let is_used = held.iter().any(|other| other.borrow().descriptor().dir == path);
+        (is_held && !is_used && log.borrow().disk_state.moving.is_none()).then_some(path)
     }
 
     /// Renames an unused directory, and schedules its removal.
@@ -285,7 +295,9 @@ impl Deleter {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 names => names.map_err(StorageError::io("list", log_dir))?,
             };
+            let mut stride = Stride::default();
             for name in names {
+                stride.advance().await;
                 let text = name.to_str().unwrap_or_default();
                 let unfinished = UnfinishedMove::parse(log_dir, text);
                 let core = unfinished.as_ref().map_or(0, |it| inner.owners_at_start.of(it.group, inner.config.cores));

@@ -23,6 +23,7 @@ use super::room::Stalls;
 use super::scrub::Scrubber;
 use super::unlogged::Writer;
 use super::{Inner, REBUILD_ADVICE, Store, StoreConfig};
+use crate::Stride;
 use crate::dirs::{Locator, Renames};
 use crate::error::StorageError;
 use crate::event::{Gate, Signal};
@@ -96,7 +97,12 @@ impl Store {
             inner.deleter.remove_log(log, WalSequence::ZERO);
         }
         let store = Self { inner: Rc::new(inner) };
-        let groups = store.logs().into_iter().map(recovered).collect();
+        let mut groups = Vec::new();
+        let mut stride = Stride::default();
+        for log in store.groups().into_iter().filter_map(|group| store.log(group)) {
+            stride.advance().await;
+            groups.push(recovered(log));
+        }
         Ok((store, groups))
     }
 }
@@ -145,7 +151,8 @@ impl Scope<'_> {
 pub(super) struct Replay {
     log_config: Rc<LogConfig>,
     shared: Rc<CoreShared>,
-    logs: HashMap<GroupId, PartitionLog>,
+    /// Boxed, because the map has spare room and moves its values as it grows.
+    logs: HashMap<GroupId, Box<PartitionLog>>,
     removed: Vec<LogRef>,
     /// Groups whose previous entry was skipped because it had been replaced. The entries that continue it are skipped
     /// too.
@@ -168,7 +175,9 @@ impl Replayed {
     /// Reads the batches of direct appends, and returns their total size.
     pub(super) async fn load_referenced(&self) -> Result<u64, StorageError> {
         let mut bytes = 0;
+        let mut stride = Stride::default();
         for log in self.logs.values() {
+            stride.advance().await;
             bytes += load_referenced(log).await?;
         }
         Ok(bytes)
@@ -209,7 +218,7 @@ impl Replay {
         self.logs.retain(|group, _| scope.includes(*group));
         self.forget_migrated(owners, config.core);
         self.locate(config).await?;
-        Ok((wal, self.finish()?))
+        Ok((wal, self.finish().await?))
     }
 
     /// Loads the checkpoint, and returns the last sequence that it covers.
@@ -220,21 +229,26 @@ impl Replay {
         };
         read_annexes(self.shared.disk.as_ref(), &mut file).await?;
         let head = file.head;
-        let logs = file.decode(&self.log_config, &self.shared)?;
+        let logs = file.decode(&self.log_config, &self.shared).await?;
         check_core(&head, config, &path)?;
         let complete = config.files_complete_up_to(self.shared.disk.as_ref()).await == Some(head.sequence);
-        self.start_from(logs);
-        self.logs.values_mut().for_each(|log| self.renames.apply(Rc::make_mut(&mut log.descriptor)));
-        self.logs.values_mut().for_each(|log| log.disk_state.incomplete = !complete);
+
+        let mut stride = Stride::default();
+        for mut log in logs {
+            stride.advance().await;
+            self.renames.apply(Rc::make_mut(&mut log.descriptor));
+            log.disk_state.incomplete = !complete;
+            self.start_from(log);
+        }
         Ok(head.sequence)
     }
 
-    /// Starts from the checkpoint's logs. A leader may have replaced entries after the checkpoint's sequence and before
+    /// Starts from a checkpoint's log. A leader may have replaced entries after the checkpoint's sequence and before
     /// its logs were encoded. The first records may then be replaced entries of an earlier term, which do not continue
     /// the log.
-    fn start_from(&mut self, logs: Vec<PartitionLog>) {
-        self.without_entries = logs.iter().map(|log| log.group).collect();
-        self.logs = logs.into_iter().map(|log| (log.group, log)).collect();
+    fn start_from(&mut self, log: Box<PartitionLog>) {
+        self.without_entries.insert(log.group);
+        self.logs.insert(log.group, log);
     }
 
     pub(super) fn apply(&mut self, record: WalRecord) {
@@ -319,7 +333,7 @@ impl Replay {
             LogDescriptor::decode(descriptor).map_err(|error| format!("invalid log descriptor: {error}"))?;
         self.renames.apply(&mut descriptor);
         let log = PartitionLog::new(group, descriptor, Rc::clone(&self.log_config), Rc::clone(&self.shared));
-        self.logs.insert(group, log);
+        self.logs.insert(group, Box::new(log));
         Ok(())
     }
 
@@ -331,9 +345,9 @@ impl Replay {
         self.renames.apply(&mut descriptor);
         if descriptor.start.index == RaftIndex::ZERO {
             // All entries of the rebuilt log follow this record, so the checkpoint's copy is not needed.
-            *log = log.reset_log(descriptor);
+            **log = log.reset_log(descriptor);
         } else if log.commit < descriptor.start.index {
-            *log = log.restart_at_snapshot(descriptor.start, Bytes::copy_from_slice(members));
+            **log = log.restart_at_snapshot(descriptor.start, Bytes::copy_from_slice(members));
         }
         self.replaced.remove(&group);
         Ok(())
@@ -347,7 +361,7 @@ impl Replay {
         self.renames.apply(Rc::make_mut(&mut fresh.descriptor));
         if log.commit < fresh.commit {
             fresh.disk_state.incomplete = true;
-            *log = fresh;
+            **log = fresh;
         }
         self.replaced.remove(&group);
         Ok(())
@@ -356,7 +370,7 @@ impl Replay {
     fn remove(&mut self, group: GroupId) {
         if let Some(mut log) = self.logs.remove(&group) {
             log.disk_state.removed = true;
-            self.removed.push(Rc::new(RefCell::new(log)));
+            self.removed.push(Rc::new(RefCell::new(*log)));
         }
     }
 
@@ -402,7 +416,9 @@ impl Replay {
     /// Confines all logs to `log.dirs`. It must precede any use of their files, and may be repeated.
     pub(super) async fn locate(&mut self, config: &StoreConfig) -> Result<(), StorageError> {
         let locator = Locator { disk: self.shared.disk.as_ref(), config, renames: &self.renames };
+        let mut stride = Stride::default();
         for log in self.logs.values_mut() {
+            stride.advance().await;
             locator.locate(log).await?;
         }
         self.removed.iter().for_each(|log| locator.locate_removed(&mut log.borrow_mut()));
@@ -410,18 +426,23 @@ impl Replay {
     }
 
     /// Applies the commit hints and returns the logs. Raft decides about the later entries.
-    pub(super) fn finish(self) -> Result<Replayed, StorageError> {
+    pub(super) async fn finish(self) -> Result<Replayed, StorageError> {
         if let Some((group, problem)) = self.failed.into_iter().next() {
             return Err(StorageError::ReplayFailed { group, problem });
         }
         let mut logs = GroupMap::with_capacity_and_hasher(self.logs.len(), Default::default());
+        let mut stride = Stride::default();
         for (group, mut log) in self.logs {
+            stride.advance().await;
             log.finish_replay();
-            logs.insert(group, Rc::new(RefCell::new(log)));
+            logs.insert(group, Rc::new(RefCell::new(*log)));
         }
         // A partition that was removed and created again in the same place keeps its directory.
-        let in_use = |dir: &Path| logs.values().any(|log| log.borrow().descriptor().dir == dir);
-        let removed = self.removed.into_iter().filter(|log| !in_use(&log.borrow().descriptor().dir)).collect();
+        let mut removed = self.removed;
+        if !removed.is_empty() {
+            let in_use: HashSet<_> = logs.values().map(|log| log.borrow().descriptor().dir.clone()).collect();
+            removed.retain(|log| !in_use.contains(&log.borrow().descriptor().dir));
+        }
         Ok(Replayed { logs, removed })
     }
 }
@@ -485,7 +506,7 @@ mod tests {
 
     fn terms_after(mut replay: Replay, records: &[(u64, u64)]) -> Result<Vec<u64>, StorageError> {
         records.iter().for_each(|(index, term)| replay.apply(entry(*index, *term)));
-        let replayed = replay.finish()?;
+        let replayed = futures::executor::block_on(replay.finish())?;
         let log = replayed.logs.get(&GROUP).unwrap().borrow();
         Ok((3..=log.last_index().0).map(|index| log.term_at(RaftIndex(index)).unwrap().0).collect())
     }
@@ -514,8 +535,8 @@ mod tests {
                 group: GROUP,
                 state: HardState { term: Term(2), ..HardState::default() },
             });
-            let logs = behind.logs.drain().map(|(_, log)| log).collect();
-            behind.start_from(logs);
+            let log = behind.logs.remove(&GROUP).unwrap();
+            behind.start_from(log);
             terms_after(behind, records)
         };
         // Entries 3 to 6 had term 1. The checkpoint's sequence follows entry 4, and its log was truncated before it was

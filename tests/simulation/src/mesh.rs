@@ -24,7 +24,7 @@ impl SimCore {
                 continue;
             }
             self.is_reconciling.set(true);
-            let plan = reconcile::plan(&self, self.metadata());
+            let plan = reconcile::plan(&self, self.metadata()).await;
             let identify = |log: LogRef| (History::of(&log.borrow()), log.borrow().descriptor().created);
             let before: Vec<_> = self.store.logs().into_iter().map(identify).collect();
             let watched = self.watch_strays(&plan.image);

@@ -217,7 +217,8 @@ impl SimCore {
     }
 
     fn do_periodic_work(&self) {
-        replication::tick(self);
+        let core = self.clone();
+        self.spawn(async move { replication::tick(&core).await });
         if reconcile::is_pending(self) {
             self.image_changed.raise();
         }

@@ -268,6 +268,20 @@ impl SimCore {
         self.store.wal().flush();
     }
 
+    /// Periodic work must reach every partition that needs it. A dying core drops its Readies.
+    fn check_roster(&self) -> Verdict {
+        if self.has_failed() || self.tear.get() == Tear::Done {
+            return Ok(());
+        }
+        thalweg_replica::replication::note_tidied(self);
+        match self.replicas.groups_where(|partition| partition.is_neglected()).first() {
+            Some(group) => {
+                Err(format!("host {} no longer visits group {group}, which is not at rest", self.birth.node))
+            }
+            None => Ok(()),
+        }
+    }
+
     fn with_planted_fault(&self, mut ready: GroupReady) -> GroupReady {
         let is_deposed = self.replicas.leads(ready.group) && ready.role.is_some_and(|role| !role.is_leader());
         if self.birth.fault == Fault::DeposedAnswers && is_deposed {
@@ -468,7 +482,7 @@ impl Process {
     pub(super) fn write(&mut self, polls_max: Option<u64>) {
         self.go_on(polls_max);
         for core in self.cores.iter().filter(|core| !core.has_failed() && core.tear.get() != Tear::Done) {
-            ready::note_persisted(core, core.store.wal().durable());
+            while ready::note_persisted(core, core.store.wal().durable()) {}
             let mut evictable = core.store.take_evictable();
             evictable.sort_unstable();
             evictable.into_iter().for_each(|(group, up_to)| core.replicas.raft.borrow_mut().evict(group, up_to));
@@ -479,6 +493,7 @@ impl Process {
     pub(super) fn turn(&mut self, network: &mut Network, model: &mut Model) -> Verdict {
         for core in &self.cores {
             core.process_readies();
+            core.check_roster()?;
             core.send_notices();
         }
         let node = self.first();

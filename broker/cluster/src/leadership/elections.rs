@@ -14,6 +14,7 @@ use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, join_at_most, within};
 use thalweg_replica::replication::in_sync;
+use thalweg_replica::replication::walk;
 
 use crate::ClusterHost;
 use crate::controller::GROUP;
@@ -109,7 +110,7 @@ pub async fn run_rebalance(host: impl ClusterHost) {
 }
 
 async fn rebalance(host: &impl ClusterHost) {
-    give_all(host, led_for_others(host)).await;
+    give_all(host, led_for_others(host).await).await;
 }
 
 /// Transfers these leaderships, up to `ELECTIONS_AT_ONCE_MAX` at a time.
@@ -125,12 +126,20 @@ pub(crate) async fn give_all(host: &impl ClusterHost, wanted: Vec<(GroupId, Node
 }
 
 /// The partitions that this core leads although their preferred replica could.
-fn led_for_others(host: &impl ClusterHost) -> Vec<(GroupId, NodeId)> {
+async fn led_for_others(host: &impl ClusterHost) -> Vec<(GroupId, NodeId)> {
     let me = host.node().config.node_id;
     let successor = |group: GroupId| {
         let preferred = in_sync::preferred_leaders(host, group);
         let mut better = preferred.into_iter().take_while(|node| *node != me);
         Some((group, better.find(|to| may_take_over(host, group, *to))?))
     };
-    host.replicas().groups_where(|partition| partition.serves()).into_iter().filter_map(successor).collect()
+
+    let mut wanted = Vec::new();
+    walk(host.replicas().groups(), &mut |group| {
+        if host.replicas().serves(group) {
+            wanted.extend(successor(group));
+        }
+    })
+    .await;
+    wanted
 }

@@ -8,10 +8,10 @@ use std::time::Instant;
 use thalweg_model::limits::{
     LEADER_NEWS_INTERVAL, LEADER_NOTICES_MAX, LEADERS_KNOWN_INTERVAL, LEADERS_KNOWN_TIME_MAX, PEER_ANSWER_TIME_MAX,
 };
-use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_model::metadata::PartitionInfo;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Signal, join_all};
+use thalweg_reactor::{Signal, join_all, yield_if_due};
 use thalweg_replica::replication::notices::LeaderNotice;
 use uuid::Uuid;
 
@@ -64,7 +64,8 @@ pub fn tell_all_leaders(host: &impl ClusterHost, node: NodeId) {
 /// Waits briefly until this node knows the leaders of all partitions.
 pub async fn await_known_leaders(host: &impl ClusterHost) {
     let is_led = |info: &PartitionInfo| info.leadership.leader().node.is_some();
-    await_briefly(host, |image| image.topics.values().flat_map(|topic| &topic.partitions).all(is_led)).await;
+    let topics: Vec<Uuid> = host.metadata().names.keys().copied().collect();
+    await_briefly(host, &topics, &is_led).await;
 }
 
 /// Waits briefly until these topics have leaders, with all live replicas in sync.
@@ -74,16 +75,19 @@ pub async fn await_in_sync(host: &impl ClusterHost, topics: &[Uuid]) {
         let is_awaited = |node: &i32| !in_sync.contains(node) && host.is_node_up(NodeId(*node));
         info.leadership.leader().node.is_some() && !info.replicas.iter().any(is_awaited)
     };
-    let are_ready = |image: &ClusterImage| {
-        topics.iter().filter_map(|id| image.topic_by_id(*id)).flat_map(|topic| &topic.partitions).all(is_ready)
-    };
-    await_briefly(host, are_ready).await;
+    await_briefly(host, topics, &is_ready).await;
 }
 
-async fn await_briefly(host: &impl ClusterHost, is_ready: impl Fn(&ClusterImage) -> bool) {
+async fn await_briefly(host: &impl ClusterHost, topics: &[Uuid], is_ready: &dyn Fn(&PartitionInfo) -> bool) {
     let until = Instant::now() + LEADERS_KNOWN_TIME_MAX;
-    while !is_ready(&host.metadata()) && Instant::now() < until && !host.is_stopping() {
-        thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL).await;
+    for id in topics {
+        yield_if_due().await;
+        while host.metadata().topic_by_id(*id).is_some_and(|topic| !topic.partitions.iter().all(is_ready)) {
+            if Instant::now() >= until || host.is_stopping() {
+                return;
+            }
+            thalweg_reactor::sleep(LEADERS_KNOWN_INTERVAL).await;
+        }
     }
 }
 

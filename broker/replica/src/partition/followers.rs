@@ -25,6 +25,8 @@ pub(super) struct Followers {
     known: Vec<Follower>,
     /// A recent end of the leader's log, and the time at which it was taken.
     goal: Option<(RaftIndex, Instant)>,
+    /// The goal, if every live follower had reached it at the last check.
+    reached: Option<RaftIndex>,
 }
 
 struct Follower {
@@ -80,6 +82,12 @@ impl Followers {
         self.known.iter().all(|follower| !follower.is_in_sync || follower.commit >= index)
     }
 
+    /// Whether further checks would change nothing while the log ends at `end`. The first check after any pause finds
+    /// the followers at their goal, so the pause does not count as lag.
+    pub(super) fn are_at_rest(&self, end: RaftIndex) -> bool {
+        self.reached == Some(end)
+    }
+
     /// `matched` has each voter's match index, and `end` is the leader's last index.
     pub(super) fn check(
         &mut self,
@@ -94,6 +102,7 @@ impl Followers {
             self.goal = Some((end, now));
         }
         let mut standing = Standing { in_sync: vec![leader.0], available: vec![leader.0] };
+        self.reached = Some(goal);
         let mut before = std::mem::take(&mut self.known);
         for (id, matched) in matched {
             let Some(node) = node_id(*id).filter(|node| *node != leader) else { continue };
@@ -101,6 +110,9 @@ impl Followers {
             let mut follower = known.unwrap_or_else(|| Follower::new(*id, *matched, now));
             if (moment.is_up)(node) {
                 follower.update(*matched, goal, now, moment.lag_max);
+                if follower.shown.min(*matched) < goal {
+                    self.reached = None;
+                }
             } else {
                 follower.forget();
             }

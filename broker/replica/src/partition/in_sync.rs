@@ -61,6 +61,7 @@ impl Partition {
         matched: &[(u64, RaftIndex)],
         moment: &Moment<impl Fn(NodeId) -> bool>,
     ) -> bool {
+        self.activate();
         let (before, end) = (self.in_sync(), self.log.borrow().last_index());
         let standing = self.replication.followers.check(self.node, matched, end, moment);
         self.leadership.set_in_sync(&standing.in_sync);
@@ -78,6 +79,12 @@ impl Partition {
     /// Whether this is the only replica, and the last check knew that.
     pub fn is_alone(&self) -> bool {
         self.replicas.len() == 1 && self.replication.available == 1 && !self.replication.lacks_majority
+    }
+
+    /// Whether no write waits, and no follower's standing can change without an event.
+    pub(super) fn is_replication_at_rest(&self) -> bool {
+        let waits = self.has_uncommitted() || !self.acks.is_empty() || self.replication.waiting.is_some();
+        !waits && (self.is_alone() || self.replication.followers.are_at_rest(self.log.borrow().last_index()))
     }
 
     /// Detects writes that have stopped completing.

@@ -11,6 +11,7 @@ mod append;
 mod apply;
 mod caching;
 mod catch_up;
+mod configs;
 mod followers;
 mod host;
 mod in_sync;
@@ -19,6 +20,7 @@ mod mirror;
 mod read;
 pub mod remote;
 pub mod replay;
+mod roster;
 mod stamp;
 mod transaction;
 mod turned_away;
@@ -32,10 +34,12 @@ use std::sync::Arc;
 
 pub use append::{ACKS_ALL, ACKS_LEADER};
 pub use append::{Admitted, AppendError, Appended, Checked, Produced, Sent};
+pub(crate) use configs::TopicConfigs;
 pub use followers::Moment;
 use futures::channel::oneshot;
 pub use host::Host;
 pub use read::EpochCheck;
+pub use roster::Roster;
 pub use stamp::{Completion, Stamp};
 pub use thalweg_coordinator::Guard;
 use thalweg_coordinator::MonotonicMs;
@@ -58,7 +62,7 @@ pub type PartitionRef = Rc<RefCell<Partition>>;
 pub struct Partition {
     pub group: GroupId,
     pub log: LogRef,
-    pub config: TopicConfig,
+    pub config: Rc<TopicConfig>,
     rules: BatchRules,
     node: NodeId,
     leadership: Arc<Leadership>,
@@ -105,6 +109,8 @@ pub struct Partition {
     origin: Option<(u64, KafkaOffset)>,
     /// The replica has its topic's settings.
     is_attached: bool,
+    roster: Rc<Roster>,
+    listing: roster::Listing,
 }
 
 /// This replica's role in its Raft group.
@@ -135,9 +141,9 @@ struct Ack {
 }
 
 impl Partition {
-    pub fn open(group: GroupId, log: LogRef, config: &Config) -> PartitionRef {
-        let node = config.node_id;
-        let config = config.topic_config_default();
+    /// `config` holds until [`Self::attach`].
+    pub fn open(node: NodeId, log: LogRef, config: Rc<TopicConfig>, roster: Rc<Roster>) -> PartitionRef {
+        let group = log.borrow().group();
         Rc::new(RefCell::new(Self {
             group,
             log,
@@ -169,18 +175,26 @@ impl Partition {
             fence_retries_until: None,
             origin: None,
             is_attached: false,
+            roster,
+            listing: roster::Listing::default(),
         }))
     }
 
     /// Applies the topic's settings and replica assignment from the image.
-    pub fn attach(&mut self, topic: &Arc<Topic>, config: &Config) {
+    pub fn attach(&mut self, topic: &Arc<Topic>, resolved: Rc<TopicConfig>, config: &Config) {
         let Some(info) = topic.partition(PartitionIndex(self.index())).filter(|info| info.group == self.group) else {
             return;
         };
-        self.config = config.topic_config(&topic.configs);
+        self.activate();
+
+        self.config = resolved;
         // Kafka's `Partition.effectiveMinIsr`.
-        self.config.min_insync_replicas = self.config.min_insync_replicas.min(info.replication_factor());
-        self.config.write_caching &= !topic.internal;
+        if self.config.min_insync_replicas > info.replication_factor() {
+            Rc::make_mut(&mut self.config).min_insync_replicas = info.replication_factor();
+        }
+        if self.config.write_caching && topic.internal {
+            Rc::make_mut(&mut self.config).write_caching = false;
+        }
         self.rules = self.config.batch_rules();
         if self.fence != topic.fence {
             self.fence_retries_until = None;
@@ -300,6 +314,9 @@ impl Partition {
     pub(crate) fn note_work(&mut self, bytes: usize) {
         /// The fixed CPU cost of a batch or a read, as the equivalent number of bytes.
         const OVERHEAD_BYTES: u64 = 16 << 10;
+        if self.work == 0 {
+            self.roster.worked.borrow_mut().insert(self.group);
+        }
         self.work += bytes as u64 + OVERHEAD_BYTES;
     }
 
@@ -359,6 +376,7 @@ impl Partition {
             self.group
         );
         self.log = log;
+        self.activate();
         self.wake_watchers();
     }
 
@@ -366,6 +384,7 @@ impl Partition {
     #[inline]
     pub fn close(&mut self) {
         self.role = Role::Follower;
+        self.leave_roster();
         self.forget_cached();
         self.fail_acks(ErrorCode::UnknownTopicOrPartition);
         self.wake_watchers();

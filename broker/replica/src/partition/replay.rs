@@ -8,10 +8,13 @@ use thalweg_protocol::records::{BatchView, batches};
 use thalweg_raft_types::{GroupId, Limit};
 use thalweg_reactor::Budget;
 use thalweg_storage::StorageError;
+use thalweg_storage::Stride;
 use thalweg_storage::log::LogRef;
 
 /// How much of a log is read at a time.
 const READ_SIZE_BYTES: usize = 1024 * 1024;
+/// Applying this much of a batch counts as one item of a [`Stride`].
+const ITEM_BYTES: usize = 128;
 
 /// The reason why a replay stopped early. Batches before the error stay applied.
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +52,7 @@ pub(crate) async fn replay_within<E: Display>(
 ) -> Result<(), ReplayError> {
     let dir = log.borrow().descriptor().dir.clone();
     let (mut position, end) = (log.borrow().log_start_offset().max(from), log.borrow().high_watermark());
+    let mut stride = Stride::default();
     while position < end {
         let _reserved = match memory {
             Some(budget) => Some(budget.take(READ_SIZE_BYTES).await),
@@ -59,11 +63,9 @@ pub(crate) async fn replay_within<E: Display>(
         Limit::BulkReadBytes.count_if(|| read.size_bytes() >= Limit::BulkReadBytes.of(READ_SIZE_BYTES));
         let before = position;
         for piece in &read.batches {
-            replay_piece(piece, &mut position, &mut apply).map_err(|problem| ReplayError::Batch {
-                dir: dir.clone(),
-                offset: position,
-                problem,
-            })?;
+            replay_piece(piece, &mut position, &mut apply, &mut stride)
+                .await
+                .map_err(|problem| ReplayError::Batch { dir: dir.clone(), offset: position, problem })?;
         }
         if position == before {
             return Err(ReplayError::Missing { dir, offset: position, end });
@@ -73,14 +75,16 @@ pub(crate) async fn replay_within<E: Display>(
 }
 
 /// Replays one or more whole batches. `position` ends after the last applied batch.
-fn replay_piece<E: Display>(
+async fn replay_piece<E: Display>(
     piece: &[u8],
     position: &mut KafkaOffset,
     apply: &mut impl FnMut(BatchView<'_>) -> Result<(), E>,
+    stride: &mut Stride,
 ) -> Result<(), String> {
     let mut views = batches(piece);
     for view in &mut views {
         let view = view.map_err(|error| error.to_string())?;
+        stride.advance_by(view.bytes.len().div_ceil(ITEM_BYTES)).await;
         view.check_crc().map_err(|error| error.to_string())?;
         let next = view.header.next_offset();
         apply(view).map_err(|error| error.to_string())?;

@@ -23,14 +23,17 @@ pub fn check(host: &impl ReplicaHost, group: GroupId) {
     }
 }
 
-pub fn check_all(host: &impl ReplicaHost) {
-    let (replicas, now) = (host.replicas(), host.instant());
-    for group in replicas.groups_where(|partition| partition.leads() && partition.group != GroupId::CONTROLLER) {
-        if replicas.with(group, |partition| partition.is_alone()) == Some(true) {
-            replicas.with(group, |partition| partition.check_progress(now));
-        } else {
-            check(host, group);
-        }
+/// Like [`check`], for any group, and cheaper for a sole replica.
+pub(super) fn review(host: &impl ReplicaHost, group: GroupId) {
+    let Some(partition) = host.replicas().get(group) else { return };
+    if group == GroupId::CONTROLLER || !partition.borrow().leads() {
+        return;
+    }
+
+    if partition.borrow().is_alone() {
+        partition.borrow_mut().check_progress(host.instant());
+    } else {
+        check(host, group);
     }
 }
 
@@ -46,7 +49,10 @@ pub fn peer_changed(host: &impl ReplicaHost, node: NodeId, is_up: bool) {
         replicas.partitions.borrow().values().for_each(|partition| partition.borrow_mut().forget_follower(node));
     }
     replicas.turn.raise();
-    check_all(host);
+
+    let led = replicas.raft.borrow().groups_led_with(raft_id(node));
+    let task_host = host.clone();
+    host.spawn(async move { super::walk(led, &mut |group| review(&task_host, group)).await });
 }
 
 /// Passes the match indexes to the partition if acks=all needs more replicas than a majority.

@@ -1,11 +1,13 @@
 //! Creates, opens and closes single replicas.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use thalweg_model::metadata::ClusterImage;
 use thalweg_raft::{GroupRestore, Membership, MessageError, raft_id};
 use thalweg_raft_types::{GroupId, HardState, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
+use thalweg_storage::Stride;
 use thalweg_storage::log::{LogDescriptor, LogRef, PartitionLog};
 
 use super::{Event, ReplicaHost, members};
@@ -49,7 +51,11 @@ pub fn open(host: &impl ReplicaHost, log: LogRef) {
     let votes_from = if group == GroupId::CONTROLLER { votes_from.max(descriptor.votes_from) } else { votes_from };
     let restore = restore_of(&log.borrow(), log.borrow().hard_state(), first, votes_from)
         .unwrap_or_else(|error| fatal(&format!("invalid membership of {}: {error}", name())));
-    let (replicas, partition) = (host.replicas(), Partition::open(group, log, &host.settings()));
+
+    let replicas = host.replicas();
+    let defaults = replicas.topic_configs.borrow_mut().resolve(&host.settings(), &BTreeMap::new());
+    let partition = Partition::open(replicas.node, log, defaults, Rc::clone(&replicas.roster));
+    partition.borrow_mut().activate();
     if let Err(error) = replicas.raft.borrow_mut().open(group, restore) {
         fatal(&format!("the Raft group of {} cannot start: {error}", name()));
     }
@@ -75,7 +81,10 @@ pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) 
     if current.awaits_store && host.replicas().get(group).is_some() {
         close(host, group);
     }
-    if host.replicas().with(group, |partition| partition.attach(topic, &host.settings())).is_some() {
+
+    let settings = host.settings();
+    let resolved = host.replicas().topic_configs.borrow_mut().resolve(&settings, &topic.configs);
+    if host.replicas().with(group, |partition| partition.attach(topic, resolved, &settings)).is_some() {
         super::ready::evict_if_throttled(host, group);
         members::note(host, group);
         host.notify(group, Event::Configured);
@@ -124,15 +133,14 @@ pub fn campaign(host: &impl ReplicaHost, group: GroupId) {
 }
 
 /// Waits until each of these replicas is closed, or leads and has applied an entry of its own term.
-pub async fn await_serving(host: &impl ReplicaHost, mut groups: Vec<GroupId>) {
+pub async fn await_serving(host: &impl ReplicaHost, groups: Vec<GroupId>) {
     let replicas = host.replicas();
-    let mut seen = replicas.progress.count();
-    loop {
-        groups.retain(|group| replicas.with(*group, |partition| !partition.serves()).unwrap_or(false));
-        if groups.is_empty() {
-            return;
+    let mut stride = Stride::default();
+    for group in groups {
+        stride.advance().await;
+        while replicas.with(group, |partition| partition.serves()) == Some(false) {
+            replicas.progress.wait(replicas.progress.count()).await;
         }
-        seen = replicas.progress.wait(seen).await;
     }
 }
 

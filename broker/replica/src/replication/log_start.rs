@@ -92,23 +92,18 @@ pub async fn delete_records(
     }
 }
 
-/// Proposes the log starts that retention has found for the partitions that this core leads.
-pub(super) fn replicate_retention(host: &impl ReplicaHost) {
+/// Proposes the log start that retention has found, if this core leads the partition.
+pub(super) fn replicate_retention(host: &impl ReplicaHost, group: GroupId) {
     let replicas = host.replicas();
     if !replicas.has_incarnations() {
         return;
     }
 
     let is_paused = replicas.log_start_pause.lasts(host.instant());
-    // Each node cuts the controller's log at its own snapshot.
-    let groups = replicas.groups_where(|partition| partition.log_start_to_propose(is_paused).is_some());
-    for group in groups.into_iter().filter(|group| *group != GroupId::CONTROLLER) {
-        let Some(start) = replicas.with(group, |partition| partition.log_start_to_propose(is_paused)).flatten() else {
-            continue;
-        };
-        if let Err(error) = propose(host, group, start) {
-            tracing::debug!(%group, %error, "cannot propose the log start; retrying");
-        }
+    if let Some(start) = replicas.with(group, |partition| partition.log_start_to_propose(is_paused)).flatten()
+        && let Err(error) = propose(host, group, start)
+    {
+        tracing::debug!(%group, %error, "cannot propose the log start; retrying");
     }
 }
 

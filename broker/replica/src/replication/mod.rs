@@ -47,16 +47,18 @@ pub mod snapshots;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::rc::Rc;
 
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
 use thalweg_raft::MultiRaft;
 use thalweg_raft_types::{GroupId, GroupMap};
 use thalweg_reactor::Signal;
+use thalweg_storage::Stride;
 use thalweg_storage::store::Store;
 
 pub use self::host::{Event, ReplicaHost, Request, Transfer, Unanswered};
-use crate::partition::{Partition, PartitionRef};
+use crate::partition::{Partition, PartitionRef, Roster, TopicConfigs};
 
 /// The replicas of one core, and their work in flight.
 pub struct ReplicaSet {
@@ -64,6 +66,8 @@ pub struct ReplicaSet {
     pub raft: RefCell<MultiRaft>,
     /// The open replicas. A fenced replica has a log in the store, but no partition and no Raft group.
     pub partitions: RefCell<GroupMap<PartitionRef>>,
+    pub roster: Rc<Roster>,
+    topic_configs: RefCell<TopicConfigs>,
     /// Raised when a Raft group has work for the next turn.
     pub turn: Signal,
     /// Raised when a group's role, commit index or membership changes.
@@ -78,6 +82,7 @@ pub struct ReplicaSet {
     stuck_drives: slow_drives::StuckDrives,
     /// The cluster level in the last reconciled image, if there was one.
     level: Cell<Option<ClusterLevel>>,
+    is_reconciled: Cell<bool>,
     /// Closed replicas that the next reconciliation opens again.
     restarts: RefCell<BTreeSet<GroupId>>,
     reconciler: RefCell<reconcile::Reconciler>,
@@ -95,6 +100,8 @@ impl ReplicaSet {
             node,
             raft: RefCell::new(raft),
             partitions: RefCell::default(),
+            roster: Rc::default(),
+            topic_configs: RefCell::default(),
             turn: Signal::default(),
             progress: Signal::default(),
             early: RefCell::default(),
@@ -104,6 +111,7 @@ impl ReplicaSet {
             drives: RefCell::default(),
             stuck_drives: slow_drives::StuckDrives::default(),
             level: Cell::default(),
+            is_reconciled: Cell::default(),
             restarts: RefCell::default(),
             reconciler: RefCell::default(),
             member_work: members::MemberWork::default(),
@@ -136,6 +144,13 @@ impl ReplicaSet {
         groups
     }
 
+    /// The open groups, in order. Unlike [`Self::groups_where`], it touches no partition.
+    pub fn groups(&self) -> Vec<GroupId> {
+        let mut groups: Vec<GroupId> = self.partitions.borrow().keys().copied().collect();
+        groups.sort_unstable();
+        groups
+    }
+
     #[inline]
     pub fn leads(&self, group: GroupId) -> bool {
         self.with(group, |partition| partition.leads()) == Some(true)
@@ -149,7 +164,7 @@ impl ReplicaSet {
     /// Whether this core has seen the cluster's metadata. Until then its replicas have default settings.
     #[inline]
     pub fn is_reconciled(&self) -> bool {
-        self.level.get().is_some()
+        self.is_reconciled.get()
     }
 
     /// Whether all nodes know the formats of cluster level 5.
@@ -158,10 +173,35 @@ impl ReplicaSet {
     }
 }
 
+/// Calls `visit` for each group, and lets other tasks run in between. A group may close meanwhile.
+pub async fn walk(groups: Vec<GroupId>, visit: &mut dyn FnMut(GroupId)) {
+    let mut stride = Stride::default();
+    for group in groups {
+        stride.advance().await;
+        visit(group);
+    }
+}
+
+/// Activates the partitions whose logs have changed without an entry.
+pub fn note_tidied(host: &impl ReplicaHost) {
+    for group in host.store().take_tidied() {
+        host.replicas().with(group, Partition::activate);
+    }
+}
+
 /// The periodic work. The host calls this about twice per second.
-pub fn tick(host: &impl ReplicaHost) {
-    in_sync::check_all(host);
-    log_start::replicate_retention(host);
+pub async fn tick(host: &impl ReplicaHost) {
+    note_tidied(host);
+    walk(host.replicas().roster.active(), &mut |group| {
+        // That group has no in-sync replicas, and each node cuts its log at its own snapshot.
+        if group != GroupId::CONTROLLER {
+            in_sync::review(host, group);
+            log_start::replicate_retention(host, group);
+        }
+        host.replicas().with(group, Partition::end_visit);
+    })
+    .await;
+
     shipments::drop_unneeded(host);
     reconcile::delete_fenced(host);
 }

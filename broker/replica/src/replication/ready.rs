@@ -13,6 +13,8 @@ use super::peer_reads::{self, Receiver};
 use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, log_start, members, messages, rewind, snapshots};
 use crate::partition::PartitionRef;
 
+const PERSISTED_AT_ONCE_MAX: usize = 1024;
+
 /// Proposes a membership change. Like a batch, it goes into the log at once. Otherwise a batch that is appended before
 /// Raft returns the entry would leave a gap.
 pub fn propose_members(
@@ -26,16 +28,19 @@ pub fn propose_members(
     Ok(index)
 }
 
-/// Reports to Raft, in order, the Readies that are durable now that the WAL is up to `durable`.
-pub fn note_persisted(host: &impl ReplicaHost, durable: WalSequence) {
+/// Reports to Raft, in order, the Readies that are durable now that the WAL is up to `durable`. Returns whether more may
+/// be left.
+pub fn note_persisted(host: &impl ReplicaHost, durable: WalSequence) -> bool {
     let replicas = host.replicas();
-    while let Some((group, number)) = host.store().take_durable(durable) {
+    for _ in 0..PERSISTED_AT_ONCE_MAX {
+        let Some((group, number)) = host.store().take_durable(durable) else { return false };
         replicas.raft.borrow_mut().persisted(group, ReadyNumber(number));
         // The leader's own copy may be the last one that acks=all waits for.
         in_sync::count_copies(host, group);
         let persisted = || replicas.raft.borrow().status(group).map(|status| status.persisted).unwrap_or_default();
         replicas.with(group, |partition| partition.note_written(persisted));
     }
+    true
 }
 
 /// Persists, sends and applies the contents of `ready`.
@@ -45,6 +50,7 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
     ready.messages.into_iter().for_each(|message| messages::send(host, group, message));
     // A closed group has only its final messages.
     let Some(partition) = replicas.get(group) else { return };
+    partition.borrow_mut().activate();
     if let Some(snapshot) = &ready.snapshot {
         snapshots::install(host, group, snapshot);
     }

@@ -22,13 +22,7 @@ pub(crate) struct Counted {
 
 impl Counted {
     pub(crate) fn recount(&mut self, core: &Core) {
-        let producers: usize = core
-            .replicas
-            .partitions
-            .borrow()
-            .values()
-            .map(|partition| partition.borrow().log.borrow().producers().len())
-            .sum();
+        let producers = core.replicas.roster.producers();
         let shares = core.coordination.shares.all();
         let runs: usize = shares.iter().map(|hosted| hosted.with(|share| share.runs_count()).unwrap_or(0)).sum();
         let memory = &core.shared.state_memory;

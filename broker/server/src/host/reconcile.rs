@@ -9,7 +9,7 @@ use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::sleep;
-use thalweg_replica::replication::{lifecycle, reconcile};
+use thalweg_replica::replication::{lifecycle, reconcile, walk};
 use thalweg_replica::settings;
 
 use super::registration::register;
@@ -35,7 +35,7 @@ impl Core {
         loop {
             seen = self.view.adopted.wait(seen).await;
             let _turn = self.replicas.migrations.turn.take(1).await;
-            let plan = reconcile::plan(&self, self.image());
+            let plan = reconcile::plan(&self, self.image()).await;
             self.reconcile(&plan).await;
             self.view.settled_version.set(plan.image.version);
             self.view.settled.raise();
@@ -45,7 +45,7 @@ impl Core {
     async fn reconcile(&self, plan: &reconcile::Plan) {
         let (before, image) = (&plan.before, &plan.image);
         if before.broker_configs != image.broker_configs {
-            self.take_settings(image);
+            self.take_settings(image).await;
         }
         for topic in &plan.deleted_topics {
             self.forget_offsets(topic);
@@ -116,7 +116,7 @@ impl Core {
     }
 
     /// Applies changed dynamic broker settings, which can affect the defaults of every topic.
-    fn take_settings(&self, image: &ClusterImage) {
+    async fn take_settings(&self, image: &ClusterImage) {
         let node_id = self.shared.config.node_id.0;
         let set = |resource: Option<i32>| image.broker_configs.get(&resource).cloned().unwrap_or_default();
         match self.shared.config.with_dynamic(set(Some(node_id)), set(None)) {
@@ -128,9 +128,9 @@ impl Core {
         }
         self.store.set_producer_id_expiration(self.config().producer_id_expiration_ms());
         self.store.set_move_rate(self.config().move_bytes_per_second_max);
-        self.store.set_scrub_budget(settings::scrub_budget(&self.config(), self.shared.cores));
+        self.store.set_scrub_budget(settings::scrub_budget(&self.config()));
         self.store.set_compaction_budget(settings::compaction_budget(&self.config(), self.shared.cores));
         self.take_group_settings();
-        self.replicas.groups_where(|_| true).into_iter().for_each(|group| lifecycle::configure(self, image, group));
+        walk(self.replicas.groups(), &mut |group| lifecycle::configure(self, image, group)).await;
     }
 }

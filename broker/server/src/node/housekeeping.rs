@@ -54,6 +54,7 @@ pub(super) async fn run_housekeeping(core: Core) {
         if replication::reconcile::is_pending(&core) {
             core.view.adopted.raise();
         }
+        replication::tick(&core).await;
         core.budgets.counted.borrow_mut().recount(&core);
         if core.id == CoreId::FIRST {
             file_shortage.review(&core.shared, Instant::now());
@@ -61,7 +62,6 @@ pub(super) async fn run_housekeeping(core: Core) {
             core.shared.report_ignored_settings(&core.config());
         }
         core.stock_producer_ids();
-        replication::tick(&core);
         // The controller's leader caches the result for later requests.
         let _ = publish::look_at_quorum(&core);
         core.recorder.forget_deleted(&core.image());

@@ -16,7 +16,7 @@ use thalweg_cluster::membership::{begin, levels, lost_majority, owed_votes, soli
 use thalweg_cluster::peer::{self, pulse};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_reactor::{Class, Thread, sleep, spawn, spawn_in, spawn_thread};
+use thalweg_reactor::{Class, Thread, sleep, spawn, spawn_in, spawn_thread, yield_if_due};
 use thalweg_replica::errors::fatal;
 use thalweg_replica::replication::{self, ReplicaHost as _, lifecycle};
 use thalweg_replica::settings;
@@ -129,7 +129,10 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
     let core = Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer);
     // This must come first: an earlier image would find no replicas and recreate them. A task spawned here starts at
     // once, not at the next await.
-    recovered.into_iter().for_each(|group| lifecycle::open(&core, group.log));
+    for group in recovered {
+        lifecycle::open(&core, group.log);
+        yield_if_due().await;
+    }
     forgetting::start(&core, reach);
     core.run_mesh(receivers);
     core.run_background();
@@ -170,7 +173,7 @@ async fn run_compaction_and_scrub(core: Core) {
 impl Core {
     fn run_background(&self) {
         self.store.set_move_rate(self.config().move_bytes_per_second_max);
-        self.store.set_scrub_budget(settings::scrub_budget(&self.config(), self.shared.cores));
+        self.store.set_scrub_budget(settings::scrub_budget(&self.config()));
         let store = self.store.clone();
         let wal = store.wal().clone();
         let this = self.clone();

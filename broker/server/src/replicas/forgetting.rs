@@ -10,6 +10,7 @@ use thalweg_protocol::admin::Concern;
 use thalweg_reactor::{join_all, sleep};
 use thalweg_replica::errors::fatal;
 use thalweg_replica::replication::forgetting::{self, Contradiction, Runs, WitnessHost};
+use thalweg_replica::replication::walk;
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::Store;
 use thalweg_storage::store::losses::ReachWriter;
@@ -97,9 +98,11 @@ async fn report(core: Core) {
 }
 
 async fn count_forgotten(first: &Core) -> usize {
-    let count_on = |core: Core| {
-        let logs = core.store.logs();
-        std::future::ready(logs.iter().filter(|log| log.borrow().descriptor().has_forgotten()).count())
+    let count_on = async |core: Core| {
+        let has_forgotten = |group| core.store.log(group).is_some_and(|log| log.borrow().descriptor().has_forgotten());
+        let mut count = 0;
+        walk(core.store.groups(), &mut |group| count += usize::from(has_forgotten(group))).await;
+        count
     };
     join_all(first.cores().map(|id| first.on(id, count_on))).await.into_iter().flatten().sum()
 }

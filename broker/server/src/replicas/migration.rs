@@ -114,8 +114,8 @@ where
 impl Core {
     fn take_load(&self) -> CoreLoad {
         let busy_percent = self.replicas.migrations.take_busy_percent();
-        let partitions = self.replicas.partitions.borrow();
-        let mut movable: Vec<_> = partitions.iter().map(|(group, it)| (*group, it.borrow_mut().take_work())).collect();
+        let work_of = |group| Some((group, self.with_partition(group, |partition| partition.take_work())?));
+        let mut movable: Vec<_> = self.replicas.roster.take_worked().filter_map(work_of).collect();
         let work = movable.iter().map(|(_, work)| work).sum();
         movable.retain(|(group, share)| may_relieve(*share, work) && self.may_migrate(*group));
         CoreLoad { busy_percent, work, movable }

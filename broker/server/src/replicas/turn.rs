@@ -10,6 +10,9 @@ use thalweg_storage::types::WalSequence;
 
 use crate::cores::Core;
 
+/// A short turn ends after about this many Readies, which take a few milliseconds.
+const SHORT_TURN_READIES: usize = 1024;
+
 impl Core {
     /// Proposes a stamped batch to a group, and requests a turn.
     pub fn propose(
@@ -28,21 +31,37 @@ impl Core {
         loop {
             seen = self.replicas.turn.wait(seen).await;
             thalweg_reactor::yield_now().await;
-            self.take_turn();
+            self.take_short_turn();
         }
     }
 
     /// Processes the groups' Readies until none is left, then flushes the WAL.
     pub(crate) fn take_turn(&self) {
+        self.take_turn_of(usize::MAX);
+    }
+
+    /// Like [`Self::take_turn`], and leaves the rest to a further turn.
+    fn take_short_turn(&self) {
+        self.take_turn_of(SHORT_TURN_READIES);
+    }
+
+    fn take_turn_of(&self, readies_max: usize) {
         self.note_unreachable();
+        let mut taken = 0;
         loop {
-            self.note_persisted();
+            let has_more_persisted = self.note_persisted();
             let readies = self.replicas.raft.borrow_mut().take_ready();
-            if readies.is_empty() {
+            if readies.is_empty() && !has_more_persisted {
                 break;
             }
+
+            taken += readies.len();
             for ready in readies {
                 ready::act(self, ready);
+            }
+            if taken >= readies_max {
+                self.replicas.turn.raise();
+                break;
             }
         }
         self.store.wal().flush();
@@ -59,11 +78,11 @@ impl Core {
     }
 
     /// Reports durable Readies to their groups, in order. A Ready of the current turn may already be durable, because a
-    /// batch's write starts when it is proposed.
-    fn note_persisted(&self) {
+    /// batch's write starts when it is proposed. Returns whether more may be left.
+    fn note_persisted(&self) -> bool {
         let durable = self.store.wal().durable();
         self.complete_timed_writes(durable);
-        ready::note_persisted(self, durable);
+        ready::note_persisted(self, durable)
     }
 
     /// Records in `completion` when the WAL's records so far become durable.
@@ -100,7 +119,7 @@ impl Core {
             for (group, up_to) in self.store.take_evictable() {
                 self.replicas.raft.borrow_mut().evict(group, up_to);
             }
-            self.take_turn();
+            self.take_short_turn();
         }
     }
 
@@ -109,7 +128,7 @@ impl Core {
         loop {
             thalweg_reactor::sleep(thalweg_model::limits::RAFT_TICK_INTERVAL).await;
             if self.replicas.raft.borrow_mut().tick() {
-                self.take_turn();
+                self.take_short_turn();
             }
         }
     }

@@ -116,6 +116,10 @@ impl<'a> Pace<'a> {
         }
     }
 
+    pub(crate) fn shared_with(self, sharers: Pool) -> Self {
+        Self { sharers, ..self }
+    }
+
     pub(crate) fn spent_bytes(&self) -> u64 {
         self.spent_bytes
     }
@@ -150,7 +154,7 @@ pub(crate) async fn compact(
     let shared = Rc::clone(&log.borrow().shared);
     let pools = shared.pools.borrow().clone();
     let _running = pools.compactions.take(1);
-    let mut pace = Pace { sharers: pools.compactions, ..Pace::new(&shared, budget.bytes_per_second_max, stop) };
+    let mut pace = Pace::new(&shared, budget.bytes_per_second_max, stop).shared_with(pools.compactions);
     tidy(log).await?;
     // Retention may have deleted segments after the log was selected.
     let Some(cleanable) = log.borrow().cleanable(now) else { return Ok(None) };

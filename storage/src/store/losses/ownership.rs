@@ -129,9 +129,9 @@ async fn read_holdings(
             ..StoreConfig::default()
         };
         let applied = if core.finding == Some(Finding::ForeignLog) { Applied::Nothing } else { applied };
-        let replayed = match replay_core(disk, core, &config, applied).await?.replay.finish() {
+        let replayed = match replay_core(disk, core, &config, applied).await?.replay.finish().await {
             Err(error) if is_invalid(&error) => {
-                replay_core(disk, core, &config, Applied::Nothing).await?.replay.finish()?
+                replay_core(disk, core, &config, Applied::Nothing).await?.replay.finish().await?
             }
             replayed => replayed?,
         };

@@ -160,7 +160,7 @@ async fn read(
 
     replay.forget_migrated(&Owners::read(disk.as_ref(), &how.log_dirs).await?, core.core);
     replay.locate(&config).await?;
-    let replayed = replay.finish()?;
+    let replayed = replay.finish().await?;
     if core.finding.is_some() {
         replayed.load_referenced().await?;
     }

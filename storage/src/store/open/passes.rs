@@ -14,6 +14,7 @@ use thalweg_raft_types::Limit;
 
 use super::Replay;
 use super::outlook::Outlook;
+use crate::Stride;
 use crate::dirs::Locator;
 use crate::error::StorageError;
 use crate::log::{EarlyFlush, PartitionLog, flush_early};
@@ -68,7 +69,11 @@ impl FirstPass {
         owners: &Owners,
     ) -> Result<(), StorageError> {
         if let Some(records) = self.records {
-            records.into_iter().for_each(|record| replay.apply(record));
+            let mut stride = Stride::default();
+            for record in records {
+                stride.advance().await;
+                replay.apply(record);
+            }
             return Ok(());
         }
 
@@ -156,7 +161,7 @@ impl SecondPass<'_> {
                 log_start: outlook.log_start,
                 referenced: outlook.referenced_segments(),
             };
-            due.push((log, early));
+            due.push((*log, early));
         }
 
         // All flushes run to their ends, because an abandoned write could overwrite a later one.
@@ -164,7 +169,7 @@ impl SecondPass<'_> {
         let flushed: Vec<_> = flushes.buffer_unordered(IN_FLIGHT_MAX).collect().await;
         for log in flushed {
             let log = log?;
-            self.replay.logs.insert(log.group(), log);
+            self.replay.logs.insert(log.group(), Box::new(log));
         }
         // Raft has no copies yet.
         self.replay.shared.take_evictable();

@@ -5,9 +5,10 @@ mod remote;
 use thalweg_protocol::TimestampMs;
 
 use super::Store;
+use crate::Stride;
 use crate::error::StorageError;
 use crate::io::yield_now;
-use crate::log::{LogRef, contain, enforce_retention};
+use crate::log::{LogRef, PartitionLog, contain, enforce_retention};
 use crate::time::{DateCheck, Moment};
 use crate::types::GroupId;
 use crate::wal::WalRecord;
@@ -48,24 +49,28 @@ impl Store {
         self.inner.shared.moved_starts().await.into_iter()
     }
 
+    /// The logs whose segments or producers have expired, or whose start has moved, after the last call.
+    pub fn take_tidied(&self) -> impl Iterator<Item = GroupId> + use<> {
+        self.inner.shared.tidied.take().into_iter()
+    }
+
     /// Deletes the segments that committed entries have left below their log's start.
     pub(super) async fn check_retention_where_wanted(&self, now: Moment) -> Result<(), StorageError> {
         let wanted = self.inner.shared.take_retention_wanted();
         self.check_retention_among(wanted.into_iter().filter_map(|group| self.log(group)).collect(), now).await
     }
 
-    pub(super) async fn check_retention_among(&self, mut logs: Vec<LogRef>, now: Moment) -> Result<(), StorageError> {
+    pub(super) async fn check_retention_among(&self, logs: Vec<LogRef>, now: Moment) -> Result<(), StorageError> {
         self.check_retention_of_all(&logs, now).await?;
         self.check_local_retention(&logs, now).await?;
-        logs.retain(|log| {
-            let log = log.borrow();
-            log.disk_state.doomed.iter().any(|(base, _)| log.direct.pins(*base))
-        });
-        if logs.is_empty() {
+
+        let is_pinned = |log: &PartitionLog| log.disk_state.doomed.iter().any(|(base, _)| log.direct.pins(*base));
+        let pinned = select(&logs, &is_pinned).await;
+        if pinned.is_empty() {
             return Ok(());
         }
         self.checkpoint().await?;
-        self.check_retention_of_all(&logs, now).await
+        self.check_retention_of_all(&pinned, now).await
     }
 
     async fn check_retention_of_all(&self, logs: &[LogRef], now: Moment) -> Result<(), StorageError> {
@@ -105,4 +110,16 @@ impl Store {
         }
         Ok(())
     }
+}
+
+async fn select(logs: &[LogRef], is_wanted: &dyn Fn(&PartitionLog) -> bool) -> Vec<LogRef> {
+    let mut selected = Vec::new();
+    let mut stride = Stride::default();
+    for log in logs {
+        stride.advance().await;
+        if is_wanted(&log.borrow()) {
+            selected.push(LogRef::clone(log));
+        }
+    }
+    selected
 }

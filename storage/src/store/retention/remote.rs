@@ -15,13 +15,13 @@ impl Store {
 
     /// Deletes the segments of these logs that are uploaded, and beyond their local retention.
     pub(super) async fn check_local_retention(&self, logs: &[LogRef], now: Moment) -> Result<(), StorageError> {
-        let due: Vec<_> = logs.iter().filter(|log| log.borrow().droppable_segments(now) > 0).collect();
+        let due = super::select(logs, &|log| log.droppable_segments(now) > 0).await;
         let checkpoint = async || self.inner.tolerate_full_disk(self.inner.checkpoint_at(Speed::Paced).await);
         if due.iter().any(|log| log.borrow().pins_droppable(now)) {
             checkpoint().await?;
         }
         let mut has_dropped = false;
-        for log in due {
+        for log in &due {
             let dropping = async { drop_uploaded(log, now).await.map(|is_done| has_dropped |= is_done) };
             self.inner.tolerate_full_disk(contain(log, dropping).await)?;
         }
@@ -39,7 +39,7 @@ impl Store {
         }
         let _guard = inner.compactor.downloads.pass().await;
         let may_go_on = || !inner.closing.get() && !inner.shared.is_disk_full();
-        for log in self.logs().into_iter().filter(|log| log.borrow().must_download()) {
+        for log in inner.compacted_logs().into_iter().filter(|log| log.borrow().must_download()) {
             let downloading = async {
                 while may_go_on()
                     && let Some(downloaded) = download(&log).await?

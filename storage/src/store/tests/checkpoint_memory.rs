@@ -22,7 +22,9 @@ fn a_checkpoint_copies_no_unflushed_batch() {
     assert!(copied_bytes < 1000, "{copied_bytes}");
 
     let (file, shared) = (Bytes::from(parts.concat()), &running.store.inner.shared);
-    let logs =
-        Checkpoint::parse(Path::new("checkpoint"), &file).unwrap().decode(&Rc::new(log_config()), shared).unwrap();
+    let logs = futures::executor::block_on(
+        Checkpoint::parse(Path::new("checkpoint"), &file).unwrap().decode(&Rc::new(log_config()), shared),
+    )
+    .unwrap();
     assert_eq!(logs[0].last_index(), RaftIndex(3));
 }

@@ -179,7 +179,7 @@ fn recover(moment: &Moment, records: &[WalRecord]) -> Result<GroupMap<LogRef>, S
         Replay::new(Rc::new(log_config()), CoreShared::new(sim.disk(), CoreLimits::default(), CacheShare::default()));
     block_on(replay.load_checkpoint(&config))?;
     records.iter().for_each(|record| replay.apply(record.clone()));
-    Ok(replay.finish()?.logs)
+    Ok(block_on(replay.finish())?.logs)
 }
 
 /// The conditions of Raft's `Group::open` for the state that the broker's `restore_of` takes from a log.

@@ -27,7 +27,7 @@ const fn small_values(limit: Limit) -> RangeInclusive<u64> {
         Limit::FlushStepBytes => 1..=4000,
         Limit::UnflushedBytes => 32_000..=64_000,
         Limit::SegmentWriteBlocks => 1..=2,
-        Limit::CheckpointLogs => 1..=3,
+        Limit::LogsPerStep => 1..=3,
         Limit::InlineProducers => 1..=3,
         Limit::OpenFiles => 1..=6,
         Limit::IndexCacheBytes => 1..=64,

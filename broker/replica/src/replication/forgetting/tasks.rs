@@ -1,15 +1,18 @@
 //! The tasks of a running node. Each core runs [`keep_reach`] and [`recover_sole_copies`], and the first core also
 //! [`tell_peers`] and [`keep_memory`].
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use imbl::ordmap::DiffItem;
 use thalweg_model::limits::MEMBER_COMMANDS_MAX;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::StorageError;
+use thalweg_storage::Stride;
 use thalweg_storage::io::Disk;
 use thalweg_storage::store::losses::ReachWriter;
 
@@ -27,19 +30,17 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Records how far this core's write-ahead log reaches.
 pub async fn keep_reach(host: impl ReplicaHost, core: usize, mut writer: ReachWriter) {
     let Some(witness) = host.replicas().gate.witness() else { return };
-    let mut listed_version = None;
-    let mut sole_groups: Option<Vec<GroupId>> = None;
+    let mut sole_copies: Option<SoleCopies> = None;
 
     loop {
         witness.note_durable(core, host.store().wal().durable());
 
-        let version = host.metadata().version;
-        if host.replicas().is_reconciled() && listed_version.replace(version) != Some(version) {
-            sole_groups = Some(sole_complete_copies(host.replicas().node, &host.metadata()));
+        if host.replicas().is_reconciled() {
+            sole_copies.get_or_insert_default().follow(host.replicas().node, host.metadata()).await;
         }
 
         // A migration changes a group's core, and not the metadata.
-        let has_sole_partitions = sole_groups.as_ref().map(|groups| groups.iter().any(|group| host.owns(*group)));
+        let has_sole_partitions = sole_copies.as_ref().map(|sole| sole.groups.iter().any(|group| host.owns(*group)));
         let has_sole_metadata = lifecycle::is_sole_voter(&host, GroupId::CONTROLLER);
         let has_sole_copies = if has_sole_metadata { Some(true) } else { has_sole_partitions };
 
@@ -54,13 +55,39 @@ pub async fn keep_reach(host: impl ReplicaHost, core: usize, mut writer: ReachWr
 }
 
 /// The groups whose only replica is on this node, apart from replicas that are still being added.
-fn sole_complete_copies(node: NodeId, image: &ClusterImage) -> Vec<GroupId> {
-    let is_sole = |info: &&PartitionInfo| {
-        let complete = info.replicas.iter().copied().filter(|replica| !info.adding.contains(replica));
-        complete.eq([node.0])
-    };
-    let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
-    partitions.filter(is_sole).map(|info| info.group).collect()
+#[derive(Default)]
+struct SoleCopies {
+    groups: BTreeSet<GroupId>,
+    image: Arc<ClusterImage>,
+}
+
+impl SoleCopies {
+    /// Looks only at the topics that have changed.
+    async fn follow(&mut self, node: NodeId, image: Arc<ClusterImage>) {
+        let before = std::mem::replace(&mut self.image, image);
+        let mut stride = Stride::default();
+        for item in before.topics.diff(&self.image.topics) {
+            let topics = match item {
+                DiffItem::Add(_, topic) | DiffItem::Remove(_, topic) => vec![topic],
+                DiffItem::Update { old: (_, old), new: (_, new) } => vec![old, new],
+            };
+
+            let here = topics.into_iter().flat_map(|topic| &topic.partitions).filter(|info| is_sole_copy(info, node));
+            for group in here.map(|info| info.group) {
+                stride.advance().await;
+                if self.image.partition_of_group(group).is_some_and(|info| is_sole_copy(info, node)) {
+                    self.groups.insert(group);
+                } else {
+                    self.groups.remove(&group);
+                }
+            }
+        }
+    }
+}
+
+fn is_sole_copy(info: &PartitionInfo, node: NodeId) -> bool {
+    let complete = info.replicas.iter().copied().filter(|replica| !info.adding.contains(replica));
+    complete.eq([node.0])
 }
 
 /// The partitions whose only replica belongs on this core.

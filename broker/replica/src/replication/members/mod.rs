@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use thalweg_model::limits::{MEMBER_COMMANDS_MAX, MEMBER_LOOK_INTERVAL_MAX, MEMBER_LOOK_INTERVAL_MIN};
 use thalweg_raft_types::{GroupId, Limit, RaftIndex};
 use thalweg_reactor::Signal;
+use thalweg_storage::Stride;
 
 use self::steps::{Step, next_step};
 use super::ReplicaHost;
@@ -48,9 +49,12 @@ pub async fn run(host: impl ReplicaHost) {
 
 /// Executes one step per group. Returns whether any group made progress.
 async fn advance(host: &impl ReplicaHost) -> bool {
-    let (replicas, image) = (host.replicas(), host.metadata());
+    let replicas = host.replicas();
+    let mut stride = Stride::default();
     let (mut moved, mut commands) = (false, Vec::new());
     for (group, goal) in replicas.member_work.groups.take() {
+        stride.advance().await;
+        let image = host.metadata();
         let Some(partition) = replicas.get(group) else { continue };
         let mut raft = replicas.raft.borrow_mut();
         let step = next_step(&partition.borrow(), &raft, &image, replicas.node.0, goal, |node| host.is_node_up(node));

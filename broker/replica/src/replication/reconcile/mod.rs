@@ -14,6 +14,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{SoleVoter, raft_id};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
+use thalweg_storage::Stride;
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
 use thalweg_storage::store::losses::Orphans;
@@ -22,7 +23,7 @@ use uuid::Uuid;
 pub use self::plan::Plan;
 pub(super) use self::plan::Reconciler;
 use self::plan::{Change, Local};
-use super::{ReplicaHost, in_sync, lifecycle, members, messages, screening};
+use super::{ReplicaHost, in_sync, lifecycle, members, messages, screening, walk};
 use crate::partition::remote::{first_point, is_unseeded};
 
 impl<H: ReplicaHost> Local for H {
@@ -51,7 +52,7 @@ impl<H: ReplicaHost> Local for H {
     }
 
     fn groups(&self) -> Vec<GroupId> {
-        self.store().logs().iter().map(|log| log.borrow().group()).collect()
+        self.store().groups()
     }
 }
 
@@ -61,7 +62,7 @@ pub fn is_pending(host: &impl ReplicaHost) -> bool {
     replicas.reconciler.borrow().has_postponed() || !replicas.restarts.borrow().is_empty()
 }
 
-pub fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
+pub async fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
     host.replicas().level.set(Some(image.level));
     if image.level >= ClusterLevel::INCARNATIONS {
         host.store().replicate_log_starts();
@@ -71,18 +72,21 @@ pub fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
         host.store().raise_to_level_6();
     }
     screening::screen(host, &image);
-    host.replicas().reconciler.borrow_mut().plan(image, host)
+    Reconciler::plan(&host.replicas().reconciler, image, host).await
 }
 
 /// Changes and removes the existing replicas.
 pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     let (replicas, image) = (host.replicas(), &plan.image);
+    let mut stride = Stride::default();
     // Fence first: the steps below may wait for the drive.
     for (group, _) in plan.changes.iter().filter(|(_, change)| *change != Change::Configure) {
+        stride.advance().await;
         lifecycle::close(host, *group);
     }
     let (mut recovered, mut aside) = (Vec::new(), Vec::new());
     for (group, change) in plan.changes.iter().copied() {
+        stride.advance().await;
         match change {
             Change::SetAside(reason) => aside.push((group, reason)),
             Change::Remove => remove(host, image, group),
@@ -99,16 +103,24 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
             Change::Configure => lifecycle::configure(host, image, group),
         }
     }
+    replicas.is_reconciled.set(true);
+
     recovered.extend(replicas.restarts.take());
     reopen(host, image, recovered).await;
     set_aside(host, aside).await;
-    for (group, _) in plan.changes.iter().filter(|(group, _)| host.store().log(*group).is_none()) {
-        replicas.screening.release(*group);
+    for (group, _) in &plan.changes {
+        stride.advance().await;
+        if host.store().log(*group).is_none() {
+            replicas.screening.release(*group);
+        }
     }
     if plan.before.brokers != image.brokers {
         // A node may have lost its replicas.
-        replicas.groups_where(|partition| partition.leads()).into_iter().for_each(|group| members::note(host, group));
-        in_sync::check_all(host);
+        walk(replicas.groups(), &mut |group| {
+            members::note(host, group);
+            in_sync::review(host, group);
+        })
+        .await;
     }
 }
 
@@ -125,11 +137,15 @@ pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
         }
     }
     let at_start = plan.changes.iter().filter(|_| plan.before.version == 0).map(|(group, _)| *group);
-    let is_alone = |group: &GroupId| {
-        image.partition_of_group(*group).is_some_and(|info| info.replicas.len() == 1)
-            && lifecycle::is_sole_voter(host, *group)
-    };
-    lifecycle::await_serving(host, plan.creations.iter().copied().chain(at_start).filter(is_alone).collect()).await;
+    let mut alone = Vec::new();
+    walk(plan.creations.iter().copied().chain(at_start).collect(), &mut |group| {
+        let has_one_replica = image.partition_of_group(group).is_some_and(|info| info.replicas.len() == 1);
+        if has_one_replica && lifecycle::is_sole_voter(host, group) {
+            alone.push(group);
+        }
+    })
+    .await;
+    lifecycle::await_serving(host, alone).await;
 }
 
 fn remove(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {

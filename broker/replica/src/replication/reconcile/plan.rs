@@ -1,5 +1,6 @@
 //! Decides what a core does with its replicas when the image changes. Sans-IO.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use imbl::ordmap::DiffItem;
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo, Seat, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation};
+use thalweg_storage::Stride;
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
 use uuid::Uuid;
@@ -91,11 +93,23 @@ pub(in crate::replication) struct Reconciler {
 }
 
 impl Reconciler {
-    pub(super) fn plan(&mut self, image: Arc<ClusterImage>, local: &impl Local) -> Plan {
+    /// The reconciler is not borrowed while the plan yields.
+    pub(super) async fn plan(this: &RefCell<Self>, image: Arc<ClusterImage>, local: &impl Local) -> Plan {
+        let (mut plan, groups) = this.borrow_mut().begin(image, local);
+        let mut stride = Stride::default();
+        for group in groups {
+            stride.advance().await;
+            this.borrow_mut().plan_group(&mut plan, group, local);
+        }
+        plan
+    }
+
+    /// An empty plan, and this core's groups that may need a step, in order.
+    fn begin(&mut self, image: Arc<ClusterImage>, local: &impl Local) -> (Plan, Vec<GroupId>) {
         let before = std::mem::replace(&mut self.planned, Arc::clone(&image));
         let (mut groups, deleted_topics) = differences(&before, &image);
         self.lacks_space &= self.has_postponed();
-        groups.append(&mut self.postponed);
+        groups.extend(std::mem::take(&mut self.postponed));
         let is_other_history = before.generation < image.generation;
         if is_other_history {
             groups.extend(image.groups.keys());
@@ -104,12 +118,11 @@ impl Reconciler {
             // Replicas may have been deleted or reassigned while this node was down.
             groups.extend(local.groups().into_iter().filter(|group| *group != GroupId::CONTROLLER));
         }
-        let mut plan =
-            Plan { before, image, deleted_topics, changes: Vec::new(), creations: Vec::new(), lost: Vec::new() };
-        for group in groups.into_iter().filter(|group| local.owns(*group)) {
-            self.plan_group(&mut plan, group, local);
-        }
-        plan
+
+        groups.retain(|group| local.owns(*group));
+        groups.sort_unstable();
+        groups.dedup();
+        (Plan { before, image, deleted_topics, changes: Vec::new(), creations: Vec::new(), lost: Vec::new() }, groups)
     }
 
     fn plan_group(&mut self, plan: &mut Plan, group: GroupId, local: &impl Local) {
@@ -194,8 +207,8 @@ impl Reconciler {
 }
 
 /// The groups of all topics that differ, and the topics that were deleted.
-fn differences(before: &ClusterImage, image: &ClusterImage) -> (BTreeSet<GroupId>, Vec<Arc<Topic>>) {
-    let (mut groups, mut deleted) = (BTreeSet::new(), Vec::new());
+fn differences(before: &ClusterImage, image: &ClusterImage) -> (Vec<GroupId>, Vec<Arc<Topic>>) {
+    let (mut groups, mut deleted) = (Vec::new(), Vec::new());
     for item in before.topics.diff(&image.topics) {
         let (old, new) = match item {
             DiffItem::Add(_, new) => (None, Some(new)),

@@ -8,6 +8,7 @@ mod choice;
 pub mod forced;
 mod restore;
 pub(super) mod stored;
+mod unclean_topics;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,6 +22,7 @@ use thalweg_reactor::join_all;
 use self::choice::UncleanElections;
 pub use self::choice::{Holding, LogEnd, Refusal, Sources};
 use self::restore::Restoration;
+use self::unclean_topics::UncleanTopics;
 use super::screening::Foreign;
 use super::{ReplicaHost, reconcile};
 
@@ -144,10 +146,16 @@ pub(super) fn keep_here(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
 /// Runs the unclean elections while this core leads the controller's group.
 pub async fn run_unclean_elections(host: impl ReplicaHost) {
     let mut elections = UncleanElections::default();
+    let mut allowed = UncleanTopics::default();
     loop {
         host.sleep(UNCLEAN_INTERVAL).await;
-        let leaderless = host.replicas().serves(GroupId::CONTROLLER).then(|| eligible_for_unclean_election(&host));
-        for group in elections.check(leaderless.unwrap_or_default()) {
+        let mut leaderless = BTreeSet::new();
+        if host.replicas().serves(GroupId::CONTROLLER) {
+            allowed.refresh(&host).await;
+            leaderless = allowed.without_majority(&host);
+        }
+
+        for group in elections.check(leaderless) {
             if let Err(refusal) = elect_uncleanly(&host, group).await {
                 tracing::warn!(%group, %refusal, "an unclean election failed");
             }
@@ -165,29 +173,24 @@ async fn elect_uncleanly(host: &impl ReplicaHost, group: GroupId) -> Result<(), 
     }
 }
 
-fn eligible_for_unclean_election(host: &impl ReplicaHost) -> BTreeSet<GroupId> {
-    let (image, config) = (host.metadata(), host.settings());
-    let is_lost = |info: &&PartitionInfo| {
-        !has_leader(host, info) && choice::lacks_majority(&image, info, |node| host.is_node_up(node))
-    };
-    let affected = image.topics.values().filter(|topic| topic.partitions.iter().any(|info| is_lost(&info)));
-    let allowed = affected.filter(|topic| config.topic_config(&topic.configs).unclean_elections);
-
-    let mut eligible = BTreeSet::new();
-    eligible.extend(allowed.flat_map(|topic| &topic.partitions).filter(is_lost).map(|info| info.group));
-    eligible
-}
-
 /// Completes the recoveries of this core's partitions.
 pub async fn run(host: impl ReplicaHost) {
     let mut restoration = Restoration::default();
     loop {
         host.sleep(RESTORE_INTERVAL).await;
+        let mut recovering = Vec::new();
+        super::walk(host.replicas().roster.active(), &mut |group| {
+            if host.replicas().with(group, |partition| partition.is_recovering()) == Some(true) {
+                recovering.push(group);
+            }
+        })
+        .await;
+
         let (image, balance) = (host.metadata(), host.settings().balance);
         let down_max = balance.enable.then_some(balance.down_max);
         restoration.check_nodes(&image, |node| host.is_node_up(node), down_max, host.instant());
         let mut commands = reconcile::report_distrusted(&host);
-        for group in host.replicas().groups_where(|partition| partition.is_recovering()) {
+        for group in recovering {
             let Some(info) = image.partition_of_group(group) else { continue };
             if info.recovery.incarnation == Incarnation::ZERO && !forced::keep_replica(&host, info).await {
                 continue;

@@ -25,6 +25,7 @@ use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use thalweg_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
 use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_reactor::yield_if_due;
 use uuid::Uuid;
 
 use crate::creation::{self, NewTopic};
@@ -53,6 +54,7 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
     let mut results: Vec<CreatableTopicResult> = Vec::with_capacity(request.topics.len());
     let mut accepted: Vec<(usize, NewTopic)> = Vec::new();
     for topic in &request.topics {
+        yield_if_due().await;
         // A duplicate name gets a single error.
         match seen.get_mut(&topic.name) {
             Some(0) => continue,

@@ -71,9 +71,9 @@ impl Node {
     /// The changes and creations for an image that includes all these commands.
     fn after(&mut self, commands: impl IntoIterator<Item = Command>) -> (Vec<Change>, Vec<GroupId>) {
         commands.into_iter().for_each(|command| _ = self.image.apply(command).unwrap());
-        let mut reconciler = std::mem::take(&mut self.reconciler);
-        let plan = reconciler.plan(Arc::new(self.image.clone()), self);
-        self.reconciler = reconciler;
+        let reconciler = RefCell::new(std::mem::take(&mut self.reconciler));
+        let plan = futures::executor::block_on(Reconciler::plan(&reconciler, Arc::new(self.image.clone()), self));
+        self.reconciler = reconciler.into_inner();
         self.logs.extend(plan.creations.iter().map(|group| (*group, Incarnation::ZERO)));
         (plan.changes.into_iter().map(|(_, change)| change).collect(), plan.creations)
     }
