@@ -46,6 +46,7 @@ const CLUSTER: &[&str] = &[
     "compatibility",
     "generations",
     "clocks",
+    "accepting",
     "peer",
     "controller",
     "leadership",

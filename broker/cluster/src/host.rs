@@ -10,6 +10,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, RaftError};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::Signal;
+use uuid::Uuid;
 
 use crate::LocalNode;
 use crate::balance::Balancer;
@@ -78,8 +79,10 @@ pub trait ClusterHost: PeerHost + SnapshotHost {
         R: Send + 'static,
         F: Future<Output = R> + 'static;
 
-    /// Called once for each image, before the cores adopt it.
-    fn note_published(&self, image: &Arc<ClusterImage>);
+    /// Called once for each image, before any core has it. Returns the cores that must adopt it at once.
+    ///
+    /// `added` has the topics that were created, unless anything else has changed after the previous image.
+    fn note_published(&self, image: &Arc<ClusterImage>, added: Option<&[Uuid]>) -> Vec<CoreId>;
 
     /// Makes an image this core's.
     fn adopt(&self, image: Arc<ClusterImage>);

@@ -14,6 +14,7 @@
 //!
 //! **Invariant:** the cores are reached only through [`PeerHost`] and [`ClusterHost`], which the server implements.
 
+mod accepting;
 pub mod balance;
 pub mod clocks;
 mod compatibility;
@@ -27,6 +28,7 @@ mod node;
 pub mod peer;
 pub mod question;
 
+pub use self::accepting::accept_in_turns;
 pub use self::concerns::Concerns;
 pub use self::host::{ClusterHost, PeerHost, Stopping};
 pub use self::node::{ClusterFigures, LocalNode};

@@ -116,7 +116,7 @@ pub const PEER_CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Timeout for the handshake of an incoming peer connection.
 pub const PEER_HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(3);
-/// Concurrent incoming handshakes.
+/// Concurrent incoming handshakes of a node with few cores.
 pub const PEER_HANDSHAKES_MAX: usize = 256;
 
 /// Connections of services per node, those of other nodes' services included. They do not count towards

@@ -7,30 +7,22 @@
 //! The behaviour follows KIP-13, 124, 219, 599 and 612, and Kafka's `ClientQuotaManager`, `ClientRequestQuotaManager`,
 //! `ControllerMutationQuotaManager` and `ConnectionQuotas`.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use thalweg_model::quota::connections::ConnectionRates;
 use thalweg_model::quota::find::{self, QuotaTable};
-use thalweg_model::quota::rate::Windows;
 use thalweg_reactor::{Signal, within};
 
 /// One core's quota state.
+#[derive(Default)]
 pub struct Quotas {
     /// Whether any quota exists, apart from connection rate quotas.
     in_use: Cell<bool>,
     /// Raised when the quotas change.
     changed: Signal,
-    /// Connections are counted on the core that accepts them.
-    pub connections: RefCell<ConnectionRates>,
 }
 
 impl Quotas {
-    pub fn new(windows: Windows) -> Self {
-        let connections = RefCell::new(ConnectionRates::new(windows));
-        Self { in_use: Cell::new(false), changed: Signal::default(), connections }
-    }
-
     /// Applies the quotas of a newer image. A change resumes throttled connections, which are then measured against the
     /// new quotas.
     pub fn adopt(&self, old: &QuotaTable, new: &QuotaTable) {

@@ -13,8 +13,11 @@ pub struct Budget {
 }
 
 struct Inner {
-    total: usize,
-    free: Cell<usize>,
+    total: Cell<usize>,
+    /// Above the total only after that was lowered.
+    used: Cell<usize>,
+    /// See [`Budget::take_peak`].
+    peak: Cell<usize>,
     waiting: RefCell<VecDeque<(usize, oneshot::Sender<Permit>)>>,
 }
 
@@ -26,15 +29,28 @@ pub struct Permit {
 
 impl Budget {
     pub fn new(total: usize) -> Self {
-        Self { inner: Rc::new(Inner { total, free: Cell::new(total), waiting: RefCell::default() }) }
+        let inner =
+            Inner { total: Cell::new(total), used: Cell::new(0), peak: Cell::new(0), waiting: RefCell::default() };
+        Self { inner: Rc::new(inner) }
     }
 
     pub fn total_bytes(&self) -> usize {
-        self.inner.total
+        self.inner.total.get()
     }
 
     pub fn used_bytes(&self) -> usize {
-        self.inner.total - self.inner.free.get()
+        self.inner.used.get()
+    }
+
+    /// Permits that exceed a lower total stay valid.
+    pub fn set_total(&self, total: usize) {
+        self.inner.total.set(total);
+        self.inner.serve_waiting();
+    }
+
+    /// The highest demand after the last call, granted or not.
+    pub fn take_peak(&self) -> usize {
+        self.inner.peak.take().max(self.inner.used.get())
     }
 
     /// Whether a task is waiting for bytes.
@@ -49,7 +65,7 @@ impl Budget {
 
     /// Waits for `bytes`. A request larger than the budget takes the whole budget, and so runs alone.
     pub async fn take(&self, bytes: usize) -> Permit {
-        let bytes = bytes.min(self.inner.total);
+        let bytes = bytes.min(self.inner.total.get());
         if let Some(permit) = self.inner.grant(bytes) {
             return permit;
         }
@@ -65,11 +81,36 @@ impl Budget {
 
 impl Inner {
     fn grant(self: &Rc<Self>, bytes: usize) -> Option<Permit> {
-        if !self.waiting.borrow().is_empty() || self.free.get() < bytes {
+        let demand = self.used.get().saturating_add(bytes);
+        self.peak.update(|peak| peak.max(demand));
+        if !self.waiting.borrow().is_empty() || bytes > self.free() {
             return None;
         }
-        self.free.set(self.free.get() - bytes);
+        self.used.set(demand);
         Some(Permit { budget: Rc::clone(self), bytes })
+    }
+
+    fn free(&self) -> usize {
+        self.total.get().saturating_sub(self.used.get())
+    }
+
+    fn serve_waiting(self: &Rc<Self>) {
+        loop {
+            // Skip cancelled waiters. Each would drop its permit here and deepen the recursion.
+            while self.waiting.borrow().front().is_some_and(|(_, sender)| sender.is_canceled()) {
+                self.waiting.borrow_mut().pop_front();
+            }
+            // The total may have fallen below a waiter's need, which then runs alone.
+            let fits = |bytes: usize| bytes.min(self.total.get()) <= self.free();
+            if !self.waiting.borrow().front().is_some_and(|(bytes, _)| fits(*bytes)) {
+                return;
+            }
+
+            let Some((bytes, sender)) = self.waiting.borrow_mut().pop_front() else { return };
+            self.used.update(|used| used + bytes);
+            // If the receiver is gone, the permit is dropped here, which serves the next waiter.
+            drop(sender.send(Permit { budget: Rc::clone(self), bytes }));
+        }
     }
 }
 
@@ -81,23 +122,34 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let budget = &self.budget;
-        budget.free.set(budget.free.get() + self.bytes);
-        assert!(budget.free.get() <= budget.total, "a permit was returned twice");
-        loop {
-            // Skip cancelled waiters. Each would drop its permit here and deepen the recursion.
-            while budget.waiting.borrow().front().is_some_and(|(_, sender)| sender.is_canceled()) {
-                budget.waiting.borrow_mut().pop_front();
-            }
-            let next = match budget.waiting.borrow().front() {
-                Some((bytes, _)) if *bytes <= budget.free.get() => *bytes,
-                _ => return,
-            };
-            let Some((_, sender)) = budget.waiting.borrow_mut().pop_front() else { return };
-            budget.free.set(budget.free.get() - next);
-            let permit = Permit { budget: Rc::clone(budget), bytes: next };
-            // If the receiver is gone, the permit is dropped here, which serves the next waiter.
-            drop(sender.send(permit));
-        }
+        assert!(self.budget.used.get() >= self.bytes, "a permit was returned twice");
+        self.budget.used.update(|used| used - self.bytes);
+        self.budget.serve_waiting();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn waiters_follow_a_change_of_the_total() {
+        let budget = Budget::new(10);
+        let first = budget.try_take(10);
+        let mut second = Box::pin(budget.take(10));
+        assert!((&mut second).now_or_never().is_none());
+        assert_eq!([budget.take_peak(), budget.take_peak()], [20, 10]);
+
+        budget.set_total(20);
+        assert!(second.now_or_never().is_some());
+
+        let mut large = Box::pin(budget.take(20));
+        assert!((&mut large).now_or_never().is_none());
+        budget.set_total(5);
+        assert!((&mut large).now_or_never().is_none());
+        drop(first);
+        assert!(large.now_or_never().is_some());
     }
 }

@@ -37,6 +37,14 @@ impl Listener {
         Ok(Self { fd: Rc::new(listener.into()) })
     }
 
+    /// Gives the listener up, for another core. Connections wait in its backlog meanwhile.
+    ///
+    /// # Errors
+    /// The kernel's.
+    pub fn into_inner(self) -> io::Result<TcpListener> {
+        Stream { fd: self.fd }.into_inner().map(|socket| OwnedFd::from(socket).into())
+    }
+
     /// Accepts a connection, which may be sent to another core.
     ///
     /// # Errors

@@ -9,6 +9,20 @@ use crate::log::PartitionLog;
 use crate::types::GroupId;
 
 impl Store {
+    /// The memory that both caches may use together. It is at least the sum of their own budgets.
+    pub fn caches_limit_bytes(&self) -> usize {
+        self.limits().tail_cache_bytes.saturating_add(self.inner.shared.windows.budget_bytes.get())
+    }
+
+    /// The read cache takes the difference, because tails can borrow from it.
+    pub fn set_caches_limit(&self, limit_bytes: usize) {
+        let shared = &self.inner.shared;
+        let budget_bytes = limit_bytes.saturating_sub(shared.limits.tail_cache_bytes);
+        if shared.windows.budget_bytes.replace(budget_bytes) > budget_bytes {
+            shared.eviction_wanted.raise();
+        }
+    }
+
     /// A task of its own, because reads also fill the budgets while a checkpoint runs.
     pub(super) async fn run_eviction(&self) -> Result<(), StorageError> {
         while !self.inner.closing.get() {

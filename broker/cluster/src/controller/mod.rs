@@ -20,6 +20,7 @@ use thalweg_model::metadata::{ClusterImage, Command, KnownLevels, Outcome, Rejec
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 use thalweg_reactor::Signal;
+use uuid::Uuid;
 
 use crate::compatibility;
 pub use propose::ControllerError;
@@ -30,6 +31,9 @@ pub const GROUP: GroupId = GroupId::CONTROLLER;
 
 /// The topic name of the controller's log, as in Kafka.
 pub const LOG_TOPIC: &str = "__cluster_metadata";
+
+/// More topics than these have work for every core.
+const ADDED_TOPICS_MAX: usize = 1024;
 
 type Applied = Result<Outcome, Rejection>;
 
@@ -44,6 +48,8 @@ pub struct Controller {
     me: (NodeId, KnownLevels),
     /// Raised when the image changes and must be published to the cores.
     changed: Signal,
+    /// The topics that users have created after the last published image, up to [`ADDED_TOPICS_MAX`].
+    added: RefCell<Vec<Uuid>>,
     /// Bytes of commands that were applied since the last snapshot.
     unsaved_bytes: Cell<u64>,
     /// Whether a peer's snapshot is being received.
@@ -72,6 +78,7 @@ impl Controller {
             waiting: RefCell::default(),
             watched: RefCell::default(),
             changed: Signal::default(),
+            added: RefCell::default(),
             unsaved_bytes: Cell::default(),
             receiving: Cell::default(),
             received: RefCell::default(),
@@ -119,6 +126,11 @@ impl Controller {
             {
                 // Stop before reaching commands that this release does not know.
                 return Err(log::LogError::Level(why));
+            }
+            if let Command::CreateTopic { id, internal: false, .. } = &command
+                && self.added.borrow().len() < ADDED_TOPICS_MAX
+            {
+                self.added.borrow_mut().push(*id);
             }
             let outcome = self.image.borrow_mut().apply(command);
             if let Some((index, term)) = position {

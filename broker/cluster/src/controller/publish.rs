@@ -66,17 +66,24 @@ pub fn look_at_quorum(host: &impl ClusterHost) -> Option<QuorumState> {
     Some(controller.watched.borrow_mut().look(&look, host.timestamp()))
 }
 
-/// Publishes the latest image to all cores, skipping intermediate ones.
+/// Publishes the latest image to the cores, skipping intermediate ones.
 pub async fn run_publisher(host: impl ClusterHost) {
     let Some(controller) = host.metadata_controller() else { return };
     let mut seen = 0;
+    let mut published = None;
     loop {
         seen = controller.changed.wait(seen).await;
         let Some(image) = controller.image_for_cores() else { continue };
-        host.note_published(&image);
+
+        // Each command raises the version by one.
+        let added = controller.added.take();
+        let without_added = (image.generation, image.version.saturating_sub(added.len() as u64));
+        let has_only_added = published.replace((image.generation, image.version)) == Some(without_added);
+        let cores = host.note_published(&image, has_only_added.then_some(&added));
+
         refresh_directory(&host);
         host.node().note_level(image.level);
-        let handed = host.cores().map(|target| {
+        let handed = cores.into_iter().map(|target| {
             let image = std::sync::Arc::clone(&image);
             host.on(target, move |host| {
                 host.adopt(image);

@@ -4,18 +4,20 @@
 //! An unauthenticated caller gets little time and memory. When too many handshakes are in flight, the oldest is
 //! aborted, so a connection flood cannot lock peers out for long.
 
-use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
 
 use bytes::BytesMut;
+use futures::channel::oneshot;
 use futures::future::{AbortHandle, abortable};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_HANDSHAKE_TIME_MAX;
 use thalweg_model::security::Principal;
-use thalweg_reactor::{Class, Listener, Stream, sleep, spawn, spawn_in, within};
+use thalweg_reactor::{Class, Stream, spawn, spawn_in, within};
 use thalweg_transport::TlsSession;
 
 use super::handshake::{Answer, Call, Purpose, Refusal, check};
@@ -26,9 +28,6 @@ use super::{Life, secure};
 use crate::PeerHost;
 use crate::peer::pulse;
 
-/// The pause after a failed accept, usually caused by a lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
 /// The connection of another node's service, after its handshake.
 pub struct ServiceConnection<S> {
     pub service: S,
@@ -38,67 +37,55 @@ pub struct ServiceConnection<S> {
     pub received: BytesMut,
 }
 
-/// The handshakes in flight, oldest first.
+/// The inbound handshakes in flight on all cores, oldest first.
 #[derive(Default)]
-pub(super) struct Greetings {
-    under_way: RefCell<VecDeque<(u64, AbortHandle)>>,
-    next: Cell<u64>,
+pub struct Greetings {
+    under_way: Mutex<VecDeque<(u64, AbortHandle)>>,
+    next: AtomicU64,
 }
 
 impl Greetings {
     /// Registers a handshake. Returns its id and whether it evicted another.
     fn begin(&self, abort: AbortHandle, limit: usize) -> (u64, bool) {
-        let mut under_way = self.under_way.borrow_mut();
+        let mut under_way = self.under_way.lock().unwrap_or_else(PoisonError::into_inner);
         let oldest = if under_way.len() >= limit { under_way.pop_front() } else { None };
-        let id = self.next.get();
-        self.next.set(id + 1);
+        let id = self.next.fetch_add(1, Ordering::Relaxed);
         under_way.push_back((id, abort));
         (id, oldest.inspect(|(_, abort)| abort.abort()).is_some())
     }
 
     fn end(&self, id: u64) {
-        self.under_way.borrow_mut().retain(|(other, _)| *other != id);
+        self.under_way.lock().unwrap_or_else(PoisonError::into_inner).retain(|(other, _)| *other != id);
     }
 }
 
 /// Accepts connections for as long as the core runs.
-pub async fn run_accept(host: impl PeerHost, listener: TcpListener) {
-    let listener = match Listener::new(listener) {
-        Ok(listener) => listener,
-        Err(error) => thalweg_replica::errors::fatal(&format!("the listener for other nodes cannot be used: {error}")),
-    };
-    loop {
-        match listener.accept().await {
-            Ok(accepted) => {
-                // A connection that is already closed has no address.
-                if let Ok(address) = accepted.peer_addr() {
-                    begin(&host, accepted, address);
-                }
-            }
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a peer connection");
-                sleep(ACCEPT_PAUSE).await;
-            }
+pub async fn run_accept<H: PeerHost>(host: H, listener: TcpListener) {
+    let take = async |host: &H, accepted: TcpStream| {
+        // A connection that is already closed has no address.
+        if let Ok(address) = accepted.peer_addr() {
+            begin(host, accepted, address);
         }
-    }
+        ControlFlow::Continue(())
+    };
+    crate::accept_in_turns(host, listener, take).await;
 }
 
 fn begin(host: &impl PeerHost, accepted: TcpStream, address: SocketAddr) {
     let this = host.clone();
     let greeting = within(PEER_HANDSHAKE_TIME_MAX, async move { greet(&this, accepted, address).await });
     let (greeting, abort) = abortable(greeting);
-    let (id, another_went) =
-        host.peers().inner.greetings.begin(abort, host.node().config.file_shares().peer_handshakes);
+    let (id, another_went) = host.node().greetings.begin(abort, host.node().config.file_shares().peer_handshakes);
     if another_went {
         host.node().figures.peer_refused.add(1);
     }
     let host = host.clone();
     spawn(async move {
         let greeted = greeting.await;
-        host.peers().inner.greetings.end(id);
+        host.node().greetings.end(id);
         match greeted {
             Ok(Some(Ok(Some(Greeted::Node(arrival, to))))) => {
-                host.tell(to, move |host| spawn_in(Class::Raft, serve(host, *arrival)).detach())
+                host.tell(CoreId::FIRST, move |first| hand_on(&first, arrival, to));
             }
             Ok(Some(Ok(Some(Greeted::Service(connection))))) => host.serve_service(*connection),
             Ok(Some(Ok(None))) => host.node().figures.peer_refused.add(1),
@@ -110,6 +97,15 @@ fn begin(host: &impl PeerHost, accepted: TcpStream, address: SocketAddr) {
         }
     })
     .detach();
+}
+
+/// The first core keeps the peers' liveness, and every core must learn of a process before it gets its messages.
+fn hand_on(first: &impl PeerHost, arrival: Box<Arrival>, to: CoreId) {
+    if arrival.lane.is_some() {
+        pulse::met(first, &arrival.facts);
+        first.peers().inner.note_generation(&first.node().facts(), &arrival.facts);
+    }
+    first.tell(to, move |host| spawn_in(Class::Raft, serve(host, *arrival)).detach());
 }
 
 /// A connection after its handshake.
@@ -134,8 +130,9 @@ async fn greet<H: PeerHost>(
     let call: Call = wire.introduction(&Progress::default()).await?;
     let me = host.node().facts();
     let proven = demand(&mut wire, &call, host.node().node_secrets.as_ref()).await?;
+    let twin = live_twin(host, &call).await?;
     let checked = proven.map_err(Refusal::Wrong).and_then(|proof| {
-        check(&me, &call, live_twin(host, &call))?;
+        check(&me, &call, twin)?;
         Ok((proof, admit_service(host, &call.purpose)?))
     });
     let (welcome, service) = match checked {
@@ -150,10 +147,6 @@ async fn greet<H: PeerHost>(
     let Call { facts, purpose, from_core, to_core, .. } = call;
     let lane = (purpose == Purpose::Lane).then_some((from_core, to_core));
     let is_kin = me.is_kin(&facts);
-    if lane.is_some() {
-        pulse::met(host, &facts);
-        host.peers().inner.note_generation(&me, &facts);
-    }
     let (stream, session) = wire.transport.into_inner()?;
     if let Some(service) = service {
         let connection = ServiceConnection { service, stream, session, received: wire.buffer };
@@ -175,19 +168,36 @@ fn admit_service<H: PeerHost>(host: &H, purpose: &Purpose) -> Result<Option<H::S
 }
 
 /// Another process with the caller's node id that is up and still connected.
-fn live_twin(host: &impl PeerHost, call: &Call) -> Option<Life> {
-    let (node, peers) = (call.facts.id(), &host.peers().inner);
-    let life = peers.liveness.borrow().life(node)?;
-    let is_connected = peers.callers.has(node, life.incarnation);
-    (life.incarnation != call.facts.incarnation && is_connected).then_some(life)
+async fn live_twin(host: &impl PeerHost, call: &Call) -> Result<Option<Life>, Ended> {
+    let node = call.facts.id();
+    let incarnation = call.facts.incarnation;
+    // This spares the first core all lanes of a process but its first ones.
+    if host.peers().life(node).is_some_and(|life| life.incarnation == incarnation) {
+        return Ok(None);
+    }
+
+    let (answer, answered) = oneshot::channel();
+    host.tell(CoreId::FIRST, move |first| {
+        let peers = &first.peers().inner;
+        let other = peers.liveness.borrow().life(node).filter(|life| life.incarnation != incarnation);
+        let _timed_out = answer.send(other.filter(|life| peers.callers.has(node, life.incarnation)));
+    });
+    answered.await.map_err(|oneshot::Canceled| Ended::Closed)
+}
+
+/// Logs a line unless it is recent. One core decides that for all.
+fn log_once(host: &impl PeerHost, line: String, log: impl FnOnce(&str) + Send + 'static) {
+    host.tell(CoreId::FIRST, move |first| {
+        if first.peers().inner.recent_lines.is_news(&line, Instant::now()) {
+            log(&line);
+        }
+    });
 }
 
 fn refuse(host: &impl PeerHost, address: SocketAddr, refusal: Refusal) -> Answer {
     match refusal {
         Refusal::Wrong(why) => {
-            if host.peers().inner.recent_lines.is_news(&why, Instant::now()) {
-                tracing::error!(from = %address.ip(), "refusing a node: {why}");
-            }
+            log_once(host, why.clone(), move |why| tracing::error!(from = %address.ip(), "refusing a node: {why}"));
             Answer::Refused(why)
         }
         Refusal::Later(why) => {
@@ -200,9 +210,7 @@ fn refuse(host: &impl PeerHost, address: SocketAddr, refusal: Refusal) -> Answer
 fn turned_away(host: &impl PeerHost, address: SocketAddr, why: &str) {
     host.node().figures.peer_refused.add(1);
     let line = format!("closing a connection from {} to thalweg.rpc.listener: {why}", address.ip());
-    if host.peers().inner.recent_lines.is_news(&line, Instant::now()) {
-        tracing::warn!("{line}");
-    }
+    log_once(host, line, |line| tracing::warn!("{line}"));
 }
 
 #[cfg(test)]

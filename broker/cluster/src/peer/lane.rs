@@ -31,6 +31,8 @@ pub(super) struct Lane {
     /// The peer's core.
     pub(super) core: usize,
     outbox: RefCell<Outbox>,
+    /// The lane is listed for the end of the turn.
+    pub(super) awaits_seal: Cell<bool>,
     /// Raised when there is something to send.
     filled: Signal,
     pub(super) questions: Questions,
@@ -53,6 +55,7 @@ impl Lane {
             node,
             core,
             outbox: RefCell::new(Outbox::new(share)),
+            awaits_seal: Cell::default(),
             filled: Signal::default(),
             questions: Questions::default(),
             traffic,
@@ -75,6 +78,7 @@ impl Lane {
 
     /// Flushes the queued messages at the end of a turn.
     pub(super) fn seal(&self) {
+        self.awaits_seal.set(false);
         if self.outbox.borrow_mut().seal() {
             self.filled.raise();
         }

@@ -5,6 +5,7 @@
 //!
 //! - `handshake`, `frame` and `request` are the encodings. `wire` reads them from a socket.
 //! - `dial`, `lane` and `outbox` are the outbound side. `questions` tracks pending requests.
+//! - `route` chooses the lane for a peer with another number of cores.
 //! - `secure` authenticates peers with TLS, and `secret` with a shared secret.
 //! - `accept`, `serve` and `callers` are the inbound side.
 //! - `liveness` detects failures on the first core. `pulse` drives it and notifies the other cores.
@@ -26,6 +27,7 @@ pub mod pulse;
 pub mod questions;
 mod recent_lines;
 mod request;
+mod route;
 mod secret;
 mod secure;
 mod send_memory;
@@ -42,14 +44,14 @@ use std::time::Instant;
 use futures::future::AbortHandle;
 use thalweg_model::CoreId;
 use thalweg_model::limits::{PEER_LANES_MAX, PEER_RECEIVE_MEMORY_BYTES, PEER_STRANGERS_MAX};
-use thalweg_model::metadata::{Generation, KnownLevels};
+use thalweg_model::metadata::{ClusterLevel, Generation, KnownLevels};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Budget, Class, Signal, spawn_in};
 
 pub use self::accept::ServiceConnection;
-pub use self::accept::run_accept;
+pub use self::accept::{Greetings, run_accept};
 use self::callers::Callers;
 pub use self::directory::Directory;
 use self::handshake::{Facts, VERSIONS};
@@ -74,6 +76,8 @@ struct Inner {
     local: Arc<LocalNode>,
     me: CoreId,
     lanes: RefCell<BTreeMap<(NodeId, usize), Running>>,
+    /// The lanes with messages of the current turn.
+    filled: RefCell<Vec<Rc<Lane>>>,
     /// Each peer's core count, once reported.
     cores: RefCell<HashMap<NodeId, usize>>,
     /// Replicas of this core's groups that have migrated on their nodes, with the cores that their messages came from.
@@ -100,8 +104,6 @@ struct Inner {
     levels: RefCell<HashMap<NodeId, (u64, KnownLevels)>>,
     /// Limits concurrent TLS handshakes.
     turns: secure::Turns,
-    /// The inbound handshakes in flight.
-    greetings: accept::Greetings,
     stopped: Cell<bool>,
 }
 
@@ -130,6 +132,7 @@ impl Peers {
                 local,
                 me,
                 lanes: RefCell::default(),
+                filled: RefCell::default(),
                 cores: RefCell::default(),
                 migrated: RefCell::default(),
                 up: RefCell::default(),
@@ -145,7 +148,6 @@ impl Peers {
                 liveness: RefCell::default(),
                 levels: RefCell::default(),
                 turns: secure::Turns::default(),
-                greetings: accept::Greetings::default(),
                 stopped: Cell::new(false),
             }),
         }
@@ -154,10 +156,25 @@ impl Peers {
     /// Queues a Raft message for the peer core that owns the group. It is sent at the end of the turn.
     pub fn send(&self, group: GroupId, message: PeerMessage) {
         let Some(node) = node_id(message.to) else { return };
-        let pushed = self.lane(node, self.owner_at(node, group)).map(|lane| lane.push(group, message));
+        let core = self.relay_at(node).unwrap_or_else(|| self.owner_at(node, group));
+        let pushed = self.lane(node, core).map(|lane| {
+            if !lane.awaits_seal.replace(true) {
+                self.inner.filled.borrow_mut().push(Rc::clone(&lane));
+            }
+            lane.push(group, message)
+        });
         if !matches!(pushed, Some(Ok(()))) {
             self.inner.unreachable.borrow_mut().insert((group, raft_id(node)));
         }
+    }
+
+    /// The peer's core that takes all Raft messages of this core, if one does. Below cluster level 6, the end of such a
+    /// lane would not wake the groups of the peer's other cores.
+    fn relay_at(&self, node: NodeId) -> Option<usize> {
+        let local = &self.inner.local;
+        let cores = self.inner.cores.borrow().get(&node).copied()?;
+        let is_relayed = route::is_relayed(local.cores, cores) && local.level() >= ClusterLevel::IDENTITIES;
+        is_relayed.then(|| route::relay(local.config.node_id, self.inner.me, local.cores, cores))
     }
 
     /// The core that owns a group on a peer. Until the peer's core count is known, messages go to its first core, which
@@ -192,10 +209,10 @@ impl Peers {
         &self.inner.send_memory
     }
 
-    /// Flushes all lanes at the end of a turn.
+    /// Flushes the lanes at the end of a turn.
     #[inline]
     pub fn flush(&self) {
-        self.inner.lanes.borrow().values().for_each(|running| running.lane.seal());
+        self.inner.filled.borrow_mut().drain(..).for_each(|lane| lane.seal());
     }
 
     /// Takes the groups and Raft ids with dropped messages. Raft then probes them one message at a time. `groups` lists
@@ -206,7 +223,8 @@ impl Peers {
         if !broken.is_empty() {
             let groups = groups();
             for (node, core, cores) in broken {
-                let over_it = groups.iter().filter(|group| self.owner_among(node, **group, cores) == core);
+                let is_relay = self.relay_at(node) == Some(core);
+                let over_it = groups.iter().filter(|group| is_relay || self.owner_among(node, **group, cores) == core);
                 unreachable.extend(over_it.map(|group| (*group, raft_id(node))));
             }
         }

@@ -16,12 +16,12 @@ use thalweg_reactor::{Permit, Stream, spawn, yield_now};
 use thalweg_replica::settings;
 use thalweg_transport::{TlsSession, Transport};
 
-use super::Life;
 use super::callers::{Caller, LaneEnds, Opening, size_of_reply};
 use super::frame::{self, Frame, FrameError, Head, Kind};
 use super::handshake::Facts;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Wire};
+use super::{Life, route};
 use crate::PeerHost;
 use crate::generations::Subject;
 use crate::peer::pulse;
@@ -42,7 +42,6 @@ pub(super) struct Arrival {
     pub(super) is_kin: bool,
 }
 
-/// Why a connection is closed.
 /// The sender of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Asker {
@@ -54,6 +53,7 @@ pub struct Asker {
     pub generation: Generation,
 }
 
+/// Why a connection is closed.
 #[derive(Debug, thiserror::Error)]
 enum Closed {
     #[error(transparent)]
@@ -109,10 +109,10 @@ pub(super) async fn serve(host: impl PeerHost, arrival: Arrival) {
 
 fn lane_ended(host: &impl PeerHost, caller: &Caller, wanted: usize) {
     let node = caller.facts.id();
-    if wanted != CoreId::FIRST.0 {
+    if wanted != CoreId::FIRST.0 && !route::is_relayed(caller.facts.cores, host.node().cores) {
         return host.peer_missed(node);
     }
-    // This lane may have carried messages for all cores, before the peer knew the core count.
+    // This lane may have carried messages for all cores: as a relay, or before the peer knew the core count.
     host.cores().for_each(|each| host.tell(each, move |host| host.peer_missed(node)));
 }
 
@@ -209,7 +209,7 @@ fn take_message<H: PeerHost>(host: &H, caller: &Caller, group: GroupId, message:
     if owner == host.core_id() {
         return step(host, message).map_err(Closed::Raft);
     }
-    // The other node did not know how many cores this one has, or that the replica has migrated.
+    // This core is a relay, or the peer did not know how many cores this node has, or that the replica has migrated.
     let (here, node) = (host.core_id(), message.from);
     host.tell(owner, move |host| {
         if let Err(error) = step(&host, message) {

@@ -11,6 +11,8 @@ const REACH_FILES: usize = 2;
 /// A service's connection is a socket pair, and may be relayed to a peer.
 const FILES_PER_SERVICE_CONNECTION: usize = 3;
 
+/// After a start, each core gets a lane from each peer at once.
+const HANDSHAKES_PER_CORE: usize = 64;
 const SEGMENT_FILES_PER_CORE_MAX: usize = 4096;
 const ADMIN_CONNECTIONS_MAX: usize = 64;
 const REGISTRY_CONNECTIONS_MAX: usize = 8192;
@@ -80,7 +82,7 @@ impl FileShares {
             shipments: rest / 64,
             storage_work: rest / 16,
             lanes: part(needs.has_peers, 16, usize::MAX),
-            peer_handshakes: part(needs.has_peers, 32, PEER_HANDSHAKES_MAX),
+            peer_handshakes: part(needs.has_peers, 32, PEER_HANDSHAKES_MAX.max(needs.cores * HANDSHAKES_PER_CORE)),
             peer_requests: part(needs.has_peers, 64, needs.cores * PEER_STRANGERS_MAX),
             services: (rest / 8).min(SERVICE_CONNECTIONS_MAX * FILES_PER_SERVICE_CONNECTION),
             links: (rest / 32).min(LINK_CONNECTIONS_MAX),

@@ -1,4 +1,4 @@
-//! Connection rate limits, per address and in total (KIP-612). They run on the core that accepts connections.
+//! Connection rate limits, per address and in total (KIP-612).
 
 use std::collections::HashMap;
 use std::net::IpAddr;

@@ -3,11 +3,13 @@
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use indexmap::IndexSet;
 use thalweg_model::CoreId;
+use thalweg_model::lending::{Slot, Slots};
 use thalweg_model::limits::SHARE_SESSION_PARTITIONS_MAX;
 use thalweg_model::state_memory::{Full, Held, Kind, StateMemory};
 use thalweg_protocol::StrBytes;
@@ -51,6 +53,8 @@ struct Session {
     connection: ConnectionName,
     used: Instant,
     held: Held,
+    /// A session that replaces this one takes the slot over.
+    slot: Rc<Slot>,
 }
 
 /// State memory per session and per partition in it, including the table entries.
@@ -59,14 +63,14 @@ const PARTITION_BYTES: usize = size_of::<TopicIndex>() + 32;
 
 /// Owned by one core.
 pub struct ShareSessions {
-    sessions_max: usize,
+    slots: Slots,
     sessions: HashMap<Member, Session>,
     memory: Arc<StateMemory>,
 }
 
 impl ShareSessions {
-    pub fn new(sessions_max: usize, memory: Arc<StateMemory>) -> Self {
-        Self { sessions_max, sessions: HashMap::new(), memory }
+    pub fn new(slots: Slots, memory: Arc<StateMemory>) -> Self {
+        Self { slots, sessions: HashMap::new(), memory }
     }
 
     /// Opens a session, replacing the member's previous one.
@@ -77,17 +81,25 @@ impl ShareSessions {
         connection: ConnectionName,
         now: Instant,
     ) -> Result<(), ErrorCode> {
-        if !self.sessions.contains_key(member) && self.sessions.len() >= self.sessions_max {
-            self.sessions.retain(|_, session| now.saturating_duration_since(session.used) < IDLE_MAX);
-            if self.sessions.len() >= self.sessions_max {
-                return Err(ErrorCode::ShareSessionLimitReached);
+        let slot = match self.sessions.get(member) {
+            Some(previous) => Rc::clone(&previous.slot),
+            None => {
+                self.give_way(now);
+                Rc::new(self.slots.take().ok_or(ErrorCode::ShareSessionLimitReached)?)
             }
-        }
+        };
         let (partitions, held) = (IndexSet::new(), Held::default());
-        let mut session = Session { epoch: INITIAL_EPOCH + 1, partitions, connection, used: now, held };
+        let mut session = Session { epoch: INITIAL_EPOCH + 1, partitions, connection, used: now, held, slot };
         session.add(named, &self.memory)?;
         self.sessions.insert(member.clone(), session);
         Ok(())
+    }
+
+    /// Closes the abandoned sessions if the node has no slot left. Another core may need one.
+    pub fn give_way(&mut self, now: Instant) {
+        if self.slots.are_taken() {
+            self.sessions.retain(|_, session| now.saturating_duration_since(session.used) < IDLE_MAX);
+        }
     }
 
     /// Applies a request's changes and returns the session's partitions. The first partition rotates with the epoch.
@@ -161,7 +173,7 @@ mod tests {
 
     #[test]
     fn requests_of_a_session_come_in_order() {
-        let (mut sessions, now) = (ShareSessions::new(2, StateMemory::new(1 << 20)), Instant::now());
+        let (mut sessions, now) = (ShareSessions::new(Slots::new(2), StateMemory::new(1 << 20)), Instant::now());
         let (a, t) = (member("a"), Uuid::from_u128(1));
         assert_eq!(sessions.advance(&a, 1, &[], &[], now), Err(ErrorCode::ShareSessionNotFound));
         sessions.open(&a, &[(t, 0), (t, 1)], HERE, now).unwrap();
@@ -174,7 +186,7 @@ mod tests {
 
     #[test]
     fn there_are_only_so_many_and_idle_ones_give_way() {
-        let (mut sessions, now) = (ShareSessions::new(1, StateMemory::new(1 << 20)), Instant::now());
+        let (mut sessions, now) = (ShareSessions::new(Slots::new(1), StateMemory::new(1 << 20)), Instant::now());
         sessions.open(&member("a"), &[], HERE, now).unwrap();
         assert_eq!(sessions.open(&member("b"), &[], HERE, now), Err(ErrorCode::ShareSessionLimitReached));
         sessions.open(&member("a"), &[], HERE, now).unwrap();
@@ -183,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_session_ends_with_the_connection_that_it_began_on() {
-        let (mut sessions, now) = (ShareSessions::new(2, StateMemory::new(1 << 20)), Instant::now());
+        let (mut sessions, now) = (ShareSessions::new(Slots::new(2), StateMemory::new(1 << 20)), Instant::now());
         let (a, t, elsewhere) = (member("a"), Uuid::from_u128(1), ConnectionName::of_test(2));
         sessions.open(&a, &[(t, 0)], HERE, now).unwrap();
         sessions.open(&a, &[(t, 1)], elsewhere, now).unwrap();

@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use thalweg_cluster::LocalNode;
 use thalweg_model::CoreId;
 
 use super::Shared;
@@ -29,15 +28,17 @@ pub(crate) struct Clients {
 
 impl Clients {
     pub(super) fn new(core: CoreId, shared: &Shared) -> Self {
-        let Shared { node, state_memory, .. } = shared;
-        let LocalNode { config, cores, .. } = &**node;
-        let fetch_slots = config.fetch_session_slots / cores;
-        let share_slots = config.share.max_share_sessions.div_ceil(*cores);
+        let Shared { state_memory, fetch_slots, share_slots, .. } = shared;
         Self {
             connections: Connections::default(),
-            quotas: Quotas::new(config.quota_windows),
-            fetch_sessions: RefCell::new(FetchSessions::new(core, *cores, fetch_slots, Arc::clone(state_memory))),
-            share_sessions: RefCell::new(ShareSessions::new(share_slots, Arc::clone(state_memory))),
+            quotas: Quotas::default(),
+            fetch_sessions: RefCell::new(FetchSessions::new(
+                core,
+                shared.cores,
+                fetch_slots.clone(),
+                Arc::clone(state_memory),
+            )),
+            share_sessions: RefCell::new(ShareSessions::new(share_slots.clone(), Arc::clone(state_memory))),
             watches: RefCell::default(),
             next_watch: Cell::new(0),
         }

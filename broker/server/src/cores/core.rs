@@ -87,7 +87,7 @@ impl Core {
         let config = &shared.config;
         Self(Rc::new(CoreState {
             id,
-            view: MetadataView::new(config),
+            view: MetadataView::new(config, Arc::clone(&shared.board)),
             clients: Clients::new(id, &shared),
             budgets: Budgets::new(config, shared.cores),
             replicas: Replicas::new(config.node_id, MultiRaft::new(settings::raft_config(config, id.0)), &store),
@@ -142,19 +142,22 @@ impl Core {
 
     /// The newest image of the cluster that this core knows.
     pub fn image(&self) -> Arc<ClusterImage> {
-        Arc::clone(&self.view.image.borrow())
+        Arc::clone(&self.view.image())
     }
 
-    /// Waits until every core has applied an image of at least this version.
+    /// Waits until every core sees an image of at least this version, and has done its part of that.
     pub async fn settle(&self, version: u64) -> Result<(), Stopping> {
-        let waits = self.cores().map(|target| {
+        let settle_on = |target, version| {
             self.on(target, move |core| async move {
                 let mut seen = core.view.settled.count();
                 while core.view.settled_version.get() < version {
                     seen = core.view.settled.wait(seen).await;
                 }
             })
-        });
+        };
+
+        settle_on(CoreId::FIRST, version).await?;
+        let waits = self.cores().filter_map(|core| Some(settle_on(core, self.shared.board.owed(core, version)?)));
         await_all(waits.map(FutureExt::boxed_local).collect()).await
     }
 
@@ -188,7 +191,7 @@ impl Core {
 
     /// The error code for a partition that this core does not hold.
     pub fn why_missing(&self, group: GroupId) -> ErrorCode {
-        match self.view.image.borrow().partition_of_group(group) {
+        match self.view.image().partition_of_group(group) {
             Some(_) => ErrorCode::NotLeaderOrFollower,
             None => ErrorCode::UnknownTopicOrPartition,
         }

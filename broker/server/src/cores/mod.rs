@@ -1,10 +1,12 @@
 //! The cores of a node: their state, and the mesh between them.
 
 mod audit;
+mod board;
 mod budgets;
 mod clients;
 mod coordination;
 mod core;
+pub(crate) mod loans;
 pub(crate) mod mesh;
 mod producer_ids;
 mod read_memory;

@@ -11,12 +11,14 @@ use std::time::{Duration, Instant};
 use thalweg_cluster::clocks::NodeClock;
 use thalweg_cluster::controller::recovery::Generations;
 use thalweg_cluster::membership::identity::ClusterIdentity;
-use thalweg_cluster::peer::{Directory, NodeSecrets};
+use thalweg_cluster::peer::{Directory, Greetings, NodeSecrets};
 use thalweg_cluster::{ClusterFigures, Concerns, LocalNode};
 use thalweg_host::Encryption;
 use thalweg_model::config::{Config, Ignored};
+use thalweg_model::lending::Slots;
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::quota::accounts::Accounts;
+use thalweg_model::quota::connections::ConnectionRates;
 use thalweg_model::state_memory::StateMemory;
 use thalweg_replica::replication::forgetting::Witness;
 use thalweg_storage::log::{CacheShare, NodePools};
@@ -25,6 +27,8 @@ use thalweg_transport::tls;
 use uuid::Uuid;
 
 use super::Services;
+use super::board::ImageBoard;
+use super::loans::Lenders;
 use super::replicas::throttle::Recovery;
 use super::watched_drives::WatchedDrives;
 use crate::audit::Audit;
@@ -64,6 +68,8 @@ pub struct Shared {
     /// The number of cores that have drained their requests during the shutdown.
     pub drained_cores: AtomicUsize,
     pub admission: Admission,
+    connection_rates: Mutex<ConnectionRates>,
+    pub(crate) board: Arc<ImageBoard>,
     pub(crate) services: Services,
     pub audit: Arc<Audit>,
     /// The keys of the identity providers that sign clients' bearer tokens.
@@ -83,6 +89,9 @@ pub struct Shared {
     /// Below 1 while the process is larger than its budgets.
     pub cache_share: CacheShare,
     pub(crate) pools: NodePools,
+    pub(super) lenders: Lenders,
+    pub(super) fetch_slots: Slots,
+    pub(super) share_slots: Slots,
 }
 
 /// The state of a core's storage at its last housekeeping.
@@ -114,11 +123,12 @@ impl Admission {
 
     /// Admits a connection from `address`, and returns the core for it.
     pub fn admit(&self, address: IpAddr, total_max: usize, per_address_max: usize) -> Result<usize, Refusal> {
+        // The lock also keeps two listeners from taking the last place.
+        let mut addresses = self.lock();
         let counts = self.per_core.iter().map(|count| count.load(Ordering::Relaxed));
         if counts.clone().sum::<usize>() >= total_max {
             return Err(Refusal::Total(total_max));
         }
-        let mut addresses = self.lock();
         let here = addresses.entry(address).or_default();
         if *here >= per_address_max {
             return Err(Refusal::Address(per_address_max));
@@ -185,6 +195,7 @@ impl Shared {
             known_levels: thalweg_cluster::membership::levels::known_levels(),
             cluster_level: AtomicU16::new(ClusterLevel::FIRST.0),
             directory: Directory::default(),
+            greetings: Greetings::default(),
             census: arc_swap::ArcSwap::default(),
             spaces: Mutex::default(),
             ready: AtomicBool::new(false),
@@ -212,6 +223,11 @@ impl Shared {
             starts_anew: AtomicBool::new(false),
             drained_cores: AtomicUsize::new(0),
             admission: Admission::new(config.cores),
+            connection_rates: Mutex::new(ConnectionRates::new(config.quota_windows)),
+            board: Arc::new(ImageBoard::new(config.cores)),
+            lenders: Lenders::default(),
+            fetch_slots: Slots::new(config.fetch_session_slots),
+            share_slots: Slots::new(config.share.max_share_sessions),
             services: Services::new(config),
             audit: Arc::new(Audit::new(config)),
             provider_keys: ProviderKeys::default(),
@@ -237,6 +253,10 @@ impl Shared {
             &self.concerns,
             &self.metrics.ignored_settings,
         );
+    }
+
+    pub(crate) fn connection_rates(&self) -> std::sync::MutexGuard<'_, ConnectionRates> {
+        self.connection_rates.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
     pub(crate) fn is_disk_full(&self) -> bool {

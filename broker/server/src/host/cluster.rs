@@ -13,6 +13,7 @@ use thalweg_cluster::membership::identity::ClusterIdentity;
 use thalweg_cluster::membership::lost_majority::ask_to_rejoin;
 use thalweg_cluster::question::{Joining, Question, Reply, ask_question};
 use thalweg_cluster::{ClusterHost, Stopping};
+use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::{ClusterImage, Command, Generation};
@@ -21,6 +22,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, unblock};
 use thalweg_replica::errors::fatal;
 use thalweg_storage::io::{Disk, direct_disk};
+use uuid::Uuid;
 
 use super::registration::{open_controller, register};
 use crate::audit::Entry;
@@ -48,8 +50,18 @@ impl ClusterHost for Core {
         Core::on(self, target, job)
     }
 
-    fn note_published(&self, image: &Arc<ClusterImage>) {
+    fn note_published(&self, image: &Arc<ClusterImage>, added: Option<&[Uuid]>) -> Vec<CoreId> {
         logging::adopt(image);
+
+        let cores = match added {
+            Some(topics) => cores_concerned(self, image, topics),
+            None => self.cores().collect(),
+        };
+        cores.iter().for_each(|core| self.shared.board.note_due(*core, image.version));
+        if added.is_some() {
+            self.shared.board.post(image);
+        }
+        cores
     }
 
     fn adopt(&self, image: Arc<ClusterImage>) {
@@ -151,4 +163,21 @@ impl SnapshotHost for Core {
     async fn compute<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         unblock(work).await
     }
+}
+
+/// The first core, those with replicas of the added topics, and those whose groups may subscribe to them.
+fn cores_concerned(first: &Core, image: &ClusterImage, added: &[Uuid]) -> Vec<CoreId> {
+    let me = first.shared.config.node_id;
+    let partitions = added.iter().filter_map(|id| image.topic_by_id(*id)).flat_map(|topic| &topic.partitions);
+    let replicas = partitions.filter(|info| info.replicas.contains(&me.0));
+    let of_groups = image.topic(OFFSETS_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
+    let coordinated = of_groups.filter(|info| info.leadership.leader().node == Some(me));
+
+    let mut cores = vec![CoreId::FIRST];
+    for owner in replicas.chain(coordinated).map(|info| first.owner(info.group)) {
+        if !cores.contains(&owner) {
+            cores.push(owner);
+        }
+    }
+    cores
 }

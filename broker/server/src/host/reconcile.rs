@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
+use futures::future::LocalBoxFuture;
 use thalweg_cluster::leadership::leaders;
 use thalweg_model::CoreId;
 use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
@@ -19,8 +20,8 @@ use crate::cores::mesh::await_all;
 impl Core {
     /// Adopts a newer image. The replicas are reconciled in the background.
     pub fn adopt(&self, image: Arc<ClusterImage>) {
-        if image.version >= self.view.image.borrow().version {
-            let old = self.view.image.replace(Arc::clone(&image));
+        if image.version >= self.view.image().version {
+            let old = self.view.replace_image(Arc::clone(&image));
             self.clients.quotas.adopt(&old.security.quotas, &image.security.quotas);
             self.view.adopted.raise();
             if self.id.0 == 0 {
@@ -38,6 +39,7 @@ impl Core {
             let plan = reconcile::plan(&self, self.image()).await;
             self.reconcile(&plan).await;
             self.view.settled_version.set(plan.image.version);
+            self.shared.board.note_settled(self.id, plan.image.version);
             self.view.settled.raise();
         }
     }
@@ -59,7 +61,7 @@ impl Core {
         self.show_image_to_groups(image);
         self.view.dropped_version.set(image.version);
         self.view.dropped.raise();
-        // Each core asks all others, which only a deletion or a recovery calls for.
+        // Only a deletion or a recovery calls for a question to all cores.
         let deletions = Some((image.generation, image.retired_groups()));
         if plan.creates_replicas() && self.view.awaited_deletions.replace(deletions) != deletions {
             self.make_way(image.version).await;
@@ -97,8 +99,21 @@ impl Core {
     /// Waits until the other cores have removed their deleted replicas. A recreated topic needs the same directory
     /// names.
     async fn make_way(&self, version: u64) {
-        let others = self.cores().filter(|other| *other != self.id).map(|other| {
+        // The cores share one round of questions. Joining that of a later image would mean waiting for oneself.
+        let round = self.on(CoreId::FIRST, move |first| {
+            let mut last = first.view.removals.borrow_mut();
+            last.take_if(|(of, _)| *of != version);
+            last.get_or_insert_with(|| (version, first.await_removals(version).shared())).1.clone()
+        });
+        // This fails only during a shutdown.
+        let _ = round.await;
+    }
+
+    fn await_removals(&self, version: u64) -> LocalBoxFuture<'static, ()> {
+        let all = self.cores().map(|other| {
             self.on(other, move |core| async move {
+                // The image may still be on the board.
+                drop(core.view.image());
                 let mut seen = core.view.dropped.count();
                 while core.view.dropped_version.get() < version {
                     seen = core.view.dropped.wait(seen).await;
@@ -111,8 +126,7 @@ impl Core {
                 }
             })
         });
-        // This fails only during a shutdown.
-        let _ = await_all(others.map(FutureExt::boxed_local).collect()).await;
+        await_all(all.map(FutureExt::boxed_local).collect()).map(drop).boxed_local()
     }
 
     /// Applies changed dynamic broker settings, which can affect the defaults of every topic.

@@ -1,33 +1,27 @@
-//! Accepts connections. One core listens and hands each connection to the core with the fewest connections.
+//! Admits clients' connections, and hands each to the core with the fewest.
 
 use std::net::{TcpListener, TcpStream};
+use std::ops::ControlFlow;
 use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
 use thalweg_model::CoreId;
 use thalweg_model::quota::connections::Verdict;
-use thalweg_reactor::{Listener, sleep, spawn};
+use thalweg_reactor::{sleep, spawn};
 
 use super::connection::{Arrival, serve};
 use crate::cores::Core;
 
 /// Accepts connections until the process stops.
 pub async fn run_accept(core: Core, listener: TcpListener, index: usize) {
-    let listener = match Listener::new(listener) {
-        Ok(listener) => listener,
-        Err(error) => thalweg_replica::errors::fatal(&format!("cannot accept connections on a listener: {error}")),
-    };
-    loop {
-        match listener.accept().await {
-            Ok(_) if core.shared.is_stopping() => return,
-            Ok(accepted) => admit(&core, accepted, index).await,
-            Err(error) => {
-                tracing::warn!(%error, "accepting a connection failed");
-                // The likely cause is a lack of file descriptors, so an immediate retry would spin.
-                sleep(Duration::from_millis(100)).await;
-            }
+    let take = async move |core: &Core, accepted| {
+        if core.shared.is_stopping() {
+            return ControlFlow::Break(());
         }
-    }
+        admit(core, accepted, index).await;
+        ControlFlow::Continue(())
+    };
+    thalweg_cluster::accept_in_turns(core, listener, take).await;
 }
 
 /// Enforces the connection rate limits. Above the broker's limit, accepting pauses. Above the limit of one address, its
@@ -38,7 +32,7 @@ async fn admit(core: &Core, accepted: TcpStream, listener: usize) {
     };
     let (now, per_second) = (core.shared.quotas.now(), core.config().max_connection_creation_rate);
     let quotas = &core.image().security.quotas;
-    let verdict = core.clients.quotas.connections.borrow_mut().judge(now, address.ip(), per_second, quotas);
+    let verdict = core.shared.connection_rates().judge(now, address.ip(), per_second, quotas);
     match verdict {
         Verdict::After(wait) => {
             if !wait.is_zero() {
@@ -55,16 +49,18 @@ async fn admit(core: &Core, accepted: TcpStream, listener: usize) {
 
 /// Delays the close, because a client that is rejected immediately would reconnect immediately.
 fn close_after(core: &Core, accepted: TcpStream, wait: Duration) {
-    let connections = &core.clients.quotas.connections;
-    if connections.borrow().held >= core.shared.config.file_shares().throttled {
+    let mut rates = core.shared.connection_rates();
+    if rates.held >= core.shared.config.file_shares().throttled {
         return;
     }
-    connections.borrow_mut().held += 1;
+    rates.held += 1;
+    drop(rates);
+
     let core = core.clone();
     let held = async move {
         sleep(wait).await;
         drop(accepted);
-        core.clients.quotas.connections.borrow_mut().held -= 1;
+        core.shared.connection_rates().held -= 1;
     };
     spawn(held).detach();
 }

@@ -149,6 +149,6 @@ fn report(core: &Core, request: &Finished<'_>) {
         slow_log::write(&core.image(), request);
     }
     if let Some(tracer) = &core.tracer {
-        tracer.offer(&core.view.image.borrow(), request, config.monitoring.traces_sample_ratio);
+        tracer.offer(&core.view.image(), request, config.monitoring.traces_sample_ratio);
     }
 }

@@ -11,6 +11,7 @@ use thalweg_replica::replication;
 
 use super::open_files::FileShortage;
 use crate::cores::Core;
+use crate::cores::loans::Loans;
 
 /// The minimum interval between warnings about exhausted state memory.
 const REFUSALS_TOLD_INTERVAL: Duration = Duration::from_secs(60);
@@ -42,12 +43,16 @@ pub(super) async fn run_housekeeping(core: Core) {
     core.watch_deadlines();
     let mut refusals = Refusals::default();
     let mut file_shortage = FileShortage::default();
+    let mut loans = Loans::new(&core);
     loop {
         thalweg_reactor::sleep(HOUSEKEEPING_INTERVAL).await;
         let idle_max = core.shared.config.connections_max_idle;
         let frame_max = core.shared.config.request_receive_max;
         core.clients.connections.reap(Instant::now(), idle_max, frame_max);
         core.peers.reap(Instant::now());
+        loans.renew(&core);
+        core.clients.fetch_sessions.borrow_mut().give_way(Instant::now());
+        core.clients.share_sessions.borrow_mut().give_way(Instant::now());
         if core.id == CoreId::FIRST {
             core.shared.quotas.forget_idle(core.shared.quotas.now());
         }

@@ -53,7 +53,7 @@ impl Node {
 /// A task that runs on the first core while the node serves.
 type Guest = Box<dyn FnOnce(Core) -> LocalBoxFuture<'static, ()> + Send>;
 
-/// The bound sockets on which the first core accepts connections.
+/// The bound sockets on which the cores accept connections.
 #[derive(Default)]
 pub struct Listeners {
     /// In the order of `listeners`.

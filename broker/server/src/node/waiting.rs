@@ -35,7 +35,7 @@ impl Core {
         let image = controller.image();
         for core in self.cores() {
             let image = Arc::clone(&image);
-            self.tell(core, move |core| drop(core.view.image.replace(image)));
+            self.tell(core, move |core| drop(core.view.replace_image(image)));
         }
         tracing::warn!(
             "the controller has no leader: serving only operators' requests until a majority of its voters is up"

@@ -65,7 +65,7 @@ impl Context {
     /// The client's current rights, for use on another core.
     pub fn rights(&self) -> Rights {
         let Some(authorizer) = self.authorizer() else { return Rights::default() };
-        let rules = self.core.view.image.borrow().security.acl_index.clone();
+        let rules = self.core.view.image().security.acl_index.clone();
         Rights::new(Arc::clone(authorizer), rules, self.client.principal(), self.client.address.ip().to_canonical())
     }
 
@@ -78,7 +78,7 @@ impl Context {
         let Some(authorizer) = self.authorizer() else { return true };
         let principal = self.client.principal();
         let who = Subject { principal: &principal, address: self.client.address.ip().to_canonical() };
-        ask(authorizer, &self.core.view.image.borrow().security.acl_index, who)
+        ask(authorizer, &self.core.view.image().security.acl_index, who)
     }
 }
 

@@ -102,7 +102,11 @@ fn report_memory(series: &mut Series, core: &Core, id: &[Label; 1]) {
         ("peer_reads", core.replicas.peer_reads.used_bytes(), core.replicas.peer_reads.total_bytes()),
         ("peer_sends", core.peers.send_memory().used_bytes(), core.peers.send_memory().total_bytes()),
         ("tail_cache", store.cached_bytes() - lent_bytes, store.limits().tail_cache_bytes),
-        ("read_cache", store.read_cache_bytes() + lent_bytes, store.limits().read_cache_bytes),
+        (
+            "read_cache",
+            store.read_cache_bytes() + lent_bytes,
+            store.caches_limit_bytes() - store.limits().tail_cache_bytes,
+        ),
     ];
     for (name, used_bytes, limit_bytes) in of_requests.into_iter().chain(others) {
         let labels = &[id[0].clone(), name.into()];

@@ -86,7 +86,8 @@ impl Window {
 
 /// The windows of one core, within a budget. The least recently used window is evicted first.
 pub(crate) struct ReadCache {
-    budget_bytes: usize,
+    /// With the loan from other cores.
+    pub(crate) budget_bytes: Cell<usize>,
     share: CacheShare,
     /// The part of the budget that the cache has grown to.
     grown_bytes: Cell<usize>,
@@ -116,7 +117,7 @@ pub(crate) type Use = u64;
 impl ReadCache {
     pub(in crate::log) fn new(budget_bytes: usize, share: CacheShare) -> Self {
         Self {
-            budget_bytes,
+            budget_bytes: Cell::new(budget_bytes),
             share,
             grown_bytes: Cell::new(budget_bytes.min(START_BYTES)),
             grown_at: Cell::new(TimestampMs::NONE),
@@ -127,15 +128,15 @@ impl ReadCache {
     }
 
     pub(in crate::log) fn capacity_bytes(&self) -> usize {
-        self.grown_bytes.get().min(self.share.of(self.budget_bytes))
+        self.grown_bytes.get().min(self.share.of(self.budget_bytes.get()))
     }
 
     /// Adds a step to the capacity, unless the last one is too recent.
     pub(in crate::log) fn grow(&self, clock: impl FnOnce() -> TimestampMs) {
-        let Some(now) = (self.grown_bytes.get() < self.share.of(self.budget_bytes)).then(clock) else { return };
+        let Some(now) = (self.grown_bytes.get() < self.share.of(self.budget_bytes.get())).then(clock) else { return };
         if now.0.abs_diff(self.grown_at.get().0) >= GROWTH_INTERVAL_MS {
             self.grown_at.set(now);
-            self.grown_bytes.update(|bytes| (bytes + GROWTH_STEP_BYTES).min(self.budget_bytes));
+            self.grown_bytes.update(|bytes| (bytes + GROWTH_STEP_BYTES).min(self.budget_bytes.get()));
         }
     }
 

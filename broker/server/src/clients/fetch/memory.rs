@@ -5,7 +5,7 @@
 //! budget. Large fetches queue for seven eighths of the budget, as long as they would wait for data. Small ones pass
 //! them, so consumers at the log's end do not wait for those that lag.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -23,13 +23,15 @@ const SMALL_SHARE: usize = 64;
 
 /// Owned by one core.
 pub struct FetchMemory {
-    total: usize,
+    total: Cell<usize>,
     state: Rc<RefCell<State>>,
 }
 
 #[derive(Default, Debug)]
 struct State {
     held: usize,
+    /// The most that was held after the last [`FetchMemory::take_peak`].
+    peak: usize,
     /// The waiting fetches by ticket. Only the first one is woken.
     queue: BTreeMap<u64, Waker>,
     next_ticket: u64,
@@ -64,11 +66,21 @@ impl Drop for Ticket<'_> {
 
 impl FetchMemory {
     pub fn new(total: usize) -> Self {
-        Self { total, state: Rc::default() }
+        Self { total: Cell::new(total), state: Rc::default() }
     }
 
     pub fn total_bytes(&self) -> usize {
-        self.total
+        self.total.get()
+    }
+
+    pub fn set_total(&self, total: usize) {
+        self.total.set(total);
+        self.state.borrow().wake_first();
+    }
+
+    pub fn take_peak(&self) -> usize {
+        let mut state = self.state.borrow_mut();
+        std::mem::take(&mut state.peak).max(state.held)
     }
 
     pub fn held_bytes(&self) -> usize {
@@ -76,7 +88,7 @@ impl FetchMemory {
     }
 
     pub fn response_max_bytes(&self) -> usize {
-        self.total / RESPONSE_SHARE
+        self.total.get() / RESPONSE_SHARE
     }
 
     /// Whether a lack of memory currently reduces the size of responses.
@@ -86,7 +98,7 @@ impl FetchMemory {
 
     /// Reserves the budget divided by `share`, for a fetch that does not know its size yet. Does not wait.
     pub fn try_take_share(&self, share: usize) -> Option<Held> {
-        self.try_take(self.total / share, self.total / share)
+        self.try_take(self.total.get() / share, self.total.get() / share)
     }
 
     /// Reserves `most` bytes, or fewer down to `least` if memory is short. `least` is the need of the first batch.
@@ -113,7 +125,7 @@ impl FetchMemory {
 
     fn try_take(&self, least: usize, most: usize) -> Option<Held> {
         let mut state = self.state.borrow_mut();
-        if most <= self.total / SMALL_SHARE && state.held + most <= self.total {
+        if most <= self.total.get() / SMALL_SHARE && state.held + most <= self.total.get() {
             return Some(self.hold(&mut state, most));
         }
         state.queue.is_empty().then(|| self.grant(&mut state, least, most))?
@@ -122,17 +134,18 @@ impl FetchMemory {
     fn grant(&self, state: &mut State, least: usize, most: usize) -> Option<Held> {
         let free = self.free_for_large(state);
         // Any of the waiting fetches may keep its grant for a whole lease, so a long queue gets small ones.
-        let most = most.min(self.total / state.queue.len().clamp(1, CUT_SHARE));
-        let needed = least.max(most.min(self.total / CUT_SHARE)).min(self.total / RESERVED_SHARE);
+        let most = most.min(self.total.get() / state.queue.len().clamp(1, CUT_SHARE));
+        let needed = least.max(most.min(self.total.get() / CUT_SHARE)).min(self.total.get() / RESERVED_SHARE);
         (free >= needed).then(|| self.hold(state, most.min(free).max(least)))
     }
 
     fn free_for_large(&self, state: &State) -> usize {
-        (self.total - self.total / RESERVED_SHARE).saturating_sub(state.held)
+        (self.total.get() - self.total.get() / RESERVED_SHARE).saturating_sub(state.held)
     }
 
     fn hold(&self, state: &mut State, bytes: usize) -> Held {
         state.held += bytes;
+        state.peak = state.peak.max(state.held);
         Held { state: Rc::clone(&self.state), bytes }
     }
 }

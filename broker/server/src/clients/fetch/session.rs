@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::CoreId;
+use thalweg_model::lending::{Slot, Slots};
 use thalweg_model::security::Principal;
 use thalweg_model::state_memory::{Held, Kind, StateMemory};
 use thalweg_protocol::StrBytes;
@@ -70,6 +71,7 @@ struct Session {
     by_id: bool,
     used: Instant,
     held: Held,
+    _slot: Slot,
 }
 
 /// The state memory of a session without partitions, with the first nodes of its lists.
@@ -78,7 +80,7 @@ const SESSION_BYTES: usize = size_of::<Session>() + size_of::<PartitionSet>() + 
 /// The sessions of one core.
 pub struct FetchSessions {
     sessions: HashMap<i32, Session>,
-    slots: usize,
+    slots: Slots,
     next_id: i32,
     first_id: i32,
     step: i32,
@@ -97,7 +99,7 @@ pub enum Mode {
 }
 
 impl FetchSessions {
-    pub fn new(core: CoreId, cores: usize, slots: usize, memory: Arc<StateMemory>) -> Self {
+    pub fn new(core: CoreId, cores: usize, slots: Slots, memory: Arc<StateMemory>) -> Self {
         let step = i32::try_from(cores).unwrap_or(1);
         let first = i32::try_from(core.0).unwrap_or(0);
         // An id modulo the core count is the core's number. Id 0 means "no session" and is skipped. The random start
@@ -121,27 +123,36 @@ impl FetchSessions {
     pub fn create(&mut self, Update { by_id, viewpoint, named }: Update, now: Instant) -> (Mode, Partitions) {
         let partitions = Rc::new(RefCell::new(PartitionSet::new(named)));
         let size_bytes = SESSION_BYTES + PARTITION_BYTES * partitions.borrow().count();
-        if !self.make_room(size_bytes, now) {
-            return (Mode::Full, partitions);
-        }
+        let Some(_slot) = self.make_room(size_bytes, now) else { return (Mode::Full, partitions) };
         let id = self.next_id;
         self.next_id = self.next_id.checked_add(self.step).unwrap_or(self.first_id);
         let (epoch, mut held) = (INITIAL_EPOCH + 1, Held::default());
         held.set(&self.memory, Kind::Sessions, size_bytes);
-        self.sessions
-            .insert(id, Session { partitions: Rc::clone(&partitions), viewpoint, epoch, by_id, used: now, held });
+        self.sessions.insert(
+            id,
+            Session { partitions: Rc::clone(&partitions), viewpoint, epoch, by_id, used: now, held, _slot },
+        );
         (Mode::Created(id), partitions)
     }
 
-    fn make_room(&mut self, size_bytes: usize, now: Instant) -> bool {
-        while self.sessions.len() >= self.slots || !self.memory.has_room(Kind::Sessions, size_bytes) {
+    fn make_room(&mut self, size_bytes: usize, now: Instant) -> Option<Slot> {
+        loop {
+            if self.memory.has_room(Kind::Sessions, size_bytes)
+                && let Some(slot) = self.slots.take()
+            {
+                return Some(slot);
+            }
             let oldest = self.sessions.iter().map(|(id, session)| (session.used, *id)).min();
-            let Some((_, id)) = oldest.filter(|(used, _)| now.duration_since(*used) > EVICTION_AFTER) else {
-                return false;
-            };
+            let (_, id) = oldest.filter(|(used, _)| now.duration_since(*used) > EVICTION_AFTER)?;
             self.sessions.remove(&id);
         }
-        true
+    }
+
+    /// Closes the abandoned sessions if the node has no slot left. Another core may need one.
+    pub fn give_way(&mut self, now: Instant) {
+        if self.slots.are_taken() {
+            self.sessions.retain(|_, session| now.duration_since(session.used) <= EVICTION_AFTER);
+        }
     }
 
     /// Applies a request's changes, and leaves in `forgotten` the partitions that the session had.
@@ -206,7 +217,8 @@ mod tests {
 
     #[test]
     fn wrong_epochs_and_ids_are_refused() {
-        let (now, mut sessions) = (Instant::now(), FetchSessions::new(CoreId(1), 4, 1, StateMemory::new(1 << 20)));
+        let (now, mut sessions) =
+            (Instant::now(), FetchSessions::new(CoreId(1), 4, Slots::new(1), StateMemory::new(1 << 20)));
         let id = create(&mut sessions, &[0], now);
         assert_eq!(id % 4, 1);
         assert_eq!(update(&mut sessions, (id, 2), naming(&[])), Err(ErrorCode::InvalidFetchSessionEpoch));
@@ -222,9 +234,23 @@ mod tests {
     }
 
     #[test]
+    fn one_core_can_use_all_slots_until_its_sessions_are_abandoned() {
+        let now = Instant::now();
+        let slots = Slots::new(2);
+        let [mut first, mut second] =
+            [0, 1].map(|core| FetchSessions::new(CoreId(core), 64, slots.clone(), StateMemory::new(1 << 20)));
+        assert!(create(&mut first, &[0], now) != 0 && create(&mut first, &[0], now) != 0);
+
+        first.give_way(now);
+        assert_eq!(create(&mut second, &[0], now), 0);
+        first.give_way(now + EVICTION_AFTER * 2);
+        assert_ne!(create(&mut second, &[0], now), 0);
+    }
+
+    #[test]
     fn without_memory_there_are_no_sessions() {
         let (now, memory) = (Instant::now(), StateMemory::new(8 * (SESSION_BYTES + 2 * PARTITION_BYTES)));
-        let mut sessions = FetchSessions::new(CoreId(0), 1, 10, Arc::clone(&memory));
+        let mut sessions = FetchSessions::new(CoreId(0), 1, Slots::new(10), Arc::clone(&memory));
         assert_eq!(create(&mut sessions, &[0, 1, 2], now), 0);
         assert_ne!(create(&mut sessions, &[0, 1], now), 0);
         assert_eq!(create(&mut sessions, &[], now), 0);

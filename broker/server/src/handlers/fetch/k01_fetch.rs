@@ -189,7 +189,7 @@ fn open_session(context: &Context, request: FetchRequest, limits: &Limits) -> Re
 
 fn viewpoint(context: &Context, limits: &Limits) -> Viewpoint {
     Viewpoint {
-        image_version: context.core.view.image.borrow().version,
+        image_version: context.core.view.image().version,
         principal: context.client.principal(),
         address: context.client.address.ip(),
         reader: limits.reader.clone(),

@@ -159,7 +159,7 @@ struct Plan {
 }
 
 fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
-    let image = context.core.view.image.borrow();
+    let image = context.core.view.image();
     let (mut items, mut recompression, mut validation) =
         (Items::new(), Recompression::default(), Validation::default());
     let mut is_transactional = false;

@@ -32,7 +32,7 @@ pub fn find(
     name: &TopicName,
     id: Uuid,
 ) -> Result<Arc<Topic>, ErrorCode> {
-    find_in(&context.core.view.image.borrow(), context, needed, by_id, name, id).cloned()
+    find_in(&context.core.view.image(), context, needed, by_id, name, id).cloned()
 }
 
 /// Like [`find`], without cloning the `Arc`. A clone writes to memory that all cores share.
