@@ -37,15 +37,23 @@ const GROWTH_BYTES_PER_MS: usize = 2 << 20;
 const LOOK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
+/// By this time after the node is ready, its idle replicas have shrunk.
+const AFTER_START: Duration = Duration::from_secs(3);
+
 /// Starts a thread that acts while the process is larger than its budgets. It returns freed memory to the kernel at
 /// once, because freed pages that do not fit the sizes in demand would double the process. If that is not enough, it
-/// shrinks the caches.
-pub(crate) fn keep_within(config: &Config, cache_share: CacheShare) -> std::io::Result<()> {
+/// shrinks the caches. It also returns the memory that only the start has needed.
+pub(crate) fn keep_within(
+    config: &Config,
+    cache_share: CacheShare,
+    is_ready: impl Fn() -> bool + Send + 'static,
+) -> std::io::Result<()> {
     let budgets_bytes = config.budgets_bytes();
     let mut caches = Caches { budget_bytes: settings::caches_bytes(config), withheld_bytes: 0 };
     let watch = move || {
         // The read fails while the process has no descriptor left.
         let size_bytes = || anonymous_bytes().unwrap_or_default();
+        let mut start_ends_in = Some(AFTER_START);
         loop {
             let room_bytes = budgets_bytes.saturating_sub(size_bytes());
             if room_bytes == 0 {
@@ -57,6 +65,15 @@ pub(crate) fn keep_within(config: &Config, cache_share: CacheShare) -> std::io::
             let time = time.clamp(LOOK_INTERVAL_MIN, LOOK_INTERVAL_MAX);
             std::thread::sleep(time);
             caches.regain(time);
+
+            if let Some(left) = start_ends_in
+                && is_ready()
+            {
+                start_ends_in = left.checked_sub(time);
+                if start_ends_in.is_none() {
+                    return_freed_memory();
+                }
+            }
         }
     };
     std::thread::Builder::new().name("memory".to_owned()).spawn(watch).map(drop)

@@ -148,7 +148,8 @@ fn run(arguments: &Arguments, services: &[Prepare], began: Instant) -> Result<()
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared.node), Arc::clone(&shared.status))
         .map_err(|error| format!("cannot start a thread: {error}"))?;
-    allocator::keep_within(&shared.config, shared.cache_share.clone())
+    let local = Arc::clone(&shared.node);
+    allocator::keep_within(&shared.config, shared.cache_share.clone(), move || local.ready.load(Ordering::Acquire))
         .map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
     identity.wal_dirs = drives::wal_dir::prepare(&shared.config, shared.lost_cores.clone(), identity.wal_dirs)?;

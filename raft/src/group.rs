@@ -2,11 +2,13 @@
 //! - `open.rs`: restoring the group from stored state;
 //! - `flow.rs`: taking, persisting and applying readies;
 //! - `quiesce.rs`: stopping the ticks and heartbeats of an idle group;
+//! - `dormant.rs`: the small form of an idle group without other members;
 //! - `failover.rs`: staggered elections after the leader's node fails;
 //! - `receipts.rs`: what followers have in memory, for write caching;
 //! - `replacement.rs`: resetting the progress of a replica that replaced another;
 //! - `sole_voter.rs`: forced recovery from a lost majority.
 
+pub(crate) mod dormant;
 mod failover;
 mod flow;
 mod open;

@@ -14,6 +14,7 @@ use crate::config::{GroupRestore, RaftConfig, raft_id};
 use crate::convert;
 use crate::error::{ProposeError, RaftError};
 use crate::group::Group;
+use crate::group::dormant::Dormant;
 use crate::group::quiesce::{NodeStates, is_quiesce_message};
 use crate::membership::{Member, Membership, MembershipChange};
 use crate::message::{PeerMessage, PeerSnapshot};
@@ -30,6 +31,8 @@ pub struct MultiRaft {
     logger: Logger,
     /// Boxed, because the map moves its values as it grows.
     groups: GroupMap<Box<Group>>,
+    /// The open groups that `groups` lacks. Any change wakes one.
+    dormant: GroupMap<Box<Dormant>>,
     /// Groups with a pending ready, in the order in which they got it.
     dirty: VecDeque<GroupId>,
     /// Groups that need ticks.
@@ -46,6 +49,7 @@ impl MultiRaft {
             config,
             logger: Logger::root(Discard, o!()),
             groups: GroupMap::default(),
+            dormant: GroupMap::default(),
             dirty: VecDeque::new(),
             ticking: BTreeSet::new(),
             nodes: NodeStates::default(),
@@ -55,7 +59,7 @@ impl MultiRaft {
 
     /// Starts a group, as a follower.
     pub fn open(&mut self, group: GroupId, restore: GroupRestore) -> Result<(), RaftError> {
-        if self.groups.contains_key(&group) {
+        if self.groups.contains_key(&group) || self.dormant.contains_key(&group) {
             return Err(RaftError::AlreadyOpen(group));
         }
         let opened = Group::open(group, restore, &self.config, &self.logger)?;
@@ -75,11 +79,26 @@ impl MultiRaft {
                 .extend((!messages.is_empty()).then(|| GroupReady { messages, ..GroupReady::empty(group) }));
         }
         self.ticking.remove(&group);
+        self.dormant.remove(&group);
+    }
+
+    /// Reduces the memory of a group that is likely to stay idle. Without other members, it evicts all its entries.
+    pub fn rest(&mut self, group: GroupId) {
+        let Some(open) = self.groups.get_mut(&group) else { return };
+        match open.to_dormant() {
+            Some(dormant) => {
+                self.groups.remove(&group);
+                self.dormant.insert(group, Box::new(dormant));
+            }
+            None => open.shrink(),
+        }
     }
 
     /// The open groups, in order.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + use<> {
-        self.groups_where(|_| true).into_iter()
+        let mut groups: Vec<GroupId> = self.groups.keys().chain(self.dormant.keys()).copied().collect();
+        groups.sort_unstable();
+        groups.into_iter()
     }
 
     /// The groups that this node leads and that have a member on `node`, in order.
@@ -87,7 +106,7 @@ impl MultiRaft {
         self.groups_where(|it| it.is_leader() && it.has_member(node))
     }
 
-    /// Sorted, so that runs are deterministic.
+    /// Without the dormant groups. Sorted, so that runs are deterministic.
     fn groups_where(&self, wanted: impl Fn(&Group) -> bool) -> Vec<GroupId> {
         let mut groups: Vec<GroupId> = self.groups.iter().filter(|(_, it)| wanted(it)).map(|(id, _)| *id).collect();
         groups.sort_unstable();
@@ -169,6 +188,7 @@ impl MultiRaft {
         group: GroupId,
         change: &MembershipChange,
     ) -> Result<(RaftIndex, Term), ProposeError> {
+        let _woken = self.with(group, |_| ());
         let it = self.groups.get(&group).ok_or(ProposeError::UnknownGroup(group))?;
         let raft = &it.node.raft;
         if raft.has_pending_conf() {
@@ -268,18 +288,24 @@ impl MultiRaft {
     }
 
     pub fn status(&self, group: GroupId) -> Option<GroupStatus> {
-        self.groups.get(&group).map(|it| it.status())
+        self.groups.get(&group).map(|it| it.status()).or_else(|| Some(self.dormant.get(&group)?.status))
     }
 
     /// The applied membership.
     pub fn membership(&self, group: GroupId) -> Option<Membership> {
-        let it = self.groups.get(&group)?;
+        let Some(it) = self.groups.get(&group) else {
+            let alone = || Membership { voters: vec![raft_id(self.config.node)], ..Membership::default() };
+            return self.dormant.contains_key(&group).then(alone);
+        };
         Some(Membership::from_library(&it.node.raft.prs().conf().to_conf_state()))
     }
 
     /// Each member's matched index. Empty unless this node leads.
     pub fn matched(&self, group: GroupId) -> Vec<(u64, RaftIndex)> {
-        let Some(it) = self.groups.get(&group).filter(|it| it.is_leader()) else { return Vec::new() };
+        let Some(it) = self.groups.get(&group).filter(|it| it.is_leader()) else {
+            let own = self.dormant.get(&group).map(|dormant| (raft_id(self.config.node), dormant.status.last));
+            return own.into_iter().collect();
+        };
         let mut matched: Vec<_> =
             it.node.raft.prs().iter().map(|(id, progress)| (*id, RaftIndex(progress.matched))).collect();
         matched.sort_unstable();
@@ -316,7 +342,9 @@ impl MultiRaft {
 
     /// Drops entries up to `up_to` from memory. They must be readable from disk.
     pub fn evict(&mut self, group: GroupId, up_to: RaftIndex) {
-        let _closed_meanwhile = self.with(group, |it| it.evict(up_to));
+        if self.groups.contains_key(&group) {
+            let _open = self.with(group, |it| it.evict(up_to));
+        }
     }
 
     /// Reports that entries up to `up_to` are deleted. A follower that needs them gets a snapshot.
@@ -383,6 +411,9 @@ impl MultiRaft {
 
     /// Reports a lost message to `peer`. The leader probes it, one append at a time, until it responds.
     pub fn unreachable(&mut self, group: GroupId, peer: u64) {
+        if self.dormant.contains_key(&group) {
+            return;
+        }
         let is_down = self.nodes.down.contains(&peer);
         let _closed_meanwhile = self.with(group, |it| {
             it.node.report_unreachable(peer);
@@ -448,7 +479,13 @@ impl MultiRaft {
 
     /// Runs `act` on a group, then restores its invariants and updates `ticking` and `dirty`.
     fn with<R>(&mut self, group: GroupId, act: impl FnOnce(&mut Group) -> R) -> Result<R, RaftError> {
-        let it = self.groups.get_mut(&group).ok_or(RaftError::UnknownGroup(group))?;
+        let it = match self.groups.get_mut(&group) {
+            Some(open) => open,
+            None => {
+                let dormant = self.dormant.remove(&group).ok_or(RaftError::UnknownGroup(group))?;
+                self.groups.entry(group).or_insert(dormant.wake(group, &self.config, &self.logger))
+            }
+        };
         let result = act(it);
         it.restore_invariants(self.timeouts);
         it.update_quiescence(&self.nodes, self.config.quiesce_ticks);

@@ -35,7 +35,7 @@ struct Requests {
     /// The result of a read, kept only during the library's `on_entries_fetched`.
     fetched: Vec<LogEntry>,
     snapshot_wanted: Option<u64>,
-    snapshot: Option<PeerSnapshot>,
+    snapshot: Option<Box<PeerSnapshot>>,
 }
 
 struct PendingRead {
@@ -56,6 +56,10 @@ impl Tail {
 
     pub(crate) fn compacted(&self) -> u64 {
         self.compacted
+    }
+
+    pub(crate) fn term_runs(&self) -> &[(u64, u64)] {
+        self.terms.runs()
     }
 
     pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
@@ -148,7 +152,7 @@ impl Tail {
     }
 
     pub(crate) fn set_snapshot(&mut self, snapshot: PeerSnapshot) {
-        self.requests.get_mut().snapshot = Some(snapshot);
+        self.requests.get_mut().snapshot = Some(Box::new(snapshot));
     }
 
     /// Discards the snapshot, as a membership change requires: a new member rejects a snapshot that does not list it.

@@ -18,6 +18,10 @@ impl TermRuns {
         self.runs.get(after.checked_sub(1)?).map(|(_, term)| *term)
     }
 
+    pub(crate) fn runs(&self) -> &[(u64, u64)] {
+        &self.runs
+    }
+
     pub(crate) fn push(&mut self, index: u64, term: u64) {
         let last = self.runs.last().map_or(0, |(_, term)| *term);
         assert!(term >= last, "term {term} at index {index} follows term {last}");

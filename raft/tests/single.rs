@@ -176,3 +176,49 @@ fn applied_membership_changes_are_restored_and_reported() {
         assert!(matches!(opened, Err(RaftError::BadRestore { .. })), "{opened:?}");
     }
 }
+
+/// Persists every ready at once.
+fn settle(raft: &mut MultiRaft) -> Vec<GroupReady> {
+    let mut all = Vec::new();
+    while raft.has_ready() {
+        let readies = raft.take_ready();
+        readies.iter().for_each(|ready| raft.persisted(ready.group, ready.number));
+        all.extend(readies);
+    }
+    all
+}
+
+#[test]
+fn a_group_that_rests_at_every_step_acts_like_one_that_never_does() {
+    let group = GroupId(7);
+    let learner = |to| MembershipChange { changes: vec![MemberChange { id: 2, to }] };
+    let propose = |raft: &mut MultiRaft| _ = raft.propose(group, Bytes::from_static(b"batch")).unwrap();
+    let steps: [&dyn Fn(&mut MultiRaft); 9] = [
+        &propose,
+        &propose,
+        &|raft| raft.campaign_above(group, Term(5)),
+        &|raft| raft.compact(group, RaftIndex(2)),
+        &|raft| assert!(raft.set_snapshot(group, RaftIndex(1), Bytes::new()).is_err()),
+        &|raft| raft.set_snapshot(group, RaftIndex(3), Bytes::new()).unwrap(),
+        &|raft| _ = raft.propose_membership(group, &learner(Member::Learner)).unwrap(),
+        &|raft| _ = raft.propose_membership(group, &learner(Member::Remove)).unwrap(),
+        &propose,
+    ];
+
+    let [awake, resting] = [GroupId(0), group].map(|rested| {
+        let mut raft = leader(group);
+        steps.map(|step| {
+            step(&mut raft);
+            raft.rest(rested);
+            let readies = settle(&mut raft);
+            raft.rest(rested);
+
+            let committed: Vec<_> = readies.iter().flat_map(|ready| ready.committed.clone()).collect();
+            let states: Vec<_> = readies.iter().filter_map(|ready| ready.hard_state).collect();
+            let roles = readies.iter().filter(|ready| ready.role.is_some()).count();
+            let open = raft.groups().count();
+            (committed, states, roles, open, raft.status(group), raft.membership(group), raft.matched(group))
+        })
+    });
+    assert_eq!(resting, awake);
+}

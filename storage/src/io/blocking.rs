@@ -17,7 +17,8 @@ pub(super) fn read_dir(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut names = fs::read_dir(path)?
         .map(|entry| entry.map(|entry| PathBuf::from(entry.file_name())))
         .collect::<io::Result<Vec<_>>>()?;
-    names.sort();
+    // The order of paths, without parsing them for each comparison.
+    names.sort_unstable_by(|one, other| one.as_os_str().cmp(other.as_os_str()));
     Ok(names)
 }
 

@@ -495,5 +495,9 @@ fn list<T>(
     decode: impl Fn(&mut Reader) -> Result<T, CodecError>,
 ) -> Result<Vec<T>, CodecError> {
     let count = reader.count(least_bytes, what)?;
-    (0..count).map(|_| decode(reader)).collect()
+    let mut items = Vec::with_capacity(count);
+    for _ in 0..count {
+        items.push(decode(reader)?);
+    }
+    Ok(items)
 }

@@ -93,6 +93,10 @@ impl Tail {
     }
 
     pub(super) fn push(&mut self, entry: TailEntry) {
+        if self.entries.capacity() == 0 {
+            // An idle log has only its leader's first entry, and the default is room for four.
+            self.entries.reserve_exact(1);
+        }
         self.totals.push_back(self.totals.back().unwrap_or(&0) + entry.batch_bytes() as u64);
         self.entries.push_back(entry);
     }

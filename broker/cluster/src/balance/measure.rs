@@ -4,31 +4,34 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use futures::future::ready;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::{join_all, unblock};
-use thalweg_replica::replication::ReplicaSet;
+use thalweg_replica::replication::{ReplicaSet, walk};
 
 use super::loads::{NodeLoad, PartitionLoad, Space};
 use crate::ClusterHost;
 use crate::controller::GROUP;
 
 pub async fn measure_load(host: &impl ClusterHost) -> NodeLoad {
-    let measured = host.cores().map(|id| host.on(id, |other| ready(measure_partitions(other.replicas()))));
+    let measured =
+        host.cores().map(|id| host.on(id, |other| async move { measure_partitions(other.replicas()).await }));
     let partitions = join_all(measured).await.into_iter().flatten().flatten();
     let dirs = host.node().config.log_dirs.clone();
     NodeLoad { space: unblock(move || space(&dirs)).await, partitions: partitions.collect() }
 }
 
 /// Omits empty partitions that have received no requests.
-fn measure_partitions(replicas: &ReplicaSet) -> Vec<PartitionLoad> {
-    let partitions = replicas.partitions.borrow();
-    let measured = partitions.iter().filter(|(group, _)| **group != GROUP).map(|(group, partition)| {
-        let partition = partition.borrow();
-        let (bytes, requests) = partition.traffic();
-        PartitionLoad { group: group.0, size_bytes: partition.log.borrow().size_bytes(), bytes, requests }
-    });
-    measured.filter(|load| load.size_bytes > 0 || load.requests > 0).collect()
+async fn measure_partitions(replicas: &ReplicaSet) -> Vec<PartitionLoad> {
+    let mut loads = Vec::new();
+    walk(replicas.groups(), &mut |group| {
+        let load = replicas.with(group, |partition| {
+            let (bytes, requests) = partition.traffic();
+            PartitionLoad { group: group.0, size_bytes: partition.log.borrow().size_bytes(), bytes, requests }
+        });
+        loads.extend(load.filter(|load| group != GROUP && (load.size_bytes > 0 || load.requests > 0)));
+    })
+    .await;
+    loads
 }
 
 /// Several directories may be on one device. Blocks.

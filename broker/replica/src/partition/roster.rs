@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
-use thalweg_raft_types::GroupId;
+use thalweg_raft_types::{GroupId, RaftIndex};
 
 use super::Partition;
 
@@ -23,6 +23,8 @@ pub struct Roster {
 #[derive(Default)]
 pub(super) struct Listing {
     is_active: bool,
+    /// The log's last entry at the previous visit, if the partition has had one.
+    visited_at: Option<RaftIndex>,
     producers: usize,
 }
 
@@ -52,13 +54,19 @@ impl Partition {
         }
     }
 
-    pub(crate) fn end_visit(&mut self) {
+    /// Returns whether that was the last visit for now. A partition that gets records between two visits stays active.
+    pub(crate) fn end_visit(&mut self) -> bool {
         let producers = self.log.borrow().producers().len();
         self.count_producers(producers);
-        if self.is_at_rest() {
-            self.listing.is_active = false;
-            self.roster.active.borrow_mut().remove(&self.group);
+
+        let last = self.log.borrow().last_index();
+        let has_grown = self.listing.visited_at.replace(last).is_some_and(|before| before != last);
+        if has_grown || !self.is_at_rest() {
+            return false;
         }
+        self.listing.is_active = false;
+        self.roster.active.borrow_mut().remove(&self.group);
+        true
     }
 
     /// Whether the passing of time alone gives a visit nothing to do.

@@ -198,7 +198,9 @@ pub async fn tick(host: &impl ReplicaHost) {
             in_sync::review(host, group);
             log_start::replicate_retention(host, group);
         }
-        host.replicas().with(group, Partition::end_visit);
+        if host.replicas().with(group, Partition::end_visit) == Some(true) && group != GroupId::CONTROLLER {
+            host.replicas().raft.borrow_mut().rest(group);
+        }
     })
     .await;
 

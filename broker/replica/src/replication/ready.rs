@@ -102,7 +102,9 @@ fn persist_entries(
     for entry in entries {
         // A leader's proposals are already in its log. Entries that Raft generates itself first appear here.
         if partition.log.borrow().term_at(entry.index) != Some(entry.term) {
-            partition.note_work(entry.data.len());
+            if entry.kind == EntryKind::Batch {
+                partition.note_work(entry.data.len());
+            }
             store.try_persist_entry(partition.group, entry, urgency)?;
         }
     }

@@ -114,7 +114,8 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
             replicas.screening.release(*group);
         }
     }
-    if plan.before.brokers != image.brokers {
+    // The first plan has configured every replica, which asks for the same checks.
+    if plan.before.brokers != image.brokers && plan.before.version > 0 {
         // A node may have lost its replicas.
         walk(replicas.groups(), &mut |group| {
             members::note(host, group);
