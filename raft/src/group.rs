@@ -9,7 +9,7 @@
 //! - `sole_voter.rs`: forced recovery from a lost majority.
 
 pub(crate) mod dormant;
-mod failover;
+pub(crate) mod failover;
 mod flow;
 mod open;
 pub(crate) mod quiesce;

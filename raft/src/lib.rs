@@ -45,6 +45,7 @@ mod timeout;
 
 pub use config::{GroupRestore, RaftConfig, node_id, raft_id};
 pub use error::{MessageError, ProposeError, RaftError};
+pub use group::failover::campaign_rank;
 pub use membership::{MEMBERS_MAX, Member, MemberChange, Membership, MembershipChange, SoleVoter};
 pub use message::{
     MessageLimits, PeerMessage, PeerMessageKind, PeerSnapshot, decode_message, decode_message_head, encode_message,

@@ -6,6 +6,7 @@
 //! | [`shards`] | loads a coordinator's shard from its partition, and appends its records |
 //! | [`partition`] | one partition as its leader serves it |
 //! | [`orders`] | the requests that a leader takes from services |
+//! | [`drive_shares`] | chooses the data directory of a new replica |
 //! | [`settings`], [`errors`] | the settings and the errors of storage and Raft |
 //! | [`collections`] | ordered collections that compile to little code |
 //!
@@ -13,6 +14,7 @@
 //! as it is.
 
 pub mod collections;
+pub mod drive_shares;
 pub mod errors;
 pub mod orders;
 pub mod partition;

@@ -30,7 +30,7 @@ impl Group {
         self.wake();
         let raft = &mut self.node.raft;
         let old_leader = std::mem::replace(&mut raft.leader_id, raft::INVALID_ID);
-        let order = |voter: u64| (rank(self.id, raft.term, voter), voter);
+        let order = |voter: u64| (campaign_rank(self.id, raft.term, voter), voter);
         let voters = raft.prs().conf().voters().ids();
         let successors = voters.iter().filter(|voter| *voter != old_leader && *voter != raft.id);
         let (before, others) = successors.fold((0, 0), |(before, others), successor| {
@@ -71,6 +71,6 @@ impl Group {
 
 /// A voter's rank in the campaign order. It varies by group and term, which spreads a failed node's leaderships over
 /// the other nodes.
-fn rank(group: GroupId, term: u64, voter: u64) -> u64 {
+pub fn campaign_rank(group: GroupId, term: u64, voter: u64) -> u64 {
     mix(group.0 ^ mix(term ^ mix(voter)))
 }

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use thalweg_protocol::PartitionIndex;
 use thalweg_raft_types::GroupId;
+use thalweg_replica::drive_shares::DriveShares;
 
-use crate::cores::replicas::drive_shares::DriveShares;
 use crate::cores::{Core, Shared};
 
 /// The directory for a further replica of this core.

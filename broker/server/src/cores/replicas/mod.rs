@@ -2,7 +2,6 @@
 
 mod back_pressure;
 mod byte_rate;
-pub(crate) mod drive_shares;
 mod migration;
 pub(crate) mod throttle;
 
@@ -12,13 +11,13 @@ use std::ops::Deref;
 
 use thalweg_protocol::NodeId;
 use thalweg_raft::MultiRaft;
+use thalweg_replica::drive_shares::DriveShares;
 use thalweg_replica::partition::Stamp;
 use thalweg_replica::replication::ReplicaSet;
 use thalweg_storage::store::Store;
 use thalweg_storage::types::WalSequence;
 
 use self::back_pressure::Admission;
-use self::drive_shares::DriveShares;
 use self::migration::Migrations;
 use self::throttle::HeldAppends;
 

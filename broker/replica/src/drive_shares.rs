@@ -4,7 +4,7 @@
 //! replicas on the drive of its log, as far as all drives still get equally many.
 
 /// One core's weight for each drive, and its replicas there.
-pub(crate) struct DriveShares {
+pub struct DriveShares {
     drives: Vec<Share>,
 }
 
@@ -16,7 +16,7 @@ struct Share {
 
 impl DriveShares {
     /// Each core has `drives` units of weight, and each drive takes `cores` of them. Every core computes the same table.
-    pub(crate) fn new(core: usize, cores: usize, drives: usize) -> Self {
+    pub fn new(core: usize, cores: usize, drives: usize) -> Self {
         let mut shares = vec![Share::default(); drives];
         let mut spare = vec![drives; cores];
         let mut room = vec![cores; drives];
@@ -38,14 +38,14 @@ impl DriveShares {
         Self { drives: shares }
     }
 
-    pub(crate) fn count(&mut self, drive: usize) {
+    pub fn count(&mut self, drive: usize) {
         if let Some(share) = self.drives.get_mut(drive) {
             share.replicas += 1;
         }
     }
 
     /// Counts a further replica on the drive that is furthest below its share, and returns that drive.
-    pub(crate) fn place(&mut self) -> usize {
+    pub fn place(&mut self) -> usize {
         let level = |share: &Share| (share.replicas as f64 + 0.5) / share.weight as f64;
         let emptiest =
             self.drives.iter().enumerate().min_by(|(_, first), (_, second)| level(first).total_cmp(&level(second)));
