@@ -49,6 +49,9 @@ impl Group {
             if entry.kind != EntryKind::Batch {
                 self.last_raft_only = entry.index.0;
             }
+            if entry.kind == EntryKind::Membership {
+                self.receipts.last_change = entry.index.0;
+            }
             self.node.mut_store().append(entry.clone());
             out.entries.push(entry);
         }
@@ -82,6 +85,7 @@ impl Group {
         let meta = snapshot.get_metadata();
         self.node.mut_store().restart_at(meta.index, meta.term);
         self.membership_index = meta.index;
+        self.receipts.last_change = meta.index;
         Some(GroupSnapshot {
             index: RaftIndex(meta.index),
             term: Term(meta.term),
@@ -172,6 +176,7 @@ impl Group {
         }
         let members = self.node.raft.prs().conf().to_conf_state();
         self.membership_index = entry.index.0;
+        self.receipts.first_after_change = self.node.raft.raft_log.last_index() + 1;
         self.node.mut_store().drop_snapshot();
         self.membership_changes.push((entry.index, Membership::from_library(&members)));
     }

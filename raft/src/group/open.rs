@@ -41,6 +41,8 @@ impl Group {
         let (votes_from, lost_log_term, unreadable) =
             (restore.votes_from.0, restore.lost_log_term.0, restore.unreadable);
         let (incarnation, torn_up_to) = (restore.incarnation, restore.torn_up_to);
+        let last_change = restore.entries.iter().rfind(|entry| entry.kind == EntryKind::Membership);
+        let last_change = last_change.map_or(0, |entry| entry.index.0);
         let tail = fill(initial, &bounds, restore).map_err(bad)?;
         let node = RawNode::new(&config.library(applied), tail, logger)
             .map_err(|error| RaftError::Library { group: id, reason: error.to_string() })?;
@@ -71,6 +73,7 @@ impl Group {
             quiescence: Default::default(),
             is_dirty: false,
         };
+        group.receipts.last_change = last_change;
         // Replay the changes one by one, as they were first applied.
         changes.iter().for_each(|change| group.apply_membership(change));
         Ok(group)

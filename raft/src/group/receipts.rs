@@ -4,6 +4,12 @@
 //! An entry of the leader's term that **all** voters have received outlives the crash of any minority. Every majority
 //! then includes a voter that still has the entry, and that votes for no candidate without it. A mere majority of
 //! receipts is unsafe: one of them crashes, and joins the voters that never had the entry.
+//!
+//! That holds only if nobody can win an election among *earlier* voters, whose majority may consist of a removed voter
+//! and those that crashed. Two rules exclude such a candidate:
+//! - A follower sends no receipt until it would restart with every membership of its log in effect.
+//! - After a change, a leader reports none until it has committed an entry that the removed voters never get. They may
+//!   not learn of their removal. A voter that became a learner would get it, but only the controller's group has those.
 
 use thalweg_raft_types::RaftIndex;
 
@@ -20,6 +26,10 @@ pub(crate) struct Receipts {
     may_defer: bool,
     /// An append without `may_defer` arrived after the last ready.
     is_hurried: bool,
+    /// The last entry or snapshot with a membership. It counts as applied once its commit is durable.
+    pub(super) last_change: u64,
+    /// The first entry that was appended with the present membership in effect.
+    pub(super) first_after_change: u64,
 }
 
 struct Leader {
@@ -99,27 +109,38 @@ impl Group {
         received.min().unwrap_or_else(|| raft.raft_log.last_index())
     }
 
+    /// Whether only this leader's present voters can win the next election.
+    fn are_voters_settled(&self) -> bool {
+        let raft = &self.node.raft;
+        !raft.has_pending_conf() && raft.raft_log.committed >= self.receipts.first_after_change
+    }
+
     /// Writes are deferred only while receipts answer the producers sooner than commits do.
     fn leader_defers(&self) -> bool {
         let raft = &self.node.raft;
         self.caching_leader().is_some_and(|leader| {
-            let is_undisturbed = raft.lead_transferee.is_none() && !raft.has_pending_conf();
+            let is_undisturbed = raft.lead_transferee.is_none() && self.are_voters_settled();
             let keeps_up = self.received_by_all(leader) >= raft.raft_log.committed;
             leader.cached_to == raft.raft_log.last_index() && is_undisturbed && keeps_up
         })
     }
 
-    /// The index that the next ready reports. The voters are unknown while a membership change is pending.
+    /// The index that the next ready reports.
     pub(super) fn unreported_receipt(&self) -> Option<u64> {
         let leader = self.caching_leader().filter(|leader| leader.reported < leader.cached_to)?;
         let received = self.received_by_all(leader).min(leader.cached_to);
-        (received > leader.reported && !self.node.raft.has_pending_conf()).then_some(received)
+        (received > leader.reported && self.are_voters_settled()).then_some(received)
     }
 
     /// Adds a follower's receipt to `immediate`, for the last append that its `held` responses accept.
     pub(super) fn add_receipt(&mut self, held: &[PeerMessage], immediate: &mut Vec<PeerMessage>) {
         // A rejection or a vote waits for the writes before it.
         self.receipts.is_hurried |= !held.iter().all(is_acceptance);
+        if self.node.raft.raft_log.applied < self.receipts.last_change {
+            self.receipts.is_hurried = true;
+            return;
+        }
+
         let is_current = |message: &&PeerMessage| is_acceptance(message) && message.term.0 == self.node.raft.term;
         if let Some(last) = held.iter().rfind(is_current).filter(|_| self.receipts.is_wanted) {
             let receipt = PeerMessage::new(PeerMessageKind::Receipt, last.from, last.to, last.term);
