@@ -31,7 +31,8 @@ pub struct Placer {
 }
 
 struct Candidate {
-    rack: Option<String>,
+    /// The id of the first node in its rack.
+    rack: Option<i32>,
     /// The number of reasons to avoid this node: down, slow drives, in maintenance, short of space.
     reluctance: usize,
     holdings: Holdings,
@@ -86,10 +87,11 @@ impl Placer {
     }
 
     fn of(image: &ClusterImage, census: &Census, reluctance: &dyn Fn(&Broker) -> usize) -> Self {
+        let mut racks = BTreeMap::new();
         let mut nodes = BTreeMap::new();
         for broker in image.brokers.values().filter(|broker| broker.state != NodeState::Decommissioning) {
             let candidate = Candidate {
-                rack: broker.rack.clone(),
+                rack: broker.rack.as_ref().map(|rack| *racks.entry(rack).or_insert(broker.node_id)),
                 reluctance: reluctance(broker),
                 holdings: census.nodes.get(&broker.node_id).cloned().unwrap_or_default(),
                 of_topic: Count::default(),
@@ -220,24 +222,36 @@ impl Placer {
     }
 
     fn best(&self, group: GroupId, role: Role, taken: &[i32]) -> Option<i32> {
-        let racks: Vec<&String> = taken.iter().filter_map(|node| self.nodes.get(node)?.rack.as_ref()).collect();
+        let racks: Vec<i32> = taken.iter().filter_map(|node| self.nodes.get(node)?.rack).collect();
         let counted = |count: Count| if role == Role::Leader { count.leaders } else { count.replicas };
         let leader = taken.first();
 
-        let free = self.nodes.iter().filter(|(node, _)| !taken.contains(node));
-        let ranks = free.map(|(node, Candidate { rack, reluctance, holdings, of_topic })| {
+        let mut best: Option<Rank> = None;
+        for (node, Candidate { rack, reluctance, holdings, of_topic }) in &self.nodes {
+            let rack_mates = racks.iter().filter(|other| Some(**other) == *rack).count();
+            let of_topic = counted(*of_topic);
+            // Most nodes lose by the first criteria, and the later ones cost lookups.
+            let beats =
+                |best: &Rank| (best.rack_mates, best.reluctance, best.of_topic) < (rack_mates, *reluctance, of_topic);
+            if best.as_ref().is_some_and(beats) || taken.contains(node) {
+                continue;
+            }
+
             let following = leader.and_then(|leader| holdings.following.get(leader)).copied().unwrap_or(0);
-            Rank {
-                rack_mates: racks.iter().filter(|other| Some(**other) == rack.as_ref()).count(),
+            let rank = Rank {
+                rack_mates,
                 reluctance: *reluctance,
-                of_topic: counted(*of_topic),
+                of_topic,
                 roughly_all: counted(holdings.all) / counted(self.tolerance),
                 alike: counted(holdings.on_core_of(group)) + following,
                 all: counted(holdings.all),
                 is_before_leader: Some(node) < leader,
                 node: *node,
+            };
+            if best.as_ref().is_none_or(|best| rank < *best) {
+                best = Some(rank);
             }
-        });
-        ranks.min().map(|rank| rank.node)
+        }
+        best.map(|rank| rank.node)
     }
 }
