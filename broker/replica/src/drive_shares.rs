@@ -4,6 +4,7 @@
 //! replicas on the drive of its log, as far as all drives still get equally many.
 
 /// One core's weight for each drive, and its replicas there.
+#[derive(Clone)]
 pub struct DriveShares {
     drives: Vec<Share>,
 }

@@ -7,16 +7,20 @@
 //! Reassignments in progress count as complete, so each plan continues the previous one. To prevent oscillation, load
 //! moves only between nodes that differ by more than [`Aims::spread`], and never reverses their order (ADR 0016).
 
+mod hosted;
 mod scale;
 mod space;
 mod topics;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use thalweg_model::CoreId;
 use thalweg_protocol::admin::{MoveReason, NodeState};
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::GroupId;
 
-use self::scale::Scale;
+use self::hosted::Hosted;
+use self::scale::{Exhausted, Scale};
 use self::topics::{Role, Topics};
 
 /// The base weight of a replica. Even an empty one uses memory and files, and will grow.
@@ -28,6 +32,9 @@ const RESERVE_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 
 /// A search ends after so many possible moves. A large node has a million, and nearly the best one will do.
 const CANDIDATES_MAX: usize = 1000;
+
+/// Only so many of the fullest nodes are searched for an exchange, and so many cores for a transfer.
+const SOURCES_MAX: usize = 8;
 
 /// The planner's view of the cluster.
 #[derive(Clone, Debug, Default)]
@@ -116,33 +123,39 @@ pub(crate) fn plan(situation: Situation, aims: Aims) -> Vec<Move> {
 struct Planner {
     situation: Situation,
     aims: Aims,
-    /// Bytes by node.
+    /// Bytes by node and by core.
     fill: Scale<i32>,
+    core_fill: Scale<(i32, CoreId)>,
     /// The load of preferred leaders, by node and by core.
     lead: Scale<i32>,
-    core_lead: Scale<(i32, u64)>,
+    core_lead: Scale<(i32, CoreId)>,
     topics: Topics,
-    /// Partitions by node, as indexes.
-    hosted: BTreeMap<i32, BTreeSet<usize>>,
+    hosted: BTreeMap<i32, Hosted>,
     moves: Vec<Move>,
 }
 
 impl Planner {
     fn new(mut situation: Situation, aims: Aims) -> Self {
+        if !situation.partitions.is_sorted_by_key(|placed| placed.topic) {
+            situation.partitions.lean_sort_by_key(|placed| placed.topic);
+        }
+
         let takes_part = |host: &Host| host.is_up && host.state == NodeState::Active;
         let parts = situation.nodes.iter().filter(|(_, host)| takes_part(host));
         let knows_capacity = parts.clone().all(|(_, host)| host.capacity_bytes > 0);
         let capacity = |host: &Host| if knows_capacity { host.capacity_bytes as f64 } else { 1.0 };
-        let mut fill = Scale(parts.clone().map(|(node, host)| (*node, (0.0, capacity(host)))).collect());
-        let cores = parts.clone().flat_map(|(node, host)| (0..host.cores_count()).map(|core| (*node, core)));
-        let mut core_lead = Scale(cores.map(|core| (core, (0.0, 1.0))).collect());
-        let mut lead = Scale(parts.map(|(node, _)| (*node, (0.0, 1.0))).collect());
+        let mut fill = Scale::new(parts.clone().map(|(node, host)| (*node, capacity(host))).collect());
+        let cores = parts.clone().flat_map(|(node, host)| (0..host.cores_count()).map(|core| (*node, CoreId(core))));
+        let mut core_lead = Scale::new(cores.map(|core| (core, 1.0)).collect());
+        let mut core_fill = core_lead.clone();
+        let mut lead = Scale::new(parts.map(|(node, _)| (*node, 1.0)).collect());
         let topics = Topics::new(&situation.partitions, &fill, &lead, aims.spread);
-        let mut hosted = BTreeMap::<i32, BTreeSet<usize>>::new();
-        for (at, placed) in situation.partitions.iter().enumerate() {
+        let hosted = Hosted::by_node(&situation, fill.nodes());
+
+        for placed in &situation.partitions {
             for node in &placed.replicas {
                 fill.add(*node, placed.weight());
-                hosted.entry(*node).or_default().insert(at);
+                core_fill.add(core_of(&situation.nodes, placed, *node), placed.weight());
             }
             if let Some(first) = placed.replicas.first() {
                 lead.add(*first, placed.work as f64);
@@ -154,7 +167,7 @@ impl Planner {
                 }
             }
         }
-        Self { situation, aims, fill, lead, core_lead, topics, hosted, moves: Vec::new() }
+        Self { situation, aims, fill, core_fill, lead, core_lead, topics, hosted, moves: Vec::new() }
     }
 
     fn has_moves_left(&self) -> bool {
@@ -162,7 +175,7 @@ impl Planner {
     }
 
     /// Drains leaving nodes. Prefers the rack with the fewest of the partition's replicas, then the node
-    /// with the least of its topic, then the emptiest one.
+    /// with the least of its topic, then one with room on its core, then the emptiest one.
     fn empty_leaving(&mut self) {
         let settled = self.situation.partitions.iter().enumerate().filter(|(_, placed)| !placed.is_moving);
         let all: Vec<_> = settled.filter_map(|(at, placed)| Some((at, self.leaving(placed)?))).collect();
@@ -211,8 +224,10 @@ impl Planner {
     }
 
     fn spread_replicas(&mut self) {
+        let gap = self.aims.spread * self.fill.mean();
+        let mut exhausted = Exhausted::default();
         while self.has_moves_left() {
-            let best = self.fill.fullest().find_map(|from| self.best_replica_of(from));
+            let best = exhausted.search(self.fill.fullest(0.0, gap), |from| self.best_replica_of(from, gap));
             match best {
                 Some((at, from, to)) => self.carry_out(at, from, to, MoveReason::Space),
                 None if self.swap(Role::Replica, self.aims.moves_max) => {}
@@ -222,17 +237,19 @@ impl Planner {
     }
 
     /// The replica of a node whose move makes the nodes most even.
-    fn best_replica_of(&self, from: i32) -> Option<(usize, i32, i32)> {
-        let gap = self.aims.spread * self.fill.mean();
-        let targets = &self.fill.emptier_than(from, gap)?;
-        let hosted = self.hosted.get(&from)?.iter();
+    fn best_replica_of(&self, from: i32, gap: f64) -> Option<(usize, i32, i32)> {
+        let targets = &self.fill.emptier_than(from, gap);
+        let hosted = self.offered(Role::Replica, from, targets).iter();
         let candidates = hosted.filter_map(|at| Some((*at, self.movable(*at)?))).flat_map(|(at, placed)| {
             let fits =
                 move |to: &i32| self.fits(placed, from, *to) && self.topics.allows(Role::Replica, placed, from, *to);
             // Prefer followers, because clients do not notice their moves.
             let worth = if placed.replicas.first() == Some(&from) { 0.5 } else { 1.0 };
             let gain = move |to: i32| Some((self.fill.gain(placed.weight(), from, to, gap)? * worth, at, to));
-            targets.iter().copied().filter_map(gain).filter(move |(_, _, to)| fits(to))
+            let fitting = targets.iter().copied().filter_map(gain).filter(move |(_, _, to)| fits(to));
+            fitting.map(move |(gain, at, to)| {
+                (gain / f64::from(1 + self.core_strain(Role::Replica, placed, from, to)), at, to)
+            })
         });
         let best = candidates.take(CANDIDATES_MAX).max_by(|(a, ..), (b, ..)| a.total_cmp(b));
         best.map(|(_, at, to)| (at, from, to))
@@ -240,13 +257,16 @@ impl Planner {
 
     /// Changes preferred leaders by reordering replica lists. No data moves.
     fn spread_leaders(&mut self, end: usize) {
+        let gap = self.aims.spread * self.lead.mean();
+        let mut exhausted = Exhausted::default();
         while self.moves.len() < end {
-            let of_nodes = self.lead.fullest().find_map(|from| {
-                let gap = self.aims.spread * self.lead.mean();
-                self.lead.emptier_than(from, gap)?;
-                self.best_leader_of(from, |placed, to| self.lead.gain(placed.work as f64, from, to, gap))
+            let of_nodes = exhausted.search(self.lead.fullest(0.0, gap), |from| {
+                self.best_leader_of(from, |placed, to| {
+                    let gain = self.lead.gain(placed.work as f64, from, to, gap)?;
+                    Some(gain / f64::from(1 + self.core_strain(Role::Leader, placed, from, to)))
+                })
             });
-            let best = of_nodes.or_else(|| self.core_lead.fullest().find_map(|core| self.best_leader_of_core(core)));
+            let best = of_nodes.or_else(|| self.best_leader_of_cores());
             match best {
                 Some((at, from, to)) => self.carry_out(at, from, to, MoveReason::Leader),
                 None if self.swap(Role::Leader, end) => {}
@@ -257,7 +277,8 @@ impl Planner {
 
     /// The leadership transfer from this node with the highest gain.
     fn best_leader_of(&self, from: i32, gain: impl Fn(&Placed, i32) -> Option<f64>) -> Option<(usize, i32, i32)> {
-        let hosted = self.hosted.get(&from)?.iter().filter_map(|at| Some((*at, self.situation.partitions.get(*at)?)));
+        let hosted =
+            self.hosted.get(&from)?.led.iter().filter_map(|at| Some((*at, self.situation.partitions.get(*at)?)));
         let led = hosted
             .filter(|(_, placed)| placed.replicas.first() == Some(&from) && !placed.is_moving && !placed.leader_rests);
         let gain = &gain;
@@ -270,21 +291,34 @@ impl Planner {
     }
 
     /// The best leadership transfer from an overloaded core that keeps the nodes even.
-    fn best_leader_of_core(&self, core: (i32, u64)) -> Option<(usize, i32, i32)> {
+    fn best_leader_of_cores(&self) -> Option<(usize, i32, i32)> {
         // Hysteresis against fluctuating load: cores must differ by twice the tolerated spread, and nodes must stay
         // within a quarter of it.
         let gap = 2.0 * self.aims.spread * self.core_lead.mean();
         let node_gap = self.aims.spread * self.lead.mean() / 4.0;
-        self.best_leader_of(core.0, |placed, to| {
-            if self.core_of(placed, core.0) != core {
-                return None;
-            }
-            let gain = self.core_lead.gain(placed.work as f64, core, self.core_of(placed, to), gap)?;
-            self.lead.stays_even(placed.work as f64, core.0, to, node_gap).then_some(gain)
+        self.core_lead.fullest(0.0, gap).take(SOURCES_MAX).find_map(|core| {
+            self.best_leader_of(core.0, |placed, to| {
+                if self.core_of(placed, core.0) != core {
+                    return None;
+                }
+                let gain = self.core_lead.gain(placed.work as f64, core, self.core_of(placed, to), gap)?;
+                self.lead.stays_even(placed.work as f64, core.0, to, node_gap).then_some(gain)
+            })
         })
     }
 
-    fn core_of(&self, placed: &Placed, node: i32) -> (i32, u64) {
+    /// Of the loads that a move brings, bytes and leadership, the number of which its new core has its share already.
+    fn core_strain(&self, role: Role, placed: &Placed, from: i32, to: i32) -> u8 {
+        let core = self.core_of(placed, to);
+        let count = self.situation.nodes.get(&to).map_or(1, Host::cores_count) as f64;
+        let is_above_share = |cores: &Scale<_>, nodes: &Scale<_>| cores.level(core) * count > nodes.load_or_share(to);
+
+        let by_bytes = role == Role::Replica && is_above_share(&self.core_fill, &self.fill);
+        let by_leaders = placed.replicas.first() == Some(&from) && is_above_share(&self.core_lead, &self.lead);
+        u8::from(by_bytes) + u8::from(by_leaders)
+    }
+
+    fn core_of(&self, placed: &Placed, node: i32) -> (i32, CoreId) {
         core_of(&self.situation.nodes, placed, node)
     }
 
@@ -295,15 +329,22 @@ impl Planner {
             .filter(|placed| !placed.is_moving && !placed.is_stuck && !placed.replicas_rest)
     }
 
-    fn rack_of(&self, node: i32) -> Option<&str> {
-        self.situation.nodes.get(&node)?.rack.as_deref()
+    /// Includes all partitions whose replica or leadership could move to one of the targets.
+    fn offered(&self, role: Role, from: i32, targets: &[i32]) -> &[usize] {
+        let Some(hosted) = self.hosted.get(&from) else { return &[] };
+        let shares_rack = |to: &i32| self.situation.rack_of(*to) == self.situation.rack_of(from);
+        match role {
+            Role::Leader => &hosted.led,
+            Role::Replica if targets.iter().any(shares_rack) => &hosted.all,
+            Role::Replica => &hosted.may_leave_rack,
+        }
     }
 
     /// How many other replicas would share the rack of `node` if it replaced `from`.
     fn crowd(&self, placed: &Placed, from: i32, node: i32) -> usize {
-        let Some(rack) = self.rack_of(node) else { return 0 };
+        let Some(rack) = self.situation.rack_of(node) else { return 0 };
         let others = placed.replicas.iter().filter(|other| **other != from && **other != node);
-        others.filter(|other| self.rack_of(**other) == Some(rack)).count()
+        others.filter(|other| self.situation.rack_of(**other) == Some(rack)).count()
     }
 
     /// Whether a replica may move to even out the nodes.
@@ -326,7 +367,8 @@ impl Planner {
         let placed = self.situation.partitions.get(at)?;
         let free = self.fill.nodes().filter(|node| self.may_take(placed, *node));
         let ranked = free.map(|node| {
-            let rank = (self.crowd(placed, from, node), self.topics.level(placed, node), self.fill.level(node));
+            let strain = self.core_strain(Role::Replica, placed, from, node);
+            let rank = (self.crowd(placed, from, node), self.topics.level(placed, node), strain, self.fill.level(node));
             (rank, node)
         });
         ranked.reduce(|best, next| if next.0 < best.0 { next } else { best }).map(|(_, node)| node)
@@ -335,7 +377,7 @@ impl Planner {
     fn carry_out(&mut self, at: usize, from: i32, to: i32, reason: MoveReason) {
         let Some(placed) = self.situation.partitions.get_mut(at) else { return };
         let leads = placed.replicas.first() == Some(&from);
-        let cores = [from, to].map(|node| core_of(&self.situation.nodes, placed, node));
+        let [core_from, core_to] = [from, to].map(|node| core_of(&self.situation.nodes, placed, node));
         if reason == MoveReason::Leader {
             placed.replicas.retain(|node| *node != to);
             placed.replicas.insert(0, to);
@@ -345,8 +387,7 @@ impl Planner {
             placed.is_moving = true;
             self.fill.shift(placed.weight(), from, to);
             self.topics.shift(Role::Replica, placed, from, to);
-            self.hosted.entry(from).or_default().remove(&at);
-            self.hosted.entry(to).or_default().insert(at);
+            self.core_fill.shift(placed.weight(), core_from, core_to);
             if let Some(host) = self.situation.nodes.get_mut(&from) {
                 host.leaving_bytes += placed.size_bytes;
             }
@@ -357,20 +398,25 @@ impl Planner {
         if leads {
             self.lead.shift(placed.work as f64, from, to);
             self.topics.shift(Role::Leader, placed, from, to);
-            let [core_from, core_to] = cores;
             self.core_lead.shift(placed.work as f64, core_from, core_to);
         }
         self.moves.push(Move { group: placed.group, reason, from, to, replicas: placed.replicas.clone() });
     }
 }
 
-fn core_of(nodes: &BTreeMap<i32, Host>, placed: &Placed, node: i32) -> (i32, u64) {
-    (node, placed.group.0 % nodes.get(&node).map_or(1, Host::cores_count))
+fn core_of(nodes: &BTreeMap<i32, Host>, placed: &Placed, node: i32) -> (i32, CoreId) {
+    (node, CoreId::of(placed.group, nodes.get(&node).map_or(1, Host::cores_count)))
+}
+
+impl Situation {
+    fn rack_of(&self, node: i32) -> Option<&str> {
+        self.nodes.get(&node)?.rack.as_deref()
+    }
 }
 
 impl Host {
-    fn cores_count(&self) -> u64 {
-        self.cores.max(1) as u64
+    fn cores_count(&self) -> usize {
+        self.cores.max(1)
     }
 }
 

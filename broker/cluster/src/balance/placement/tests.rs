@@ -149,9 +149,9 @@ fn the_census_follows_deletions_and_added_partitions() {
     assert_eq!(cluster.census.nodes, fresh.nodes);
 }
 
-/// Sixty nodes of 64 cores in three racks.
-pub(in crate::balance) fn large_cluster(partitions: usize) -> ClusterImage {
-    let mut cluster = Cluster::new(&["a", "b", "c"].repeat(20), 64);
+/// Its topics have 1 to 688 partitions, with three replicas each.
+pub(in crate::balance) fn three_racks(nodes: usize, cores: usize, partitions: usize) -> ClusterImage {
+    let mut cluster = Cluster::new(&["a", "b", "c"].repeat(nodes / 3), cores);
     for partitions in [1, 1, 1, 3, 6, 12, 12, 24, 60, 64, 128, 688].repeat(partitions / 1000) {
         cluster.create(partitions, 3);
     }

@@ -48,7 +48,7 @@ impl Planner {
     /// Those that may move and would free some space, largest first.
     fn largest_replicas(&self, node: i32) -> Vec<usize> {
         let size_bytes = |at: &usize| self.movable(*at).map_or(0, |placed| placed.size_bytes);
-        let mut replicas: Vec<usize> = self.hosted.get(&node).into_iter().flatten().copied().collect();
+        let mut replicas: Vec<usize> = self.hosted.get(&node).map(|hosted| hosted.all.clone()).unwrap_or_default();
         replicas.retain(|at| size_bytes(at) > 0);
         replicas.lean_sort_by_key(|at| Reverse(size_bytes(at)));
         replicas

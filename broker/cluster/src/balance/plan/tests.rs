@@ -2,6 +2,8 @@
 
 #![expect(clippy::indexing_slicing, reason = "tests")]
 
+use std::collections::BTreeSet;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -29,14 +31,17 @@ fn short(moves: &[Move]) -> Vec<String> {
 
 /// As if the moves were done.
 fn arrive(situation: &mut Situation, moves: &[Move]) {
-    for one in moves {
-        let placed = situation.partitions.iter_mut().find(|placed| placed.group == one.group);
-        placed.unwrap_or_else(|| panic!("{one:?}")).replicas.clone_from(&one.replicas);
+    let mut targets: BTreeMap<_, _> = moves.iter().map(|one| (one.group, &one.replicas)).collect();
+    for placed in &mut situation.partitions {
+        if let Some(replicas) = targets.remove(&placed.group) {
+            placed.replicas.clone_from(replicas);
+        }
     }
+    assert!(targets.is_empty(), "{targets:?}");
 }
 
 /// Plans and carries out until there is nothing left to do; all moves.
-fn settle(situation: &mut Situation, aims: Aims) -> Vec<Move> {
+pub(super) fn settle(situation: &mut Situation, aims: Aims) -> Vec<Move> {
     let mut all = Vec::new();
     for _ in 0..1000 {
         let moves = plan(situation.clone(), aims);

@@ -1,11 +1,13 @@
 //! Spreads each topic's replicas and leaders over the nodes, by count. A topic's partitions get busy together, so an even
 //! load at one time says little about the next hour.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use thalweg_protocol::admin::MoveReason;
 
-use super::{Placed, Planner, Scale};
+use super::{CANDIDATES_MAX, Exhausted, Placed, Planner, SOURCES_MAX, Scale};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
@@ -21,25 +23,29 @@ pub(super) struct Topics {
 
 struct Topic {
     /// Indexes into the situation's partitions.
-    partitions: Vec<usize>,
+    partitions: Range<usize>,
     replicas: Scale<i32>,
     leaders: Scale<i32>,
 }
 
 impl Topics {
-    /// The scales have no load yet.
+    /// The partitions are sorted by topic, and the scales have no load yet.
     pub(super) fn new(partitions: &[Placed], replicas: &Scale<i32>, leaders: &Scale<i32>, spread: f64) -> Self {
-        let mut by_topic: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-        partitions.iter().enumerate().for_each(|(at, placed)| by_topic.entry(placed.topic).or_default().push(at));
-        let all = by_topic.into_iter().filter(|(_, indexes)| indexes.len() > 1).map(|(number, indexes)| {
-            let (mut replicas, mut leaders) = (replicas.clone(), leaders.clone());
-            for placed in indexes.iter().filter_map(|at| partitions.get(*at)) {
-                placed.replicas.iter().for_each(|node| replicas.add(*node, 1.0));
-                placed.replicas.iter().take(1).for_each(|node| leaders.add(*node, 1.0));
+        let mut all = BTreeMap::new();
+        let mut end = 0;
+        for of_topic in partitions.chunk_by(|a, b| a.topic == b.topic) {
+            let start = end;
+            end += of_topic.len();
+            let [first, _, ..] = of_topic else { continue };
+
+            let mut topic = Topic { partitions: start..end, replicas: replicas.clone(), leaders: leaders.clone() };
+            for placed in of_topic {
+                placed.replicas.iter().for_each(|node| topic.replicas.add(*node, 1.0));
+                placed.replicas.iter().take(1).for_each(|node| topic.leaders.add(*node, 1.0));
             }
-            (number, Topic { partitions: indexes, replicas, leaders })
-        });
-        Self { all: all.collect(), spread }
+            all.insert(first.topic, topic);
+        }
+        Self { all, spread }
     }
 
     pub(super) fn shift(&mut self, role: Role, placed: &Placed, from: i32, to: i32) {
@@ -83,26 +89,31 @@ impl Planner {
     /// Plans moves until there are `end` in all.
     pub(super) fn spread_topics(&mut self, role: Role, end: usize) {
         for number in self.topics.all.keys().copied().collect::<Vec<_>>() {
-            while let Some((at, from, to)) =
-                (self.moves.len() < end).then(|| self.best_of_topic(role, number)).flatten()
+            let mut exhausted = Exhausted::default();
+            while self.moves.len() < end
+                && let Some((at, from, to)) = self.best_of_topic(role, number, &mut exhausted)
             {
                 self.carry_out(at, from, to, role.reason());
             }
         }
     }
 
-    /// Of the moves that even out the topic most, the one that is best for the nodes' load.
-    fn best_of_topic(&self, role: Role, number: usize) -> Option<(usize, i32, i32)> {
+    /// Of the moves that even out the topic most, the one that is best for the cores' and the nodes' load.
+    fn best_of_topic(&self, role: Role, number: usize, exhausted: &mut Exhausted) -> Option<(usize, i32, i32)> {
         let topic = self.topics.all.get(&number)?;
         let counts = topic.counts(role);
         let gap = self.aims.spread * counts.mean();
-        counts.fullest().find_map(|from| {
-            let targets = counts.nodes().filter_map(|to| Some((to, counts.gain(1.0, from, to, gap)?)));
+        exhausted.search(counts.fullest(1.0, gap), |from| {
+            let targets = counts
+                .emptier_than(from, gap)
+                .into_iter()
+                .filter_map(|to| Some((to, counts.gain(1.0, from, to, gap)?)));
             let candidates = targets.flat_map(|(to, gain)| {
                 self.candidates(role, topic, from, to).map(move |(at, placed)| {
                     // Clients do not notice the move of a follower.
                     let is_follower = placed.replicas.first() != Some(&from);
-                    ((gain, is_follower, self.load(role).evening(role.weight(placed), from, to)), at, to)
+                    let strain = Reverse(self.core_strain(role, placed, from, to));
+                    ((gain, is_follower, strain, self.load(role).evening(role.weight(placed), from, to)), at, to)
                 })
             });
             candidates.reduce(|best, next| if next.0 > best.0 { next } else { best }).map(|(_, at, to)| (at, from, to))
@@ -122,8 +133,8 @@ impl Planner {
     fn best_swap(&self, role: Role) -> Option<([usize; 2], i32, i32)> {
         let load = self.load(role);
         let gap = self.aims.spread * load.mean();
-        load.fullest().find_map(|from| {
-            let targets = load.nodes().filter(|to| load.level(from) - load.level(*to) > gap);
+        load.fullest(0.0, gap).take(SOURCES_MAX).find_map(|from| {
+            let targets = load.emptier_than(from, gap).into_iter();
             let swaps = targets.flat_map(|to| self.topics.all.values().map(move |topic| (to, topic))).filter_map(
                 |(to, topic)| {
                     let weighed =
@@ -136,7 +147,7 @@ impl Planner {
                     gains.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(gain, heavy)| (gain, [heavy, light], to))
                 },
             );
-            swaps.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, pair, to)| (pair, from, to))
+            swaps.take(CANDIDATES_MAX).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, pair, to)| (pair, from, to))
         })
     }
 
@@ -152,11 +163,13 @@ impl Planner {
         from: i32,
         to: i32,
     ) -> impl Iterator<Item = (usize, &'a Placed)> {
-        let partitions = topic.partitions.iter().filter_map(|at| Some((*at, self.situation.partitions.get(*at)?)));
+        let hosted = self.offered(role, from, &[to]);
+        let first = hosted.partition_point(|at| *at < topic.partitions.start);
+        let of_topic = hosted.iter().skip(first).take_while(|at| **at < topic.partitions.end);
+
+        let partitions = of_topic.filter_map(|at| Some((*at, self.situation.partitions.get(*at)?)));
         partitions.filter(move |(at, placed)| match role {
-            Role::Replica => {
-                placed.replicas.contains(&from) && self.movable(*at).is_some() && self.fits(placed, from, to)
-            }
+            Role::Replica => self.movable(*at).is_some() && self.fits(placed, from, to),
             Role::Leader => {
                 let is_free = !placed.is_moving && !placed.leader_rests && !placed.unpreferred.contains(&to);
                 is_free && placed.replicas.first() == Some(&from) && placed.replicas.contains(&to)
