@@ -4,6 +4,7 @@
 //! `thalwegd` and `thalweg`, plain or as `.xz`. `.ci/full upgrades` builds them.
 
 mod data;
+mod moves;
 mod rolling;
 mod scripts;
 mod services;

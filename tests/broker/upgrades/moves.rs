@@ -1,0 +1,102 @@
+//! A cluster that a release has placed and balanced stays as it is during a rolling upgrade, and after it.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use thalweg_model::metadata::KnownLevels;
+use thalweg_testkit::{Broker, Cluster, Options, eventually};
+
+use super::{Release, releases, upgrade};
+
+/// The partitions and the replication factor of each topic.
+const TOPICS: [(usize, usize); 7] = [(1, 3), (1, 3), (2, 2), (3, 3), (5, 1), (12, 2), (16, 3)];
+
+/// Of the partitions. The balancers before 0.3.0 did not spread each topic, which leaves some work.
+const MOVED_PERCENT_MAX: usize = 10;
+
+#[derive(Default, Debug)]
+struct Moves {
+    between_nodes: usize,
+    of_leaders: usize,
+    between_cores: usize,
+}
+
+impl Moves {
+    fn count(&mut self, log: &str) {
+        for line in log.lines() {
+            if line.contains(" balancing ") && line.contains("reason=\"leader\"") {
+                self.of_leaders += 1;
+            } else if line.contains(" balancing ") {
+                self.between_nodes += 1;
+            } else if line.contains("migrated to another core") || line.contains("to its new core") {
+                self.between_cores += 1;
+            }
+        }
+    }
+}
+
+fn replica_directories(cluster: &Cluster) -> BTreeSet<PathBuf> {
+    let entries = cluster.nodes.iter().flat_map(Broker::log_dirs).flat_map(|dir| dir.read_dir().unwrap().flatten());
+    let is_replica = |name: &str| name.starts_with("placed") && !name.ends_with("-delete");
+    let replicas = entries.filter(|entry| is_replica(&entry.file_name().to_string_lossy()));
+    replicas.map(|entry| entry.path()).collect()
+}
+
+/// Waits until the balancer knows all loads, and has nothing left to do.
+fn await_balance(cluster: &Cluster) {
+    eventually(|| {
+        let ran = Release::current().run_at(cluster.get(1), "thalweg cluster health && thalweg cluster balance");
+        if ran.code == Some(0) { Ok(()) } else { Err(format!("{ran:?}")) }
+    });
+}
+
+fn balanced_cluster(release: &Release) -> Cluster {
+    let options = Options { log_dirs: 3, ..release.options() };
+    let cluster = Cluster::start::<4>(options.property("thalweg.balance.interval.ms", 200));
+    for (number, (partitions, factor)) in TOPICS.iter().enumerate() {
+        release.ok(cluster.get(1), &format!("thalweg topic create placed{number} -p {partitions} -r {factor}"));
+    }
+    release.ok(cluster.get(1), "seq 100 | sed 's/.*/&:&/' | thalweg produce placed6 -K :");
+    await_balance(&cluster);
+    cluster
+}
+
+fn upgrades_in_place(release: &Release) {
+    let mut cluster = balanced_cluster(release);
+    let before = replica_directories(&cluster);
+    assert!(before.len() >= TOPICS.iter().map(|(partitions, factor)| partitions * factor).sum());
+    let log_starts: Vec<usize> = cluster.nodes.iter().map(|node| node.log().len()).collect();
+
+    for id in 1..=cluster.nodes.len() {
+        let node = cluster.node(id);
+        node.stop();
+        node.options_mut().properties.push(("thalweg.migration.interval.ms".to_owned(), "200".to_owned()));
+        upgrade(node);
+        await_balance(&cluster);
+    }
+    cluster.get(1).await_log(&format!("the cluster is at level {}", KnownLevels::OURS.newest));
+    await_balance(&cluster);
+
+    let mut moves = Moves::default();
+    for (node, start) in cluster.nodes.iter().zip(log_starts) {
+        moves.count(&node.log()[start..]);
+    }
+    let created = &replica_directories(&cluster) - &before;
+    eprintln!("release {}: {moves:?}, new directories: {created:?}", release.version);
+
+    let moves_max = TOPICS.iter().map(|(partitions, _)| partitions).sum::<usize>() * MOVED_PERCENT_MAX / 100;
+    assert!(moves.between_nodes <= moves_max && moves.of_leaders <= moves_max, "{moves:?}");
+    assert_eq!(moves.between_cores, 0);
+    assert!(created.len() <= moves.between_nodes, "replicas moved between drives");
+}
+
+#[test]
+#[ignore = "long form: .ci/full upgrades"]
+fn an_upgrade_causes_no_storm_of_moves() {
+    // The clusters mostly wait.
+    std::thread::scope(|scope| {
+        for release in releases() {
+            scope.spawn(|| upgrades_in_place(release));
+        }
+    });
+}
