@@ -204,6 +204,8 @@ struct Inner {
     bytes_since_space_check: Cell<u64>,
     /// The result of the last free-space check.
     is_low_on_space: Cell<bool>,
+    /// See [`Store::claim_reserve`].
+    claimable_bytes: Cell<u64>,
     space_check_interval_bytes: Cell<u64>,
     space_check_wanted: Signal,
     /// No replica leaves a full drive before this time.

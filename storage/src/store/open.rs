@@ -63,6 +63,7 @@ impl Store {
             compactor: Compactor::new(config.compaction),
             bytes_since_space_check: Cell::new(0),
             is_low_on_space: Cell::new(false),
+            claimable_bytes: Cell::new(0),
             space_check_interval_bytes: Cell::new(0),
             space_check_wanted: Signal::default(),
             relief_due: Cell::new(now),

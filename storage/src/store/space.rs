@@ -34,6 +34,13 @@ pub(super) fn reserve_bytes(space: DiskSpace) -> u64 {
 }
 
 impl Store {
+    /// Takes room for appends from the upper half of a full drive's reserve. Returns false if too little is left.
+    pub fn claim_reserve(&self, bytes: u64) -> bool {
+        let Some(left_bytes) = self.inner.claimable_bytes.get().checked_sub(bytes) else { return false };
+        self.inner.claimable_bytes.set(left_bytes);
+        true
+    }
+
     /// Moves one replica from a full drive to the drive with the most room: the largest that fits.
     /// One full drive would otherwise stop the writes of a node whose other drives are empty.
     ///
@@ -111,6 +118,7 @@ impl Inner {
         // Each core may start one more write-ahead log file before the next check.
         let wal_files = cores * self.config.wal.file_size_bytes;
         let (mut is_low, mut has_room_for_wal, mut look_after, mut room) = (false, true, u64::MAX, u64::MAX);
+        let mut claimable_bytes = u64::MAX;
         for dir in &self.config.log_dirs {
             let space = self.shared.disk.space(dir).await.map_err(StorageError::io("inspect", dir))?;
             let free_bytes = space.free_bytes.saturating_sub(owed_bytes);
@@ -119,15 +127,20 @@ impl Inner {
             has_room_for_wal &= free_bytes >= 2 * reserve + wal_files;
             look_after = look_after.min(reserve / CHECKS_PER_RESERVE / cores);
             room = room.min(free_bytes.saturating_sub(reserve) / cores);
+            claimable_bytes = claimable_bytes.min(free_bytes.saturating_sub(reserve / 2) / cores);
         }
         if self.config.has_wal_drive {
             let dir = &self.config.wal.dir;
             let space = self.shared.disk.space(dir).await.map_err(StorageError::io("inspect", dir))?;
-            is_low |= space.free_bytes < self.wal.bytes_until_recycling();
+            if space.free_bytes < self.wal.bytes_until_recycling() {
+                is_low = true;
+                claimable_bytes = 0;
+            }
             has_room_for_wal &= space.free_bytes >= self.wal.claimed_bytes() + wal_files;
         }
         self.space_check_interval_bytes.set(look_after);
         self.shared.room_bytes.set(room);
+        self.claimable_bytes.set(claimable_bytes);
         self.is_low_on_space.set(is_low);
         self.wal.save_space(!has_room_for_wal);
         if is_low {

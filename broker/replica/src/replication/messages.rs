@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use thalweg_model::limits::{EARLY_MESSAGE_MAX_BYTES, EARLY_MESSAGES_MAX};
 use thalweg_raft::{PeerMessage, PeerMessageKind, RaftError};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, Limit};
-use thalweg_storage::store::Store;
 
 use super::{ReplicaHost, forgetting, in_sync, lifecycle, shipments, snapshots};
 
@@ -72,7 +71,7 @@ pub fn admit(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) -> R
     if group == GroupId::CONTROLLER && asks_for_vote(&message) && may_have_forgotten_vote(host) {
         return Ok(None);
     }
-    if lacks_room_for(host.store(), group, &message) {
+    if lacks_room_for(host, group, &message) {
         return Ok(None);
     }
     match snapshots::offer_in(group, &message)? {
@@ -159,10 +158,19 @@ fn may_have_forgotten_vote(host: &impl ReplicaHost) -> bool {
 
 /// Whether a message carries records that cannot be stored. The leader will resend them. A full drive's remaining space
 /// is reserved for metadata and deletions, and appends to an unwritable log or a slow drive would pile up in memory.
-fn lacks_room_for(store: &Store, group: GroupId, message: &PeerMessage) -> bool {
+fn lacks_room_for(host: &impl ReplicaHost, group: GroupId, message: &PeerMessage) -> bool {
+    let store = host.store();
     group != GroupId::CONTROLLER
         && message.entries.iter().any(|entry| entry.kind == EntryKind::Batch)
-        && (store.is_disk_full()
-            || !store.has_room_for_leaders()
-            || store.log(group).is_some_and(|log| log.borrow().is_unwritable()))
+        && (!store.has_room_for_leaders()
+            || store.log(group).is_some_and(|log| log.borrow().is_unwritable())
+            || store.is_disk_full() && !claim_room_to_leave(host, group, message))
+}
+
+/// One of two replicas must acknowledge its own removal, and so the batches before it. The leader adds no more of them.
+fn claim_room_to_leave(host: &impl ReplicaHost, group: GroupId, message: &PeerMessage) -> bool {
+    let image = host.metadata();
+    let Some(info) = image.partition_of_group(group) else { return false };
+    let is_needed = info.replicas.len() - info.adding.len() == 2 && info.removing.contains(&host.replicas().node.0);
+    is_needed && host.store().claim_reserve(message.entries.iter().map(|entry| entry.data.len() as u64).sum())
 }

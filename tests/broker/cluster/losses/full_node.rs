@@ -8,7 +8,7 @@ use thalweg_testkit::SmallDisk;
 use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::asker::string;
-use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
+use crate::cluster::client::{PATIENCE, config, create_topic, leader, producer, read, send};
 use crate::cluster::moves::reassign::{await_replicas_of, reassign_topic, replicas};
 use crate::wire::Client;
 
@@ -66,6 +66,34 @@ fn a_node_without_room_leads_nothing_until_there_is_some() {
     send(&producer, TOPIC, 0, "behind");
     assert_eq!(read(&bootstrap, TOPIC, 0).pop().unwrap(), "behind");
     cluster.nodes.iter_mut().for_each(|node| node.stop());
+}
+
+#[test]
+fn one_of_two_replicas_leaves_a_full_follower_that_has_refused_records() {
+    if !thalweg_testkit::have("full-node", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = thalweg_testkit::scratch_dir();
+    let _small = SmallDisk::mount(dir.path(), &format!("size={DISK_BYTES}"));
+    let options = Options::default().cores(1).property("thalweg.wal.file.bytes", 8 << 20);
+    let on_small_disk = format!("log.dirs={}", dir.path().join("data").display());
+    let cluster = Cluster::start_with::<3>(options, |node| Vec::from_iter((node == 2).then(|| on_small_disk.clone())));
+    let bootstrap = cluster.bootstrap();
+    create_topic(&bootstrap, TOPIC, 1, 2);
+    assert_eq!(reassign_topic(cluster.get(1), TOPIC, Some(&[1, 2])), 0);
+    await_replicas_of(cluster.get(1), TOPIC, &[1, 2]);
+
+    // The reserve is a twentieth of the drive.
+    let space = rustix::fs::statvfs(dir.path()).unwrap();
+    let ballast_bytes = (space.f_bavail * space.f_frsize) as usize - DISK_BYTES / 22;
+    std::fs::write(dir.path().join("ballast"), vec![1; ballast_bytes]).unwrap();
+    await_metrics(cluster.get(2), &[("thalweg_disk_full", 1), ("thalweg_leaders", 0)]);
+    send(&config(&bootstrap).set("acks", "1").create().unwrap(), TOPIC, 0, "uncommitted");
+
+    assert_eq!(reassign_topic(cluster.get(1), TOPIC, Some(&[1, 3])), 0);
+    await_replicas_of(cluster.get(1), TOPIC, &[1, 3]);
+    send(&producer(&bootstrap), TOPIC, 0, "moved");
+    assert_eq!(read(&bootstrap, TOPIC, 0), ["uncommitted", "moved"]);
 }
 
 fn await_metrics(node: &Broker, wanted: &[(&str, u64)]) {

@@ -78,6 +78,21 @@ fn appends_between_space_checks_do_not_exceed_the_free_space() {
 }
 
 #[test]
+fn claims_leave_half_of_the_reserve() {
+    let sim = SimDisk::new(1);
+    let capacity: u64 = 20 << 20;
+    sim.set_faults(SimFaults { capacity_bytes: Some(capacity), ..SimFaults::default() });
+    let mut running = Running::open(&sim);
+    let store = running.store.clone();
+    running.run(store.inner.check_free_space()).unwrap();
+
+    let free_bytes = capacity - sim.used_bytes();
+    assert!(!store.claim_reserve(free_bytes - capacity / 50));
+    assert!(store.claim_reserve(free_bytes / 2));
+    assert!(!store.claim_reserve(free_bytes / 2));
+}
+
+#[test]
 fn space_freed_during_a_long_flush_is_noticed() {
     let sim = SimDisk::new(1);
     let mut running = Running::open(&sim);
