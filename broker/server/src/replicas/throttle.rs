@@ -36,7 +36,12 @@ impl Core {
     /// Waits until `bytes` of a shipment may be requested.
     pub(crate) async fn pace_taking(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
-        let wait = recovery.taken.take(recovery.begun.elapsed(), bytes, config.recovery_bytes_per_second);
+        let beyond_ingest =
+            self.with_partition(group, |partition| partition.beyond_leaders_ingest(bytes, Instant::now()));
+        let wait = match beyond_ingest.unwrap_or(bytes) {
+            0 => Duration::ZERO,
+            counted => recovery.taken.take(recovery.begun.elapsed(), counted, config.recovery_bytes_per_second),
+        };
         pause(wait.max(self.follower_throttle(group, bytes))).await;
     }
 

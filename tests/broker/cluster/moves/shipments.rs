@@ -9,7 +9,7 @@ use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::producer::{BaseProducer, FutureProducer, FutureRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
-use thalweg_testkit::{Broker, Cluster, Options};
+use thalweg_testkit::{Broker, Cluster, Options, soon};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, leader, producer, read};
 use crate::cluster::moves::reassign::{
@@ -149,6 +149,23 @@ fn who_ships_may_end_in_the_middle() {
     assert_eq!(reassign(cluster.node(3), Some(&[3])), 0);
     await_replicas(cluster.node(3), &[3]);
     assert_eq!(newest(&bootstrap), ["95", "96", "97", "98", "99", "100", "101"]);
+}
+
+/// At the recovery rate alone, the shipment would outlast the test's patience.
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn a_shipment_keeps_pace_with_an_ingest_above_the_recovery_rate() {
+    let mut cluster = Cluster::start::<3>(options().property("thalweg.recovery.bytes.per.second", 1_048_576));
+    let producer = pass_by_node_3(&mut cluster);
+    let value = "x".repeat(900_000);
+    (0..130).for_each(|key| send_keyed(&producer, &key.to_string(), &value));
+
+    cluster.node(3).restart();
+    await_line(cluster.get(3), TAKING_IN);
+    soon(|| {
+        (0..2).for_each(|_| send_keyed(&producer, "busy", &value));
+        cluster.get(3).log().contains(INSTALLED).then_some(())
+    });
 }
 
 fn committed(consumer: &BaseConsumer) -> Option<Offset> {

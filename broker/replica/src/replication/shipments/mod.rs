@@ -24,6 +24,8 @@ pub(super) use self::send::{drop_unneeded, offer, read_piece};
 
 /// The pseudo file name of a shipment's table of contents.
 pub const CONTENTS: &str = "contents";
+/// The pseudo file name of the sender's count of appended bytes.
+const INGEST: &str = "ingest";
 
 /// A byte range of a shipment's file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -31,7 +33,7 @@ pub struct PieceRequest {
     pub group: GroupId,
     /// The id of a shipment that the asked node packed.
     pub shipment: u64,
-    /// A file name without a directory, or [`CONTENTS`].
+    /// A file name without a directory, or a pseudo file name such as [`CONTENTS`].
     pub file: String,
     pub position: u64,
     pub length: u32,

@@ -3,8 +3,10 @@
 
 use std::cell::Cell;
 use std::pin::pin;
+use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
+use futures::future::{Either, select};
 use futures::stream::FuturesOrdered;
 use futures::{Stream, StreamExt as _, stream};
 use thalweg_model::limits::{
@@ -15,12 +17,15 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
 use thalweg_raft_types::{GroupId, Limit, Term};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::Delivery;
+use thalweg_storage::log::{Delivery, ShippedFile};
 
 use super::window::Window;
-use super::{CONTENTS, PieceRequest};
+use super::{CONTENTS, INGEST, PieceRequest};
 use crate::replication::snapshots::ShipmentOffer;
 use crate::replication::{ReplicaHost, Request, Transfer, Unanswered};
+
+/// The pause between two questions about the sender's ingest.
+const INGEST_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A failure to receive a shipment.
 #[derive(Debug, thiserror::Error)]
@@ -102,7 +107,8 @@ impl<H: ReplicaHost> Download<H> {
         if size_bytes > SHIPMENT_CONTENTS_MAX_BYTES {
             return Err(DeliveryError::Contents(size_bytes));
         }
-        let (mut contents, mut pieces) = (BytesMut::new(), pin!(self.pieces(CONTENTS.to_owned(), size_bytes)));
+        let mut contents = BytesMut::new();
+        let mut pieces = pin!(self.pieces(self.requests(CONTENTS.to_owned(), size_bytes)));
         while let Some(piece) = pieces.next().await {
             contents.extend_from_slice(&piece?);
         }
@@ -115,7 +121,10 @@ impl<H: ReplicaHost> Download<H> {
         if message.snapshot.as_ref().is_none_or(|offered| (offered.index, offered.term) != (end.index, end.term)) {
             return Err(DeliveryError::WrongEnd);
         }
-        self.download_files(delivery).await?;
+        match select(pin!(self.download_files(delivery)), pin!(self.follow_ingest())).await {
+            Either::Left((downloaded, _)) => downloaded?,
+            Either::Right(((), download)) => download.await?,
+        }
         let leader = self.host.within(LEADER_AWAITED_TIME_MAX, self.leader()).await.flatten();
         let (from, term) = leader.ok_or(DeliveryError::NoLeader)?;
         self.check_wanted(delivery)?;
@@ -125,47 +134,92 @@ impl<H: ReplicaHost> Download<H> {
     async fn download_files(&self, delivery: &Delivery) -> Result<(), DeliveryError> {
         let size_bytes: u64 = delivery.files().iter().map(|file| file.size_bytes).sum();
         tracing::info!(group = %self.group, node = self.source.0, size_bytes, files = delivery.files().len(), "receiving a partition's segments");
+
+        let mut missing = Vec::new();
         for file in delivery.files() {
             if delivery.has(file).await {
-                continue;
+                // Checking many kept files takes long, and a shipment without requests expires.
+                self.download_together(delivery, &std::mem::take(&mut missing)).await?;
+            } else {
+                missing.push(file);
             }
+        }
+        self.download_together(delivery, &missing).await?;
+        Ok(delivery.finish().await?)
+    }
+
+    /// The window spans the files. Otherwise each segment and each of its indexes would cost a round trip.
+    async fn download_together(&self, delivery: &Delivery, files: &[&ShippedFile]) -> Result<(), DeliveryError> {
+        let requests = files.iter().flat_map(|file| self.requests(file.name(), file.size_bytes));
+        let mut pieces = pin!(self.pieces(requests));
+        for file in files {
             let mut receiver = delivery.receive_file(file).await?;
-            let mut pieces = pin!(self.pieces(file.name(), file.size_bytes));
-            while let Some(piece) = pieces.next().await {
+            let mut left_bytes = file.size_bytes;
+            while left_bytes > 0
+                && let Some(piece) = pieces.next().await
+            {
                 self.check_wanted(delivery)?;
-                receiver.write(piece?).await?;
+                let piece = piece?;
+                left_bytes -= piece.len() as u64;
+                receiver.write(piece).await?;
             }
             receiver.finish().await?;
         }
-        Ok(delivery.finish().await?)
+        Ok(())
+    }
+
+    /// Exempts the partition's ingest from this node's recovery rate. Otherwise the replica of a busy partition would
+    /// fall further behind during its download. Ends if the sender refuses, as releases up to 0.3.0 do.
+    async fn follow_ingest(&self) {
+        let question = PieceRequest {
+            group: self.group,
+            shipment: self.offer.id,
+            file: INGEST.to_owned(),
+            position: 0,
+            length: size_of::<u64>() as u32,
+        };
+        let mut last_bytes = None;
+        loop {
+            self.host.sleep(INGEST_INTERVAL).await;
+            let mut answer = match self.host.request(self.source, Request::Piece(question.clone())).await {
+                Ok(answer) => answer,
+                Err(Unanswered::Busy | Unanswered::Failed(_)) => continue,
+                Err(Unanswered::Refused(_)) => return,
+            };
+
+            let Ok(ingest_bytes) = answer.try_get_u64_le() else { return };
+            let added_bytes = last_bytes.replace(ingest_bytes).map_or(0, |last| ingest_bytes.saturating_sub(last));
+            self.host.replicas().with(self.group, |partition| partition.note_leaders_ingest(added_bytes));
+        }
     }
 
     fn check_wanted(&self, delivery: &Delivery) -> Result<(), DeliveryError> {
         if delivery.is_wanted() && !self.host.is_stopping() { Ok(()) } else { Err(DeliveryError::Unwanted) }
     }
 
-    /// Streams a file's pieces in order, with a window of requests in flight.
-    fn pieces(&self, file: String, size_bytes: u64) -> impl Stream<Item = Result<Bytes, Unanswered>> {
-        let piece_bytes = Limit::PieceBytes.for_demand(size_bytes as usize, PIECE_BYTES as usize) as u64;
-        let count = size_bytes.div_ceil(piece_bytes);
-        let ask = move |number: u64| {
-            let position = number * piece_bytes;
-            let length = (size_bytes - position).min(piece_bytes) as u32;
-            self.piece(PieceRequest {
-                group: self.group,
-                shipment: self.offer.id,
-                file: file.clone(),
-                position,
-                length,
-            })
-        };
+    fn requests(&self, file: String, size_bytes: u64) -> impl Iterator<Item = PieceRequest> {
+        let piece_bytes = Limit::PieceBytes.for_demand(size_bytes as usize, PIECE_BYTES as usize);
+        (0..size_bytes).step_by(piece_bytes).map(move |position| PieceRequest {
+            group: self.group,
+            shipment: self.offer.id,
+            file: file.clone(),
+            position,
+            length: (size_bytes - position).min(piece_bytes as u64) as u32,
+        })
+    }
 
-        let mut unasked = (0..count).map(ask);
+    /// Streams the pieces in order, with a window of requests in flight.
+    fn pieces(&self, requests: impl Iterator<Item = PieceRequest>) -> impl Stream<Item = Result<Bytes, Unanswered>> {
+        let mut unasked = requests.map(|request| self.piece(request));
         let mut asked = FuturesOrdered::new();
         stream::poll_fn(move |context| {
             let downloads = self.host.replicas().shipments.downloading.borrow().len();
-            let window = Limit::Pieces.for_demand(count as usize, self.window.get().pieces(downloads));
-            asked.extend(unasked.by_ref().take(window.saturating_sub(asked.len())));
+            let window = self.window.get().pieces(downloads);
+            while !Limit::Pieces.is_reached(asked.len(), window)
+                && let Some(piece) = unasked.next()
+            {
+                asked.push_back(piece);
+            }
             asked.poll_next_unpin(context)
         })
     }

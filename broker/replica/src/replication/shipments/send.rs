@@ -8,7 +8,7 @@ use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_storage::log::Shipment;
 
 use super::outgoing::Next;
-use super::{CONTENTS, PieceRequest};
+use super::{CONTENTS, INGEST, PieceRequest};
 use crate::replication::peer_reads::{self, Receiver};
 use crate::replication::snapshots::{self, Offer, ShipmentOffer};
 use crate::replication::{ReplicaHost, Transfer};
@@ -69,6 +69,11 @@ pub(in crate::replication) async fn read_piece(
     asker: NodeId,
     piece: PieceRequest,
 ) -> Result<Bytes, String> {
+    if piece.file == INGEST {
+        let ingest_bytes = host.replicas().with(piece.group, |partition| partition.ingest_bytes());
+        return Ok(Bytes::copy_from_slice(&ingest_bytes.ok_or("this replica is closed")?.to_le_bytes()));
+    }
+
     let (replicas, is_contents) = (host.replicas(), piece.file == CONTENTS);
     let outgoing = &replicas.shipments.outgoing;
     let note_read = || outgoing.borrow_mut().read(piece.shipment, piece.group, asker, is_contents, host.instant());
