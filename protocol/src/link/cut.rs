@@ -155,7 +155,8 @@ pub enum CutStep {
     Checksums {
         before: Vec<(u64, i64)>,
     },
-    /// The group coordinators remove the readers of these topics that they know only from their logs.
+    /// The group coordinators remove the readers of these topics that they know only from their logs. The others must
+    /// send a heartbeat soon.
     EndSessions {
         topics: Vec<String>,
     },

@@ -46,7 +46,7 @@ pub use caller::Caller;
 pub use consumer::{Assignor, ConsumerConfig, MigrationPolicy};
 pub use context::GroupConfig;
 pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat};
-pub use links::each_staged;
+pub use links::{ROLL_CALL_MS, each_staged};
 pub use shard::GroupShard;
 pub use share::ShareConfig;
 pub use streams::{MissingTopic, StatusCode, StreamsConfig};

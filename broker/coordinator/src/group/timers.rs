@@ -77,6 +77,10 @@ impl Timers {
         self.restored.iter()
     }
 
+    pub(crate) fn due_after(&self, time: MonotonicMs) -> impl Iterator<Item = &TimerKey> {
+        self.queue.iter().rev().take_while(move |(at, _)| *at > time).map(|(_, key)| key)
+    }
+
     pub(crate) fn next(&self) -> Option<MonotonicMs> {
         self.queue.first().map(|(at, _)| *at)
     }

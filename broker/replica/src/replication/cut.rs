@@ -155,7 +155,7 @@ async fn end_sessions(host: &impl CutHost, image: &ClusterImage, topics: &[Strin
         let hosted = if host.replicas().serves(group) { host.groups(group).await } else { None };
         let hosted = hosted.filter(|hosted| hosted.shard.borrow().is_serving());
         if let Some(hosted) = &hosted {
-            let effects = hosted.shard.borrow_mut().end_restored_sessions(topics, coordinator_time(host));
+            let effects = hosted.shard.borrow_mut().call_roll(topics, coordinator_time(host));
             drive::act_on(host, hosted, effects);
         }
         report(host, group, hosted.is_some(), survey);

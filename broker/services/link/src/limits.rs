@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use thalweg_coordinator::group::ROLL_CALL_MS;
+
 pub(crate) const LINKS_MAX: usize = 32;
 pub(crate) const NAME_BYTES_MAX: usize = 64;
 pub(crate) const LOGIN_BYTES_MAX: usize = 512 << 10;
@@ -49,5 +51,9 @@ pub(crate) const TROUBLE_PATIENCE: Duration = Duration::from_secs(3);
 pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(30);
 /// A switch waits this long for a group or a leader, and then goes on without it.
 pub(crate) const SWITCH_PATIENCE: Duration = Duration::from_secs(10);
+/// Above the default session timeout of 45 s.
+pub(crate) const DEAD_MEMBERS_PATIENCE: Duration = Duration::from_secs(60);
+/// With time for the coordinators to store the removals.
+pub(crate) const ROLL_CALL_PATIENCE: Duration = Duration::from_millis(ROLL_CALL_MS.unsigned_abs() + 5000);
 /// A promotion is cancelled after this time with an obstacle, so that its source takes writes again.
 pub(crate) const OBSTACLE_PATIENCE: Duration = Duration::from_secs(30);

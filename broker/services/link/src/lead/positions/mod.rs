@@ -4,6 +4,7 @@ mod carrier;
 mod decide;
 mod echoes;
 mod rewind;
+mod roll_call;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,10 +17,11 @@ use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 
 use self::carrier::{Book, Carrier, Outcome};
-use self::decide::Targets;
+use self::decide::{Rule, Targets};
 use self::echoes::Echoes;
 pub(super) use self::rewind::lower;
 use self::rewind::{Deferred, defer};
+use self::roll_call::RollCall;
 use super::{Lead, Pace};
 use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_INTERVAL, WATCH_INTERVAL};
 use crate::status::View;
@@ -44,6 +46,7 @@ pub(super) struct Positions {
     /// `None` until the record is loaded.
     stored: Option<Books>,
     deferred: Deferred,
+    roll_call: RollCall,
 }
 
 /// The record `positions`.
@@ -156,6 +159,8 @@ pub(super) async fn carry_last<S: Site>(lead: &Lead<S>, view: &View) -> Result<O
 
     let positions = &mut lead.standby.lock().await.positions;
     let loaded = positions.load(lead).await;
+    positions.check_no_dead_members(lead, view, &read).await?;
+
     let mut targets = Targets::default();
     targets.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
 
@@ -171,6 +176,7 @@ impl Default for Positions {
             shares: Carrier::new(GroupKind::Share),
             stored: None,
             deferred: Deferred::new(),
+            roll_call: RollCall::default(),
         }
     }
 }
@@ -199,6 +205,21 @@ impl Positions {
         }
         lead.tell(Problem::CutOffsets, None);
         lead.note(Problem::RewoundGroups, self.save(lead).await);
+    }
+
+    /// Fails while a group refuses its positions in a returned topic, and its members may be dead.
+    async fn check_no_dead_members<S: Site>(&mut self, lead: &Lead<S>, view: &View, read: &Read) -> Result<()> {
+        let mut returned = Targets::default();
+        returned.add_mirrors(view, None, &|stage| stage == Stage::Sealed);
+        returned.topics.retain(|_, target| target.rule == Rule::Exact);
+        if returned.topics.is_empty() || !self.roll_call.is_open(lead.began, view.now) {
+            return Ok(());
+        }
+
+        let outcome = self.carry(lead, &read.consumers, &read.shares, &returned).await;
+        let Some(group) = outcome.active.first() else { return Ok(()) };
+        self.roll_call.repeat_if_due(&lead.site, lead.began, returned.topics.into_keys().collect()).await;
+        Err(Error::Unavailable(format!("for the members of group `{group:.100}` here to leave")))
     }
 
     async fn carry<S: Site>(

@@ -42,7 +42,7 @@ pub(in crate::lead) async fn lower<S: Site>(
     let Found { offsets, silent } = find_groups(site, &view.image, ends).await;
 
     let returning = view.in_stage(Stage::Returning).into_iter().map(|seen| seen.status.name.clone());
-    end_sessions(site, &view.image, returning.filter(|name| ends.contains_key(name)).collect()).await;
+    positions.roll_call.call(site, returning.filter(|name| ends.contains_key(name)).collect()).await;
 
     let mut outcome = positions.lower_among(site, &view.image, &offsets, ends, &|_| true).await;
     for index in silent {
@@ -77,7 +77,7 @@ impl Positions {
         let topics: Ends = self.deferred.values().flat_map(Ends::clone).lean_collect();
         let Found { offsets, silent } = find_groups(site, &image, &topics).await;
         for (index, ends) in self.deferred.clone().into_iter().filter(|(index, _)| !silent.contains(index)) {
-            end_sessions(site, &image, ends.keys().cloned().collect()).await;
+            self.roll_call.call(site, ends.keys().cloned().collect()).await;
             self.lower_among(site, &image, &offsets, &ends, &|group| partition_for(group, coordinators).0 == index)
                 .await?;
             self.deferred.remove(&index);
@@ -123,14 +123,6 @@ impl Positions {
             outcome = outcome.and(lowered.await);
         }
         outcome.and(listed.gap.map_or(Ok(readers), |gap| Err(Error::Unavailable(gap))))
-    }
-}
-
-/// A group with members refuses the link's offsets. A site that starts again has the members from before its failure,
-/// so their groups would repeat all that the other site has processed.
-async fn end_sessions(site: &impl Site, image: &ClusterImage, topics: Vec<String>) {
-    if !topics.is_empty() && image.version_for_links().is_some() {
-        ask(site, image, &site.members().await.up, CutStep::EndSessions { topics }).await;
     }
 }
 
