@@ -337,11 +337,11 @@ impl Site for SimSite {
         self.produce(topic, batch).await
     }
 
-    async fn abort_transactions(&self, topics: &[String]) -> Result<()> {
+    async fn abort_transactions(&self, topics: &[String], _: &[i32]) -> Result<Vec<i32>> {
         for id in application_ids(self.site) {
             self.abort(id, topics.to_vec()).await?;
         }
-        Ok(())
+        Ok(Vec::new())
     }
 
     async fn edit(&self, subject: Subject, edits: &[Edit]) -> Result<()> {

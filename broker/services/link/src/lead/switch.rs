@@ -84,7 +84,9 @@ async fn execute<S: Site>(lead: &Lead<S>, view: &View, action: Action) -> Result
             let unfinished_entries = entries::follow(lead).await;
             Event::Carried(positions::carry_last(lead, view).await?.or(unfinished_entries))
         }
-        Action::AbortTransactions(topics) => run.site.abort_transactions(&topics).await.map(|()| Event::Done)?,
+        Action::AbortTransactions { topics, given_up } => {
+            Event::Aborted(run.site.abort_transactions(&topics, &given_up).await?)
+        }
         Action::LowerPositions(ends, silence) => Event::Lowered(positions::lower(lead, view, &ends, silence).await?),
         Action::Inspect { is_fenced } => {
             let skipped = run.notes.borrow().skipped.clone();

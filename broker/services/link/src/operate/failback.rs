@@ -166,7 +166,7 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
     }
 
     // The link does the same before it copies, but a commit must fail from the end of this request on.
-    let _ = site.abort_transactions(&names).await;
+    let _ = site.abort_transactions(&names, &[]).await;
     Returns::check_complete(&failed).map(|()| plan)
 }
 

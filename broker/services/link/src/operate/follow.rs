@@ -114,7 +114,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     }
 
     // The link does the same before it copies, but a commit must fail from the end of this request on.
-    let _ = site.abort_transactions(&names).await;
+    let _ = site.abort_transactions(&names, &[]).await;
     missing.create(site, &link).await?;
     Returns::check_complete(&failed).map(|()| plan)
 }

@@ -59,7 +59,7 @@ async fn abort(site: &Local, image: &ClusterImage, sightings: &Sightings) -> Res
 
 /// Includes those that have only offsets of these topics. Fails if a transaction coordinator has no leader, because its
 /// transactions are then unknown.
-pub(super) async fn abort_everywhere(site: &Local, topics: &[String]) -> Result<()> {
+pub(super) async fn abort_everywhere(site: &Local, topics: &[String], given_up: &[i32]) -> Result<Vec<i32>> {
     let image = site.image();
     let up = site.members().await.up;
     let mut leaders = BTreeSet::new();
@@ -75,17 +75,18 @@ pub(super) async fn abort_everywhere(site: &Local, topics: &[String]) -> Result<
     topics.lean_sort();
     let step = CutStep::Read { topics: topics.clone(), groups: Some(NO_GROUP.to_owned()) };
     let findings = ask(site, &image, &up, step).await;
-    // A transaction that has written to a group coordinator without a leader may have such offsets.
-    let is_silent = |index: i32| {
-        partitions(&image, OFFSETS_TOPIC).nth(index as usize).is_some_and(|info| findings.leader(info).is_none())
-    };
+    let silent = partitions(&image, OFFSETS_TOPIC).zip(0..).filter(|(info, _)| findings.leader(info).is_none());
+    let silent: Vec<i32> = silent.map(|(_, index)| index).collect();
+
+    // A transaction that has written to a lost group coordinator may have such offsets.
+    let is_lost = |index: i32| silent.contains(&index) && given_up.contains(&index);
     let is_affected =
-        |name: &str, index| topics.iter().any(|topic| topic == name) || name == OFFSETS_TOPIC && is_silent(index);
+        |name: &str, index| topics.iter().any(|topic| topic == name) || name == OFFSETS_TOPIC && is_lost(index);
 
     for node in leaders {
         outcome = outcome.and(abort_on(site, node, &is_affected, &findings.rest.staging).await);
     }
-    outcome
+    outcome.map(|()| silent)
 }
 
 async fn abort_on(site: &Local, node: i32, is_partition: &dyn Fn(&str, i32) -> bool, producers: &[i64]) -> Result<()> {
