@@ -69,7 +69,13 @@ fn a_topic_that_retention_would_empty_is_not_written() {
     // Such a topic takes batches of 1 MiB.
     let large = record("R", &"long ".repeat(600_000));
     // On a busy host, parsing it can use up the request's time.
-    let id = soon(|| ask(&broker, "POST /subjects/s/versions", &large)["id"].as_i64());
+    let id = soon(|| {
+        let answer = ask(&broker, "POST /subjects/s/versions", &large);
+        // The deadline ends either the write, or the round after it.
+        let is_late = answer["error_code"] == 50002 || answer.to_string().contains("kept writing");
+        assert!(is_late || answer["id"].is_i64(), "{answer}");
+        answer["id"].as_i64()
+    });
     broker.kill9();
     broker.restart();
     assert_eq!(ask(&broker, "POST /subjects/s", &large)["id"], id);
