@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::site::{send, transact};
-use super::{becomes, eventually, numbers, one, three};
+use super::{becomes, eventually, numbers, one, one_with, options, three};
 use crate::{records, wire};
 
 #[test]
@@ -167,4 +167,33 @@ fn a_source_with_redpandas_versions_is_mirrored_and_promoted() {
     assert_eq!((west.read("orders", 0), west.committed("readers", "orders")), (numbers(0..9), Some(4)));
     west.says("topic describe orders", "123456789");
     assert_eq!(source.refused(), 0);
+}
+
+#[test]
+fn a_node_with_more_cores_copies_on_more_threads() {
+    let ((_east, east), (node, west)) = (one(), one_with(options().cores(5)));
+    let threads = || {
+        let tasks = std::fs::read_dir(format!("/proc/{}/task", node.pid())).unwrap().flatten();
+        let names = tasks.filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok());
+        names.filter(|name| name.starts_with("links")).count()
+    };
+    east.run("topic create orders -p 8");
+    let producer = east.producer(&[]);
+    let copy = |value| {
+        (0..8).for_each(|partition| _ = send(&producer, "orders", partition, value).unwrap());
+        (0..8).for_each(|partition| west.await_equal(&east, "orders", partition));
+    };
+    assert_eq!(threads(), 1);
+
+    west.mirror(&east);
+    becomes(3, threads);
+    copy("first");
+    west.run("link alter east --bandwidth 1MB");
+    copy("limited");
+
+    // Both need the reports of all threads.
+    west.await_cut();
+    west.run("link promote east --quiet 0s");
+    let producer = west.producer(&[]);
+    (0..8).for_each(|partition| assert_eq!(send(&producer, "orders", partition, "west"), Ok(2)));
 }

@@ -8,6 +8,8 @@ pub(crate) const LINKS_MAX: usize = 32;
 pub(crate) const NAME_BYTES_MAX: usize = 64;
 pub(crate) const LOGIN_BYTES_MAX: usize = 512 << 10;
 
+/// A node has a thread for copying for each so many cores. The cores store the batches.
+pub(crate) const CORES_PER_THREAD: usize = 2;
 /// The connections of a node to one broker of a source, each with one fetch in flight.
 pub(crate) const LANES_PER_BROKER: usize = 8;
 pub(crate) const FETCH_WAIT: Duration = Duration::from_millis(250);

@@ -12,17 +12,17 @@ use thalweg_service::tasks::Task;
 
 use crate::copy::Copier;
 use crate::notes::Notes;
-use crate::{Result, Site, lead};
+use crate::{Result, Share, Site, lead};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Without links, only a change of the image matters.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// A node's links on one of its threads.
 pub struct Node<S: Site> {
     site: S,
     links: RefCell<BTreeMap<Arc<str>, Started<S>>>,
-    /// The large fetches in use, of all links.
-    large_fetches: Rc<Cell<usize>>,
+    share: Share,
 }
 
 struct Started<S: Site> {
@@ -43,14 +43,15 @@ pub(crate) struct Running<S: Site> {
 }
 
 impl<S: Site> Node<S> {
-    pub fn new(site: S) -> Self {
-        Self { site, links: RefCell::default(), large_fetches: Rc::default() }
+    pub fn new(site: S, share: Share) -> Self {
+        Self { site, links: RefCell::default(), share }
     }
 
     pub async fn run(&self) {
         loop {
             let is_idle = self.site.image().links.is_empty();
-            let leads = !is_idle && self.site.members().await.controller == Some(self.site.node());
+            let leads =
+                !is_idle && self.share.is_first() && self.site.members().await.controller == Some(self.site.node());
             self.reconcile(leads);
             self.site.pause(if self.links.borrow().is_empty() { IDLE_INTERVAL } else { INTERVAL }).await;
         }
@@ -59,9 +60,9 @@ impl<S: Site> Node<S> {
     fn reconcile(&self, leads: bool) {
         let image = self.site.image();
         let mut links = self.links.borrow_mut();
-        links.retain(|name, _| image.links.contains_key(name));
+        links.retain(|name, _| image.links.get(name).is_some_and(|link| self.share.works_for(link.id)));
 
-        for (name, link) in &image.links {
+        for (name, link) in image.links.iter().filter(|(_, link)| self.share.works_for(link.id)) {
             let old = links.get(name).map(|started| Rc::clone(&started.run)).filter(|run| run.link.id == link.id);
             if old.as_ref().is_none_or(|run| Link { state: link.state, ..Link::clone(&run.link) } != **link) {
                 links.insert(Arc::clone(name), self.start(link, old.and_then(|run| run.heard_ms.get())));
@@ -82,11 +83,11 @@ impl<S: Site> Node<S> {
             heard_ms: Cell::new(heard_ms),
             notes: RefCell::default(),
         });
-        let copier = Rc::new(Copier::new(Rc::clone(&run), Rc::clone(&self.large_fetches)));
+        let copier = Rc::new(Copier::new(Rc::clone(&run), self.share.clone()));
         Started { _copying: Task::spawn(&self.site, Rc::clone(&copier).run()), run, copier, leading: None }
     }
 
-    /// This node's part of a link.
+    /// This thread's part of a link.
     pub fn progress(&self, link: &str) -> Progress {
         let links = self.links.borrow();
         let Some(Started { run, copier, .. }) = links.get(link) else { return Progress::default() };
@@ -97,8 +98,23 @@ impl<S: Site> Node<S> {
 
     /// The bytes that each link has received on this node.
     pub fn received_bytes(&self, link: &str) -> u64 {
-        self.links.borrow().get(link).map_or(0, |started| started.copier.received_bytes.get())
+        self.links.borrow().get(link).map_or(0, |started| started.copier.received_bytes())
     }
+}
+
+/// A node's report, from those of its threads in order. The later threads only copy.
+pub fn join_progress(threads: impl IntoIterator<Item = Progress>) -> Progress {
+    let mut threads = threads.into_iter();
+    let mut all = threads.next().unwrap_or_default();
+    for Progress { partitions, mut problems, heard_ms, .. } in threads {
+        for (topic, partitions) in partitions {
+            all.partitions.entry(topic).or_default().extend(partitions);
+        }
+        problems.retain(|problem| !all.problems.contains(problem));
+        all.problems.extend(problems);
+        all.heard_ms = all.heard_ms.max(heard_ms);
+    }
+    all
 }
 
 impl<S: Site> Running<S> {

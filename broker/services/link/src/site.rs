@@ -1,6 +1,6 @@
 //! The environment of a link: its own cluster as one node sees it, and the source.
 
-#![expect(async_fn_in_trait, reason = "links run on one thread")]
+#![expect(async_fn_in_trait, reason = "a link's task stays on its thread")]
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::channel::oneshot;
+use futures::future::join_all;
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC, Response};
 use thalweg_coordinator::transaction::{self, STATE_TOPIC, State, TransactionShard};
-use thalweg_link::{Edit, Error, Record, Result, Site, Subject};
+use thalweg_link::{Edit, Error, Node, Record, Result, Share, Site, Subject, join_progress};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Link, SealedLogin};
 use thalweg_protocol::link::{Cut, CutStep, GroupOffsets, LinkSpec, LinkState, Login, Progress, Survey};
@@ -40,6 +41,23 @@ pub(super) struct SimSite {
     pub(super) site: usize,
     pub(super) cores: Vec<SimCore>,
     pub(super) wire: Rc<Wire>,
+}
+
+/// The threads of a process's links. Each core has one, so that small hosts divide their copying too.
+pub(super) struct Threads(Vec<Node<SimSite>>);
+
+impl Threads {
+    pub(super) fn new(site: &SimSite) -> Self {
+        Self(Share::first_of(site.cores.len()).all().map(|share| Node::new(site.clone(), share)).collect())
+    }
+
+    pub(super) async fn run(&self) {
+        join_all(self.0.iter().map(Node::run)).await;
+    }
+
+    pub(super) fn progress(&self, link: &str) -> Progress {
+        join_progress(self.0.iter().map(|node| node.progress(link)))
+    }
 }
 
 impl CutHost for SimCore {

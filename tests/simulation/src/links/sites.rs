@@ -4,13 +4,13 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use futures::FutureExt as _;
-use thalweg_link::{Node, Result, answer};
+use thalweg_link::{Result, answer};
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
 use thalweg_protocol::link::LinkRequest;
 use thalweg_service::cluster::Cluster as _;
 
 use super::operator::Watch;
-use super::site::SimSite;
+use super::site::{SimSite, Threads};
 use super::source::any_core;
 use super::store::SimStore;
 use super::wire::Wire;
@@ -78,7 +78,7 @@ impl Services {
             let mut nodes = self.wire.nodes.borrow_mut();
             let known = nodes.entry((self.site, process.first().birth.node)).or_default();
             if run.has(Feature::Link) && known.strong_count() == 0 {
-                let node = Rc::new(Node::new(site()));
+                let node = Rc::new(Threads::new(&site()));
                 *known = Rc::downgrade(&node);
                 process.first().spawn_task(async move { node.run().await });
             }

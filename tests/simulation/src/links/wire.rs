@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use thalweg_link::{Error, Node, Record, Result};
+use thalweg_link::{Error, Record, Result};
 use thalweg_model::config::Config;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::link::Cut;
@@ -16,12 +16,12 @@ use uuid::Uuid;
 
 use super::LinkFault;
 use super::entries::SimEntries;
-use super::site::SimSite;
+use super::site::Threads;
 use crate::process::SimCore;
 use crate::run::Run;
 
 type Call = Box<dyn FnOnce(&mut Run)>;
-type Nodes = BTreeMap<(usize, NodeId), Weak<Node<SimSite>>>;
+type Nodes = BTreeMap<(usize, NodeId), Weak<Threads>>;
 
 /// The store's periods in one run, which lasts minutes. `None` leaves the default.
 #[derive(Clone, Copy, Default)]

@@ -6,19 +6,18 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join;
-use thalweg_raft_types::Limit;
+use thalweg_raft_types::{GroupId, Limit};
 use thalweg_service::tasks::Task;
 use tokio::sync::Notify;
 
 use super::Copier;
 use super::follow::Stream;
-use crate::limits::{
-    ECHO_BYTES_MAX, ECHO_ROUND_TRIP_MIN, FETCH_BYTES, FETCH_WAIT, LANES_PER_BROKER, LARGE_FETCH_BYTES,
-    LARGE_FETCHES_MAX,
-};
+use crate::limits::{ECHO_BYTES_MAX, ECHO_ROUND_TRIP_MIN, FETCH_BYTES, FETCH_WAIT, LARGE_FETCH_BYTES};
+use crate::share::{Meter, lane_of};
 use crate::{Lane, Site, SourceCluster as _};
 
 /// By the source's broker, and a number.
@@ -35,40 +34,21 @@ pub(super) struct Riders {
     echo_due: Notify,
 }
 
-/// A node's limits on a link's fetches.
+/// A node's limit on a link's fetches, as one thread sees it.
 pub(super) struct Budget {
-    large_fetches: Rc<Cell<usize>>,
+    pub(super) meter: Arc<Meter>,
     bytes_per_second: Cell<Option<u64>>,
-    /// The time by which the bytes so far are within the rate.
-    paid_at: Cell<Instant>,
-}
-
-/// The right to large fetches.
-struct Large(Rc<Cell<usize>>);
-
-impl Drop for Large {
-    fn drop(&mut self) {
-        self.0.set(self.0.get() - 1);
-    }
 }
 
 impl Budget {
-    pub(super) fn new(large_fetches: Rc<Cell<usize>>, now: Instant) -> Self {
-        Self { large_fetches, bytes_per_second: Cell::new(None), paid_at: Cell::new(now) }
+    pub(super) const fn new(meter: Arc<Meter>) -> Self {
+        Self { meter, bytes_per_second: Cell::new(None) }
     }
 
     /// A node gets the part of the link's bandwidth that it has of its partitions.
     pub(super) fn set_share(&self, bandwidth: Option<u64>, led: usize, partitions: usize) {
         let share = |rate: u64| (u128::from(rate) * led as u128 / partitions.max(1) as u128).max(1) as u64;
         self.bytes_per_second.set(bandwidth.map(share));
-    }
-
-    fn large(&self) -> Option<Large> {
-        let used = self.large_fetches.get();
-        (used < LARGE_FETCHES_MAX).then(|| {
-            self.large_fetches.set(used + 1);
-            Large(Rc::clone(&self.large_fetches))
-        })
     }
 
     fn fetch_bytes(&self, is_large: bool) -> usize {
@@ -79,16 +59,14 @@ impl Budget {
     /// Returns the time to wait before the next fetch.
     fn spend(&self, bytes: usize, now: Instant) -> Duration {
         let Some(rate) = self.bytes_per_second.get().filter(|_| bytes > 0) else { return Duration::ZERO };
-        let unused_since = now.checked_sub(FETCH_WAIT).unwrap_or(now);
-        self.paid_at.set(self.paid_at.get().max(unused_since) + Duration::from_secs_f64(bytes as f64 / rate as f64));
-        self.paid_at.get().saturating_duration_since(now)
+        self.meter.spend(bytes, rate, now)
     }
 }
 
 impl<S: Site> Copier<S> {
     pub(super) fn join_lane(self: &Rc<Self>, broker: i32, stream: &Rc<Stream>) {
         let mut lanes = self.lanes.borrow_mut();
-        let lane = stream.group() % Limit::Lanes.of(LANES_PER_BROKER) as u64;
+        let lane = lane_of(GroupId(stream.group()));
         Limit::Lanes.count_if(|| lanes.contains_key(&(broker, lane)));
         let (riders, _) = lanes.entry((broker, lane)).or_insert_with(|| {
             let (riders, copier) = (Rc::<Riders>::default(), Rc::clone(self));
@@ -124,7 +102,7 @@ impl<S: Site> Copier<S> {
             }
             let max_bytes = self.budget.fetch_bytes(large.is_some());
             let (bytes, with_records) = self.fetch(&mut lane, &streams, max_bytes, FETCH_WAIT).await;
-            large = (bytes > FETCH_BYTES / 2).then(|| large.or_else(|| self.budget.large())).flatten();
+            large = (bytes > FETCH_BYTES / 2).then(|| large.or_else(|| self.share.large())).flatten();
             let keeps_up = bytes < ECHO_BYTES_MAX && self.run.link.spec.bandwidth.is_none();
             active = if keeps_up { with_records } else { Vec::new() };
             let wait = self.budget.spend(bytes, site.now());
@@ -172,7 +150,7 @@ impl<S: Site> Copier<S> {
             with_records.extend(part.filter(|part| !part.records.is_empty()).map(|_| Rc::clone(stream)));
         }
         let bytes: usize = fetched.iter().map(|part| part.records.len()).sum();
-        self.received_bytes.set(self.received_bytes.get() + bytes as u64);
+        self.budget.meter.count(bytes);
         (bytes, with_records)
     }
 }

@@ -1,4 +1,5 @@
-//! A link's work on the partitions that this node leads. Each has one task, which is replaced when its job changes.
+//! A link's work on the partitions that this node leads and this thread copies. Each has one task, which is replaced
+//! when its job changes.
 
 mod cursor;
 mod follow;
@@ -33,7 +34,7 @@ use crate::fork::{self, Side};
 use crate::life::is_other_topic;
 use crate::limits::{RETRY_MAX, RETRY_MIN, SOURCE_LEADERS_INTERVAL, SUPERVISION_INTERVAL};
 use crate::node::Running;
-use crate::{Error, Result, Site, SourceCluster as _};
+use crate::{Error, Result, Share, Site, SourceCluster as _};
 
 pub(crate) struct Copier<S: Site> {
     run: Rc<Running<S>>,
@@ -44,7 +45,7 @@ pub(crate) struct Copier<S: Site> {
     outdated: Notify,
     lanes: Lanes,
     budget: Budget,
-    pub(crate) received_bytes: Cell<u64>,
+    share: Share,
 }
 
 struct Led {
@@ -81,15 +82,15 @@ enum Job {
 }
 
 impl<S: Site> Copier<S> {
-    pub(crate) fn new(run: Rc<Running<S>>, large_fetches: Rc<Cell<usize>>) -> Self {
+    pub(crate) fn new(run: Rc<Running<S>>, share: Share) -> Self {
         Self {
-            budget: Budget::new(large_fetches, run.site.now()),
+            budget: Budget::new(share.meter(run.link.id, run.link.spec.bandwidth, run.site.now())),
             run,
             led: RefCell::default(),
             sighted: RefCell::default(),
             outdated: Notify::new(),
             lanes: Lanes::default(),
-            received_bytes: Cell::default(),
+            share,
         }
     }
 
@@ -103,6 +104,11 @@ impl<S: Site> Copier<S> {
         }
         let _ending = Ending(Rc::clone(&self));
         join(self.supervise(), self.sight()).await;
+    }
+
+    /// Of all threads.
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.budget.meter.received_bytes()
     }
 
     pub(crate) fn partitions(&self) -> BTreeMap<String, Vec<PartitionStatus>> {
@@ -135,18 +141,20 @@ impl<S: Site> Copier<S> {
     fn note_leaders(&self, image: &ClusterImage) -> bool {
         let (me, now) = (Some(NodeId(self.run.site.node())), self.run.site.now());
         let (mut before, mut led, mut partitions) = (self.led.take(), BTreeMap::new(), 0);
+        let mut led_by_node = 0;
         for (topic, _) in image.mirrors(self.run.name()) {
             partitions += topic.partitions.len();
             for (info, index) in topic.partitions.iter().zip(0..) {
                 let leader = info.leadership.leader();
-                if leader.node == me {
+                led_by_node += usize::from(leader.node == me);
+                if leader.node == me && self.share.copies(self.run.link.id, info.group) {
                     let known = before.remove(&info.group).filter(|known| known.replica.epoch == leader.epoch);
                     let elected = || Replica::new((info.group, leader.epoch), (&topic.name, topic.id), index, now);
                     led.insert(info.group, known.unwrap_or_else(|| Led { replica: Rc::new(elected()), job: None }));
                 }
             }
         }
-        self.budget.set_share(self.run.link.spec.bandwidth, led.len(), partitions);
+        self.budget.set_share(self.run.link.spec.bandwidth, led_by_node, partitions);
         let has_elected = led.values().any(|led| led.job.is_none());
         self.led.replace(led);
         has_elected
@@ -284,13 +292,21 @@ impl<S: Site> Copier<S> {
         Ok(())
     }
 
+    /// The first thread looks at all, so that a node reports an unreachable source before it leads a partition.
+    fn mirrors_to_sight(&self, image: &ClusterImage) -> Vec<Arc<str>> {
+        let led = self.led.borrow();
+        let copying = image.mirrors(self.run.name()).filter(|(_, mirror)| mirror.stage.is_copying());
+        let wanted = copying.filter(|(topic, _)| {
+            self.share.is_first() || topic.partitions.iter().any(|info| led.contains_key(&info.group))
+        });
+        wanted.map(|(topic, _)| Arc::clone(&topic.name)).collect()
+    }
+
     /// Keeps the source's leaders current.
     async fn sight(&self) {
         let Running { site, source, link, .. } = &*self.run;
         loop {
-            let image = site.image();
-            let copying = image.mirrors(self.run.name()).filter(|(_, mirror)| mirror.stage.is_copying());
-            let mirrors: Vec<_> = copying.map(|(topic, _)| Arc::clone(&topic.name)).collect();
+            let mirrors = self.mirrors_to_sight(&site.image());
             let names: Vec<&str> = mirrors.iter().map(|name| link.source_name(name)).collect();
             let found = if names.is_empty() { Ok(Vec::new()) } else { source.topics(Some(&names)).await };
             if let Some(found) = self.run.note(Problem::Source, found) {

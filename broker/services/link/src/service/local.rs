@@ -21,6 +21,7 @@ use thalweg_service::{Broker, Job};
 use uuid::Uuid;
 
 use super::kafka::{self, Kafka};
+use super::threads::Threads;
 use super::{NAME, Shared, access, fenced, keys, store};
 use crate::{Edit, Error, Node, Record, Result, Site, Subject};
 
@@ -36,6 +37,7 @@ pub(crate) struct State {
     pub(super) cluster: Kafka,
     pub(super) keys: keys::Keys,
     pub(super) values: tokio::sync::Mutex<store::Values>,
+    pub(super) threads: Threads,
     nodes: Kafka,
     own: LocalCluster,
     node: OnceCell<Weak<Node<Local>>>,
@@ -60,8 +62,8 @@ impl Local {
         let own = LocalCluster::new(NAME, broker.clone());
         let cluster = Kafka::over(own.client.clone());
         let nodes = Kafka::over(own.nodes.clone());
-        let (keys, values, node) = Default::default();
-        Self(Rc::new(State { broker, shared, cluster, keys, values, nodes, own, node }))
+        let (keys, values, threads, node) = Default::default();
+        Self(Rc::new(State { broker, shared, cluster, keys, values, threads, nodes, own, node }))
     }
 
     pub(super) fn adopt(&self, node: &Rc<Node<Self>>) {
@@ -76,7 +78,7 @@ impl Local {
         Ok(match request {
             NodeRequest::Progress { link } => {
                 let node = self.0.node.get().and_then(Weak::upgrade).ok_or_else(Error::stopping)?;
-                LinkReply::Progress(node.progress(&link))
+                LinkReply::Progress(self.threads.progress(&node, &link).await)
             }
             NodeRequest::Cut(step) => LinkReply::Survey(self.survey_of(self.node(), step).await?),
             NodeRequest::StoredCut { link } => {

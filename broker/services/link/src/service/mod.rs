@@ -1,4 +1,4 @@
-//! The links of a node in `thalwegd`, on a thread of their own.
+//! The links of a node in `thalwegd`, on threads of their own.
 
 mod access;
 mod dial;
@@ -10,13 +10,14 @@ mod lane;
 mod local;
 mod source;
 mod store;
+mod threads;
 
 use std::io;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::{LocalBoxFuture, join3};
+use futures::future::{LocalBoxFuture, join4};
 use thalweg_protocol::link::{LinkReply, LinkRequest, Stage};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::LinkFigures;
@@ -24,10 +25,10 @@ use thalweg_service::hooks::{LinksHook, Refused};
 use thalweg_service::tasks::spawn_local;
 use thalweg_service::{Broker, Reply};
 use tokio::sync::{Notify, mpsc, oneshot};
-use tokio::task::LocalSet;
 
 use self::local::Local;
-use crate::{Error, Node, Result, Site as _, operate};
+use crate::limits::CORES_PER_THREAD;
+use crate::{Error, Node, Result, Share, Site as _, operate};
 
 /// The client id, and the name in the audit log.
 pub(crate) const NAME: &str = "link";
@@ -36,7 +37,7 @@ const REQUESTS_QUEUED_MAX: usize = 16;
 const REQUESTS_IN_PROGRESS_MAX: usize = 64;
 const FIGURES_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The broker's handle to the thread.
+/// The broker's handle to the first thread.
 struct Links {
     requests: mpsc::Sender<(LinkRequest, Reply<Result<LinkReply>>)>,
     shared: Arc<Shared>,
@@ -48,7 +49,7 @@ struct Shared {
     figures: Mutex<Vec<LinkFigures>>,
 }
 
-/// Starts the thread of links.
+/// Starts the first thread of links.
 pub fn start(broker: Broker) -> Result<(), String> {
     let links = Links::start(broker.clone()).map_err(|error| format!("cannot start the thread of links: {error}"))?;
     broker.host().hooks().links.get_or_init(|| Box::new(links));
@@ -61,9 +62,7 @@ impl Links {
         let shared = Arc::<Shared>::default();
         let links = Self { requests, shared: Arc::clone(&shared) };
 
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
-        let run = move || LocalSet::new().block_on(&runtime, async { run(Local::new(broker, shared), queued).await });
-        std::thread::Builder::new().name("links".to_owned()).spawn(run)?;
+        threads::spawn("links".to_owned(), broker, shared, Box::new(|site| Box::pin(run(site, queued))))?;
         Ok(links)
     }
 }
@@ -87,7 +86,8 @@ impl LinksHook for Links {
 }
 
 async fn run(site: Local, mut requests: mpsc::Receiver<(LinkRequest, Reply<Result<LinkReply>>)>) {
-    let node = Rc::new(Node::new(site.clone()));
+    let share = Share::first_of(site.settings().cores.div_ceil(CORES_PER_THREAD));
+    let node = Rc::new(Node::new(site.clone(), share.clone()));
     site.adopt(&node);
     let serve = async {
         let in_progress = Rc::new(());
@@ -105,7 +105,7 @@ async fn run(site: Local, mut requests: mpsc::Receiver<(LinkRequest, Reply<Resul
         while !site.broker.host().is_ready() {
             site.pause(Duration::from_millis(100)).await;
         }
-        join3(node.run(), upkeep(&site, &node), fenced::run(&site)).await;
+        join4(node.run(), site.threads.start(&site, &share), upkeep(&site, &node), fenced::run(&site)).await;
     };
     futures::future::join(serve, work).await;
 }
@@ -123,14 +123,16 @@ async fn upkeep(site: &Local, node: &Node<Local>) {
     loop {
         let image = site.image();
         let is_leading = !image.links.is_empty() && site.is_controller().await;
-        let figures = image.links.keys().map(|name| LinkFigures {
-            link: name.to_string(),
-            is_copying: image.mirrors(name).any(|(_, mirror)| mirror.stage != Stage::Promoted),
-            is_leading,
-            received_bytes: node.received_bytes(name),
-            progress: node.progress(name),
-        });
-        let figures = figures.collect();
+        let mut figures = Vec::new();
+        for name in image.links.keys() {
+            figures.push(LinkFigures {
+                link: name.to_string(),
+                is_copying: image.mirrors(name).any(|(_, mirror)| mirror.stage != Stage::Promoted),
+                is_leading,
+                received_bytes: node.received_bytes(name),
+                progress: site.threads.progress(node, name).await,
+            });
+        }
         *site.shared.figures.lock().unwrap_or_else(PoisonError::into_inner) = figures;
         keys::keep(site, &image).await;
         if image.links.is_empty() {
