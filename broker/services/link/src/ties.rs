@@ -100,6 +100,11 @@ impl Components {
         components
     }
 
+    pub(crate) fn of_log(log: &TieLog) -> Self {
+        let logged: Vec<&Tie> = log.entries.iter().map(|entry| &entry.tie).collect();
+        Self::of(&logged, log.coordinators)
+    }
+
     /// Numbers the parts of these ties, and joins none.
     fn apart(ties: &[&Tie]) -> Self {
         let parts: BTreeSet<Part> = ties.iter().flat_map(|tie| parts_of(tie)).lean_collect();

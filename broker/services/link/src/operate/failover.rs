@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::link::{Cut, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic, Tie};
+use thalweg_protocol::link::{Cut, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic};
 use thalweg_service::cut::{Cover, Covers};
 
 use super::preview::Preview;
@@ -88,8 +88,7 @@ fn split_note(switching: &Switching<'_>, cut: &Cut) -> Option<String> {
     let link = &switching.view.link;
     let is_selected = |part: &Part| matches!(part, Part::Topic(name) if selection.has(&link.mirror_name(name)));
 
-    let logged: Vec<&Tie> = log.entries.iter().map(|entry| &entry.tie).collect();
-    let ties = Components::of(&logged, log.coordinators).ties_with(&is_selected);
+    let ties = Components::of_log(log).ties_with(&is_selected);
     let staying =
         switching.view.mirrors().filter(|seen| seen.mirror.stage.is_copying() && !selection.has(&seen.status.name));
     let tied = staying.filter(|seen| ties.iter().any(|tie| tie.topics.contains(seen.source_name)));

@@ -280,8 +280,7 @@ impl Cuts {
         let Some(cut) = self.cut.as_mut().map(Rc::make_mut) else { return };
         let Some(log) = &cut.tie_log else { return };
 
-        let logged: Vec<&Tie> = log.entries.iter().map(|entry| &entry.tie).collect();
-        let ties = Components::of(&logged, log.coordinators).ties_with(&is_lost);
+        let ties = Components::of_log(log).ties_with(&is_lost);
         add_ties(cut, ties);
     }
 
