@@ -273,8 +273,8 @@ impl<S: Site> Copier<S> {
         let Running { site, source, link, .. } = &*self.run;
         let source_name = link.source_name(&replica.topic);
         let own = site.own();
-        let ours = Side::read(&own, &[&replica.topic]).await?;
-        let theirs = Side::read(source, &[source_name]).await?;
+        let ours = Side::read_partition(&own, &replica.topic, replica.index).await?;
+        let theirs = Side::read_partition(source, source_name, replica.index).await?;
 
         let mirror = ours.log(&replica.topic, replica.index as usize).ok_or(Error::Moved)?;
         let original = theirs.log(source_name, replica.index as usize).ok_or(Error::Moved)?;

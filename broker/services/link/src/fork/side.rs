@@ -27,7 +27,19 @@ pub(crate) struct PartitionLog<'a, C> {
 
 impl<'a, C: SourceCluster> Side<'a, C> {
     pub(crate) async fn read(cluster: &'a C, names: &[&str]) -> Result<Self> {
-        let topics = cluster.topics(Some(names)).await?;
+        Self::with_bounds(cluster, cluster.topics(Some(names)).await?).await
+    }
+
+    /// Asks only this partition's leader for bounds.
+    pub(crate) async fn read_partition(cluster: &'a C, name: &str, index: i32) -> Result<Self> {
+        let mut topics = cluster.topics(Some(&[name])).await?;
+        for topic in &mut topics {
+            topic.partitions.retain(|partition| partition.index == index);
+        }
+        Self::with_bounds(cluster, topics).await
+    }
+
+    async fn with_bounds(cluster: &'a C, topics: Vec<metadata::Topic>) -> Result<Self> {
         let starts = cluster.bounds(&topics, Moment::Earliest).await?;
         let ends = cluster.bounds(&topics, LATEST).await?;
 
@@ -47,11 +59,12 @@ impl<'a, C: SourceCluster> Side<'a, C> {
 
     pub(crate) fn log(&self, name: &str, index: usize) -> Option<PartitionLog<'_, C>> {
         let (topic, extents) = self.topics.get(name)?;
+        let at = topic.partitions.binary_search_by_key(&index, |partition| partition.index as usize).ok()?;
         Some(PartitionLog {
             cluster: self.cluster,
             topic,
-            partition: topic.partitions.get(index)?,
-            extent: (*extents.get(index)?)?,
+            partition: topic.partitions.get(at)?,
+            extent: (*extents.get(at)?)?,
         })
     }
 }
