@@ -23,6 +23,8 @@ use crate::balance::placement::tests::three_racks;
 const DRIVES: usize = 12;
 const FACTOR: usize = 3;
 const SHARE_PERCENT_MAX: u64 = 115;
+/// A new node may stay below the others of its rack by the tolerated spread.
+const SHARE_PERCENT_MIN: u64 = 75;
 
 #[derive(Clone)]
 struct Cluster {
@@ -131,6 +133,7 @@ impl Cluster {
         }
         cores.assert_even("bytes", "core");
         drives.assert_even("bytes", "drive");
+        drives.assert_no_node_starves();
 
         // Logs are not divided: with 64 cores some drives hold six, and so 94 ‰ of the replicas depend on them.
         let least_permille = (1000 * self.cores.div_ceil(DRIVES) / self.cores) as u64;
@@ -185,6 +188,13 @@ impl Tally {
         self.0[&node].iter().sum()
     }
 
+    fn assert_no_node_starves(&self) {
+        let loads: Vec<u64> = self.0.keys().map(|node| self.of_node(*node)).collect();
+        let percent = 100 * loads.iter().min().unwrap() * loads.len() as u64 / loads.iter().sum::<u64>();
+        println!("  the emptiest node has {percent} % of its share");
+        assert!(percent >= SHARE_PERCENT_MIN);
+    }
+
     fn assert_even(&self, load: &str, part: &str) {
         let percent =
             |loads: Vec<u64>| (100 * loads.iter().max().unwrap() * loads.len() as u64).div_ceil(loads.iter().sum());
@@ -203,7 +213,7 @@ fn stays_even(nodes: usize, cores: usize, partitions: usize) {
     let mut grown = cluster.clone();
     grown.situation.nodes.insert(nodes as i32 + 1, cluster.situation.nodes[&1].clone());
     let moved_percent = grown.balance("a node joins");
-    assert!((75..=100).contains(&moved_percent), "{moved_percent}");
+    assert!(moved_percent <= 100, "{moved_percent}");
 
     cluster.situation.nodes.entry(1).and_modify(|host| host.is_up = false);
     cluster.assert_even_successors(1);
