@@ -3,6 +3,7 @@
 
 mod arrival;
 mod merge;
+mod pending;
 mod readers;
 #[cfg(test)]
 mod tests;
@@ -18,8 +19,9 @@ use thalweg_protocol::link::{Cut, CutKind, GroupOffsets, OfferRequest, Problem, 
 use thalweg_service::cut::Covers;
 use thalweg_service::tasks::unless;
 
+use self::merge::Discovery;
 pub(crate) use self::merge::{Cuts, Hold};
-use self::merge::{Discovery, Pending};
+use self::pending::Pending;
 use super::{Lead, Standby, plan, positions};
 use crate::digests::KnownGroups;
 use crate::limits::{

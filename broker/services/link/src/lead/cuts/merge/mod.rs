@@ -5,42 +5,25 @@
 //!
 //! **Invariant:** the cut has each commit in all of its parts, or in none.
 
+mod ties;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{
-    Cut, CutHold, CutKind, CutTopic, GroupOffsets, MetadataVersion, Offer, Since, Stage, Stop, Tie, TieLog,
-};
+use thalweg_protocol::link::{Cut, CutHold, CutKind, CutTopic, GroupOffsets, Since, Stage, Stop, Tie};
 use thalweg_raft_types::Limit;
 use thalweg_service::cut::Covers;
 
 use super::arrival::{self, Trouble};
+use super::pending::{OfferNumber, Pending};
 use super::readers::{keep_needed, keep_positions, needs};
 use crate::lead::plan::Skip;
 use crate::life::is_other_topic;
 use crate::limits::{PENDING_CUTS_MAX, SETTLE_INTERVAL};
 use crate::status::{Seen, View, age_ms};
-use crate::ties::{self, Components, Part, parts_of, tie_of};
-
-/// The order of the offers. The stored cut that a leader begins with comes before all.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct OfferNumber(u64);
-
-/// An offer that some part has not reached.
-pub(super) struct Pending {
-    number: OfferNumber,
-    asked_at: Instant,
-    asked_ms: i64,
-    /// The mirrors that existed before it, by their names at the source.
-    pub(super) copies: BTreeMap<String, MetadataVersion>,
-    pub(super) expression: String,
-    /// Its offsets are in `groups`, which offers share.
-    pub(super) offer: Offer,
-    pub(super) groups: Rc<GroupOffsets>,
-    pub(super) shares: Rc<GroupOffsets>,
-}
+use crate::ties::{Components, Part};
 
 /// The findings about the source's topics without a mirror.
 pub(super) struct Discovery<'a> {
@@ -93,58 +76,6 @@ struct Judged {
 /// The parts that stay behind, each with the one in trouble.
 type Held = BTreeMap<Part, Part>;
 
-impl Pending {
-    pub(super) fn new(asked_at: Instant, asked_ms: i64, copies: BTreeMap<String, MetadataVersion>) -> Self {
-        Self {
-            number: OfferNumber::default(),
-            asked_at,
-            asked_ms,
-            copies,
-            expression: String::new(),
-            offer: Offer::default(),
-            groups: Rc::default(),
-            shares: Rc::default(),
-        }
-    }
-
-    fn coordinator_of(&self, group: &str) -> Part {
-        Part::coordinator_of(group, self.offer.coordinators)
-    }
-
-    /// A group's coordinator, or any other part itself.
-    fn whole_of(&self, part: &Part) -> Part {
-        match part {
-            Part::Group(name) => self.coordinator_of(name),
-            _ => part.clone(),
-        }
-    }
-
-    /// Whether the offer lacks the offsets of this group or coordinator.
-    fn is_silent(&self, part: &Part) -> bool {
-        matches!(self.whole_of(part), Part::Coordinator(index) if self.offer.silent_coordinators.contains(&index))
-    }
-
-    /// Whether the group's own part or its coordinator is among these.
-    fn is_among<T>(&self, group: &str, parts: &BTreeMap<Part, T>) -> bool {
-        parts.contains_key(&self.coordinator_of(group)) || parts.contains_key(&Part::Group(group.to_owned()))
-    }
-
-    /// False for a group that is deleted or not copied.
-    fn may_have_offsets(&self, group: &str, cut: Option<&Cut>) -> bool {
-        self.groups.contains_key(group)
-            || cut.is_some_and(|cut| cut.groups.contains_key(group))
-            || self.is_silent(&self.coordinator_of(group))
-    }
-
-    fn coordinators(&self) -> impl Iterator<Item = i32> + use<> {
-        0..self.offer.coordinators.max(1).cast_signed()
-    }
-
-    fn parts(&self) -> impl Iterator<Item = Part> {
-        self.offer.topics.keys().cloned().map(Part::Topic).chain(self.coordinators().map(Part::Coordinator))
-    }
-}
-
 impl Cuts {
     pub(super) fn new(stored: Option<Cut>) -> Self {
         let stored = stored.map(|mut cut| {
@@ -185,22 +116,6 @@ impl Cuts {
             age_ms: age_ms(oldest_ms, now_ms),
             is_thorough,
         }
-    }
-
-    /// Keeps the ties of the commits that the sealed mirrors have beyond the cut. The offer must be later than the seal.
-    pub(super) fn note_sealed(&mut self, view: &View, offer: &Offer) {
-        let Some(history) = &offer.history else { return };
-        let Some(cut) = self.cut.as_mut().map(Rc::make_mut) else { return };
-        let Some(log) = &mut cut.tie_log else { return };
-
-        let mut sealed = BTreeSet::new();
-        for seen in view.in_stage(Stage::Sealed) {
-            log.sealed.insert(seen.source_name.to_owned(), seen.mirror.began);
-            sealed.insert(Part::Topic(seen.source_name.to_owned()));
-        }
-
-        let known: Vec<&Tie> = history.ties.iter().chain([&history.possible]).collect();
-        add_ties(cut, Components::of(&known, offer.coordinators).ties_with(&|part| sealed.contains(part)));
     }
 
     /// The cut, if it must be written before anything follows it.
@@ -269,19 +184,6 @@ impl Cuts {
             }
         }
         self.pending = pending;
-    }
-
-    /// A source that has gone back lacks commits that the cut has. Their other parts must not follow it either.
-    fn tie_lost_commits(&mut self, judged: &Judged) {
-        let is_lost = |part: &Part| matches!(judged.culprits.get(part), Some(Trouble::Lost(_)));
-        if !judged.culprits.keys().any(is_lost) {
-            return;
-        }
-        let Some(cut) = self.cut.as_mut().map(Rc::make_mut) else { return };
-        let Some(log) = &cut.tie_log else { return };
-
-        let ties = Components::of_log(log).ties_with(&is_lost);
-        add_ties(cut, ties);
     }
 
     fn since_of(&self, part: &Part, pending: &Pending, view: &View) -> Instant {
@@ -375,23 +277,6 @@ impl Cuts {
         judged.ready.retain(|part, _| is_before(part));
         judged.culprits.retain(|part, _| is_before(part));
         judged
-    }
-
-    /// The sets of parts that the commits between the cut and an offer may tie. `None` if the source has not told them.
-    fn components(&self, pending: &Pending) -> Option<Components> {
-        let are_told = pending.number <= self.newest || pending.offer.history.is_some();
-        are_told.then(|| Components::of(&self.known_ties(pending), pending.offer.coordinators))
-    }
-
-    fn known_ties<'a>(&'a self, pending: &'a Pending) -> Vec<&'a Tie> {
-        let mut ties: Vec<&Tie> = self.cut.iter().flat_map(|cut| &cut.ties).collect();
-        if pending.number <= self.newest {
-            ties.push(&self.possible);
-        } else if let Some(history) = &pending.offer.history {
-            ties.extend(pending.offer.ties.iter().chain(&history.ties));
-            ties.push(&history.possible);
-        }
-        ties
     }
 
     /// Adds the parts that must stay with the ones in trouble.
@@ -519,64 +404,6 @@ impl Cuts {
         self.reached.retain(|part, _| !matches!(part, Part::Group(_)));
         self.reached.extend(behind);
     }
-
-    /// The cut's log, with the commits that the ready parts get from this offer.
-    fn tie_log_after(&self, pending: &Pending, judged: &Judged) -> TieLog {
-        let cut = self.cut.as_deref();
-        let has_topic = |name: &String| {
-            pending.offer.topics.contains_key(name) || cut.is_some_and(|cut| cut.topics.contains_key(name))
-        };
-        // A cut from below cluster level 6 has commits without logged ties.
-        let is_logged = cut.is_none_or(|cut| cut.tie_log.is_some());
-        let added = match self.components(pending) {
-            Some(components) if is_logged => components.ties_with(&|part| judged.ready.contains_key(part)),
-            _ => vec![tie_of(&pending.parts().collect::<Vec<_>>())],
-        };
-
-        let mut log = cut.and_then(|cut| cut.tie_log.clone()).unwrap_or_default();
-        log.coordinators = pending.offer.coordinators.max(1);
-        log.sealed.retain(|name, _| has_topic(name));
-        ties::append(&mut log, added, &|part| match part {
-            Part::Topic(name) => has_topic(name),
-            Part::Group(name) => pending.may_have_offsets(name, cut),
-            Part::Coordinator(_) => true,
-        });
-        log
-    }
-
-    fn adopt_ties(&mut self, cut: &mut Cut, view: &View, pending: &Pending, held: &Held) {
-        let is_held = |part: &Part| held.contains_key(part);
-        let history = pending.offer.history.clone().unwrap_or_default();
-        let known: Vec<&Tie> = cut.ties.iter().chain(&pending.offer.ties).chain(&history.ties).collect();
-
-        // A mirror that has left the link may follow again, or pass its last commits on in a chain.
-        let left =
-            view.mirrors().filter(|seen| matches!(seen.mirror.stage, Stage::Sealed | Stage::Cutting | Stage::Promoted));
-        let left: BTreeSet<Part> = left.map(|seen| Part::Topic(seen.source_name.to_owned())).lean_collect();
-
-        let components = Components::of(&known, pending.offer.coordinators);
-        let mut ties = components.ties_with(&|part| is_held(part) || left.contains(part));
-        for tie in &mut ties {
-            tie.groups.retain(|group| pending.may_have_offsets(group, Some(cut)));
-        }
-        ties.extend(pending.offer.ties.iter().cloned());
-        cut.ties = ties;
-
-        // The next request asks for the unknown commits again, and so frees the parts that they do not tie.
-        let is_unknown_held = parts_of(&history.possible).any(|part| is_held(&part));
-        let marks = pending.offer.marks.iter().filter(|(group, _)| !is_unknown_held || !history.unread.contains(group));
-        cut.marks.extend(marks);
-        cut.link_marks.clone_from(&pending.offer.link_marks);
-
-        self.possible = if is_unknown_held { history.possible } else { Tie::default() };
-        self.newest = pending.number;
-        self.reached.retain(|part, _| !matches!(part, Part::Topic(name) if !cut.topics.contains_key(name)));
-    }
-}
-
-fn add_ties(cut: &mut Cut, mut ties: Vec<Tie>) {
-    ties.retain(|tie| !cut.ties.contains(tie));
-    cut.ties.extend(ties);
 }
 
 /// Without the ties, any commit may span all parts.
