@@ -17,6 +17,7 @@ pub(crate) struct Dormant {
     /// The first one is the index before the log's first entry, with its term.
     terms: Box<[(u64, u64)]>,
     membership_index: u64,
+    first_after_change: u64,
     torn_up_to: RaftIndex,
     delays_commit_notices: bool,
 }
@@ -40,6 +41,7 @@ impl Group {
             vote: raft.vote,
             terms: self.node.store().term_runs().into(),
             membership_index: self.membership_index,
+            first_after_change: self.receipts.first_after_change,
             torn_up_to: self.torn_up_to,
             delays_commit_notices: self.delays_commit_notices,
         })
@@ -82,6 +84,7 @@ impl Dormant {
 
         group.reported_role = (raft.state, raft.term, raft.leader_id);
         group.membership_index = self.membership_index;
+        group.receipts.first_after_change = self.first_after_change;
         group.delays_commit_notices = self.delays_commit_notices;
         assert_eq!(group.status(), self.status, "group {id} has changed while it was dormant");
         Box::new(group)

@@ -106,7 +106,7 @@ fn a_write_is_answered_if_min_insync_replicas_rises_after_the_last_response() {
     }
     assert!(core.replicas.raft.borrow().matched(GROUP).iter().all(|(_, index)| *index >= end));
     assert_eq!(ack.try_recv(), Ok(None), "the commit is not applied yet");
-    partition.borrow_mut().config.min_insync_replicas = FOUNDERS.len();
+    std::rc::Rc::make_mut(&mut partition.borrow_mut().config).min_insync_replicas = FOUNDERS.len();
     core.take_turn_now();
     in_sync::check(&core, GROUP);
     assert_eq!(ack.try_recv(), Ok(Some(Ok(()))));

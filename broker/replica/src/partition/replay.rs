@@ -119,7 +119,7 @@ mod tests {
 
     fn replayed(bytes: &[u8]) -> (Result<(), String>, Vec<i64>, KafkaOffset) {
         let (mut seen, mut position) = (Vec::new(), KafkaOffset(7));
-        let result = replay_piece(bytes, &mut position, &mut |view| {
+        let result = replay_at_once(bytes, &mut position, &mut |view| {
             seen.push(view.header.base_offset.0);
             Ok::<(), String>(())
         });
@@ -148,7 +148,7 @@ mod tests {
     fn what_apply_refuses_is_reported_at_its_offset() {
         let (bytes, _) = two_batches();
         let mut position = KafkaOffset(7);
-        let result = replay_piece(&bytes, &mut position, &mut |view| match view.header.base_offset.0 {
+        let result = replay_at_once(&bytes, &mut position, &mut |view| match view.header.base_offset.0 {
             8 => Err("no such command"),
             _ => Ok(()),
         });

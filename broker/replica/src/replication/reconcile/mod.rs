@@ -78,15 +78,15 @@ pub async fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
 /// Changes and removes the existing replicas.
 pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     let (replicas, image) = (host.replicas(), &plan.image);
-    let mut stride = Stride::default();
-    // Fence first: the steps below may wait for the drive.
+    let configured = plan.changes.iter().filter(|(_, change)| *change == Change::Configure).map(|(group, _)| *group);
+    walk(configured.collect(), &mut |group| lifecycle::configure(host, image, group)).await;
+
+    // Fence before any wait for the drive. Both loops are one step: a rewind or a repair would reopen a closed replica.
     for (group, _) in plan.changes.iter().filter(|(_, change)| *change != Change::Configure) {
-        stride.advance().await;
         lifecycle::close(host, *group);
     }
     let (mut recovered, mut aside) = (Vec::new(), Vec::new());
     for (group, change) in plan.changes.iter().copied() {
-        stride.advance().await;
         match change {
             Change::SetAside(reason) => aside.push((group, reason)),
             Change::Remove => remove(host, image, group),
@@ -100,7 +100,7 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
                 begin_incarnation(host, image, group);
                 recovered.push(group);
             }
-            Change::Configure => lifecycle::configure(host, image, group),
+            Change::Configure => {}
         }
     }
     replicas.is_reconciled.set(true);
@@ -108,6 +108,7 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     recovered.extend(replicas.restarts.take());
     reopen(host, image, recovered).await;
     set_aside(host, aside).await;
+    let mut stride = Stride::default();
     for (group, _) in &plan.changes {
         stride.advance().await;
         if host.store().log(*group).is_none() {
