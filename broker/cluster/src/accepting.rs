@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::channel::oneshot;
 use futures::future::{Either, select};
+use thalweg_model::CoreId;
 use thalweg_reactor::{Listener, sleep, spawn};
 use thalweg_replica::errors::fatal;
 
@@ -24,28 +25,33 @@ pub async fn accept_in_turns<H: PeerHost>(
     mut listener: TcpListener,
     admit: impl AsyncFn(&H, TcpStream) -> ControlFlow<()> + Copy + Send + 'static,
 ) {
-    loop {
-        for core in host.cores() {
-            let (mut give_back, given_back) = oneshot::channel();
-            host.tell(core, move |host| {
-                let turn = async move {
-                    // The caller's task ends with its core, and the turn with it.
-                    let turn = Box::pin(take_turn(&host, listener, admit));
-                    let Either::Left((outcome, _)) = select(turn, give_back.cancellation()).await else {
-                        return;
-                    };
-                    drop(give_back.send(outcome));
-                };
-                spawn(turn).detach();
-            });
+    let mut holder = host.core_id();
+    for next in (0..host.node().cores).map(CoreId).cycle() {
+        // A core that is still recovering reads no messages, so it would keep the listener in its queue.
+        let (answer, mut answered) = oneshot::channel();
+        host.tell(next, move |_| _ = answer.send(()));
 
-            listener = match given_back.await {
-                Ok(Ok(Some(listener))) => listener,
-                Ok(Err(error)) => fatal(&format!("cannot accept connections on a listener: {error}")),
-                Ok(Ok(None)) | Err(oneshot::Canceled) => return,
-            };
-        }
+        let (give_back, given_back) = oneshot::channel();
+        host.tell(holder, move |host| spawn(hold(host, listener, admit, give_back)).detach());
+        listener = match given_back.await {
+            Ok(Ok(Some(listener))) => listener,
+            Ok(Err(error)) => fatal(&format!("cannot accept connections on a listener: {error}")),
+            Ok(Ok(None)) | Err(oneshot::Canceled) => return,
+        };
+        holder = if answered.try_recv() == Ok(Some(())) { next } else { host.core_id() };
     }
+}
+
+/// The lender's task ends with its core, and the turn with it.
+async fn hold<H: PeerHost>(
+    host: H,
+    listener: TcpListener,
+    admit: impl AsyncFn(&H, TcpStream) -> ControlFlow<()>,
+    mut give_back: oneshot::Sender<io::Result<Option<TcpListener>>>,
+) {
+    let turn = Box::pin(take_turn(&host, listener, admit));
+    let Either::Left((outcome, _)) = select(turn, give_back.cancellation()).await else { return };
+    drop(give_back.send(outcome));
 }
 
 async fn take_turn<H: PeerHost>(

@@ -16,7 +16,7 @@ use crate::balance::{Census, Space};
 use crate::clocks::NodeClock;
 use crate::generations::Generations;
 use crate::membership::identity::ClusterIdentity;
-use crate::peer::{Directory, Greetings, NodeSecrets, Traffic};
+use crate::peer::{Directory, Greetings, NodeSecrets, Relayed, Traffic};
 
 /// Shared by all cores. It is fixed at startup, atomic, or guarded by briefly held locks.
 pub struct LocalNode {
@@ -38,6 +38,8 @@ pub struct LocalNode {
     /// The peer addresses of the cluster's nodes.
     pub directory: Directory,
     pub greetings: Greetings,
+    /// By core.
+    pub relayed: Vec<Arc<Relayed>>,
     /// The disk space of each node, as last seen by the balancer.
     pub spaces: Mutex<BTreeMap<i32, Space>>,
     /// The one from the last placement on any core.

@@ -60,6 +60,7 @@ pub use self::liveness::{Life, Liveness, PeerState};
 pub use self::questions::AskError;
 use self::recent_lines::RecentLines;
 pub use self::request::{PIECE_MAX_BYTES, PeerRequest, PeerResponse};
+pub use self::route::Relayed;
 pub use self::secret::NodeSecrets;
 use self::send_memory::LaneShare;
 pub use self::send_memory::SendMemory;

@@ -210,8 +210,20 @@ fn take_message<H: PeerHost>(host: &H, caller: &Caller, group: GroupId, message:
         return step(host, message).map_err(Closed::Raft);
     }
     // This core is a relay, or the peer did not know how many cores this node has, or that the replica has migrated.
+    let Some(relayed) = host.node().relayed.get(owner.0).cloned() else { return Ok(()) };
+    let entries_bytes: usize = message.entries.iter().map(|entry| size_of_val(entry) + entry.data.len()).sum();
+    let size_bytes =
+        size_of_val(&message) + entries_bytes + message.snapshot.as_ref().map_or(0, |offer| offer.data.len());
+    if !relayed.admit(size_bytes) {
+        if relayed.note_missed(sender) {
+            host.tell(owner, move |host| relayed.take_missed().into_iter().for_each(|node| host.peer_missed(node)));
+        }
+        return Ok(());
+    }
+
     let (here, node) = (host.core_id(), message.from);
     host.tell(owner, move |host| {
+        relayed.release(size_bytes);
         if let Err(error) = step(&host, message) {
             tracing::warn!(%group, %error, "closing a peer's connections: invalid Raft message");
             host.tell(here, move |host| host.peers().inner.callers.cut_node(node));

@@ -196,6 +196,7 @@ impl Shared {
             cluster_level: AtomicU16::new(ClusterLevel::FIRST.0),
             directory: Directory::default(),
             greetings: Greetings::default(),
+            relayed: (0..config.cores).map(|_| Arc::default()).collect(),
             census: arc_swap::ArcSwap::default(),
             spaces: Mutex::default(),
             ready: AtomicBool::new(false),
