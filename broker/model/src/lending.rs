@@ -11,6 +11,7 @@ const BUSY_SHARE: usize = 8;
 pub struct Lender {
     offered: AtomicUsize,
     borrowers: AtomicUsize,
+    lent: AtomicUsize,
 }
 
 /// One core's part in a budget. The core keeps its share whatever it lends, so it never waits for a loan's return.
@@ -19,11 +20,12 @@ pub struct Stake {
     cores: usize,
     offered: usize,
     is_borrower: bool,
+    loan: usize,
 }
 
 impl Stake {
     pub const fn new(share: usize, cores: usize) -> Self {
-        Self { share, cores, offered: 0, is_borrower: false }
+        Self { share, cores, offered: 0, is_borrower: false, loan: 0 }
     }
 
     /// Takes the core's highest demand after the last call, and returns its limit until the next one.
@@ -35,12 +37,18 @@ impl Stake {
         self.offered = offered;
         self.is_borrower = is_borrower;
 
-        if !is_borrower {
-            return self.share;
-        }
-        // That is a core's share on a node with two.
-        let limit_max = self.share.saturating_mul(self.cores.max(2)) / 2;
-        self.share.saturating_add(all_offered / borrowers.max(1)).min(limit_max)
+        // That makes a core's share on a node with two.
+        let loan_max = self.share.saturating_mul(self.cores.saturating_sub(2)) / 2;
+        let wanted = if is_borrower { (all_offered / borrowers.max(1)).min(loan_max) } else { 0 };
+
+        // Earlier borrowers keep their larger parts until their own renewals.
+        let previous = self.loan;
+        let _always = lender.lent.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |lent| {
+            let to_others = lent - previous;
+            self.loan = wanted.min(all_offered.saturating_sub(to_others));
+            Some(to_others + self.loan)
+        });
+        self.share.saturating_add(self.loan)
     }
 }
 
@@ -95,7 +103,7 @@ mod tests {
             let demands = std::iter::repeat_n(TOTAL, busy).chain(std::iter::repeat(0));
             stakes.iter_mut().zip(demands).map(|(stake, demand)| stake.renew(lender, demand)).collect()
         };
-        round();
+        assert!(round().iter().sum::<usize>() <= TOTAL * 3 / 2, "an offer was lent twice");
         round().into_iter().take(busy).collect()
     }
 
@@ -111,6 +119,7 @@ mod tests {
                 let of_others = (cores - busy) * (TOTAL / cores / BUSY_SHARE);
                 assert!(sum >= TOTAL / 2 && sum + of_others <= TOTAL, "{busy} of {cores} cores have {sum}");
             }
+            assert_eq!(limits(&lender, &mut stakes, 0), [0; 0]);
             assert_eq!(limits(&lender, &mut stakes, cores), vec![TOTAL / cores; cores]);
         }
     }

@@ -46,8 +46,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "log.cleaner.backoff.ms": Long = Is("15000"), AtLeast(0), Medium, ClusterWide, Used;
         "Interval at which each core checks for logs to compact."
     "log.cleaner.dedupe.buffer.size": Long = Is("134217728"), Any, Medium, ClusterWide, Used;
-        "Memory for compaction's key maps, divided among the cores. A partition whose keys exceed one core's \
-         share needs several passes. If unset, it is at most a sixteenth of the memory available to the \
+        "Memory for compaction's key maps, which the compacting cores share. A partition whose keys exceed its \
+         map needs several passes. If unset, it is at most a sixteenth of the memory available to the \
          process."
     "log.cleaner.io.buffer.size": Int = Is("524288"), AtLeast(0), Medium, ClusterWide, Used;
         "Memory for compaction's write buffers, divided among the cores."
