@@ -68,8 +68,15 @@ fn steady_costs(session: &Session<'_>) -> Result<Metrics> {
     idle(session)?;
 
     let mut clock = Clock { pids: session.pids(), idle_cores: 0.0 };
-    let began = Instant::now();
-    clock.idle_cores = clock.cost(1, &mut |_| idle(session))? / began.elapsed().as_secs_f64();
+    let mut idle_cores = Vec::new();
+    for _ in 0..session.bench.sizes.idle_s.max(1) {
+        let began = Instant::now();
+        let used_s = clock.cost(1, &mut |_| session.bench.interrupt.sleep(Duration::from_secs(1)))?;
+        idle_cores.push(used_s / began.elapsed().as_secs_f64());
+    }
+    // A check of retention belongs to the mean. If it were subtracted from an event, that would seem free.
+    let mean_idle_cores = idle_cores.iter().sum::<f64>() / idle_cores.len() as f64;
+    clock.idle_cores = idle_cores.into_iter().fold(mean_idle_cores, f64::min);
     let memory_mib = sum(&clock.pids, rss_mib).context("a broker's memory cannot be read")?;
 
     let request_s = clock.cost(REQUESTS, &mut |_| admin::write_to(&mut leader, PROBE, 0))?;
@@ -79,7 +86,7 @@ fn steady_costs(session: &Session<'_>) -> Result<Metrics> {
     let scrape_s = clock.cost(SCRAPES, &mut |_| session.brokers().try_for_each(|broker| scrape(broker).map(drop)))?;
     Ok(metrics(&[
         ("rss_mib", memory_mib),
-        ("idle_pct_of_a_core", 100.0 * clock.idle_cores),
+        ("idle_pct_of_a_core", 100.0 * mean_idle_cores),
         ("request_cpu_us", 1e6 * request_s),
         ("new_topic_cpu_us", 1e6 * topic_s),
         ("scrape_cpu_ms", 1e3 * scrape_s),
