@@ -3,7 +3,7 @@
 use thalweg_testkit::{Broker, Cluster, Options, Verifier, operate, soon};
 
 /// Waits until these nodes have taken further batches.
-fn await_writes(nodes: &[Broker]) {
+pub fn await_writes(nodes: &[Broker]) {
     let batches = || nodes.iter().map(|node| node.metric("thalweg_produced_batches_total")).sum::<u64>();
     let before = batches();
     soon(|| (batches() > before + 50).then_some(()));

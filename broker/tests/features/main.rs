@@ -14,6 +14,7 @@ mod console;
 mod expected;
 mod link;
 mod log_end;
+mod many_cores;
 mod probe;
 mod quotas;
 mod registry;
