@@ -42,7 +42,8 @@ fn a_topic_wakes_only_its_own_cores_and_all_others_know_it() {
 
 #[test]
 fn a_busy_core_borrows_memory_from_the_idle_ones() {
-    let with_few_requests = |_| [settings(CORES), vec!["queued.max.request.bytes=49152".to_owned()]].concat();
+    let small = ["queued.max.request.bytes=49152", "socket.request.max.bytes=49152"].map(str::to_owned);
+    let with_few_requests = |_| [&settings(CORES)[..], &small].concat();
     let cluster = Cluster::start_with::<1>(Options::default(), with_few_requests);
     let node = &cluster.nodes[0];
     let limits = || values(node, "thalweg_memory_limit_bytes", "small_requests").into_iter();

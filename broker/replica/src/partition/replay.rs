@@ -102,7 +102,15 @@ mod tests {
     use thalweg_protocol::records::BatchBuilder;
     use thalweg_protocol::{KafkaOffset, TimestampMs};
 
-    use super::replay_piece;
+    use super::{BatchView, Display, Stride, replay_piece};
+
+    fn replay_at_once<E: Display>(
+        piece: &[u8],
+        position: &mut KafkaOffset,
+        apply: &mut impl FnMut(BatchView<'_>) -> Result<(), E>,
+    ) -> Result<(), String> {
+        futures::executor::block_on(replay_piece(piece, position, apply, &mut Stride::default()))
+    }
 
     fn two_batches() -> (Vec<u8>, usize) {
         let batch = |base: i64| {
