@@ -5,8 +5,8 @@
 //! then includes a voter that still has the entry, and that votes for no candidate without it. A mere majority of
 //! receipts is unsafe: one of them crashes, and joins the voters that never had the entry.
 //!
-//! That holds only if nobody can win an election among *earlier* voters, whose majority may consist of a removed voter
-//! and those that crashed. Two rules exclude such a candidate:
+//! An election among *earlier* voters would break that guarantee. Their majority may consist of a removed voter and
+//! the crashed ones. Two rules prevent such an election:
 //! - A follower sends no receipt until it would restart with every membership of its log in effect.
 //! - After a change, a leader reports none until it has committed an entry that the removed voters never get. They may
 //!   not learn of their removal. A voter that became a learner would get it, but only the controller's group has those.

@@ -137,8 +137,11 @@ impl Cluster {
 
         // Logs are not divided: with 64 cores some drives hold six, and so 94 ‰ of the replicas depend on them.
         let least_permille = (1000 * self.cores.div_ceil(DRIVES) / self.cores) as u64;
-        let lost = |(node, losses): (&i32, &Vec<u64>)| 1000 * losses.iter().max().unwrap() / drives.of_node(*node);
-        let lost_permille = losses.0.iter().map(lost).max().unwrap();
+        let worst_permille = |(node, bytes_by_drive): (&i32, &Vec<u64>)| {
+            let worst_bytes = bytes_by_drive.iter().max().unwrap();
+            1000 * worst_bytes / drives.of_node(*node)
+        };
+        let lost_permille = losses.0.iter().map(worst_permille).max().unwrap();
         println!("  a dead drive costs up to {lost_permille} ‰ of its node's bytes");
         assert!(100 * lost_permille <= SHARE_PERCENT_MAX * least_permille);
     }
