@@ -76,6 +76,10 @@ impl<T> ReadyTasks<T> {
         self.due().is_none()
     }
 
+    pub(crate) fn has_only_background(&self) -> bool {
+        self.raft.tasks.is_empty() && self.records.tasks.is_empty() && !self.background.tasks.is_empty()
+    }
+
     pub(crate) fn pop(&mut self) -> Option<T> {
         self.pop_of(self.due()?)
     }

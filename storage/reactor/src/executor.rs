@@ -28,6 +28,14 @@ const ROUND_TIME_MAX: Duration = Duration::from_micros(500);
 /// The same for background tasks, and the time after which [`yield_if_due`] yields. A record needs several polls.
 const TIME_SLICE: Duration = Duration::from_micros(100);
 
+/// Beside records, background work sleeps after this time. The kernel's workers that complete a write, and clients on
+/// this host, would otherwise wait milliseconds for the CPU.
+const BACKGROUND_STREAK_MAX: Duration = Duration::from_micros(200);
+/// Any event ends that sleep.
+const BACKGROUND_PAUSE: Duration = Duration::from_micros(30);
+/// Without a step of [`Class::Records`] for this long, background work runs at full speed.
+const RECORDS_RECENT: Duration = Duration::from_millis(5);
+
 /// How long a stopping reactor waits for the kernel to release the memory of its operations.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
@@ -37,16 +45,36 @@ thread_local! {
 
 pub(crate) type Runnable = async_task::Runnable<Label>;
 
+/// A task's class and name. Work that another core does for the task can take them over.
 #[derive(Clone, Copy)]
-pub(crate) struct Label {
-    class: Class,
+pub struct Label {
+    pub class: Class,
     /// For reports of stalls.
     name: &'static str,
+}
+
+impl Label {
+    /// That of the task that was last resumed.
+    ///
+    /// # Panics
+    /// When the thread has no reactor.
+    pub fn current() -> Self {
+        Local::current().running.get()
+    }
+
+    /// Like [`spawn_in`].
+    pub fn spawn(self, future: impl Future<Output = ()> + 'static) -> Task<()> {
+        spawn_boxed(self, Box::pin(future))
+    }
 }
 
 /// The thread-local state of a reactor.
 pub(crate) struct Local {
     ready: RefCell<ReadyTasks<Runnable>>,
+    running: Cell<Label>,
+    /// The time of the background steps after the last sleep.
+    background_streak: Cell<Duration>,
+    records_ran_at: Cell<Instant>,
     /// The time at which the running task was resumed.
     step_began: Cell<Instant>,
     pub(crate) stalls: RefCell<StallMeter>,
@@ -80,6 +108,9 @@ impl Local {
     fn with_driver(driver: Driver) -> Self {
         Self {
             ready: RefCell::default(),
+            running: Cell::new(Label { class: Class::Records, name: "main" }),
+            background_streak: Cell::default(),
+            records_ran_at: Cell::new(Instant::now()),
             step_began: Cell::new(Instant::now()),
             stalls: RefCell::new(StallMeter::new(Instant::now(), thread_cpu_time())),
             alive: RefCell::default(),
@@ -130,6 +161,7 @@ impl Local {
         let Some(task) = self.ready.borrow_mut().pop_of(class) else { return began };
         let name = task.metadata().name;
         self.runs.update(|runs| runs + 1);
+        self.running.set(*task.metadata());
         self.step_began.set(began);
         self.stalls.borrow_mut().begin_step(began, thread_cpu_time);
 
@@ -138,6 +170,11 @@ impl Local {
         let ended = Instant::now();
         let time = ended - began;
         self.ready.borrow_mut().charge(class, time);
+        match class {
+            Class::Background => self.background_streak.update(|streak| streak + time),
+            Class::Records => self.records_ran_at.set(ended),
+            Class::Raft => {}
+        }
         self.stalls.borrow_mut().end_step(name, began, time, thread_cpu_time);
         ended
     }
@@ -154,10 +191,17 @@ impl Local {
     /// until the next timer is due.
     fn turn(&self, mut now: Instant) -> io::Result<()> {
         self.load.end_turn(now);
-        let asleep = self.ready.borrow().is_empty() && !self.poll_idly(&mut now)? && self.inbox.try_mark_asleep();
-        let wait = if asleep { Wait::For(self.timers.next_in(now)) } else { Wait::No };
+        let pauses = self.is_pause_due(now);
+        let asleep =
+            (pauses || self.ready.borrow().is_empty() && !self.poll_idly(&mut now)?) && self.inbox.try_mark_asleep();
+        let wait = match asleep {
+            true if pauses => Wait::For(Some(BACKGROUND_PAUSE)),
+            true => Wait::For(self.timers.next_in(now)),
+            false => Wait::No,
+        };
         let entered = self.driver.enter(wait);
         if asleep {
+            self.background_streak.take();
             self.inbox.mark_awake();
             now = Instant::now();
         }
@@ -165,6 +209,12 @@ impl Local {
         self.timers.fire(now);
         self.take_inbox();
         entered
+    }
+
+    fn is_pause_due(&self, now: Instant) -> bool {
+        self.background_streak.get() >= BACKGROUND_STREAK_MAX
+            && now < self.records_ran_at.get() + RECORDS_RECENT
+            && self.ready.borrow().has_only_background()
     }
 
     /// Busy-polls for as long as [`poll_before_sleep`] allows, and returns whether it found work. Advances `now`.
@@ -310,12 +360,10 @@ pub fn poll_before_sleep(time_max: Duration) {
     Local::current().idle_poll_max.set(time_max);
 }
 
-/// Yields if the task has used up its time slice. A long loop calls this every few microseconds.
-///
-/// # Panics
-/// When the thread has no reactor.
+/// Yields if the task has used up its time slice. A long loop calls this every few microseconds. Other executors
+/// have no slices.
 pub async fn yield_if_due() {
-    if Local::current().step_began.get().elapsed() >= TIME_SLICE {
+    if Local::try_current().is_some_and(|local| local.step_began.get().elapsed() >= TIME_SLICE) {
         yield_now().await;
     }
 }

@@ -5,10 +5,14 @@ use std::pin::Pin;
 
 use futures::{FutureExt as _, StreamExt as _, stream};
 
+use crate::yield_if_due;
+
 type Erased<'a> = Pin<Box<dyn Future<Output = ()> + 'a>>;
 
 /// The size of the futures that [`join_bounded`] runs at once.
 const BOUNDED_BYTES: usize = 1 << 20;
+/// A longer list lets other tasks run.
+const SHORT_LIST_MAX: usize = 64;
 
 /// Like `futures::future::join_all`, at the cost of an allocation for each future. That function is compiled again for
 /// each type of future, in about 10 KB of code. This one shares it, which shortens the broker's build.
@@ -49,7 +53,14 @@ pub async fn join_at_most<F: Future>(count: usize, futures: impl IntoIterator<It
 }
 
 async fn run(count: usize, futures: &mut dyn Iterator<Item = Erased<'_>>) {
-    stream::iter(futures).buffer_unordered(count).collect::<()>().await;
+    let mut running = stream::iter(futures).buffer_unordered(count);
+    let mut done = 0_usize;
+    while running.next().await.is_some() {
+        done += 1;
+        if done >= SHORT_LIST_MAX {
+            yield_if_due().await;
+        }
+    }
 }
 
 #[cfg(test)]
