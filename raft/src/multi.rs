@@ -267,14 +267,23 @@ impl MultiRaft {
     /// Ticks every group that needs it, and returns whether there was any. Quiescent groups and leaders without other
     /// members are skipped.
     pub fn tick(&mut self) -> bool {
-        let ticking: Vec<_> = self.ticking.iter().copied().collect();
-        // Checked before the ticks: a sole member that becomes leader leaves `ticking`, but has a ready.
-        let any_ticked = !ticking.is_empty();
-        for group in ticking {
-            // A group in `ticking` is open: `close` removes it from both.
-            let _ = self.with(group, Group::tick);
+        let ticking = self.ticking();
+        self.tick_groups(&ticking);
+        !ticking.is_empty()
+    }
+
+    /// The groups that need ticks, in order.
+    pub fn ticking(&self) -> Vec<GroupId> {
+        self.ticking.iter().copied().collect()
+    }
+
+    /// A part of [`Self::tick`]. Skips the groups that have come to rest or closed.
+    pub fn tick_groups(&mut self, groups: &[GroupId]) {
+        for group in groups {
+            if self.ticking.contains(group) {
+                let _open = self.with(*group, Group::tick);
+            }
         }
-        any_ticked
     }
 
     /// The number of groups that need ticks.

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use raft::{GetEntriesContext, RaftState, Storage, StorageError, eraftpb};
-use thalweg_raft_types::{Limit, LogEntry, RaftIndex};
+use thalweg_raft_types::{ENTRY_OVERHEAD_BYTES, Limit, LogEntry, RaftIndex};
 
 use crate::convert;
 use crate::message::PeerSnapshot;
@@ -179,7 +179,7 @@ fn limit_size<'a>(entries: impl Iterator<Item = &'a LogEntry>, size_max: u64) ->
     let mut size = 0;
     let mut made = Vec::new();
     for entry in entries {
-        size += entry.data.len() as u64 + 24;
+        size += (entry.data.len() + ENTRY_OVERHEAD_BYTES) as u64;
         if size > size_max && !made.is_empty() {
             Limit::AppendBytes.count_if(|| true);
             break;

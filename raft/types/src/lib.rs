@@ -129,6 +129,10 @@ impl EntryKind {
     }
 }
 
+/// An entry counts for this much more than its data in an append, and in the read for one. Raft would otherwise drop the
+/// end of a read for which a throttle has already been charged.
+pub const ENTRY_OVERHEAD_BYTES: usize = 24;
+
 /// One entry of one group's Raft log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LogEntry {

@@ -1,6 +1,6 @@
 //! Reads evicted Raft entries from segments, for a lagging follower.
 
-use thalweg_raft_types::Limit;
+use thalweg_raft_types::{ENTRY_OVERHEAD_BYTES, Limit};
 
 use super::bookmarks::{Bookmark, EntryStart};
 use super::piece::Scan;
@@ -34,7 +34,7 @@ pub async fn read_entries(
         };
         let Some(found) = found else { break };
         for entry in found {
-            size_bytes += entry.data.len();
+            size_bytes += entry.data.len() + ENTRY_OVERHEAD_BYTES;
             if !entries.is_empty() && size_bytes > Limit::FollowerReadBytes.for_demand(size_bytes, size_max_bytes) {
                 return Ok(entries);
             }
@@ -92,7 +92,7 @@ async fn read_from(
             // Retention or compaction may have removed the entry during the read.
             let term = log.borrow().term_at(index).filter(|_| index >= log.borrow().first_index());
             let Some(term) = term else { break };
-            size_bytes += data.len();
+            size_bytes += data.len() + ENTRY_OVERHEAD_BYTES;
             entries.push(LogEntry { index, term, kind: EntryKind::Batch, data });
             last = Some(EntryStart { index, cursor });
             first = first.or(last);
