@@ -9,7 +9,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use crate::codec::{CodecError, Reader, WriteExt as _};
 
 const PREFIX: &str = "annex-";
-const INSERT_BYTES: usize = 36;
+const INSERT_BYTES: usize = 40;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct AnnexNumber(u64);
@@ -20,6 +20,7 @@ pub(crate) struct Span {
     pub(crate) annex: AnnexNumber,
     position: usize,
     pub(crate) len: usize,
+    pub(crate) producers: u32,
     checksum: u32,
 }
 
@@ -54,6 +55,11 @@ impl AnnexNumber {
     pub(crate) const fn next(self) -> Self {
         Self(self.0 + 1)
     }
+
+    /// Each checkpoint takes a number, whether or not it writes an annex.
+    pub(crate) const fn checkpoints_since(self, earlier: Self) -> u64 {
+        self.0 - earlier.0
+    }
 }
 
 impl Annex {
@@ -62,12 +68,17 @@ impl Annex {
     }
 
     pub(crate) fn may_refer_to(&self, span: &Span) -> bool {
-        self.shared.contains(&span.annex)
+        span.annex == self.number || self.shared.contains(&span.annex)
     }
 
-    pub(crate) fn add(&mut self, bytes: Bytes) -> Span {
-        let span =
-            Span { annex: self.number, position: self.size_bytes, len: bytes.len(), checksum: crc32c::crc32c(&bytes) };
+    pub(crate) fn add(&mut self, bytes: Bytes, producers: u32) -> Span {
+        let span = Span {
+            annex: self.number,
+            position: self.size_bytes,
+            len: bytes.len(),
+            producers,
+            checksum: crc32c::crc32c(&bytes),
+        };
         self.size_bytes += bytes.len();
         self.parts.push(bytes);
         span
@@ -105,6 +116,7 @@ pub(crate) fn encode_inserts(inserts: &[Insert], out: &mut BytesMut) {
         out.put_u64_le(span.annex.0);
         out.put_u64_le(span.position as u64);
         out.put_u64_le(span.len as u64);
+        out.put_u32_le(span.producers);
         out.put_u32_le(span.checksum);
     }
 }
@@ -117,6 +129,7 @@ pub(crate) fn decode_inserts(reader: &mut Reader) -> Result<Vec<Insert>, CodecEr
             annex: AnnexNumber(reader.u64("annex")?),
             position: reader.u64("position in an annex")? as usize,
             len: reader.u64("length of an insert")? as usize,
+            producers: reader.u32("producers of an insert")?,
             checksum: reader.u32("checksum of an insert")?,
         };
         inserts.push(Insert { at, span });

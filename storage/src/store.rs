@@ -56,6 +56,7 @@ pub use self::migrate::ParkedLog;
 pub use self::move_log::MoveAsked;
 use self::move_log::UnfinishedMove;
 pub use self::open::RecoveredGroup;
+pub use self::open::listings::Listings;
 pub use self::owners::Owners;
 pub use self::rehome::{Lost, cores_on_full_drive, missing_cores, rehome};
 pub use self::returned::{forget_returned, put_aside, want_returned, with_returned};

@@ -123,16 +123,6 @@ impl PartitionLog {
         }
     }
 
-    /// Forgets idle producers.
-    pub fn expire_producers(&mut self, now: TimestampMs, expiration_ms: i64) {
-        let count = self.producers.len();
-        self.producers.expire(now, expiration_ms);
-        self.flushed_producers.expire(now, expiration_ms);
-        if self.producers.len() != count {
-            self.shared.tidied.borrow_mut().insert(self.group);
-        }
-    }
-
     /// The producer state at the commit index. Recovery applies the uncommitted entries to it again.
     pub(crate) fn committed_producers(&self) -> ProducerState {
         self.producers.without(&self.uncommitted_producers())

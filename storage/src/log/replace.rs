@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::segment::Files;
 use super::transactions::Transactions;
 use super::{LogDescriptor, LogPoint, PartitionLog, ProducerState};
+use crate::stride::in_one_step;
 use crate::types::{HardState, RaftIndex, Term};
 
 impl PartitionLog {
@@ -27,7 +28,7 @@ impl PartitionLog {
     /// Gives an empty log the producers of the records before its start.
     pub(crate) fn inherit(&mut self, producers: ProducerState) {
         let open = producers.open_transactions();
-        self.flushed_producers = producers.newest_before(self.flushed.next_offset, &open);
+        self.flushed_producers = in_one_step(producers.newest_before(self.flushed.next_offset, &open));
         self.flushed_transactions = Transactions::begun(&open);
         self.transactions = self.flushed_transactions.clone();
         self.producers = producers;

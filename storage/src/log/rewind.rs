@@ -17,6 +17,7 @@ use super::transactions::Transactions;
 use super::transactions::lookup::aborted_locally;
 use super::{LogPoint, LogRef, PartitionLog};
 use crate::error::StorageError;
+use crate::stride::in_one_step;
 use crate::types::{EntryKind, LogEntry, RaftIndex, Term};
 
 const SCAN_CHUNK_BYTES: usize = 1 << 20;
@@ -118,7 +119,7 @@ impl PartitionLog {
         let mut open = rewind.open.clone();
         open.sort_unstable();
         self.producers.rewind(offset, &open);
-        self.flushed_producers = self.producers.newest_before(offset, &open);
+        self.flushed_producers = in_one_step(self.producers.newest_before(offset, &open));
         self.flushed_transactions = Transactions::begun(&open);
         self.transactions = self.flushed_transactions.clone();
         self.disk_state.incomplete = true;

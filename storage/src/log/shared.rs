@@ -146,6 +146,8 @@ pub(crate) struct MemoryUse {
     pub(crate) committed_bytes: Cell<usize>,
     /// Flushed entries, which can be evicted.
     pub(crate) cached_bytes: Cell<usize>,
+    /// The bytes that have entered both caches after they were last counted.
+    pub(crate) cache_inflow_bytes: Cell<usize>,
 }
 
 pub(crate) fn add(cell: &Cell<usize>, bytes: usize) {
@@ -324,6 +326,7 @@ impl CoreShared {
     }
 
     pub(super) fn keep_window(&self, window: Window) {
+        add(&self.memory.cache_inflow_bytes, window.held_bytes);
         self.grow_cache_if_full();
         self.windows.put(window, self.lent_bytes());
         if self.is_above_cache_budgets() {

@@ -17,6 +17,7 @@ use super::{
 use crate::annex::Annex;
 use crate::codec::{CodecError, Reader, WriteExt as _};
 use crate::rope::Rope;
+use crate::stride::in_one_step;
 use crate::types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex, Term};
 use crate::wal::BatchReference;
 
@@ -157,13 +158,13 @@ impl PartitionLog {
         if found > STATE_VERSION {
             return Err(CodecError::BadVersion { found, known: STATE_VERSION });
         }
-        let log = Self::decode_state(&mut reader, found, config, shared)?;
+        let log = in_one_step(Self::decode_state(&mut reader, found, config, shared))?;
         reader.end()?;
         Ok(log)
     }
 
     /// `version` is the checkpoint's.
-    pub(crate) fn decode_state(
+    pub(crate) async fn decode_state(
         reader: &mut Reader,
         version: u16,
         config: &Rc<LogConfig>,
@@ -181,7 +182,7 @@ impl PartitionLog {
         log.offset_map = OffsetMap::from_entries(list(reader, 29, "Raft-only entries", decode_raft_only)?);
         log.offset_map.entries().for_each(|held| log.rewinding.note(&held.entry));
         log.restore_segments(list(reader, 73, "segments", |reader| Segment::decode(reader, version))?);
-        let producers = ProducerState::decode(reader)?;
+        let producers = ProducerState::decode(reader).await?;
         let open = if version < WITH_TRANSACTIONS {
             let before = |(_, first): &(ProducerId, KafkaOffset)| *first < log.flushed.next_offset;
             producers.open_transactions().into_iter().filter(before).collect()
@@ -191,7 +192,7 @@ impl PartitionLog {
         if version >= WITH_MEMBERS {
             (log.members, log.remote) = decode_members(reader)?;
         }
-        log.flushed_producers = producers.newest_before(log.flushed.next_offset, &open);
+        log.flushed_producers = producers.newest_before(log.flushed.next_offset, &open).await;
         log.flushed_transactions = Transactions::begun(&open);
         log.transactions = log.flushed_transactions.clone();
         log.commit = log.flushed.index;

@@ -8,10 +8,15 @@ use std::path::{Path, PathBuf};
 
 use thalweg_protocol::lean::LeanCollect as _;
 
+use super::checkpoint_file::Checkpoint;
 use super::cores::names_in;
+use super::open::read_checkpoint;
 use crate::annex::{Annex, AnnexNumber, used_bytes};
 use crate::error::StorageError;
 use crate::io::Disk;
+
+/// An annex is written again after so many checkpoints. Only a start reads it, so damage would otherwise stay until then.
+const CHECKPOINTS_PER_ANNEX_MAX: u64 = 100;
 
 /// Used by one checkpoint at a time. Each method takes the checkpoint's path.
 #[derive(Default)]
@@ -36,11 +41,18 @@ impl Annexes {
             names.retain(|name| AnnexNumber::of_file(name).is_some());
             self.last_number.set(names.iter().filter_map(|name| AnnexNumber::of_file(name)).max());
             self.files.replace(names);
+            self.delete_leftovers(disk, checkpoint).await;
         }
 
         let number = self.last_number.get().unwrap_or_default().next();
         self.last_number.set(Some(number));
+        self.shared.borrow_mut().retain(|shared, _| number.checkpoints_since(*shared) < CHECKPOINTS_PER_ANNEX_MAX);
         Ok(Some(Annex::new(number, self.shared.borrow().keys().copied().lean_collect())))
+    }
+
+    /// Makes the next checkpoint save all producers from memory.
+    pub(super) fn renew(&self) {
+        self.shared.take();
     }
 
     pub(super) async fn write(
@@ -70,9 +82,26 @@ impl Annexes {
             .borrow_mut()
             .retain(|number, size_bytes| used.get(number).is_some_and(|bytes| 2 * bytes > *size_bytes));
 
-        let is_used = |name: &PathBuf| AnnexNumber::of_file(name).is_some_and(|number| used.contains_key(&number));
-        let (kept, unused): (Vec<_>, Vec<_>) = self.files.take().into_iter().partition(is_used);
-        assert_eq!(kept.len(), used.len(), "a checkpoint names an annex that was not written");
+        let is_written = |number: &AnnexNumber| self.files.borrow().contains(&number.file_name().into());
+        assert!(used.keys().all(is_written), "a checkpoint names an annex that was not written");
+        self.delete_all_but(disk, checkpoint, &used.into_keys().collect::<Vec<_>>()).await;
+    }
+
+    /// Deletes the annexes of checkpoints that have failed. On a full drive they would take the next one's room.
+    pub(super) async fn delete_leftovers(&self, disk: &dyn Disk, checkpoint: &Path) {
+        // A checkpoint can fail after its rename. The sync rules out that a crash brings back the one before.
+        if self.files.borrow().is_empty() || disk.sync_dir(checkpoint.parent().unwrap_or(checkpoint)).await.is_err() {
+            return;
+        }
+        let Ok(durable) = read_checkpoint(disk, checkpoint).await else { return };
+        let named: Vec<_> = durable.iter().flat_map(Checkpoint::annex_paths).map(|(number, _)| number).collect();
+        self.delete_all_but(disk, checkpoint, &named).await;
+    }
+
+    async fn delete_all_but(&self, disk: &dyn Disk, checkpoint: &Path, named: &[AnnexNumber]) {
+        self.shared.borrow_mut().retain(|number, _| named.contains(number));
+        let is_named = |name: &PathBuf| AnnexNumber::of_file(name).is_some_and(|number| named.contains(&number));
+        let (kept, unused): (Vec<_>, Vec<_>) = self.files.take().into_iter().partition(is_named);
         self.files.replace(kept);
 
         for path in unused.iter().map(|name| checkpoint.with_file_name(name)) {

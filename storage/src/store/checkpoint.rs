@@ -12,9 +12,11 @@ use thalweg_raft_types::Limit;
 
 use super::checkpoint_file::CheckpointWriter;
 use super::{Inner, Store};
+use crate::Stride;
 use crate::annex::Annex;
 use crate::error::StorageError;
 use crate::io::yield_now;
+use crate::log::producers::save_producers;
 use crate::log::{
     FlushMode, LogRef, Swaps, WITH_CHECKSUMS, contain, flush, settle_swaps, sync_files, write_committed_so_far,
 };
@@ -80,6 +82,9 @@ impl Inner {
         let began = Instant::now();
         let disk = self.shared.disk.as_ref();
         let path = self.config.checkpoint_path();
+        if self.closing.get() {
+            self.annexes.renew();
+        }
         let annex = self.annexes.begin(disk, &path).await?;
 
         // Covers only the durable records: a full write-ahead log cannot write the others until this checkpoint frees
@@ -87,12 +92,13 @@ impl Inner {
         let (sequence, direct_bytes) = (self.wal.durable(), self.direct.written_bytes.get());
         self.deleter.settle_removals(self, sequence).await?;
         let logs = self.all_logs();
-        let draft =
-            RefCell::new(Draft { file: CheckpointWriter::new(sequence, self.config.core), annex, swaps: Vec::new() });
-        self.parked.borrow().values().for_each(|parked| draft.borrow_mut().file.add_encoded(&parked.state.0));
+        let file = RefCell::new(CheckpointWriter::new(sequence, self.config.core));
+        let draft = Draft { file, annex: annex.map(RefCell::new), swaps: RefCell::default() };
+        self.parked.borrow().values().for_each(|parked| draft.file.borrow_mut().add_encoded(&parked.state.0));
         self.add_all(&draft, &logs, speed).await?;
         self.add_all(&draft, &self.deleter.pending(), Speed::Full).await?;
-        let Draft { mut file, mut annex, swaps } = draft.into_inner();
+        let mut file = draft.file.into_inner();
+        let mut annex = draft.annex.map(RefCell::into_inner);
         // Parked logs are already encoded.
         if self.shared.has_level_5.get() {
             file.raise_version(WITH_CHECKSUMS);
@@ -104,11 +110,19 @@ impl Inner {
         let parts = file.finish_with(annex.as_ref().map_or(&[], |annex| &annex.inserts));
         let size_bytes: usize = parts.iter().map(Bytes::len).sum();
         self.shared.check_no_failure()?;
-        disk.replace_file_with_parts(&path, parts).await.map_err(StorageError::io("write", &path))?;
+        let written = disk.replace_file_with_parts(&path, parts).await.map_err(StorageError::io("write", &path));
+        if written.as_ref().is_err_and(StorageError::is_disk_full) {
+            self.annexes.delete_leftovers(disk, &path).await;
+        }
+        written?;
         self.wal.trim(sequence);
         self.direct.covered_bytes.set(direct_bytes);
-        logs.iter().for_each(|log| log.borrow_mut().direct.checkpointed(sequence));
-        for (log, swaps) in &swaps {
+        let mut stride = Stride::default();
+        for log in &logs {
+            stride.advance().await;
+            log.borrow_mut().direct.checkpointed(sequence);
+        }
+        for (log, swaps) in &draft.swaps.into_inner() {
             let settled = async {
                 settle_swaps(log, swaps).await?;
                 self.deleter.delete_merged(self, log, &swaps.merged).await
@@ -127,7 +141,7 @@ impl Inner {
         Ok(())
     }
 
-    async fn add_all(&self, draft: &RefCell<Draft>, logs: &[LogRef], speed: Speed) -> Result<(), StorageError> {
+    async fn add_all(&self, draft: &Draft, logs: &[LogRef], speed: Speed) -> Result<(), StorageError> {
         let mut done = 0;
         while let Some(rest) = logs.get(done..).filter(|rest| !rest.is_empty()) {
             let is_paced = speed == Speed::Paced && self.is_on_schedule(done, logs.len());
@@ -175,31 +189,39 @@ fn is_dirty(log: &LogRef) -> bool {
 }
 
 struct Draft {
-    file: CheckpointWriter,
-    annex: Option<Annex>,
+    file: RefCell<CheckpointWriter>,
+    annex: Option<RefCell<Annex>>,
     /// Compacted segments whose files may be renamed once the checkpoint is durable.
-    swaps: Vec<(LogRef, Swaps)>,
+    swaps: RefCell<Vec<(LogRef, Swaps)>>,
 }
 
 /// A log is encoded right after its own flush: entries that arrive in between are written to the checkpoint, too.
-async fn add(draft: &RefCell<Draft>, log: &LogRef) -> Result<(), StorageError> {
+async fn add(draft: &Draft, log: &LogRef) -> Result<(), StorageError> {
+    if let Some(annex) = &draft.annex {
+        save_producers(log, annex).await;
+    }
+
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     contain(log, write_committed_so_far(log)).await?;
-    match &mut *draft.borrow_mut() {
-        Draft { file, annex: Some(annex), .. } => file.add_with(annex, &mut log.borrow_mut()),
-        Draft { file, .. } => file.add(&log.borrow()),
+    match &draft.annex {
+        Some(annex) => draft.file.borrow_mut().add_with(&mut annex.borrow_mut(), &mut log.borrow_mut()),
+        None => draft.file.borrow_mut().add(&log.borrow()),
     }
     let swaps = log.borrow().swaps();
     if !swaps.is_empty() {
-        draft.borrow_mut().swaps.push((LogRef::clone(log), swaps));
+        draft.swaps.borrow_mut().push((LogRef::clone(log), swaps));
     }
     contain(log, sync_files(log)).await
 }
 
 /// Completes the files of the logs at a shutdown.
 pub(super) async fn complete_all(logs: &[LogRef]) -> Result<(), StorageError> {
-    let flushes = stream::iter(logs).map(|log| contain(log, flush(log, FlushMode::Shutdown)));
+    let flushes = stream::iter(logs).map(|log| async move {
+        // A complete log needs no I/O.
+        yield_now().await;
+        contain(log, flush(log, FlushMode::Shutdown)).await
+    });
     finish_all(flushes, SHUTDOWN_IN_FLIGHT_MAX).await
 }
 

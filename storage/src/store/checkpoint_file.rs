@@ -94,14 +94,15 @@ impl CheckpointWriter {
     }
 }
 
-/// A checkpoint with a verified checksum. It needs its annexes before it can be decoded.
+/// A checkpoint with a verified checksum. Without its annexes, its logs lack their idle producers.
 pub(super) struct Checkpoint {
     pub(super) head: CheckpointHead,
     path: PathBuf,
     version: u16,
     groups: Bytes,
     inserts: Vec<Insert>,
-    annexes: BTreeMap<AnnexNumber, Bytes>,
+    /// The verified bytes of the inserts, by their places.
+    spans: BTreeMap<usize, Bytes>,
 }
 
 impl Checkpoint {
@@ -109,7 +110,7 @@ impl Checkpoint {
         let (head, version, mut reader) = decode_head(file).map_err(unreadable(path))?;
         let inserts =
             if version >= WITH_ANNEXES { decode_inserts(&mut reader).map_err(unreadable(path))? } else { Vec::new() };
-        Ok(Self { head, path: path.to_owned(), version, groups: reader.rest(), inserts, annexes: BTreeMap::new() })
+        Ok(Self { head, path: path.to_owned(), version, groups: reader.rest(), inserts, spans: BTreeMap::new() })
     }
 
     pub(super) fn annex_paths(&self) -> Vec<(AnnexNumber, PathBuf)> {
@@ -120,6 +121,7 @@ impl Checkpoint {
         self.path.with_file_name(number.file_name())
     }
 
+    /// After an error, the checkpoint decodes without the producers of the missing or damaged spans.
     pub(super) fn add_annex(&mut self, number: AnnexNumber, read: io::Result<Bytes>) -> Result<(), StorageError> {
         let file = self.annex_path(number);
         let annex = match read {
@@ -132,18 +134,23 @@ impl Checkpoint {
             read => read.map_err(StorageError::io("read", &file))?,
         };
 
-        for insert in self.inserts.iter().filter(|insert| insert.span.annex == number) {
-            insert.span.within(&annex).map_err(unreadable(&file))?;
+        let mut outcome = Ok(());
+        for Insert { at, span } in self.inserts.iter().filter(|insert| insert.span.annex == number) {
+            match span.within(&annex) {
+                Ok(bytes) => _ = self.spans.insert(*at, annex.slice_ref(bytes)),
+                Err(error) => outcome = Err(unreadable(&file)(error)),
+            }
         }
-        self.annexes.insert(number, annex);
-        Ok(())
+        outcome
     }
 
+    /// Passes each log to `take`. A later one may still prove damaged.
     pub(super) async fn decode(
         self,
         config: &Rc<LogConfig>,
         shared: &Rc<CoreShared>,
-    ) -> Result<Vec<Box<PartitionLog>>, StorageError> {
+        take: &mut dyn FnMut(PartitionLog),
+    ) -> Result<(), StorageError> {
         let damaged = unreadable(&self.path);
         let mut reader = Reader::new(self.whole_groups().map_err(damaged)?);
         if self.version >= WITH_CHECKSUMS {
@@ -151,14 +158,13 @@ impl Checkpoint {
         }
 
         let version = self.version.min(STATE_VERSION);
-        let mut logs = Vec::with_capacity(self.head.groups.min(1 << 20) as usize);
         let mut stride = Stride::default();
         for _ in 0..self.head.groups {
-            stride.advance().await;
-            logs.push(Box::new(PartitionLog::decode_state(&mut reader, version, config, shared).map_err(damaged)?));
+            let log = PartitionLog::decode_state(&mut reader, version, config, shared).await.map_err(damaged)?;
+            stride.advance_by(1 + log.producers().len()).await;
+            take(log);
         }
-        reader.end().map_err(damaged)?;
-        Ok(logs)
+        reader.end().map_err(damaged)
     }
 
     fn whole_groups(&self) -> Result<Bytes, CodecError> {
@@ -166,16 +172,23 @@ impl Checkpoint {
             return Ok(self.groups.clone());
         }
 
-        let mut parts = Vec::new();
+        let mut whole = Vec::with_capacity(self.groups.len() + self.spans.values().map(Bytes::len).sum::<usize>());
         let mut taken = 0;
         for Insert { at, span } in &self.inserts {
-            let misplaced = CodecError::BadValue { what: "place of an insert", found: *at as u64 };
-            parts.push(self.groups.get(taken..*at).ok_or(misplaced)?);
-            parts.push(span.within(self.annexes.get(&span.annex).ok_or(CodecError::Truncated { what: "annex" })?)?);
+            let misplaced = || CodecError::BadValue { what: "place of an insert", found: *at as u64 };
+            whole.extend_from_slice(self.groups.get(taken..*at).ok_or_else(misplaced)?);
             taken = *at;
+
+            if let Some(bytes) = self.spans.get(at) {
+                whole.extend_from_slice(bytes);
+            } else {
+                // An insert follows the number of its log's producers.
+                let count = whole.last_chunk_mut().ok_or_else(misplaced)?;
+                *count = u32::from_le_bytes(*count).checked_sub(span.producers).ok_or_else(misplaced)?.to_le_bytes();
+            }
         }
-        parts.extend(self.groups.get(taken..));
-        Ok(parts.concat().into())
+        whole.extend_from_slice(self.groups.get(taken..).unwrap_or_default());
+        Ok(whole.into())
     }
 }
 

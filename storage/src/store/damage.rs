@@ -1,8 +1,8 @@
 //! The damaged logs of a core. Startup, reads, writes and the scrub find them.
 
 use super::{Inner, Store};
+use crate::Stride;
 use crate::error::StorageError;
-use crate::io::yield_now;
 use crate::log::check_files;
 use crate::types::GroupId;
 
@@ -20,11 +20,12 @@ impl Store {
 
 impl Inner {
     pub(super) async fn look_for_missing_files(&self) {
+        let mut stride = Stride::default();
         for log in self.all_logs() {
             if let Err(error) = check_files(&log).await {
                 log.borrow().note_damage(&error);
             }
-            yield_now().await;
+            stride.advance().await;
         }
     }
 }

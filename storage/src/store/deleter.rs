@@ -1,7 +1,7 @@
 //! Background deletion. As in Kafka, a file is renamed at once and removed after `file.delete.delay.ms`.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -10,6 +10,7 @@ use thalweg_protocol::KafkaOffset;
 
 use super::Inner;
 use super::move_log::{FUTURE_SUFFIX, UnfinishedMove};
+use super::open::listings::{Listing, Listings};
 use super::set_aside::FencedDir;
 use crate::Stride;
 use crate::error::StorageError;
@@ -23,6 +24,8 @@ use crate::wal::WalRecord;
 /// The pending deletions of one core.
 #[derive(Default)]
 pub(super) struct Deleter {
+    /// Those of the start, until [`Self::find_misplaced`] has used them.
+    listings: Cell<Listings>,
     /// Removed replicas, each with the sequence of its `Remove` record.
     removals: RefCell<VecDeque<(LogRef, WalSequence)>>,
     /// The directories with unsynced renames, and the replicas that were renamed in them.
@@ -215,15 +218,12 @@ impl Deleter {
     /// Removes the unused copy of a log whose move between data directories was interrupted. That copy has a log's
     /// name, but is not the directory of any log.
     pub(super) async fn find_misplaced(&self, inner: &Inner) -> Result<(), StorageError> {
+        let listings = self.listings.take();
         if inner.config.log_dirs.len() < 2 {
             return Ok(());
         }
         for log_dir in &inner.config.log_dirs {
-            let names = match inner.shared.disk.read_dir(log_dir).await {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                names => names.map_err(StorageError::io("list", log_dir))?,
-            };
-            let names: HashSet<PathBuf> = names.into_iter().collect();
+            let names = listings.of(inner.shared.disk.as_ref(), log_dir).await?;
             let mut stride = Stride::default();
             for log in inner.all_logs().into_iter().chain(self.pending()) {
                 stride.advance().await;
@@ -237,7 +237,7 @@ impl Deleter {
     }
 
     /// `names` are the entries of `log_dir`.
-    fn unused_copy(&self, inner: &Inner, log: &LogRef, log_dir: &Path, names: &HashSet<PathBuf>) -> Option<PathBuf> {
+    fn unused_copy(&self, inner: &Inner, log: &LogRef, log_dir: &Path, names: &Listing) -> Option<PathBuf> {
         let group = log.borrow().group();
         let descriptor = log.borrow().descriptor().clone();
         let name = Path::new(descriptor.dir.file_name()?);
@@ -289,24 +289,22 @@ impl Deleter {
 
     /// Schedules the removal of directories that were renamed before the last stop, and of unfinished copies, whose
     /// moves restart. Also finds the `-fenced` directories.
-    pub(super) async fn find_leftovers(&self, inner: &Inner) -> Result<(), StorageError> {
+    pub(super) async fn find_leftovers(&self, inner: &Inner, listings: Listings) -> Result<(), StorageError> {
+        self.listings.set(listings.clone());
         for log_dir in &inner.config.log_dirs {
-            let names = match inner.shared.disk.read_dir(log_dir).await {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                names => names.map_err(StorageError::io("list", log_dir))?,
-            };
+            let names = listings.of(inner.shared.disk.as_ref(), log_dir).await?;
             let mut stride = Stride::default();
-            for name in names {
+            for name in names.others() {
                 stride.advance().await;
                 let text = name.to_str().unwrap_or_default();
                 let unfinished = UnfinishedMove::parse(log_dir, text);
                 let core = unfinished.as_ref().map_or(0, |it| inner.owners_at_start.of(it.group, inner.config.cores));
                 let is_leftover = text.ends_with("-delete") || text.ends_with(FUTURE_SUFFIX);
                 if is_leftover && core == inner.config.core {
-                    self.doom(inner, log_dir.join(&name), true, 0);
+                    self.doom(inner, log_dir.join(name), true, 0);
                     inner.unfinished_moves.borrow_mut().extend(unfinished);
                 } else if inner.config.core == 0 {
-                    self.fenced.borrow_mut().extend(FencedDir::parse(&log_dir.join(&name)));
+                    self.fenced.borrow_mut().extend(FencedDir::parse(&log_dir.join(name)));
                 }
             }
         }

@@ -9,18 +9,24 @@ use crate::log::PartitionLog;
 use crate::types::GroupId;
 
 impl Store {
-    /// The memory that both caches may use together. It is at least the sum of their own budgets.
+    /// The memory that both caches may use together.
     pub fn caches_limit_bytes(&self) -> usize {
         self.limits().tail_cache_bytes.saturating_add(self.inner.shared.windows.budget_bytes.get())
     }
 
-    /// The read cache takes the difference, because tails can borrow from it.
+    /// The read cache takes the difference, because tails can borrow from it. It keeps half of its own budget.
     pub fn set_caches_limit(&self, limit_bytes: usize) {
         let shared = &self.inner.shared;
-        let budget_bytes = limit_bytes.saturating_sub(shared.limits.tail_cache_bytes);
+        let budget_bytes =
+            limit_bytes.saturating_sub(shared.limits.tail_cache_bytes).max(shared.limits.read_cache_bytes / 2);
         if shared.windows.budget_bytes.replace(budget_bytes) > budget_bytes {
             shared.eviction_wanted.raise();
         }
+    }
+
+    /// The bytes that have entered the caches after the last call.
+    pub fn take_cache_inflow_bytes(&self) -> usize {
+        self.inner.shared.memory.cache_inflow_bytes.take()
     }
 
     /// A task of its own, because reads also fill the budgets while a checkpoint runs.

@@ -21,6 +21,7 @@ use crate::codec::Reader;
 use crate::error::StorageError;
 use crate::log::{Direct, PartitionLog, STATE_VERSION, contain, sync_files, write_committed_so_far};
 use crate::rope::Rope;
+use crate::stride::in_one_step;
 use crate::types::GroupId;
 
 /// The state of a migrating log, in the checkpoint's encoding.
@@ -96,7 +97,12 @@ impl Store {
         let parked = inner.parked.borrow_mut().remove(&group);
         if let Some(Parked { state, direct }) = parked {
             let config = Rc::new(inner.config.log_config.clone());
-            let log = PartitionLog::decode_state(&mut Reader::new(state.0), STATE_VERSION, &config, &inner.shared);
+            let log = in_one_step(PartitionLog::decode_state(
+                &mut Reader::new(state.0),
+                STATE_VERSION,
+                &config,
+                &inner.shared,
+            ));
             let mut log =
                 log.unwrap_or_else(|error| unreachable!("group {group} was encoded by this process: {error}"));
             (log.direct, log.disk_state.incomplete) = (direct, true);

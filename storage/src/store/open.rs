@@ -5,7 +5,7 @@
 //! state than that prefix (`tests/prefixes.rs`).
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -22,7 +22,7 @@ use super::owners::{self, Owners};
 use super::room::Stalls;
 use super::scrub::Scrubber;
 use super::unlogged::Writer;
-use super::{Inner, REBUILD_ADVICE, Store, StoreConfig};
+use super::{Inner, Listings, REBUILD_ADVICE, Store, StoreConfig};
 use crate::Stride;
 use crate::dirs::{Locator, Renames};
 use crate::error::StorageError;
@@ -30,9 +30,10 @@ use crate::event::{Gate, Signal};
 use crate::io::Disk;
 use crate::log::{AppendError, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog, load_referenced};
 use crate::time::after;
-use crate::types::{GroupId, GroupMap, HardState, LogEntry, RaftIndex, WalSequence};
+use crate::types::{GroupId, HardState, LogEntry, RaftIndex, WalSequence};
 use crate::wal::{Wal, WalRecord};
 
+pub(super) mod listings;
 mod outlook;
 mod passes;
 
@@ -40,7 +41,7 @@ mod passes;
 #[derive(Clone)]
 pub struct RecoveredGroup {
     pub group: GroupId,
-    pub descriptor: LogDescriptor,
+    pub descriptor: Rc<LogDescriptor>,
     pub hard_state: HardState,
     pub log: LogRef,
 }
@@ -51,6 +52,18 @@ impl Store {
     /// # Errors
     /// When the disk fails, or its files are damaged or have an unknown version.
     pub async fn open(disk: Rc<dyn Disk>, config: StoreConfig) -> Result<(Self, Vec<RecoveredGroup>), StorageError> {
+        Self::open_with(disk, config, Listings::default()).await
+    }
+
+    /// Like [`Self::open`], for cores that start together.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub async fn open_with(
+        disk: Rc<dyn Disk>,
+        config: StoreConfig,
+        listings: Listings,
+    ) -> Result<(Self, Vec<RecoveredGroup>), StorageError> {
         let shared = CoreShared::new(disk, config.limits(), config.cache_share.clone());
         let owners = Owners::read(shared.disk.as_ref(), &config.log_dirs).await?;
         let replay = Replay::new(Rc::new(config.log_config.clone()), Rc::clone(&shared));
@@ -73,7 +86,7 @@ impl Store {
             config,
             shared,
             wal,
-            logs: RefCell::new(replayed.logs),
+            logs: RefCell::new(replayed.logs.into_iter().collect()),
             parked: RefCell::default(),
             owners_generation: Cell::new(owners.generation),
             owners_at_start: owners,
@@ -93,7 +106,7 @@ impl Store {
             moving: Gate::default(),
             unfinished_moves: RefCell::default(),
         };
-        inner.deleter.find_leftovers(&inner).await?;
+        inner.deleter.find_leftovers(&inner, listings).await?;
         for log in replayed.removed {
             inner.deleter.remove_log(log, WalSequence::ZERO);
         }
@@ -111,7 +124,7 @@ impl Store {
 pub(super) fn recovered(log: LogRef) -> RecoveredGroup {
     let held = log.borrow();
     let (group, hard_state) = (held.group(), held.hard_state());
-    let descriptor = held.descriptor().as_ref().clone();
+    let descriptor = Rc::clone(held.descriptor());
     drop(held);
     RecoveredGroup { group, descriptor, hard_state, log }
 }
@@ -124,11 +137,16 @@ pub(super) async fn read_checkpoint(disk: &dyn Disk, path: &Path) -> Result<Opti
     }
 }
 
+/// Reports damage only after it has read all others, which a salvage keeps.
 pub(super) async fn read_annexes(disk: &dyn Disk, checkpoint: &mut Checkpoint) -> Result<(), StorageError> {
+    let mut outcome = Ok(());
     for (number, path) in checkpoint.annex_paths() {
-        checkpoint.add_annex(number, disk.read_file(&path).await)?;
+        match checkpoint.add_annex(number, disk.read_file(&path).await) {
+            Err(damage @ StorageError::FileDamaged { .. }) => outcome = Err(damage),
+            added => added?,
+        }
     }
-    Ok(())
+    outcome
 }
 
 /// The groups that a replay recovers.
@@ -152,23 +170,25 @@ impl Scope<'_> {
 pub(super) struct Replay {
     log_config: Rc<LogConfig>,
     shared: Rc<CoreShared>,
-    /// Boxed, because the map has spare room and moves its values as it grows.
-    logs: HashMap<GroupId, Box<PartitionLog>>,
+    /// Ordered, so that the logs lie in memory as later walks visit them. Boxed, because the map has spare room.
+    logs: BTreeMap<GroupId, Box<PartitionLog>>,
     removed: Vec<LogRef>,
     /// Groups whose previous entry was skipped because it had been replaced. The entries that continue it are skipped
     /// too.
     replaced: HashSet<GroupId>,
     /// Groups of the checkpoint to which replay has not yet appended an entry.
-    without_entries: HashSet<GroupId>,
+    without_entries: BTreeSet<GroupId>,
     /// Groups with an invalid record, and the first error. Their later records are skipped, until one empties or
     /// removes the log. The error then only means that the checkpoint holds the log after that record.
     failed: BTreeMap<GroupId, String>,
     /// Applied to each stored path as it is decoded. Only a rehoming has any.
     pub(super) renames: Renames,
+    /// A damaged annex costs its producers, instead of the checkpoint. Only for logs that never vote again.
+    pub(super) may_lose_producers: bool,
 }
 
 pub(super) struct Replayed {
-    pub(super) logs: GroupMap<LogRef>,
+    pub(super) logs: BTreeMap<GroupId, LogRef>,
     pub(super) removed: Vec<LogRef>,
 }
 
@@ -190,12 +210,13 @@ impl Replay {
         Self {
             log_config,
             shared,
-            logs: HashMap::new(),
+            logs: BTreeMap::new(),
             removed: Vec::new(),
             replaced: HashSet::new(),
-            without_entries: HashSet::new(),
+            without_entries: BTreeSet::new(),
             failed: BTreeMap::new(),
             renames: Renames::default(),
+            may_lose_producers: false,
         }
     }
 
@@ -228,28 +249,31 @@ impl Replay {
         let Some(mut file) = read_checkpoint(self.shared.disk.as_ref(), &path).await? else {
             return Ok(WalSequence::ZERO);
         };
-        read_annexes(self.shared.disk.as_ref(), &mut file).await?;
+        match read_annexes(self.shared.disk.as_ref(), &mut file).await {
+            Err(StorageError::FileDamaged { .. }) if self.may_lose_producers => {}
+            read => read?,
+        }
         let head = file.head;
-        let logs = file.decode(&self.log_config, &self.shared).await?;
         check_core(&head, config, &path)?;
         let complete = config.files_complete_up_to(self.shared.disk.as_ref()).await == Some(head.sequence);
 
-        let mut stride = Stride::default();
-        for mut log in logs {
-            stride.advance().await;
+        let mut logs = BTreeMap::new();
+        let mut take = |mut log: PartitionLog| {
             self.renames.apply(Rc::make_mut(&mut log.descriptor));
             log.disk_state.incomplete = !complete;
-            self.start_from(log);
-        }
+            logs.insert(log.group, Box::new(log));
+        };
+        file.decode(&self.log_config, &self.shared, &mut take).await?;
+        self.start_from(logs);
         Ok(head.sequence)
     }
 
-    /// Starts from a checkpoint's log. A leader may have replaced entries after the checkpoint's sequence and before
+    /// Starts from a checkpoint's logs. A leader may have replaced entries after the checkpoint's sequence and before
     /// its logs were encoded. The first records may then be replaced entries of an earlier term, which do not continue
     /// the log.
-    fn start_from(&mut self, log: Box<PartitionLog>) {
-        self.without_entries.insert(log.group);
-        self.logs.insert(log.group, log);
+    fn start_from(&mut self, logs: BTreeMap<GroupId, Box<PartitionLog>>) {
+        self.without_entries.extend(logs.keys());
+        self.logs = logs;
     }
 
     pub(super) fn apply(&mut self, record: WalRecord) {
@@ -431,7 +455,7 @@ impl Replay {
         if let Some((group, problem)) = self.failed.into_iter().next() {
             return Err(StorageError::ReplayFailed { group, problem });
         }
-        let mut logs = GroupMap::with_capacity_and_hasher(self.logs.len(), Default::default());
+        let mut logs = BTreeMap::new();
         let mut stride = Stride::default();
         for (group, mut log) in self.logs {
             stride.advance().await;
@@ -536,8 +560,8 @@ mod tests {
                 group: GROUP,
                 state: HardState { term: Term(2), ..HardState::default() },
             });
-            let log = behind.logs.remove(&GROUP).unwrap();
-            behind.start_from(log);
+            let logs = std::mem::take(&mut behind.logs);
+            behind.start_from(logs);
             terms_after(behind, records)
         };
         // Entries 3 to 6 had term 1. The checkpoint's sequence follows entry 4, and its log was truncated before it was

@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::{Arc, LazyLock};
 
+use futures::FutureExt as _;
 use futures::channel::oneshot;
 use futures::executor::{LocalPool, LocalSpawner};
 use futures::future::{Either, select};
@@ -31,6 +32,7 @@ use thalweg_replica::replication::{
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::{SimDisk, polls};
 use thalweg_storage::log::LogRef;
+use thalweg_storage::log::producers::expire_producers;
 use thalweg_storage::store::{Owners, Store, StoreConfig};
 use thalweg_storage::wal::WalConfig;
 use uuid::Uuid;
@@ -321,7 +323,7 @@ impl SimCore {
     fn open_recovered(&self, log: LogRef) {
         let (group, hard_state) = (log.borrow().group(), log.borrow().hard_state());
         match self.birth.fault {
-            Fault::ForgottenProducers => log.borrow_mut().expire_producers(TimestampMs(i64::MAX), 1),
+            Fault::ForgottenProducers => _ = expire_producers(&log, TimestampMs(i64::MAX), 1).now_or_never(),
             Fault::ForgottenVote => self.store.note_commit(group, HardState { vote: 0, ..hard_state }),
             _ => {}
         }

@@ -32,6 +32,8 @@ mod roll;
 
 /// The limit on batch bytes in one flush step.
 const PIECE_SIZE_MAX_BYTES: usize = 4 << 20;
+/// Those bytes can be 60 000 small batches, which would hold the core for 20 ms.
+const PIECE_ENTRIES_MAX: usize = 8192;
 
 /// How far a flush goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -223,7 +225,7 @@ impl PartitionLog {
         let mut raft_only = Vec::new();
         let mut flushed = self.flushed;
         let committed = self.tail.from(self.flushed.index.next()).take_while(|entry| entry.entry.index <= self.commit);
-        for entry in committed {
+        for entry in committed.take(PIECE_ENTRIES_MAX) {
             if entry.is_batch() {
                 let into = layout.get_or_insert_with(|| {
                     let segment = Segment::new(entry.base_offset, entry.entry.index, self.shared.now());
@@ -263,6 +265,7 @@ impl PartitionLog {
         subtract(&self.shared.memory.unflushed_bytes, moved);
         subtract(&self.shared.memory.committed_bytes, moved);
         add(&self.shared.memory.cached_bytes, moved);
+        add(&self.shared.memory.cache_inflow_bytes, moved);
         self.flushed = piece.flushed;
         self.direct.flushed(self.flushed.index);
         self.transactions.flushed(self.flushed.next_offset);

@@ -3,21 +3,27 @@
 //! The rules follow Kafka 4's `ProducerStateManager`, `ProducerStateEntry` and `ProducerAppendInfo`. In addition, every
 //! change can be undone, because Raft may replace an uncommitted entry.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 
+use imbl::GenericOrdMap;
+use imbl::shared_ptr::RcK;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::transactions::Control;
+use crate::Stride;
 
 mod before;
 mod check;
+mod expiry;
 mod saved;
 mod snapshot;
 
 pub use self::check::{Claim, SequenceCheck};
+pub use self::expiry::expire_producers;
 use self::saved::Saved;
+pub(crate) use self::saved::save_producers;
 
 /// Batches remembered per producer: as many as a client may have in flight
 /// (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
@@ -26,6 +32,9 @@ pub const BATCHES_RETAINED: usize = 5;
 /// The coordinator epoch of a producer whose last batch was mirrored. Its id is from another cluster, and a producer of
 /// this one may have the same.
 pub const MIRRORED: i32 = -2;
+
+/// A walk over the producers yields after so many.
+const PRODUCERS_PER_STEP: usize = 1024;
 
 /// A batch that a producer wrote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -63,19 +72,31 @@ pub struct ProducerEntry {
 #[derive(Clone, Debug)]
 pub struct ProducerUndo {
     id: ProducerId,
-    previous: Option<Rc<ProducerEntry>>,
+    previous: Option<Version>,
 }
 
-/// All producers of one partition.
+/// An entry that copies of a state share. It equals only itself, so a comparison reads no entry and misses no date.
+#[derive(Clone, Debug)]
+struct Version(Rc<ProducerEntry>);
+
+impl PartialEq for Version {
+    fn eq(&self, other: &Self) -> bool {
+        Rc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+type Entries = GenericOrdMap<ProducerId, Version, RcK>;
+
+/// All producers of one partition. A clone takes constant time, and shares their memory.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerState {
-    entries: HashMap<ProducerId, Rc<ProducerEntry>>,
+    entries: Entries,
     saved: Option<Box<Saved>>,
 }
 
 impl PartialEq for ProducerState {
     fn eq(&self, other: &Self) -> bool {
-        self.entries == other.entries
+        self.iter().eq(other.iter())
     }
 }
 
@@ -91,14 +112,16 @@ impl ProducerState {
     }
 
     pub fn get(&self, id: ProducerId) -> Option<&ProducerEntry> {
-        self.entries.get(&id).map(Rc::as_ref)
+        self.entries.get(&id).map(|version| &*version.0)
+    }
+
+    fn get_mut(&mut self, id: ProducerId) -> Option<&mut ProducerEntry> {
+        self.entries.get_mut(&id).map(|version| Rc::make_mut(&mut version.0))
     }
 
     /// Producers in order of their ids.
     pub fn iter(&self) -> impl Iterator<Item = (ProducerId, &ProducerEntry)> {
-        let mut ids: Vec<_> = self.entries.iter().map(|(id, entry)| (*id, entry.as_ref())).collect();
-        ids.sort_by_key(|(id, _)| id.0);
-        ids.into_iter()
+        self.entries.iter().map(|(id, version)| (*id, &*version.0))
     }
 
     /// Records an appended batch. Returns `None` if the batch does not affect producer state.
@@ -108,10 +131,9 @@ impl ProducerState {
         if !counts(header, control) {
             return None;
         }
-        let previous = self.entries.get(&header.producer_id).cloned();
-        let mut entry = previous.as_deref().cloned().unwrap_or_else(|| ProducerEntry::new(header));
+        let mut entry = self.get(header.producer_id).cloned().unwrap_or_else(|| ProducerEntry::new(header));
         entry.note(header, control, now);
-        self.insert(header.producer_id, entry);
+        let previous = self.insert(header.producer_id, entry);
         Some(ProducerUndo { id: header.producer_id, previous })
     }
 
@@ -123,34 +145,35 @@ impl ProducerState {
         now: TimestampMs,
     ) -> Option<ProducerUndo> {
         let undo = self.record(header, control, now.min(header.max_timestamp))?;
-        Rc::make_mut(self.entries.get_mut(&header.producer_id)?).coordinator_epoch = MIRRORED;
+        self.get_mut(header.producer_id)?.coordinator_epoch = MIRRORED;
         Some(undo)
     }
 
-    /// Forgets the batches from `offset` on. `open` has the transactions that are open there.
+    /// Forgets the batches from `offset` on. `open` has the transactions that are open there, ordered by producer id.
     pub(super) fn rewind(&mut self, offset: KafkaOffset, open: &[(ProducerId, KafkaOffset)]) {
-        self.saved = None;
-        let open: HashMap<_, _> = open.iter().copied().collect();
-        self.entries.retain(|id, entry| {
-            let entry = Rc::make_mut(entry);
+        for (id, entry) in std::mem::take(self).iter() {
+            let mut entry = ProducerEntry { transaction_first_offset: first_offset_in(open, id), ..entry.clone() };
             entry.batches.retain(|batch| batch.last_offset < offset);
-            entry.transaction_first_offset = open.get(id).copied();
             if entry.transaction_first_offset.is_some() {
                 entry.coordinator_epoch = MIRRORED;
             }
-            !entry.batches.is_empty() || entry.transaction_first_offset.is_some()
-        });
-        for (id, first) in open {
+            if !entry.batches.is_empty() || entry.transaction_first_offset.is_some() {
+                self.insert(id, entry);
+            }
+        }
+
+        for (id, first) in open.iter().copied() {
             // The producer has expired after its transaction's end.
-            self.entries.entry(id).or_insert_with(|| {
-                Rc::new(ProducerEntry {
+            if self.get(id).is_none() {
+                let entry = ProducerEntry {
                     epoch: ProducerEpoch(0),
                     batches: VecDeque::new(),
                     written_at: TimestampMs::NONE,
                     coordinator_epoch: MIRRORED,
                     transaction_first_offset: Some(first),
-                })
-            });
+                };
+                self.insert(id, entry);
+            }
         }
     }
 
@@ -159,9 +182,8 @@ impl ProducerState {
         if !counts(header, control) {
             return;
         }
-        self.note_changed(header.producer_id);
-        let entry = self.entries.entry(header.producer_id).or_insert_with(|| Rc::new(ProducerEntry::new(header)));
-        let entry = Rc::make_mut(entry);
+        let first = || Version(Rc::new(ProducerEntry::new(header)));
+        let entry = Rc::make_mut(&mut self.entries.entry(header.producer_id).or_insert_with(first).0);
         entry.note(header, control, now);
         while entry.batches.len() > 1 {
             entry.batches.pop_front();
@@ -175,71 +197,63 @@ impl ProducerState {
 
     /// Approximates the state at log end offset `offset` from the retained batches, keeping each producer's newest one.
     /// `open` lists the transactions open at that offset, ordered by producer id.
-    pub(super) fn newest_before(&self, offset: KafkaOffset, open: &[(ProducerId, KafkaOffset)]) -> Self {
-        let entries = self.entries.iter().filter_map(|(id, entry)| {
-            let mut before = entry.as_ref().clone();
-            let last = before.batches.iter().rev().find(|batch| batch.last_offset < offset).copied();
-            let had_batches = !before.batches.is_empty();
-            before.batches = last.into_iter().collect();
-            before.transaction_first_offset = {
-                let at = open.binary_search_by_key(&id.0, |(owner, _)| owner.0).ok();
-                at.and_then(|at| open.get(at)).map(|(_, first)| *first)
-            };
-            let is_open = before.transaction_first_offset.is_some();
-            (last.is_some() || !had_batches || is_open).then(|| (*id, Rc::new(before)))
-        });
-        Self { entries: entries.collect(), saved: None }
+    pub(super) async fn newest_before(&self, offset: KafkaOffset, open: &[(ProducerId, KafkaOffset)]) -> Self {
+        let mut before = self.without(&[]);
+        let mut stride = Stride::of(PRODUCERS_PER_STEP);
+        for (id, entry) in self.iter() {
+            stride.advance().await;
+            before.keep_newest(id, entry, offset, open);
+        }
+        before
+    }
+
+    /// An entry that needs no change stays shared.
+    fn keep_newest(
+        &mut self,
+        id: ProducerId,
+        entry: &ProducerEntry,
+        offset: KafkaOffset,
+        open: &[(ProducerId, KafkaOffset)],
+    ) {
+        let newest = entry.batches.iter().rev().find(|batch| batch.last_offset < offset).copied();
+        let transaction_first_offset = first_offset_in(open, id);
+        let loses_batches = entry.batches.len() > usize::from(newest.is_some());
+
+        if loses_batches && newest.is_none() && transaction_first_offset.is_none() {
+            self.entries.remove(&id);
+        } else if loses_batches || transaction_first_offset != entry.transaction_first_offset {
+            self.insert(
+                id,
+                ProducerEntry { batches: newest.into_iter().collect(), transaction_first_offset, ..*entry },
+            );
+        }
+    }
+
+    /// The state without these batches, which are in the order of the log.
+    pub(super) fn without(&self, uncommitted: &[ProducerUndo]) -> Self {
+        let mut producers = Self { entries: self.entries.clone(), saved: None };
+        uncommitted.iter().rev().for_each(|undo| producers.undo(undo.clone()));
+        producers
     }
 
     /// Reverts [`Self::record`]. Batches must be undone newest first.
     pub fn undo(&mut self, undo: ProducerUndo) {
-        self.note_changed(undo.id);
         match undo.previous {
             Some(previous) => self.entries.insert(undo.id, previous),
             None => self.entries.remove(&undo.id),
         };
     }
 
-    /// Forgets producers without an open transaction that wrote nothing for `expiration_ms`
-    /// (`producer.id.expiration.ms`; `ProducerStateManager.removeExpiredProducers`).
-    pub fn expire(&mut self, now: TimestampMs, expiration_ms: i64) {
-        self.entries.retain(|_, entry| {
-            // A date from a clock that was ahead must not keep the producer.
-            if entry.written_at > now {
-                Rc::make_mut(entry).written_at = now;
-                self.saved = None;
-            }
-            let stays =
-                entry.transaction_first_offset.is_some() || now.0.saturating_sub(entry.written_at.0) < expiration_ms;
-            if !stays {
-                self.saved = None;
-            }
-            stays
-        });
-        if self.entries.is_empty() {
-            self.entries = HashMap::new();
-        }
+    /// Returns the replaced entry.
+    fn insert(&mut self, id: ProducerId, entry: ProducerEntry) -> Option<Version> {
+        self.entries.insert(id, Version(Rc::new(entry)))
     }
+}
 
-    /// Adds `step_ms` to the dates of writes up to `last`.
-    pub(super) fn correct_dates(&mut self, last: TimestampMs, step_ms: i64) {
-        self.saved = None;
-        for entry in self.entries.values_mut().filter(|entry| entry.written_at <= last) {
-            let corrected = TimestampMs(entry.written_at.0.saturating_add(step_ms));
-            Rc::make_mut(entry).written_at = corrected;
-        }
-    }
-
-    pub(super) fn insert(&mut self, id: ProducerId, entry: ProducerEntry) {
-        self.note_changed(id);
-        self.entries.insert(id, Rc::new(entry));
-    }
-
-    fn note_changed(&mut self, id: ProducerId) {
-        if let Some(saved) = &mut self.saved {
-            saved.changed.insert(id);
-        }
-    }
+/// The first offset of a producer's transaction. `open` is ordered by producer id.
+fn first_offset_in(open: &[(ProducerId, KafkaOffset)], id: ProducerId) -> Option<KafkaOffset> {
+    let at = open.binary_search_by_key(&id, |(owner, _)| *owner).ok()?;
+    open.get(at).map(|(_, first)| *first)
 }
 
 /// Whether a batch affects producer state.

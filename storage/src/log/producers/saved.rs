@@ -1,20 +1,18 @@
-//! Tracks the producers that have changed after a checkpoint has saved all of them in an annex. Later checkpoints refer
-//! to that annex, and add only those producers.
-//!
-//! **Invariant:** the saved producers, overridden by the changed ones, are the committed state. So a removal, which no
-//! producer can express, ends the tracking.
+//! Saves a log's producers in an annex. Checkpoints refer to that annex, and add only the producers that differ from it.
 
-use std::collections::{BTreeMap, HashSet};
+use std::cell::RefCell;
 
 use bytes::BytesMut;
+use imbl::ordmap::DiffItem;
 use thalweg_protocol::ProducerId;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::Limit;
 
-use super::snapshot::encode_entry;
-use super::{ProducerEntry, ProducerState, ProducerUndo};
+use super::snapshot::{USUAL_ENTRY_BYTES, encode_entry};
+use super::{Entries, PRODUCERS_PER_STEP, ProducerEntry, ProducerState, ProducerUndo};
+use crate::Stride;
 use crate::annex::{Annex, Span};
 use crate::codec::WriteExt as _;
+use crate::log::LogRef;
 use crate::rope::Rope;
 
 /// Fewer producers are not worth a second file.
@@ -22,67 +20,72 @@ const INLINE_PRODUCERS_MAX: usize = 64;
 /// All producers are saved again once one in so many has changed.
 const CHANGED_SHARE: usize = 8;
 
+/// **Invariant:** the span holds exactly these entries.
 #[derive(Clone, Debug)]
 pub(super) struct Saved {
     span: Span,
-    count: usize,
-    pub(super) changed: HashSet<ProducerId>,
+    entries: Entries,
     /// The producers that checkpoints have added so far. They may have become idle, too.
     repeated: usize,
 }
 
 impl Saved {
-    fn is_worth_keeping(&self) -> bool {
-        self.changed.len() <= self.count.div_ceil(CHANGED_SHARE) && self.repeated <= self.count
+    /// The producers to add. `None` if they are more than `count_max`, or after a removal, which no producer can express.
+    fn changes<'a>(&self, state: &'a ProducerState, count_max: usize) -> Option<Vec<(ProducerId, &'a ProducerEntry)>> {
+        let mut changes = Vec::new();
+        for difference in self.entries.diff(&state.entries) {
+            let (DiffItem::Add(id, version) | DiffItem::Update { new: (id, version), .. }) = difference else {
+                return None;
+            };
+            if changes.len() == count_max {
+                return None;
+            }
+            changes.push((*id, &*version.0));
+        }
+        Some(changes)
+    }
+
+    fn is_worth_keeping(&self, committed: &ProducerState) -> bool {
+        let count = self.entries.len();
+        self.repeated <= count && self.changes(committed, count.div_ceil(CHANGED_SHARE)).is_some()
     }
 }
 
+/// Adds the committed producers to the annex, unless they are few or an earlier annex has most of them.
+pub(crate) async fn save_producers(log: &LogRef, annex: &RefCell<Annex>) {
+    if !Limit::InlineProducers.is_reached(log.borrow().producers.len(), INLINE_PRODUCERS_MAX) {
+        return;
+    }
+    let committed = log.borrow().committed_producers();
+    let is_kept = |saved: &Saved| annex.borrow().may_refer_to(&saved.span) && saved.is_worth_keeping(&committed);
+    if log.borrow().producers.saved.as_deref().is_some_and(is_kept) {
+        return;
+    }
+
+    let mut encoded = BytesMut::with_capacity(committed.len() * USUAL_ENTRY_BYTES);
+    let mut stride = Stride::of(PRODUCERS_PER_STEP);
+    for (id, entry) in committed.iter() {
+        stride.advance().await;
+        encode_entry(id, entry, &mut encoded);
+    }
+
+    let span = annex.borrow_mut().add(encoded.freeze(), committed.len() as u32);
+    log.borrow_mut().producers.saved = Some(Box::new(Saved { span, entries: committed.entries, repeated: 0 }));
+}
+
 impl ProducerState {
-    /// The state without these batches, which are in the order of the log.
-    pub(in crate::log) fn without(&self, uncommitted: &[ProducerUndo]) -> Self {
-        let mut producers = Self { entries: self.entries.clone(), saved: None };
-        uncommitted.iter().rev().for_each(|undo| producers.undo(undo.clone()));
-        producers
-    }
-
-    /// Encodes [`Self::without`] for a checkpoint.
+    /// Encodes [`Self::without`] for a checkpoint, as changes of the saved producers if that is possible.
     pub(in crate::log) fn encode_changes(&mut self, uncommitted: &[ProducerUndo], annex: &mut Annex, out: &mut Rope) {
-        let kept = self.saved.take().filter(|saved| saved.is_worth_keeping() && annex.may_refer_to(&saved.span));
-        if !Limit::InlineProducers.is_reached(self.len(), INLINE_PRODUCERS_MAX) {
-            return self.without(uncommitted).encode(out.end());
-        }
-        let mut saved = kept.unwrap_or_else(|| Box::new(self.save(uncommitted, annex)));
-
-        let mut committed: BTreeMap<i64, Option<&ProducerEntry>> =
-            saved.changed.iter().map(|id| (id.0, self.get(*id))).lean_collect();
-        for undo in uncommitted.iter().rev() {
-            committed.insert(undo.id.0, undo.previous.as_deref());
-        }
-
-        out.end().put_count(saved.count + committed.values().flatten().count());
-        annex.insert_at(out.len(), saved.span);
-        for (id, entry) in committed {
-            if let Some(entry) = entry {
-                encode_entry(ProducerId(id), entry, out.end());
-            }
-        }
-        saved.repeated += saved.changed.len();
-
-        // A producer that has expired before its batch's commit is removed by that commit.
-        if uncommitted.iter().all(|undo| self.entries.contains_key(&undo.id)) {
-            self.saved = Some(saved);
-        }
-    }
-
-    fn save(&self, uncommitted: &[ProducerUndo], annex: &mut Annex) -> Saved {
         let committed = self.without(uncommitted);
-        let mut encoded = BytesMut::new();
-        committed.iter().for_each(|(id, entry)| encode_entry(id, entry, &mut encoded));
-        Saved {
-            span: annex.add(encoded.freeze()),
-            count: committed.len(),
-            changed: uncommitted.iter().map(|undo| undo.id).collect(),
-            repeated: 0,
-        }
+        let saved = self.saved.take().filter(|saved| annex.may_refer_to(&saved.span));
+        let changes = saved.as_ref().and_then(|saved| saved.changes(&committed, usize::MAX));
+        let Some((mut saved, changes)) = saved.zip(changes) else { return committed.encode(out.end()) };
+
+        out.end().put_count(saved.entries.len() + changes.len());
+        annex.insert_at(out.len(), saved.span);
+        changes.iter().for_each(|(id, entry)| encode_entry(*id, entry, out.end()));
+
+        saved.repeated += changes.len();
+        self.saved = Some(saved);
     }
 }

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
-use super::{BATCHES_RETAINED, ProducerBatch, ProducerEntry, ProducerState};
+use super::{BATCHES_RETAINED, PRODUCERS_PER_STEP, ProducerBatch, ProducerEntry, ProducerState};
+use crate::Stride;
 use crate::codec::{CodecError, Reader, WriteExt as _};
 
 /// `ProducerStateManager.PRODUCER_SNAPSHOT_VERSION`
@@ -14,6 +15,9 @@ const KAFKA_VERSION: u16 = 1;
 const KAFKA_ENTRIES_AT: usize = 6;
 const KAFKA_ENTRY_LEN: usize = 46;
 const NO_SEQUENCE: i32 = -1;
+/// The sizes of a producer in a checkpoint, without a batch and with one.
+const LEAST_ENTRY_BYTES: usize = 31;
+pub(super) const USUAL_ENTRY_BYTES: usize = 55;
 
 impl ProducerState {
     pub(crate) fn encode(&self, out: &mut BytesMut) {
@@ -24,9 +28,11 @@ impl ProducerState {
     }
 
     /// Of two producers with one id, the later counts.
-    pub(crate) fn decode(reader: &mut Reader) -> Result<Self, CodecError> {
+    pub(crate) async fn decode(reader: &mut Reader) -> Result<Self, CodecError> {
         let mut state = Self::default();
-        for _ in 0..reader.count(31, "producers")? {
+        let mut stride = Stride::of(PRODUCERS_PER_STEP);
+        for _ in 0..reader.count(LEAST_ENTRY_BYTES, "producers")? {
+            stride.advance().await;
             let id = ProducerId(reader.i64("producer id")?);
             state.insert(id, decode_entry(reader)?);
         }

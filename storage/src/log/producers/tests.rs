@@ -7,6 +7,7 @@ use thalweg_protocol::{ErrorCode, LeaderEpoch};
 
 use super::*;
 use crate::codec::{CodecError, Reader};
+use crate::stride::in_one_step;
 
 /// When all batches are written.
 const NOW: TimestampMs = TimestampMs(1000);
@@ -92,9 +93,9 @@ fn a_new_epoch_begins_at_zero_and_fences_the_old_one() {
 #[test]
 fn an_unknown_or_expired_producer_may_start_at_any_sequence() {
     let mut state = after(&[batch(3, 500, 10, 0)]);
-    state.expire(TimestampMs(1000 + 60_000), 60_001);
+    state.expire_from(ProducerId(0), TimestampMs(1000 + 60_000), 60_001);
     assert_eq!(state.len(), 1);
-    state.expire(TimestampMs(1000 + 60_000), 60_000);
+    state.expire_from(ProducerId(0), TimestampMs(1000 + 60_000), 60_000);
     assert!(state.is_empty());
     assert_eq!(state.check(&batch(3, 510, 1, 10), Claim::EXEMPT), SequenceCheck::Accept);
 }
@@ -106,11 +107,11 @@ fn expiration_ignores_the_timestamps_of_records() {
     state.record(&old, None, TimestampMs(100_000));
     let mut out = BytesMut::new();
     state.encode(&mut out);
-    let mut restarted = ProducerState::decode(&mut Reader::new(out.freeze())).unwrap();
+    let mut restarted = in_one_step(ProducerState::decode(&mut Reader::new(out.freeze()))).unwrap();
     for state in [&mut state, &mut restarted] {
-        state.expire(TimestampMs(100_999), 1_000);
+        state.expire_from(ProducerId(0), TimestampMs(100_999), 1_000);
         assert!(matches!(state.check(&old, Claim::EXEMPT), SequenceCheck::Duplicate { .. }));
-        state.expire(TimestampMs(101_000), 1_000);
+        state.expire_from(ProducerId(0), TimestampMs(101_000), 1_000);
         assert!(state.is_empty());
     }
 }
@@ -119,7 +120,7 @@ fn expiration_ignores_the_timestamps_of_records() {
 fn an_open_transaction_does_not_expire() {
     let transactional = BatchHeader { attributes: Attributes(0).transactional(), ..batch(0, 0, 1, 0) };
     let mut state = after(&[transactional]);
-    state.expire(TimestampMs(i64::MAX), 1);
+    state.expire_from(ProducerId(0), TimestampMs(i64::MAX), 1);
     assert_eq!(state.get(ProducerId(7)).unwrap().transaction_first_offset, Some(KafkaOffset(0)));
 }
 
@@ -252,9 +253,9 @@ fn producer_snapshots_round_trip() {
     let mut out = BytesMut::new();
     state.encode(&mut out);
     let encoded = out.freeze();
-    assert_eq!(ProducerState::decode(&mut Reader::new(encoded.clone())).unwrap(), state);
+    assert_eq!(in_one_step(ProducerState::decode(&mut Reader::new(encoded.clone()))).unwrap(), state);
     for len in 0..encoded.len() {
-        assert!(ProducerState::decode(&mut Reader::new(encoded.slice(..len))).is_err(), "cut at {len}");
+        assert!(in_one_step(ProducerState::decode(&mut Reader::new(encoded.slice(..len)))).is_err(), "cut at {len}");
     }
 }
 

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use thalweg_protocol::KafkaOffset;
 
+use crate::Stride;
 use crate::error::StorageError;
 use crate::io::{Disk, OpenMode};
 use crate::log::forgotten::{read_step, topic_id_in};
@@ -45,9 +46,15 @@ pub enum Orphans {
 /// # Errors
 /// When the disk fails.
 pub async fn strays_in(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
-    let names = names_in(disk, log_dir).await?;
-    let strays = names.iter().filter(|name| name.to_string_lossy().ends_with("-stray"));
-    Ok(strays.map(|name| log_dir.join(name)).collect())
+    let mut strays = Vec::new();
+    let mut stride = Stride::default();
+    for name in names_in(disk, log_dir).await? {
+        stride.advance().await;
+        if name.to_string_lossy().ends_with("-stray") {
+            strays.push(log_dir.join(name));
+        }
+    }
+    Ok(strays)
 }
 
 /// Gives a directory with segments a name that no replica takes.

@@ -12,11 +12,12 @@ use thalweg_protocol::KafkaOffset;
 
 use super::examine::is_invalid;
 use super::salvage::{Applied, directory_name, replay_core};
-use super::{CoreReport, Finding, WAL};
+use super::{CHECKPOINT, CoreReport, Finding, WAL};
 use crate::error::StorageError;
 use crate::io::Disk;
-use crate::log::LogRef;
+use crate::log::{CacheShare, CoreLimits, CoreShared, LogRef};
 use crate::store::cores::{count_path, read_count};
+use crate::store::open::read_checkpoint;
 use crate::store::{Owners, StoreConfig};
 use crate::types::{GroupId, Incarnation, RaftIndex, Term};
 use crate::wal::WalConfig;
@@ -50,11 +51,11 @@ impl Holding {
         };
         Self { group: log.group(), core, directory, rank }
     }
+}
 
-    /// Whether the replica is away from its first core, by each of the drives' numbers of cores.
-    fn has_migrated(&self, counts: &BTreeSet<usize>) -> bool {
-        counts.iter().all(|count| Owners::default().of(self.group, *count) != self.core)
-    }
+/// Whether a replica is away from its first core, by each of the drives' numbers of cores.
+fn has_migrated(group: GroupId, core: usize, counts: &BTreeSet<usize>) -> bool {
+    counts.iter().all(|count| Owners::default().of(group, *count) != core)
 }
 
 /// The list that must replace the stored one, if that is older than a core has recorded or lacks a migrated replica.
@@ -101,17 +102,45 @@ async fn derive(
     }
 
     // The records of the reach lag, and older releases write none.
-    // A migration puts its replica into a checkpoint, so an ordinary start reads no write-ahead log here.
-    let first_look = if reports_damage { Applied::CreationsAndRemovals } else { Applied::Nothing };
-    let is_unlisted = |held: &Holding| held.has_migrated(&counts) && !stored.migrated.contains_key(&held.group);
-    let mut holdings = Vec::new();
-    for applied in [first_look, Applied::All] {
-        holdings = read_holdings(disk, log_dirs, cores, applied).await?;
-        if !is_lost && !holdings.iter().any(is_unlisted) {
-            return Ok(None);
-        }
+    let is_unlisted = |group, core| has_migrated(group, core, &counts) && !stored.migrated.contains_key(&group);
+    let has_unlisted = |holdings: &[Holding]| holdings.iter().any(|held| is_unlisted(held.group, held.core));
+    let is_suspect = match reports_damage {
+        true => has_unlisted(&read_holdings(disk, log_dirs, cores, Applied::CreationsAndRemovals).await?),
+        // A migration puts its replica into a checkpoint, so an ordinary start reads no write-ahead log here.
+        false => is_any_checkpointed(disk, cores, &is_unlisted).await?,
+    };
+    if !is_lost && !is_suspect {
+        return Ok(None);
+    }
+
+    let holdings = read_holdings(disk, log_dirs, cores, Applied::All).await?;
+    if !is_lost && !has_unlisted(&holdings) {
+        return Ok(None);
     }
     Ok(Some(Owners { generation: stored.generation.max(recorded) + 1, migrated: choose(&holdings, &counts) }))
+}
+
+/// Whether a core's checkpoint has a group that `is_wanted` there. Only one log at a time is in memory, without annexes.
+async fn is_any_checkpointed(
+    disk: &Rc<dyn Disk>,
+    cores: &[CoreReport],
+    is_wanted: &dyn Fn(GroupId, usize) -> bool,
+) -> Result<bool, StorageError> {
+    let shared = CoreShared::new(Rc::clone(disk), CoreLimits::default(), CacheShare::default());
+    let mut is_found = false;
+    for core in cores {
+        let search = async {
+            let Some(file) = read_checkpoint(disk.as_ref(), &core.dir.join(CHECKPOINT)).await? else {
+                return Ok(());
+            };
+            file.decode(&Rc::default(), &shared, &mut |log| is_found |= is_wanted(log.group(), core.core)).await
+        };
+        match search.await {
+            Err(error) if core.finding.is_some() && is_invalid(&error) => {}
+            searched => searched?,
+        }
+    }
+    Ok(is_found)
 }
 
 async fn read_holdings(
@@ -157,7 +186,7 @@ fn choose(holdings: &[Holding], counts: &BTreeSet<usize>) -> BTreeMap<GroupId, u
             // A later topic has its name, so its owner has removed it. Any core without it can stand for that one.
             let without = (0..cores).find(|core| states.iter().all(|held| held.core != *core));
             migrated.insert(*group, without.unwrap_or(latest.core));
-        } else if states.len() > 1 || latest.has_migrated(counts) {
+        } else if states.len() > 1 || has_migrated(*group, latest.core, counts) {
             migrated.insert(*group, latest.core);
         }
     }

@@ -98,9 +98,7 @@ async fn salvage_core(
     let renames = Renames::read(disk.as_ref(), &how.log_dirs).await?;
     let mut checkpoint = CheckpointWriter::new(WalSequence::ZERO, core.core);
     let mut budget_bytes = how.read_on_max_bytes;
-    let mut logs: Vec<LogRef> = remains.replayed.logs.into_values().collect();
-    logs.sort_by_key(|log| log.borrow().group());
-    for log in &logs {
+    for log in remains.replayed.logs.values() {
         // The forgotten records may have deleted this topic, and another may have its name.
         let is_partition = log.borrow().group() != GroupId::CONTROLLER;
         if is_partition && has_directory_of_other_topic(log).await || !used.insert(directory_name(log)) {
@@ -183,6 +181,7 @@ pub(super) async fn replay_core(
     let shared = CoreShared::new(Rc::clone(disk), config.limits(), CacheShare::default());
     let mut replay = Replay::new(Rc::new(LogConfig::default()), shared);
     replay.renames = Renames::read(disk.as_ref(), &config.log_dirs).await?;
+    replay.may_lose_producers = core.finding.is_some();
     let from = match replay.load_checkpoint(config).await {
         Err(error) if is_tolerated(&error) => WalSequence::ZERO,
         loaded => loaded?,

@@ -8,6 +8,7 @@ use super::Store;
 use crate::Stride;
 use crate::error::StorageError;
 use crate::io::yield_now;
+use crate::log::producers::expire_producers;
 use crate::log::{LogRef, PartitionLog, contain, enforce_retention};
 use crate::time::{DateCheck, Moment};
 use crate::types::GroupId;
@@ -25,9 +26,11 @@ impl Store {
 
     /// Forgets idle producers, in every log.
     pub(super) async fn expire_producers(&self, now: TimestampMs) {
+        let mut stride = Stride::default();
         for log in self.logs() {
-            log.borrow_mut().expire_producers(now, self.inner.producer_id_expiration_ms.get());
-            yield_now().await;
+            let producers = log.borrow().producers().len();
+            stride.advance_by(1 + producers).await;
+            expire_producers(&log, now, self.inner.producer_id_expiration_ms.get()).await;
         }
     }
 

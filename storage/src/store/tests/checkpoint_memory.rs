@@ -22,9 +22,12 @@ fn a_checkpoint_copies_no_unflushed_batch() {
     assert!(copied_bytes < 1000, "{copied_bytes}");
 
     let (file, shared) = (Bytes::from(parts.concat()), &running.store.inner.shared);
-    let logs = futures::executor::block_on(
-        Checkpoint::parse(Path::new("checkpoint"), &file).unwrap().decode(&Rc::new(log_config()), shared),
-    )
+    let mut logs = Vec::new();
+    futures::executor::block_on(Checkpoint::parse(Path::new("checkpoint"), &file).unwrap().decode(
+        &Rc::new(log_config()),
+        shared,
+        &mut |log| logs.push(log),
+    ))
     .unwrap();
     assert_eq!(logs[0].last_index(), RaftIndex(3));
 }

@@ -70,6 +70,24 @@ fn a_checkpoint_matches_the_golden_bytes() {
     assert_eq!(hex.join("\n"), GOLDEN.trim());
 }
 
+#[test]
+fn a_checkpoint_with_an_annex_matches_the_golden_bytes() {
+    let sim = SimDisk::new(1);
+    let mut running = life::annexes::open(&sim);
+    running.store.inner.shared.set_now(NOW);
+    let log = running.create(1);
+    // Two blocks, and a short fragment. The second checkpoint adds one producer to those of the annex.
+    for producers in [0..121, 7..8] {
+        life::annexes::write(&mut running, &log, producers);
+        life::annexes::commit(&log);
+        life::annexes::checkpoint(&mut running);
+    }
+
+    // The insert's checksum stands for the bytes of the annex.
+    let hex: Vec<String> = sim.content(&config().checkpoint_path()).unwrap().chunks(32).map(hex_line).collect();
+    assert_eq!(hex.join("\n"), include_str!("golden_checkpoint_v5.hex").trim());
+}
+
 fn hex_line(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -117,7 +135,7 @@ fn a_version_1_checkpoint_opens() {
 fn assert_first_group(running: &Running) {
     let groups: Vec<_> = running.recovered.iter().map(|found| found.group.0).collect();
     assert_eq!(groups, [1, 2]);
-    assert_eq!(running.recovered[0].descriptor, descriptor(1));
+    assert_eq!(*running.recovered[0].descriptor, descriptor(1));
     assert_eq!(running.recovered[0].hard_state.commit, RaftIndex(2));
     let log = &running.recovered[0].log;
     assert_eq!(log.borrow().last_index(), RaftIndex(3));

@@ -124,13 +124,22 @@ fn every_loss_of_a_cores_files_is_found_and_the_flushed_batches_are_kept() {
 }
 
 #[test]
-fn a_missing_annex_counts_like_a_missing_checkpoint() {
+fn a_missing_annex_costs_only_its_producers() {
     let sim = SimDisk::new(1);
-    life::annexes::with_idle_producers(&sim).0.close();
+    let (mut running, log) = life::annexes::with_idle_producers(&sim);
+    life::annexes::write(&mut running, &log, 0..2);
+    life::annexes::commit(&log);
+    life::annexes::checkpoint(&mut running);
+    drop(running);
+    sim.kill();
     assert_eq!(finding(&sim), None);
 
     remove(&sim, life::annexes::annexes(&sim).remove(0));
     assert!(matches!(finding(&sim), Some(Finding::NoAnnex(_))));
+
+    block_on(salvage_all(&sim, examined(&sim)));
+    assert_eq!(kept(&sim), Some(501));
+    assert_eq!(Running::open(&sim).store.log(GroupId(1)).unwrap().borrow().producers().len(), 2);
 }
 
 #[test]

@@ -3,6 +3,8 @@
 //! A random history writes its records in the broker's order. A checkpoint may hold a later state than the records that
 //! it covers, and even than the end of the prefix.
 
+use std::collections::BTreeMap;
+
 use futures::executor::block_on;
 
 use super::super::checkpoint_file::CheckpointWriter;
@@ -169,7 +171,7 @@ fn write_history(seed: u64) -> (Vec<Moment>, Vec<WalRecord>) {
 }
 
 /// Recovers from a checkpoint with the logs of `moment`, and the records after it.
-fn recover(moment: &Moment, records: &[WalRecord]) -> Result<GroupMap<LogRef>, StorageError> {
+fn recover(moment: &Moment, records: &[WalRecord]) -> Result<BTreeMap<GroupId, LogRef>, StorageError> {
     let (sim, config) = (SimDisk::new(1), config());
     let mut checkpoint = CheckpointWriter::new(WalSequence::ZERO, 0);
     moment.encoded.iter().for_each(|state| checkpoint.add_encoded(state));
@@ -197,7 +199,7 @@ fn check_raft_opens(log: &PartitionLog, case: &str) {
 }
 
 /// The prefix ends with the step of `moment`, so the logs must be those of that moment.
-fn check_equal(logs: &GroupMap<LogRef>, moment: &Moment, case: &str) {
+fn check_equal(logs: &BTreeMap<GroupId, LogRef>, moment: &Moment, case: &str) {
     assert_eq!(logs.len(), moment.logs.len(), "{case}");
     for (group, summary, commit) in &moment.logs {
         let log = logs[group].borrow();

@@ -8,7 +8,9 @@ use thalweg_protocol::records::{Marker, control, stamp};
 use super::moving::{move_to, two_dirs};
 use super::reader::committed_records;
 use super::*;
+use crate::log::producers::expire_producers;
 use crate::log::{AbortedTransaction, FlushMode, aborted_transactions, flush};
+use crate::stride::in_one_step;
 
 const GROUP: GroupId = GroupId(1);
 /// Producers from 3 on write transactions.
@@ -200,7 +202,7 @@ impl Harness {
                 let store = self.running.store.clone();
                 self.running.run(store.checkpoint()).unwrap();
             }
-            9 => self.log.borrow_mut().expire_producers(TimestampMs(NOW.0 + 1_000_000), 1),
+            9 => in_one_step(expire_producers(&self.log, TimestampMs(NOW.0 + 1_000_000), 1)),
             10 => self.log.borrow_mut().evict_all(),
             11..=13 if producer >= FIRST_TRANSACTIONAL => self.end(random, producer),
             _ => self.write(random, producer),

@@ -1,17 +1,19 @@
 //! Checkpoints that leave idle producers in annexes.
 
 use super::*;
+use crate::log::producers::expire_producers;
+use crate::stride::in_one_step;
 
 const CORE: &str = "/data/thalweg/core-0";
 
-fn open(sim: &SimDisk) -> Running {
+pub(in crate::store) fn open(sim: &SimDisk) -> Running {
     let running = Running::open(sim);
     running.store.raise_to_level_6();
     running
 }
 
 /// Appends a durable batch of each producer, and commits none.
-fn write(running: &mut Running, log: &LogRef, producers: impl Iterator<Item = i64>) {
+pub(in crate::store) fn write(running: &mut Running, log: &LogRef, producers: impl Iterator<Item = i64>) {
     for producer in producers {
         let base = log.borrow().next_offset();
         let mut builder = BatchBuilder::new()
@@ -27,12 +29,12 @@ fn write(running: &mut Running, log: &LogRef, producers: impl Iterator<Item = i6
     running.settle();
 }
 
-fn commit(log: &LogRef) {
+pub(in crate::store) fn commit(log: &LogRef) {
     let last = log.borrow().last_index();
     log.borrow_mut().commit(last);
 }
 
-fn checkpoint(running: &mut Running) {
+pub(in crate::store) fn checkpoint(running: &mut Running) {
     let store = running.store.clone();
     running.run(store.checkpoint()).unwrap();
 }
@@ -69,7 +71,7 @@ fn a_checkpoint_writes_only_the_producers_that_have_changed() {
     let file = block_on(sim.disk().read_file(&config().checkpoint_path())).unwrap();
     assert!(file.len() < log.borrow().producers().to_bytes().len() / 4, "{}", file.len());
 
-    log.borrow_mut().expire_producers(TimestampMs(i64::MAX), 1);
+    in_one_step(expire_producers(&log, TimestampMs(i64::MAX), 1));
     checkpoint(&mut running);
     assert_eq!(annexes(&sim).len(), 0);
 }
@@ -120,5 +122,63 @@ fn the_producers_survive_a_crash_at_any_step_of_a_checkpoint() {
             logs = [1, 2].map(|group| running.store.log(GroupId(group)).unwrap());
             assert!(logs.each_ref().map(|log| log.borrow().producers().clone()) == expected, "seed {seed}");
         }
+    }
+}
+
+#[test]
+fn a_stop_or_a_hundred_checkpoints_replace_a_rotten_annex() {
+    for stops in [true, false] {
+        let sim = SimDisk::new(1);
+        let (mut running, _) = with_idle_producers(&sim);
+        assert!(sim.rot(&annexes(&sim)[0], 100, 1));
+
+        if stops {
+            running.close();
+        } else {
+            (0..100).for_each(|_| checkpoint(&mut running));
+            drop(running);
+            sim.kill();
+        }
+        assert_eq!(open(&sim).store.log(GroupId(1)).unwrap().borrow().producers().len(), 1000);
+    }
+}
+
+#[test]
+fn a_checkpoint_that_does_not_fit_leaves_no_annex() {
+    let sim = SimDisk::new(1);
+    with_idle_producers(&sim).0.close();
+    let before = annexes(&sim);
+
+    let mut running = open(&sim);
+    let capacity_bytes = sim.used_bytes() + sim.content(&before[0]).unwrap().len() as u64 + 100;
+    sim.change_faults(|faults| faults.capacity_bytes = Some(capacity_bytes));
+    checkpoint(&mut running);
+    assert!(running.store.is_disk_full());
+    assert_eq!(annexes(&sim), before);
+}
+
+#[test]
+fn producers_that_change_or_expire_while_they_are_saved_are_checkpointed_as_they_end_up() {
+    for steps in 0..12 {
+        let sim = SimDisk::new(steps);
+        let mut running = open(&sim);
+        let log = running.create(1);
+        write(&mut running, &log, 0..2500);
+        commit(&log);
+
+        let store = running.store.clone();
+        running.begin(steps / 2, async move { store.checkpoint().await.unwrap() });
+        if steps % 2 == 0 {
+            in_one_step(expire_producers(&log, TimestampMs(i64::MAX), 1));
+            assert_eq!(log.borrow().producers().len(), 0);
+        }
+        write(&mut running, &log, [3, 2400, 9000].into_iter());
+        commit(&log);
+        checkpoint(&mut running);
+
+        drop(running);
+        sim.power_cut();
+        let recovered = open(&sim).store.log(GroupId(1)).unwrap();
+        assert!(recovered.borrow().producers() == log.borrow().producers(), "after {steps} steps");
     }
 }

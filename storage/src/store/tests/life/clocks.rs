@@ -6,6 +6,8 @@ use thalweg_protocol::records::{BatchBuilder, stamp};
 
 use super::*;
 use crate::io::Disk as _;
+use crate::log::producers::expire_producers;
+use crate::stride::in_one_step;
 use crate::time::Moment;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -63,7 +65,7 @@ fn dates_from_before_the_first_comparison_are_corrected() {
     running.store.set_date_check(Box::new(|instant, date| Moment { instant, date, is_agreed: date > NOW }));
 
     pass_an_hour(&sim, &mut running, MONTH_MS);
-    log.borrow_mut().expire_producers(TimestampMs(NOW.0 + MONTH_MS), 86_400_000);
+    in_one_step(expire_producers(&log, TimestampMs(NOW.0 + MONTH_MS), 86_400_000));
     assert_eq!(log.borrow().producers().len(), 1);
 }
 

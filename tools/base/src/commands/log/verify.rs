@@ -85,8 +85,8 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     match report.problems.len() {
         0 => Ok(()),
         number => Err(Failure::new(format!("{} found", count(number as u64, "problem"))).hint(
-            "do not delete any files; if other replicas exist, the broker repairs this one when it reads the \
-             damaged data",
+            "do not delete any files; if other replicas exist, the broker repairs a segment when it reads the \
+             damaged data; a damaged checkpoint, annex or write-ahead log stops its start, with advice",
         )),
     }
 }
