@@ -47,8 +47,8 @@ impl Host for SimCore {
         &self.store
     }
 
-    fn is_node_full(&self, node: NodeId) -> bool {
-        self.metadata().brokers.get(&node.0).is_some_and(|broker| broker.is_full)
+    fn needs_full_replica_to_move(&self, group: GroupId) -> bool {
+        self.metadata().needs_full_replica_to_move(group, &|node| self.is_node_up(node))
     }
 
     fn verifies_transactions(&self) -> bool {

@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 pub use command::{Command, Endpoint, Outcome, Rejection};
 pub use generation::{Fork, Generation};
+use imbl::ordmap::DiffItem;
 use imbl::{HashMap, OrdMap};
 pub use leadership::{Leader, Leadership};
 pub use level::{ClusterLevel, KnownLevels};
@@ -75,8 +76,8 @@ pub struct ClusterImage {
     /// By name.
     pub links: OrdMap<Arc<str>, Arc<Link>>,
     pub remote: RemoteImage,
-    /// The topic and the index of each partition's group.
-    pub groups: HashMap<GroupId, (Arc<str>, PartitionIndex)>,
+    /// The topic and the index of each partition's group. Ordered, so that a walk over the groups stays in the CPU's cache.
+    pub groups: OrdMap<GroupId, (Arc<str>, PartitionIndex)>,
     /// The version at which a topic was last created, extended or deleted.
     pub topics_version: u64,
     next_group: u64,
@@ -99,6 +100,9 @@ pub struct Topic {
     /// Present if the topic was restored from the remote store.
     pub origin: Option<Arc<Origin>>,
 }
+
+/// With `Eq`, a topic that two images share is compared by its address.
+impl Eq for Topic {}
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Broker {
@@ -125,6 +129,14 @@ impl ClusterImage {
 
     pub fn topic_by_id(&self, id: Uuid) -> Option<&Arc<Topic>> {
         self.topics.get(self.names.get(&id)?)
+    }
+
+    /// The topics that were created or changed after `before`. The time is proportional to their number.
+    pub fn topics_changed_after<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a Arc<Topic>> {
+        before.topics.diff(&self.topics).filter_map(|difference| match difference {
+            DiffItem::Add(_, topic) | DiffItem::Update { new: (_, topic), .. } => Some(topic),
+            DiffItem::Remove(..) => None,
+        })
     }
 
     /// Another topic whose name differs only in `.` and `_` (`Topic.hasCollision`).
@@ -166,6 +178,16 @@ impl ClusterImage {
     pub fn partition_of_group(&self, group: GroupId) -> Option<&PartitionInfo> {
         let (topic, index) = self.groups.get(&group)?;
         self.topics.get(topic)?.partition(*index)
+    }
+
+    /// Whether the partition is being reassigned, and its former replicas have a majority only with one on a full node.
+    pub fn needs_full_replica_to_move(&self, group: GroupId, is_up: &dyn Fn(NodeId) -> bool) -> bool {
+        let Some(info) = self.partition_of_group(group).filter(|info| info.is_reassigning()) else { return false };
+        let voters = || info.replicas.iter().filter(|node| !info.adding.contains(node));
+        let is_full = |node: &i32| self.brokers.get(node).is_some_and(|broker| broker.is_full);
+
+        let writable = voters().filter(|node| !is_full(node) && is_up(NodeId(**node))).count();
+        voters().count() > 1 && voters().any(is_full) && writable * 2 <= voters().count()
     }
 
     /// The number of replicas assigned to a node, including those being added.

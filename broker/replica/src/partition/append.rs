@@ -131,7 +131,6 @@ impl Partition {
             self.verifications.end(valid.header.producer_id);
         }
         self.turned_away.forget(valid.header.producer_id);
-        self.replication.ingest.note_appended(bytes);
         core.note_produced(self.group, bytes, valid.header.records_count.unsigned_abs().into());
         let appended = Appended { base_offset, log_append_time, log_start_offset: self.log_start_offset() };
         if is_cached && acks != ACKS_ALL {
@@ -188,8 +187,8 @@ impl Partition {
             let why = "the disk is full; free space or lower retention";
             return Err(ProduceRejection::new(ErrorCode::KafkaStorageError, why));
         }
-        // That replica takes no batch, so its own removal would wait behind this one for ever.
-        if self.voters == 2 && self.leaving.is_some_and(|node| core.is_node_full(node)) {
+        // A full replica takes no batch, so the change of members would wait behind this one for ever.
+        if self.is_reassigning && core.needs_full_replica_to_move(self.group) {
             let why = "the partition is moving off a full disk, and takes writes afterwards";
             return Err(ProduceRejection::new(ErrorCode::KafkaStorageError, why));
         }
@@ -246,6 +245,7 @@ impl Partition {
         let (index, proposed_in) = core.propose(self.group, data.clone())?;
         assert_eq!(proposed_in, term, "a proposal was accepted in another term than this partition leads in");
         self.note_traffic(data.len());
+        self.replication.ingest.note_appended(data.len() as u64);
         cached_at.into_iter().for_each(|now| self.cached.push(index, now));
         let urgency =
             if cached_at.is_some() && core.cache(self.group, index) { Urgency::Deferred } else { Urgency::Now };

@@ -3,34 +3,36 @@
 //! A follower in sync would get those bytes anyway. If they counted against the recovery rate, a follower of a busier
 //! partition would never catch up.
 
-use std::time::{Duration, Instant};
-
 use super::Partition;
 
-/// Transfers that pause for this long have ended, and their credit expires.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
-
+/// It has no expiry: among thousands of lagging partitions, each waits minutes for its turn.
 #[derive(Default)]
 pub(super) struct IngestCredit {
     appended_bytes: u64,
-    /// The value of `appended_bytes` at the last transfer.
-    credited_bytes: u64,
+    /// The live replicas that are not in sync. Each of them needs the ingest.
+    lagging: u64,
     credit_bytes: u64,
-    transferred_at: Option<Instant>,
 }
 
 impl IngestCredit {
     pub(super) const fn note_appended(&mut self, bytes: u64) {
         self.appended_bytes = self.appended_bytes.saturating_add(bytes);
+        self.earn(bytes * self.lagging);
     }
 
-    /// Returns the bytes that the credit does not cover. Each of the `lagging` replicas needs the ingest.
-    fn spend(&mut self, bytes: u64, lagging: u64, now: Instant) -> u64 {
-        let earned_bytes = (self.appended_bytes - self.credited_bytes).saturating_mul(lagging);
-        self.credited_bytes = self.appended_bytes;
-        let goes_on = self.transferred_at.replace(now).is_some_and(|at| now < at + PAUSE_MAX);
-        self.credit_bytes = if goes_on { self.credit_bytes.saturating_add(earned_bytes) } else { 0 };
+    const fn earn(&mut self, bytes: u64) {
+        self.credit_bytes = self.credit_bytes.saturating_add(bytes);
+    }
 
+    pub(super) const fn set_lagging(&mut self, lagging: usize) {
+        self.lagging = lagging as u64;
+        if lagging == 0 {
+            self.credit_bytes = 0;
+        }
+    }
+
+    /// Returns the bytes that the credit does not cover.
+    fn spend(&mut self, bytes: u64) -> u64 {
         let covered_bytes = self.credit_bytes.min(bytes);
         self.credit_bytes -= covered_bytes;
         bytes - covered_bytes
@@ -38,10 +40,14 @@ impl IngestCredit {
 }
 
 impl Partition {
-    /// The part of a transfer to a lagging replica that counts against the recovery rate.
-    pub fn beyond_ingest(&mut self, bytes: usize, now: Instant) -> usize {
-        let lagging = self.replicas.len().saturating_sub(self.in_sync().len());
-        self.replication.ingest.spend(bytes as u64, lagging as u64, now) as usize
+    /// The part of a transfer from or to this replica that counts against the recovery rate.
+    pub fn beyond_ingest(&mut self, bytes: usize) -> usize {
+        self.replication.ingest.spend(bytes as u64) as usize
+    }
+
+    /// Whether no part of such a transfer would count.
+    pub(crate) const fn is_within_ingest(&self, bytes: usize) -> bool {
+        self.replication.ingest.credit_bytes >= bytes as u64
     }
 
     /// A counter that grows by the bytes which this replica appends as a leader.
@@ -51,12 +57,7 @@ impl Partition {
 
     /// Counts bytes that the leader has appended while this replica downloads a shipment.
     pub(crate) const fn note_leaders_ingest(&mut self, bytes: u64) {
-        self.replication.ingest.note_appended(bytes);
-    }
-
-    /// The part of a transfer to this replica that counts against the recovery rate.
-    pub fn beyond_leaders_ingest(&mut self, bytes: usize, now: Instant) -> usize {
-        self.replication.ingest.spend(bytes as u64, 1, now) as usize
+        self.replication.ingest.earn(bytes);
     }
 }
 
@@ -65,15 +66,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_that_arrive_during_a_transfer_are_free_for_each_lagging_replica() {
+    fn records_that_arrive_while_live_replicas_lag_are_free_for_each_of_them() {
         let mut credit = IngestCredit::default();
-        let start = Instant::now();
-        for now in [start, start + PAUSE_MAX] {
-            credit.note_appended(1 << 30);
-            assert_eq!(credit.spend(100, 2, now), 100, "a backlog is no credit");
+        credit.note_appended(1 << 30);
+        credit.set_lagging(2);
+        assert_eq!(credit.spend(100), 100, "a backlog is no credit");
 
-            credit.note_appended(120);
-            assert_eq!([(); 4].map(|()| credit.spend(100, 2, now)), [0, 0, 60, 100]);
-        }
+        credit.note_appended(120);
+        assert_eq!([(); 4].map(|()| credit.spend(100)), [0, 0, 60, 100]);
+
+        credit.note_appended(120);
+        credit.set_lagging(0);
+        assert_eq!(credit.spend(100), 100, "the next backlog gets no leftovers");
     }
 }

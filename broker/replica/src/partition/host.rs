@@ -1,7 +1,6 @@
 //! The environment that a partition needs for appending.
 
 use bytes::Bytes;
-use thalweg_protocol::NodeId;
 use thalweg_raft::ProposeError;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_storage::store::Store;
@@ -17,8 +16,8 @@ pub trait Host {
     fn cache(&self, group: GroupId, index: RaftIndex) -> bool;
 
     fn store(&self) -> &Store;
-    /// Whether the metadata has the node's drives as full.
-    fn is_node_full(&self, node: NodeId) -> bool;
+    /// See [`thalweg_model::metadata::ClusterImage::needs_full_replica_to_move`].
+    fn needs_full_replica_to_move(&self, group: GroupId) -> bool;
     /// Whether the coordinator must verify a transaction before it begins on a partition.
     fn verifies_transactions(&self) -> bool;
     /// Records the size of an accepted batch.

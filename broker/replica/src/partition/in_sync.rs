@@ -65,6 +65,9 @@ impl Partition {
         let (before, end) = (self.in_sync(), self.log.borrow().last_index());
         let standing = self.replication.followers.check(self.node, matched, end, moment);
         self.leadership.set_in_sync(&standing.in_sync);
+        let lags = |node: &&i32| !standing.in_sync.contains(node) && (moment.is_up)(NodeId(**node));
+        self.replication.ingest.set_lagging(self.replicas.iter().filter(lags).count());
+
         let is_available = |voter: &&u64| standing.available.iter().any(|node| raft_id(NodeId(*node)) == **voter);
         let lacks_majority = |voters: &[u64]| voters.iter().filter(is_available).count() * 2 <= voters.len();
         self.replication.lacks_majority =

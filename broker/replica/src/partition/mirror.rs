@@ -112,7 +112,6 @@ impl Partition {
             return Err(OrderError::Moved);
         }
         self.fill_to(core, header.base_offset)?;
-        self.replication.ingest.note_appended(batch.len() as u64);
         core.note_produced(self.group, batch.len() as u64, header.records_count.unsigned_abs().into());
         self.propose_stamped(core, batch, None)?;
         Ok(())

@@ -72,8 +72,7 @@ pub struct Partition {
     replicas_expected: usize,
     /// A recovery of this partition is unfinished.
     is_recovering: bool,
-    /// A replica that a reassignment removes.
-    leaving: Option<NodeId>,
+    is_reassigning: bool,
     /// The minimum number of replicas that hold a committed entry.
     majority: usize,
     voters: usize,
@@ -154,7 +153,7 @@ impl Partition {
             replicas: vec![node.0],
             replicas_expected: 1,
             is_recovering: false,
-            leaving: None,
+            is_reassigning: false,
             majority: 1,
             voters: 1,
             role: Role::Follower,
@@ -212,7 +211,7 @@ impl Partition {
         self.replicas.clone_from(&info.replicas);
         self.replicas_expected = (info.replicas.len() - info.adding.len()).max(info.kept_of.len());
         self.is_recovering = !info.kept_of.is_empty();
-        self.leaving = info.removing.first().copied().map(NodeId);
+        self.is_reassigning = info.is_reassigning();
         self.publish_leader();
     }
 

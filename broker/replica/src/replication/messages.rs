@@ -167,10 +167,8 @@ fn lacks_room_for(host: &impl ReplicaHost, group: GroupId, message: &PeerMessage
             || store.is_disk_full() && !claim_room_to_leave(host, group, message))
 }
 
-/// One of two replicas must acknowledge its own removal, and so the batches before it. The leader adds no more of them.
+/// This replica must acknowledge a change of members, and so the batches before it. The leader adds no more of them.
 fn claim_room_to_leave(host: &impl ReplicaHost, group: GroupId, message: &PeerMessage) -> bool {
-    let image = host.metadata();
-    let Some(info) = image.partition_of_group(group) else { return false };
-    let is_needed = info.replicas.len() - info.adding.len() == 2 && info.removing.contains(&host.replicas().node.0);
+    let is_needed = host.metadata().needs_full_replica_to_move(group, &|node| host.is_node_up(node));
     is_needed && host.store().claim_reserve(message.entries.iter().map(|entry| entry.data.len() as u64).sum())
 }

@@ -61,9 +61,13 @@ pub(super) async fn reserved<T>(
 ) -> (T, Option<Permit>) {
     let reads = &host.replicas().peer_reads;
     let is_throttled = host.replicas().with(group, |partition| partition.is_leader_throttled()) == Some(true);
+    let is_within_ingest =
+        || host.replicas().with(group, |partition| partition.is_within_ingest(size_bytes)) == Some(true);
     let part = match receiver {
         Receiver::InSync => &reads.in_sync,
         Receiver::Lagging if is_throttled => &reads.throttled,
+        // It waits for no rate, so it must not queue behind the reads that do.
+        Receiver::Lagging if is_within_ingest() => &reads.in_sync,
         Receiver::Lagging => &reads.lagging,
     };
     let permit = part.take(size_bytes).await;

@@ -217,10 +217,12 @@ fn read_for_follower(host: &impl ReplicaHost, group: GroupId, low: RaftIndex, hi
     });
 }
 
-/// Whether a follower that is not in sync needs entries from `low` on.
+/// Whether a live follower that is not in sync needs entries from `low` on.
 fn is_needed_out_of_sync(host: &impl ReplicaHost, group: GroupId, low: RaftIndex) -> bool {
     let replicas = host.replicas();
     let in_sync = replicas.with(group, |partition| partition.in_sync()).unwrap_or_default();
-    let is_out = |id: u64| node_id(id).is_some_and(|node| node != replicas.node && !in_sync.contains(&node.0));
+    let is_out = |id: u64| {
+        node_id(id).is_some_and(|node| node != replicas.node && !in_sync.contains(&node.0) && host.is_node_up(node))
+    };
     replicas.raft.borrow().matched(group).iter().any(|(id, matched)| *matched < low && is_out(*id))
 }

@@ -173,7 +173,7 @@ mod tests {
             &self.0
         }
 
-        fn is_node_full(&self, _: thalweg_protocol::NodeId) -> bool {
+        fn needs_full_replica_to_move(&self, _: GroupId) -> bool {
             false
         }
 

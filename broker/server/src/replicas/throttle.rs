@@ -5,7 +5,7 @@
 //! `follower.replication.throttled.rate`. A follower enforces the latter by deferring appends whose entries are already
 //! committed. In-sync replicas are not throttled.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use thalweg_raft::{PeerMessage, PeerMessageKind};
 use thalweg_raft_types::GroupId;
@@ -22,7 +22,7 @@ impl Core {
     pub(crate) async fn pace_giving(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
         let now = recovery.begun.elapsed();
-        let beyond_ingest = self.with_partition(group, |partition| partition.beyond_ingest(bytes, Instant::now()));
+        let beyond_ingest = self.with_partition(group, |partition| partition.beyond_ingest(bytes));
         let mut wait = match beyond_ingest.unwrap_or(bytes) {
             0 => Duration::ZERO,
             counted => recovery.given.take(now, counted, config.recovery_bytes_per_second),
@@ -36,8 +36,7 @@ impl Core {
     /// Waits until `bytes` of a shipment may be requested.
     pub(crate) async fn pace_taking(&self, group: GroupId, bytes: usize) {
         let (config, recovery) = (self.config(), &self.shared.recovery);
-        let beyond_ingest =
-            self.with_partition(group, |partition| partition.beyond_leaders_ingest(bytes, Instant::now()));
+        let beyond_ingest = self.with_partition(group, |partition| partition.beyond_ingest(bytes));
         let wait = match beyond_ingest.unwrap_or(bytes) {
             0 => Duration::ZERO,
             counted => recovery.taken.take(recovery.begun.elapsed(), counted, config.recovery_bytes_per_second),

@@ -1,5 +1,6 @@
 //! The drive of one node fills up: others lead instead, records are taken throughout, and it takes part again when there is room.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
@@ -68,32 +69,44 @@ fn a_node_without_room_leads_nothing_until_there_is_some() {
     cluster.nodes.iter_mut().for_each(|node| node.stop());
 }
 
-#[test]
-fn one_of_two_replicas_leaves_a_full_follower_that_has_refused_records() {
+/// Node 1 leads, and all its followers are full.
+fn moves_off_full_followers(from: &[i32], to: &[i32]) {
     if !thalweg_testkit::have("full-node", SmallDisk::NEEDS) {
         return;
     }
-    let dir = thalweg_testkit::scratch_dir();
-    let _small = SmallDisk::mount(dir.path(), &format!("size={DISK_BYTES}"));
+    let dirs: BTreeMap<_, _> = from[1..].iter().map(|node| (*node as usize, thalweg_testkit::scratch_dir())).collect();
+    let _small: Vec<_> = dirs.values().map(|dir| SmallDisk::mount(dir.path(), &format!("size={DISK_BYTES}"))).collect();
     let options = Options::default().cores(1).property("thalweg.wal.file.bytes", 8 << 20);
-    let on_small_disk = format!("log.dirs={}", dir.path().join("data").display());
-    let cluster = Cluster::start_with::<3>(options, |node| Vec::from_iter((node == 2).then(|| on_small_disk.clone())));
+    let on_small_disk = |node| dirs.get(&node).map(|dir| format!("log.dirs={}", dir.path().join("data").display()));
+    let cluster = Cluster::start_with::<4>(options, |node| Vec::from_iter(on_small_disk(node)));
     let bootstrap = cluster.bootstrap();
     create_topic(&bootstrap, TOPIC, 1, 2);
-    assert_eq!(reassign_topic(cluster.get(1), TOPIC, Some(&[1, 2])), 0);
-    await_replicas_of(cluster.get(1), TOPIC, &[1, 2]);
+    assert_eq!(reassign_topic(cluster.get(1), TOPIC, Some(from)), 0);
+    await_replicas_of(cluster.get(1), TOPIC, from);
 
-    // The reserve is a twentieth of the drive.
-    let space = rustix::fs::statvfs(dir.path()).unwrap();
-    let ballast_bytes = (space.f_bavail * space.f_frsize) as usize - DISK_BYTES / 22;
-    std::fs::write(dir.path().join("ballast"), vec![1; ballast_bytes]).unwrap();
-    await_metrics(cluster.get(2), &[("thalweg_disk_full", 1), ("thalweg_leaders", 0)]);
+    for (node, dir) in &dirs {
+        // The reserve is a twentieth of the drive.
+        let space = rustix::fs::statvfs(dir.path()).unwrap();
+        let ballast_bytes = (space.f_bavail * space.f_frsize) as usize - DISK_BYTES / 22;
+        std::fs::write(dir.path().join("ballast"), vec![1; ballast_bytes]).unwrap();
+        await_metrics(cluster.get(*node), &[("thalweg_disk_full", 1), ("thalweg_leaders", 0)]);
+    }
     send(&config(&bootstrap).set("acks", "1").create().unwrap(), TOPIC, 0, "uncommitted");
 
-    assert_eq!(reassign_topic(cluster.get(1), TOPIC, Some(&[1, 3])), 0);
-    await_replicas_of(cluster.get(1), TOPIC, &[1, 3]);
+    assert_eq!(reassign_topic(cluster.get(1), TOPIC, Some(to)), 0);
+    await_replicas_of(cluster.get(1), TOPIC, to);
     send(&producer(&bootstrap), TOPIC, 0, "moved");
     assert_eq!(read(&bootstrap, TOPIC, 0), ["uncommitted", "moved"]);
+}
+
+#[test]
+fn one_of_two_replicas_leaves_a_full_follower_that_has_refused_records() {
+    moves_off_full_followers(&[1, 2], &[1, 3]);
+}
+
+#[test]
+fn a_partition_with_two_full_followers_moves() {
+    moves_off_full_followers(&[1, 2, 3], &[1, 4]);
 }
 
 fn await_metrics(node: &Broker, wanted: &[(&str, u64)]) {

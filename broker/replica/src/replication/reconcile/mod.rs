@@ -14,7 +14,6 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::{SoleVoter, raft_id};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
-use thalweg_storage::Stride;
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
 use thalweg_storage::store::losses::Orphans;
@@ -108,13 +107,12 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     recovered.extend(replicas.restarts.take());
     reopen(host, image, recovered).await;
     set_aside(host, aside).await;
-    let mut stride = Stride::default();
-    for (group, _) in &plan.changes {
-        stride.advance().await;
-        if host.store().log(*group).is_none() {
-            replicas.screening.release(*group);
+    walk(plan.changes.iter().map(|(group, _)| *group).collect(), &mut |group| {
+        if host.store().log(group).is_none() {
+            replicas.screening.release(group);
         }
-    }
+    })
+    .await;
     // The first plan has configured every replica, which asks for the same checks.
     if plan.before.brokers != image.brokers && plan.before.version > 0 {
         // A node may have lost its replicas.

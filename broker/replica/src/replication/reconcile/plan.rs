@@ -9,12 +9,12 @@ use imbl::ordmap::DiffItem;
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo, Seat, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation};
-use thalweg_storage::Stride;
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
 use uuid::Uuid;
 
 use crate::replication::screening::{Foreign, judge};
+use crate::replication::walk;
 
 /// A directory id that no node has.
 const NO_DIRECTORY: Uuid = Uuid::max();
@@ -96,11 +96,7 @@ impl Reconciler {
     /// The reconciler is not borrowed while the plan yields.
     pub(super) async fn plan(this: &RefCell<Self>, image: Arc<ClusterImage>, local: &impl Local) -> Plan {
         let (mut plan, groups) = this.borrow_mut().begin(image, local);
-        let mut stride = Stride::default();
-        for group in groups {
-            stride.advance().await;
-            this.borrow_mut().plan_group(&mut plan, group, local);
-        }
+        walk(groups, &mut |group| this.borrow_mut().plan_group(&mut plan, group, local)).await;
         plan
     }
 

@@ -26,6 +26,8 @@ pub(super) use self::send::{drop_unneeded, offer, read_piece};
 pub const CONTENTS: &str = "contents";
 /// The pseudo file name of the sender's count of appended bytes.
 const INGEST: &str = "ingest";
+/// The position in a request for [`INGEST`] by which a receiver says that it waits for its own rate limit.
+const THROTTLED: u64 = 1;
 
 /// A byte range of a shipment's file.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -20,7 +20,7 @@ use thalweg_storage::StorageError;
 use thalweg_storage::log::{Delivery, ShippedFile};
 
 use super::window::Window;
-use super::{CONTENTS, INGEST, PieceRequest};
+use super::{CONTENTS, INGEST, PieceRequest, THROTTLED};
 use crate::replication::snapshots::ShipmentOffer;
 use crate::replication::{ReplicaHost, Request, Transfer, Unanswered};
 
@@ -52,6 +52,8 @@ struct Download<H> {
     source: NodeId,
     offer: ShipmentOffer,
     window: Cell<Window>,
+    /// The pieces that wait for this node's rate limit. Many downloads at a low rate wait longer than a shipment lasts.
+    throttled: Cell<usize>,
 }
 
 /// Withholds an offer from Raft until its segments have arrived. Returns any message that Raft should process now.
@@ -70,7 +72,14 @@ pub(in crate::replication) fn receive(
     // The leader repeats an offer that is ignored here.
     let has_room = !Limit::Deliveries.is_reached(downloading.borrow().len(), DELIVERIES_PER_CORE_MAX);
     if has_room && downloading.borrow_mut().insert(group) {
-        let download = Download { host: host.clone(), group, source, offer, window: Cell::new(Window::FIRST) };
+        let download = Download {
+            host: host.clone(),
+            group,
+            source,
+            offer,
+            window: Cell::new(Window::FIRST),
+            throttled: Cell::new(0),
+        };
         host.spawn(async move {
             match download.run(message).await {
                 Ok(()) => {}
@@ -171,17 +180,17 @@ impl<H: ReplicaHost> Download<H> {
     /// Exempts the partition's ingest from this node's recovery rate. Otherwise the replica of a busy partition would
     /// fall further behind during its download. Ends if the sender refuses, as releases up to 0.3.0 do.
     async fn follow_ingest(&self) {
-        let question = PieceRequest {
+        let question = || PieceRequest {
             group: self.group,
             shipment: self.offer.id,
             file: INGEST.to_owned(),
-            position: 0,
+            position: if self.throttled.get() > 0 { THROTTLED } else { 0 },
             length: size_of::<u64>() as u32,
         };
         let mut last_bytes = None;
         loop {
             self.host.sleep(INGEST_INTERVAL).await;
-            let mut answer = match self.host.request(self.source, Request::Piece(question.clone())).await {
+            let mut answer = match self.host.request(self.source, Request::Piece(question())).await {
                 Ok(answer) => answer,
                 Err(Unanswered::Busy | Unanswered::Failed(_)) => continue,
                 Err(Unanswered::Refused(_)) => return,
@@ -228,7 +237,12 @@ impl<H: ReplicaHost> Download<H> {
     async fn piece(&self, piece: PieceRequest) -> Result<Bytes, Unanswered> {
         let (host, length, mut tries) = (&self.host, piece.length as usize, 0);
         loop {
-            host.throttle(Transfer::Receiving, self.group, length).await;
+            // Nothing keeps the shipment alive before its table of contents has arrived.
+            if piece.file != CONTENTS {
+                self.throttled.update(|count| count + 1);
+                host.throttle(Transfer::Receiving, self.group, length).await;
+                self.throttled.update(|count| count - 1);
+            }
             tries += 1;
             let asked_at = host.instant();
             match host.request(self.source, Request::Piece(piece.clone())).await {

@@ -8,7 +8,7 @@ use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_storage::log::Shipment;
 
 use super::outgoing::Next;
-use super::{CONTENTS, INGEST, PieceRequest};
+use super::{CONTENTS, INGEST, PieceRequest, THROTTLED};
 use crate::replication::peer_reads::{self, Receiver};
 use crate::replication::snapshots::{self, Offer, ShipmentOffer};
 use crate::replication::{ReplicaHost, Transfer};
@@ -50,7 +50,7 @@ async fn pack(host: impl ReplicaHost, group: GroupId, incarnation: Incarnation) 
 pub(in crate::replication) fn drop_unneeded(host: &impl ReplicaHost) {
     let replicas = host.replicas();
     let mut outgoing = replicas.shipments.outgoing.borrow_mut();
-    let finished = outgoing.drop_finished(|group| have_all_caught_up(host, group));
+    let finished = outgoing.drop_finished(|group| replicas.get(group).is_none() || have_all_caught_up(host, group));
     for group in finished.into_iter().chain(outgoing.drop_idle(host.instant())) {
         replicas.raft.borrow_mut().discard_snapshot(group);
     }
@@ -69,14 +69,17 @@ pub(in crate::replication) async fn read_piece(
     asker: NodeId,
     piece: PieceRequest,
 ) -> Result<Bytes, String> {
+    let (replicas, is_contents) = (host.replicas(), piece.file == CONTENTS);
+    let outgoing = &replicas.shipments.outgoing;
+    let note_read = || outgoing.borrow_mut().read(piece.shipment, piece.group, asker, is_contents, host.instant());
     if piece.file == INGEST {
+        if piece.position == THROTTLED {
+            note_read();
+        }
         let ingest_bytes = host.replicas().with(piece.group, |partition| partition.ingest_bytes());
         return Ok(Bytes::copy_from_slice(&ingest_bytes.ok_or("this replica is closed")?.to_le_bytes()));
     }
 
-    let (replicas, is_contents) = (host.replicas(), piece.file == CONTENTS);
-    let outgoing = &replicas.shipments.outgoing;
-    let note_read = || outgoing.borrow_mut().read(piece.shipment, piece.group, asker, is_contents, host.instant());
     let shipment = note_read().ok_or("this shipment has expired")?;
     let len = piece.length as usize;
     host.throttle(Transfer::Sending, piece.group, len).await;

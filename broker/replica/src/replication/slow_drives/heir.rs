@@ -25,7 +25,7 @@ pub(super) struct Voter {
 
 impl Outlook {
     /// `None` if the group is best left with this leader.
-    pub(super) fn heir(&self, group: GroupId, others: &[Voter]) -> Option<NodeId> {
+    pub(super) fn heir(&self, group: GroupId, others: &[Voter], preferred: &[NodeId]) -> Option<NodeId> {
         // A transfer deposes the leader. Without a majority that can write its votes, consumers would lose it too.
         let own_vote = usize::from(self.own.delay.worst < VOTE_DELAY_MAX);
         let votes = own_vote + others.iter().filter(|voter| self.can_vote(voter)).count();
@@ -34,7 +34,7 @@ impl Outlook {
         }
 
         let heirs = others.iter().filter(|voter| voter.is_eligible && self.can_vote(voter) && self.is_better(voter));
-        choose_heir(group, &[], &heirs.map(|voter| voter.node).collect::<Vec<_>>())
+        choose_heir(group, preferred, &heirs.map(|voter| voter.node).collect::<Vec<_>>())
     }
 
     fn can_vote(&self, voter: &Voter) -> bool {

@@ -137,7 +137,9 @@ fn hand_over(host: &impl ReplicaHost, outlook: &Outlook, retries: &mut BTreeMap<
     let mut due = host.replicas().groups_where(|partition| partition.leads() && !partition.is_sole_voter());
     due.retain(|group| retries.get(group).is_none_or(|retry| now >= retry.at));
 
-    let with_heir = |group| Some((group, outlook.heir(group, &other_voters(host, group)?)?));
+    let with_heir = |group| {
+        Some((group, outlook.heir(group, &other_voters(host, group)?, &in_sync::preferred_leaders(host, group))?))
+    };
     let mut started = 0;
     for (group, heir) in due.into_iter().filter_map(with_heir).take(TRANSFERS_PER_ROUND_MAX) {
         let pause = retries.get(&group).map_or(RETRY_PAUSE_MIN, |retry| (retry.pause * 2).min(RETRY_PAUSE_MAX));

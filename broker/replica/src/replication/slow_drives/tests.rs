@@ -95,7 +95,7 @@ fn a_leader_hands_over_only_to_a_better_replica_that_can_be_elected() {
             outlook.peers.extend(drives.map(|drives| (node, drives)));
             voters.push(Voter { node, is_up: true, is_eligible: true, is_ahead });
         }
-        outlook.heir(GroupId(1), &voters).is_some()
+        outlook.heir(GroupId(1), &voters, &[]).is_some()
     };
 
     assert!(hands_over(2000, &[quick, quick], false));
