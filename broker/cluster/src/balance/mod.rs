@@ -13,7 +13,7 @@ pub mod report;
 mod survey;
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,7 +28,7 @@ use thalweg_reactor::{Signal, join_all, unblock, within};
 use thalweg_replica::collections::Grouped;
 
 use self::loads::Loads;
-use self::plan::{Aims, Move, plan};
+use self::plan::{Aims, Move, RELIEVED_PERCENT, SHORT_PERCENT, plan};
 use self::survey::Survey;
 use crate::ClusterHost;
 use crate::controller::{GROUP, propose};
@@ -38,6 +38,9 @@ use crate::question::{Question, Reply, ask_question};
 pub use loads::{NodeLoad, Space};
 pub use placement::{Census, Placer};
 
+/// See [`Aims::tidying_moves_max`]. It applies to each interval.
+const NODES_PER_TIDYING_MOVE: usize = 10;
+
 /// The balancer's state, on the first core of the controller's leader. Losing it is harmless.
 #[derive(Default)]
 pub struct Balancer {
@@ -46,6 +49,8 @@ pub struct Balancer {
     /// When this node first saw each node down.
     down: RefCell<HashMap<i32, Instant>>,
     moved: RefCell<Moved>,
+    /// The nodes that are being relieved. That takes many plans.
+    short: RefCell<BTreeSet<i32>>,
     /// An operator requested a rebalance.
     asked: Cell<bool>,
     /// Operators' requests take one worker at a time.
@@ -82,6 +87,7 @@ impl Balancer {
         self.loads.take();
         self.down.take();
         self.moved.take();
+        self.short.take();
         self.looked.set(None);
         self.asked.set(false);
     }
@@ -96,6 +102,16 @@ impl Balancer {
     fn note_down(&self, nodes: impl Iterator<Item = i32>) {
         let (mut down, now) = (self.down.borrow_mut(), Instant::now());
         *down = nodes.map(|node| (node, down.get(&node).copied().unwrap_or(now))).collect();
+    }
+
+    fn note_spaces(&self, spaces: &[(i32, Space)]) {
+        let before = self.short.take();
+        for (node, space) in spaces {
+            let wanted_percent = if before.contains(node) { RELIEVED_PERCENT } else { SHORT_PERCENT };
+            if space.free_bytes < space.capacity_bytes / 100 * wanted_percent {
+                self.short.borrow_mut().insert(*node);
+            }
+        }
     }
 
     fn is_down_for(&self, node: i32, time: Duration) -> bool {
@@ -136,14 +152,18 @@ pub async fn run_balancer(host: impl ClusterHost) {
 /// Runs one step. Returns whether work remains.
 async fn balance(host: &impl ClusterHost) -> bool {
     let settings = host.settings().balance;
-    if host.balancer().is_due(settings.interval, are_loads_known(host, &host.metadata())) {
+    let begins_interval = host.balancer().is_due(settings.interval, are_loads_known(host, &host.metadata()));
+    if begins_interval {
         look_at_loads(host).await;
     }
     let image = host.metadata();
     host.balancer().note_down(image.brokers.keys().copied().filter(|node| !host.is_node_up(NodeId(*node))));
     let are_known = are_loads_known(host, &image);
     let was_asked = host.balancer().asked.get();
-    let aims = aims(host, are_known && (settings.enable || was_asked), settings.moves_among(image.brokers.len()));
+    let mut aims = aims(host, are_known && (settings.enable || was_asked), settings.moves_among(image.brokers.len()));
+    if !was_asked {
+        aims.tidying_moves_max = if begins_interval { image.brokers.len().div_ceil(NODES_PER_TIDYING_MOVE) } else { 0 };
+    }
 
     let survey = Survey::take(host);
     let Step { moves, under_way, is_leaving } = unblock(move || plan_step(&survey, aims)).await;
@@ -184,6 +204,7 @@ fn aims(host: &impl ClusterHost, spreads: bool, moves_max: usize) -> Aims {
         leaders: spreads && host.node().config.leader_rebalance_interval.is_some(),
         spread: f64::from(host.settings().balance.spread_percent) / 100.0,
         moves_max,
+        tidying_moves_max: usize::MAX,
         leader_moves_max: BALANCE_LEADERS_AT_ONCE_MAX.max(BALANCE_MOVES_PER_NODE * host.metadata().brokers.len()),
     }
 }
@@ -245,6 +266,7 @@ async fn look_at_loads(host: &impl ClusterHost) {
     let former = Arc::clone(&host.balancer().loads.borrow());
     let now = Instant::now();
     let loads = unblock(move || former.after(reports, now)).await;
+    host.balancer().note_spaces(&loads.spaces());
     host.balancer().loads.replace(Arc::new(loads));
 }
 

@@ -19,8 +19,9 @@ use thalweg_protocol::admin::{MoveReason, NodeState};
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::GroupId;
 
-use self::hosted::Hosted;
+use self::hosted::{Hosted, Listed};
 use self::scale::{Exhausted, Scale};
+pub(super) use self::space::{RELIEVED_PERCENT, SHORT_PERCENT};
 use self::topics::{Role, Topics};
 
 /// The base weight of a replica. Even an empty one uses memory and files, and will grow.
@@ -30,7 +31,7 @@ const REPLICA_BYTES: u64 = 256 * 1024 * 1024;
 /// node can still accept replicas from leaving nodes.
 const RESERVE_BYTES: u64 = 2 * 1024 * 1024 * 1024;
 
-/// A search ends after so many possible moves. A large node has a million, and nearly the best one will do.
+/// A search ends after so many possible moves. A large node has a million, and the heaviest partitions come first.
 const CANDIDATES_MAX: usize = 1000;
 
 /// Only so many of the fullest nodes are searched for an exchange, and so many cores for a transfer.
@@ -57,6 +58,8 @@ pub(crate) struct Host {
     pub(crate) free_bytes: u64,
     /// The replicas that it gives away, and that `free_bytes` does not show as deleted.
     pub(crate) leaving_bytes: u64,
+    /// It has been short of space, and its relief is not complete.
+    pub(crate) was_short: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -70,6 +73,8 @@ pub(crate) struct Placed {
     pub(crate) adding: Vec<i32>,
     /// The replicas outside the rack that the topic prefers for its leaders.
     pub(crate) unpreferred: Vec<i32>,
+    /// The first replica is the only one in that rack.
+    pub(crate) is_alone_in_preferred_rack: bool,
     pub(crate) is_moving: bool,
     /// The partition has no leader. A reassignment would stall and hold up others.
     pub(crate) is_stuck: bool,
@@ -90,6 +95,9 @@ pub(crate) struct Aims {
     pub(crate) spread: f64,
     pub(crate) moves_max: usize,
     pub(crate) leader_moves_max: usize,
+    /// The limit, for replicas and for leaders, on moves that spread a topic and leave the nodes no more even. Nothing
+    /// waits for those, and a cluster that an older release has balanced can need one for every other partition.
+    pub(crate) tidying_moves_max: usize,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -174,8 +182,9 @@ impl Planner {
         self.moves.len() < self.aims.moves_max
     }
 
-    /// Drains leaving nodes. Prefers the rack with the fewest of the partition's replicas, then the node
-    /// with the least of its topic, then one with room on its core, then the emptiest one.
+    /// Drains leaving nodes. Prefers the rack with the fewest of the partition's replicas, then a node with enough
+    /// space, one in the leaders' rack, the one with the least of its topic,
+    /// then one with room on its core, then the emptiest one.
     fn empty_leaving(&mut self) {
         let settled = self.situation.partitions.iter().enumerate().filter(|(_, placed)| !placed.is_moving);
         let all: Vec<_> = settled.filter_map(|(at, placed)| Some((at, self.leaving(placed)?))).collect();
@@ -216,7 +225,11 @@ impl Planner {
             });
             if let Some((crowd, from)) = crowded
                 && let Some(to) = self.least_crowded(at, from)
-                && self.situation.partitions.get(at).is_some_and(|placed| self.crowd(placed, from, to) < crowd)
+                && self
+                    .situation
+                    .partitions
+                    .get(at)
+                    .is_some_and(|placed| self.crowd(placed, from, to) < crowd && self.fits(placed, from, to))
             {
                 self.carry_out(at, from, to, MoveReason::Rack);
             }
@@ -239,7 +252,7 @@ impl Planner {
     /// The replica of a node whose move makes the nodes most even.
     fn best_replica_of(&self, from: i32, gap: f64) -> Option<(usize, i32, i32)> {
         let targets = &self.fill.emptier_than(from, gap);
-        let hosted = self.offered(Role::Replica, from, targets).iter();
+        let hosted = self.offered(Role::Replica, from, targets)?.heaviest_first(Role::Replica, &self.situation).iter();
         let candidates = hosted.filter_map(|at| Some((*at, self.movable(*at)?))).flat_map(|(at, placed)| {
             let fits =
                 move |to: &i32| self.fits(placed, from, *to) && self.topics.allows(Role::Replica, placed, from, *to);
@@ -277,8 +290,8 @@ impl Planner {
 
     /// The leadership transfer from this node with the highest gain.
     fn best_leader_of(&self, from: i32, gain: impl Fn(&Placed, i32) -> Option<f64>) -> Option<(usize, i32, i32)> {
-        let hosted =
-            self.hosted.get(&from)?.led.iter().filter_map(|at| Some((*at, self.situation.partitions.get(*at)?)));
+        let hosted = self.hosted.get(&from)?.led.heaviest_first(Role::Leader, &self.situation);
+        let hosted = hosted.iter().filter_map(|at| Some((*at, self.situation.partitions.get(*at)?)));
         let led = hosted
             .filter(|(_, placed)| placed.replicas.first() == Some(&from) && !placed.is_moving && !placed.leader_rests);
         let gain = &gain;
@@ -330,14 +343,14 @@ impl Planner {
     }
 
     /// Includes all partitions whose replica or leadership could move to one of the targets.
-    fn offered(&self, role: Role, from: i32, targets: &[i32]) -> &[usize] {
-        let Some(hosted) = self.hosted.get(&from) else { return &[] };
+    fn offered(&self, role: Role, from: i32, targets: &[i32]) -> Option<&Listed> {
+        let hosted = self.hosted.get(&from)?;
         let shares_rack = |to: &i32| self.situation.rack_of(*to) == self.situation.rack_of(from);
-        match role {
+        Some(match role {
             Role::Leader => &hosted.led,
             Role::Replica if targets.iter().any(shares_rack) => &hosted.all,
             Role::Replica => &hosted.may_leave_rack,
-        }
+        })
     }
 
     /// How many other replicas would share the rack of `node` if it replaced `from`.
@@ -349,8 +362,23 @@ impl Planner {
 
     /// Whether a replica may move to even out the nodes.
     fn fits(&self, placed: &Placed, from: i32, to: i32) -> bool {
-        let stays_roomy = self.situation.nodes.get(&to).is_some_and(|host| host.stays_roomy_with(placed));
-        stays_roomy && self.may_take(placed, to) && self.crowd(placed, from, to) <= self.crowd(placed, from, from)
+        self.stays_roomy(placed, to)
+            && !self.leaves_preferred_rack(placed, from, to)
+            && self.may_replace(placed, from, to)
+    }
+
+    fn stays_roomy(&self, placed: &Placed, node: i32) -> bool {
+        self.situation.nodes.get(&node).is_some_and(|host| host.stays_roomy_with(placed))
+    }
+
+    /// Whether the rack that should lead the partition would lose its last replica.
+    fn leaves_preferred_rack(&self, placed: &Placed, from: i32, to: i32) -> bool {
+        let is_last = placed.is_alone_in_preferred_rack && placed.replicas.first() == Some(&from);
+        is_last && self.situation.rack_of(to) != self.situation.rack_of(from)
+    }
+
+    fn may_replace(&self, placed: &Placed, from: i32, to: i32) -> bool {
+        self.may_take(placed, to) && self.crowd(placed, from, to) <= self.crowd(placed, from, from)
     }
 
     fn may_take(&self, placed: &Placed, node: i32) -> bool {
@@ -368,7 +396,9 @@ impl Planner {
         let free = self.fill.nodes().filter(|node| self.may_take(placed, *node));
         let ranked = free.map(|node| {
             let strain = self.core_strain(Role::Replica, placed, from, node);
-            let rank = (self.crowd(placed, from, node), self.topics.level(placed, node), strain, self.fill.level(node));
+            let harms = (!self.stays_roomy(placed, node), self.leaves_preferred_rack(placed, from, node));
+            let rank =
+                (self.crowd(placed, from, node), harms, self.topics.level(placed, node), strain, self.fill.level(node));
             (rank, node)
         });
         ranked.reduce(|best, next| if next.0 < best.0 { next } else { best }).map(|(_, node)| node)

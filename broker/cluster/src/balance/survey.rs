@@ -72,6 +72,7 @@ impl Survey {
             replicas: info.target(),
             adding: info.adding.clone(),
             unpreferred: Vec::new(),
+            is_alone_in_preferred_rack: false,
             is_moving: info.is_reassigning() && arrives,
             is_stuck: !has_leader || info.recovery.awaits_store,
             // A recovered partition returns to its former nodes first.
@@ -98,6 +99,7 @@ impl Survey {
 
         placed.replicas.retain(|node| *node != leader);
         placed.unpreferred = placed.replicas.iter().copied().filter(|node| rack_of(node) != rack_of(&leader)).collect();
+        placed.is_alone_in_preferred_rack = placed.unpreferred == placed.replicas;
         placed.replicas.insert(0, leader);
     }
 
@@ -133,6 +135,7 @@ fn describe_node(host: &impl ClusterHost, loads: &Loads, broker: &Broker) -> Hos
         capacity_bytes,
         free_bytes,
         leaving_bytes: 0,
+        was_short: host.balancer().short.borrow().contains(&broker.node_id),
     }
 }
 

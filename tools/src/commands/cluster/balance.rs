@@ -42,6 +42,8 @@ struct Balanced {
     /// The first plan. Further moves may follow from it.
     moves: Vec<PlannedMove>,
     done: bool,
+    /// The live nodes with less than a tenth of their space free, at their last reports.
+    short_of_space: Vec<i32>,
 }
 
 pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -59,7 +61,12 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         }
     }
     let done = !arguments.dry_run && !arguments.no_wait;
-    global.output().emit(&Balanced { moves, done }, |balanced| text_of_moves(balanced, arguments.dry_run))
+    let nodes = report(&mut cluster)?.nodes;
+    let short = nodes.iter().filter(|node| node.up && node.free_bytes < node.capacity_bytes / 10);
+    let short_of_space = short.map(|node| node.node).collect();
+    global
+        .output()
+        .emit(&Balanced { moves, done, short_of_space }, |balanced| text_of_moves(balanced, arguments.dry_run))
 }
 
 fn report(cluster: &mut Cluster) -> Result<BalanceReport, Failure> {
@@ -93,6 +100,12 @@ fn wait(cluster: &mut Cluster) -> Result<(), Failure> {
 }
 
 fn text_of_moves(balanced: &Balanced, is_plan: bool) -> String {
+    if balanced.moves.is_empty() && !balanced.short_of_space.is_empty() {
+        let nodes = commas(&balanced.short_of_space);
+        return format!(
+            "no move is planned, but these nodes are short of space: {nodes}; add drives or lower retention\n"
+        );
+    }
     if balanced.moves.is_empty() {
         return "every node has its share\n".to_owned();
     }

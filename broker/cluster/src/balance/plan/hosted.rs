@@ -1,18 +1,41 @@
 //! Lists each node's partitions, so that a search visits only those that could move.
 
+use std::cell::OnceCell;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Situation;
+use thalweg_protocol::lean::LeanSort as _;
 
-/// Sorted indexes into the situation's partitions, from before the plan's moves. A moved replica or leadership takes no
+use super::{Role, Situation};
+
+/// Indexes into the situation's partitions, from before the plan's moves. A moved replica or leadership takes no
 /// further step in the same plan.
 #[derive(Default)]
 pub(super) struct Hosted {
-    pub(super) all: Vec<usize>,
-    pub(super) led: Vec<usize>,
+    pub(super) all: Listed,
+    pub(super) led: Listed,
     /// Without the partitions that have exactly one replica in each rack. Racks of unequal size stay uneven, and every
     /// plan would try all their replicas in vain.
-    pub(super) may_leave_rack: Vec<usize>,
+    pub(super) may_leave_rack: Listed,
+}
+
+#[derive(Default)]
+pub(super) struct Listed {
+    /// In rising order.
+    pub(super) by_topic: Vec<usize>,
+    by_weight: OnceCell<Vec<usize>>,
+}
+
+impl Listed {
+    /// A list has one role.
+    pub(super) fn heaviest_first(&self, role: Role, situation: &Situation) -> &[usize] {
+        self.by_weight.get_or_init(|| {
+            let mut sorted = self.by_topic.clone();
+            sorted
+                .lean_sort_by_key(|at| Reverse(situation.partitions.get(*at).map(|placed| role.weight(placed) as u64)));
+            sorted
+        })
+    }
 }
 
 impl Hosted {
@@ -28,12 +51,12 @@ impl Hosted {
 
             for node in &placed.replicas {
                 let hosted = by_node.entry(*node).or_default();
-                hosted.all.push(at);
+                hosted.all.by_topic.push(at);
                 if placed.replicas.first() == Some(node) {
-                    hosted.led.push(at);
+                    hosted.led.by_topic.push(at);
                 }
                 if !is_once_in_each {
-                    hosted.may_leave_rack.push(at);
+                    hosted.may_leave_rack.by_topic.push(at);
                 }
             }
         }

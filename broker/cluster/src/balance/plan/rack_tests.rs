@@ -75,7 +75,14 @@ impl Cluster {
         Self {
             places: vec![Vec::new(); situation.partitions.len()],
             log_drives: (0..cores).map(log_drive).collect(),
-            aims: Aims { replicas: true, leaders: true, spread, moves_max, leader_moves_max: moves_max },
+            aims: Aims {
+                replicas: true,
+                leaders: true,
+                spread,
+                moves_max,
+                leader_moves_max: moves_max,
+                tidying_moves_max: 6,
+            },
             image,
             situation,
             cores,

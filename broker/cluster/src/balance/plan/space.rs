@@ -9,11 +9,13 @@ use thalweg_protocol::lean::LeanSort as _;
 use super::{Host, Placed, Planner};
 
 /// A node with less free space gives replicas away.
-const SHORT_PERCENT: u64 = 10;
+pub(in crate::balance) const SHORT_PERCENT: u64 = 10;
 /// It goes on until it has this much.
-const RELIEVED_PERCENT: u64 = 20;
+pub(in crate::balance) const RELIEVED_PERCENT: u64 = 20;
 /// A node keeps this much when it takes a replica that could stay elsewhere. It then need not give that away again.
 const KEPT_PERCENT: u64 = 15;
+/// Where no node can keep that much, the target must end up with a free share that is larger by this.
+const ROOMIER_SHARE: f64 = 0.01;
 
 impl Host {
     /// Replicas that are leaving count as gone. A node of unknown capacity lacks nothing.
@@ -22,13 +24,23 @@ impl Host {
     }
 
     pub(super) const fn stays_roomy_with(&self, placed: &Placed) -> bool {
-        self.free_bytes.saturating_sub(placed.size_bytes) >= self.capacity_bytes / 100 * KEPT_PERCENT
+        !self.was_short && self.free_bytes.saturating_sub(placed.size_bytes) >= self.capacity_bytes / 100 * KEPT_PERCENT
+    }
+
+    fn stays_roomier_than(&self, source: &Self, placed: &Placed) -> bool {
+        let own_share = self.free_bytes.saturating_sub(placed.size_bytes) as f64 / self.capacity_bytes as f64;
+        let sources_bytes = source.free_bytes + source.leaving_bytes + placed.size_bytes;
+        own_share >= sources_bytes as f64 / source.capacity_bytes as f64 + ROOMIER_SHARE
     }
 }
 
 impl Planner {
     pub(super) fn relieve_full_nodes(&mut self) {
-        let short: Vec<i32> = self.fill.nodes().filter(|node| self.lacks_bytes(*node, SHORT_PERCENT) > 0).collect();
+        let is_short = |host: &Host| host.was_short || host.lacks_bytes_for(SHORT_PERCENT) > 0;
+        let mut short: Vec<i32> =
+            self.fill.nodes().filter(|node| self.situation.nodes.get(node).is_some_and(is_short)).collect();
+        short.lean_sort_by_key(|node| Reverse(self.lacks_bytes(*node, SHORT_PERCENT)));
+
         for from in short {
             for at in self.largest_replicas(from) {
                 if !self.has_moves_left() || self.lacks_bytes(from, RELIEVED_PERCENT) == 0 {
@@ -48,7 +60,8 @@ impl Planner {
     /// Those that may move and would free some space, largest first.
     fn largest_replicas(&self, node: i32) -> Vec<usize> {
         let size_bytes = |at: &usize| self.movable(*at).map_or(0, |placed| placed.size_bytes);
-        let mut replicas: Vec<usize> = self.hosted.get(&node).map(|hosted| hosted.all.clone()).unwrap_or_default();
+        let mut replicas: Vec<usize> =
+            self.hosted.get(&node).map(|hosted| hosted.all.by_topic.clone()).unwrap_or_default();
         replicas.retain(|at| size_bytes(at) > 0);
         replicas.lean_sort_by_key(|at| Reverse(size_bytes(at)));
         replicas
@@ -56,7 +69,15 @@ impl Planner {
 
     fn roomiest(&self, at: usize, from: i32) -> Option<i32> {
         let placed = self.movable(at)?;
-        let fitting = self.situation.nodes.iter().filter(|(to, _)| self.fits(placed, from, **to));
-        fitting.max_by_key(|(_, host)| host.free_bytes).map(|(to, _)| *to)
+        let source = self.situation.nodes.get(&from)?;
+        let is_urgent = source.lacks_bytes_for(SHORT_PERCENT) > 0;
+
+        let ranked = self.situation.nodes.iter().filter_map(|(to, host)| {
+            let fits = self.fits(placed, from, *to);
+            let is_last_resort =
+                is_urgent && self.may_replace(placed, from, *to) && host.stays_roomier_than(source, placed);
+            (fits || is_last_resort).then_some((fits, host.free_bytes, *to))
+        });
+        ranked.max().map(|(.., to)| to)
     }
 }

@@ -9,7 +9,8 @@ use proptest::prelude::*;
 use super::*;
 
 const GIB: u64 = 1024 * 1024 * 1024;
-const AIMS: Aims = Aims { replicas: true, leaders: true, spread: 0.2, moves_max: 10, leader_moves_max: 10 };
+const AIMS: Aims =
+    Aims { replicas: true, leaders: true, spread: 0.2, moves_max: 10, leader_moves_max: 10, tidying_moves_max: 10 };
 
 fn host(rack: &str) -> Host {
     let rack = (!rack.is_empty()).then(|| rack.to_owned());
@@ -231,6 +232,74 @@ fn a_full_node_gives_its_largest_replicas_away_although_their_topic_is_even() {
     assert_eq!(moves([50, 700], 0), ["1: 1>2 Space", "2: 1>2 Space"]);
     assert_eq!(moves([50, 700], 190), [""; 0], "earlier moves make room");
     assert_eq!(moves([50, 200], 0), [""; 0], "the other node would be short next");
+}
+
+/// Node 1 has a topic of ten replicas of 10 GiB.
+fn with_free_gib(racks: &[&str], free_gib: &[u64]) -> Situation {
+    let mut nodes = hosts(racks);
+    nodes.values_mut().zip(free_gib).for_each(|(host, gib)| host.free_bytes = gib * GIB);
+    let partitions = (0..10).map(|group| Placed { topic: 0, size_bytes: 10 * GIB, ..placed(group, &[1]) });
+    Situation { nodes, partitions: partitions.collect() }
+}
+
+fn targets(situation: Situation) -> Vec<i32> {
+    plan(situation, Aims { leaders: false, ..AIMS }).iter().map(|one| one.to).collect()
+}
+
+#[test]
+fn a_full_node_shares_the_last_free_space() {
+    assert_eq!(targets(with_free_gib(&["", ""], &[0, 140])), [2; 6]);
+    assert_eq!(targets(with_free_gib(&["", ""], &[60, 80])), [0; 0]);
+}
+
+#[test]
+fn a_relief_goes_on_in_later_plans() {
+    let mut situation = with_free_gib(&["", ""], &[120, 900]);
+    assert_eq!(targets(situation.clone()), [2; 5], "only the topic is spread");
+    situation.nodes.entry(1).or_default().was_short = true;
+    assert_eq!(targets(situation), [2; 8]);
+}
+
+#[test]
+fn neither_a_drain_nor_a_rack_fills_a_node_that_is_short_of_space() {
+    let mut situation = with_free_gib(&["a", "a", "b"], &[900, 900, 120]);
+    let mut crowded = situation.clone();
+    crowded.partitions.iter_mut().for_each(|placed| placed.replicas.push(2));
+    assert_eq!(targets(crowded), [0; 0]);
+
+    situation.nodes.entry(1).or_default().state = NodeState::Decommissioning;
+    assert_eq!(targets(situation), [2; 10]);
+}
+
+#[test]
+fn the_last_replica_in_the_preferred_rack_stays_there() {
+    let mut situation = with_free_gib(&["a", "b", "a"], &[]);
+    situation.partitions.iter_mut().for_each(|placed| placed.is_alone_in_preferred_rack = true);
+    assert_eq!(targets(situation.clone()), [3; 5]);
+
+    situation.nodes.entry(1).or_default().state = NodeState::Decommissioning;
+    assert_eq!(targets(situation), [3; 10]);
+}
+
+#[test]
+fn busy_leaders_are_found_among_thousands_of_idle_ones() {
+    let idle = (0..4000).map(|group| placed(group, if group % 2 == 0 { &[1, 2] } else { &[2, 1] }));
+    let busy = (4000..4004).map(|group| Placed { work: 1000, ..placed(group, &[1, 2]) });
+    let mut situation = Situation { nodes: hosts(&["", ""]), partitions: idle.chain(busy).collect() };
+    assert_eq!(settle(&mut situation, AIMS).len(), 2);
+}
+
+#[test]
+fn topics_on_even_nodes_are_spread_at_a_trickle() {
+    // Each node has a whole topic, as the balancers before 0.3.0 left them.
+    let of = |group| Placed { topic: group as usize / 20, ..placed(group, &[1 + group as i32 / 20]) };
+    let mut situation = Situation { nodes: hosts(&["", ""]), partitions: (0..40).map(of).collect() };
+    assert_eq!(plan(situation.clone(), Aims { tidying_moves_max: 0, ..AIMS }), []);
+
+    let trickle = Aims { tidying_moves_max: 1, ..AIMS };
+    assert_eq!(plan(situation.clone(), trickle).len(), 2, "the second makes the nodes even again");
+    settle(&mut situation, trickle);
+    assert_eq!(counts(&situation, 0)[0], [11, 9]);
 }
 
 #[test]

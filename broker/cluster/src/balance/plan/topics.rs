@@ -80,7 +80,7 @@ impl Role {
         if self == Self::Replica { MoveReason::Space } else { MoveReason::Leader }
     }
 
-    fn weight(self, placed: &Placed) -> f64 {
+    pub(super) fn weight(self, placed: &Placed) -> f64 {
         if self == Self::Replica { placed.weight() } else { placed.work as f64 }
     }
 }
@@ -88,18 +88,32 @@ impl Role {
 impl Planner {
     /// Plans moves until there are `end` in all.
     pub(super) fn spread_topics(&mut self, role: Role, end: usize) {
+        let mut tidying_left = self.aims.tidying_moves_max;
         for number in self.topics.all.keys().copied().collect::<Vec<_>>() {
             let mut exhausted = Exhausted::default();
             while self.moves.len() < end
-                && let Some((at, from, to)) = self.best_of_topic(role, number, &mut exhausted)
+                && let Some((at, from, to)) = self.best_of_topic(role, number, tidying_left > 0, &mut exhausted)
             {
+                if self.situation.partitions.get(at).is_some_and(|placed| self.only_tidies(role, placed, from, to)) {
+                    tidying_left -= 1;
+                }
                 self.carry_out(at, from, to, role.reason());
             }
         }
     }
 
+    fn only_tidies(&self, role: Role, placed: &Placed, from: i32, to: i32) -> bool {
+        self.load(role).evening(role.weight(placed), from, to) <= 0.0
+    }
+
     /// Of the moves that even out the topic most, the one that is best for the cores' and the nodes' load.
-    fn best_of_topic(&self, role: Role, number: usize, exhausted: &mut Exhausted) -> Option<(usize, i32, i32)> {
+    fn best_of_topic(
+        &self,
+        role: Role,
+        number: usize,
+        may_tidy: bool,
+        exhausted: &mut Exhausted,
+    ) -> Option<(usize, i32, i32)> {
         let topic = self.topics.all.get(&number)?;
         let counts = topic.counts(role);
         let gap = self.aims.spread * counts.mean();
@@ -109,12 +123,15 @@ impl Planner {
                 .into_iter()
                 .filter_map(|to| Some((to, counts.gain(1.0, from, to, gap)?)));
             let candidates = targets.flat_map(|(to, gain)| {
-                self.candidates(role, topic, from, to).map(move |(at, placed)| {
-                    // Clients do not notice the move of a follower.
-                    let is_follower = placed.replicas.first() != Some(&from);
-                    let strain = Reverse(self.core_strain(role, placed, from, to));
-                    ((gain, is_follower, strain, self.load(role).evening(role.weight(placed), from, to)), at, to)
-                })
+                let is_allowed = move |placed| may_tidy || !self.only_tidies(role, placed, from, to);
+                self.candidates(role, topic, from, to).filter(move |(_, placed)| is_allowed(placed)).map(
+                    move |(at, placed)| {
+                        // Clients do not notice the move of a follower.
+                        let is_follower = placed.replicas.first() != Some(&from);
+                        let strain = Reverse(self.core_strain(role, placed, from, to));
+                        ((gain, is_follower, strain, self.load(role).evening(role.weight(placed), from, to)), at, to)
+                    },
+                )
             });
             candidates.reduce(|best, next| if next.0 > best.0 { next } else { best }).map(|(_, at, to)| (at, from, to))
         })
@@ -163,7 +180,7 @@ impl Planner {
         from: i32,
         to: i32,
     ) -> impl Iterator<Item = (usize, &'a Placed)> {
-        let hosted = self.offered(role, from, &[to]);
+        let hosted = self.offered(role, from, &[to]).map_or(&[][..], |listed| &listed.by_topic);
         let first = hosted.partition_point(|at| *at < topic.partitions.start);
         let of_topic = hosted.iter().skip(first).take_while(|at| **at < topic.partitions.end);
 
