@@ -133,6 +133,8 @@ fn a_topic_prefers_leaders_in_its_racks() {
     site.run("topic create near -p 3 -c thalweg.leader.racks=rack-2,rack-3");
     let leaders = || site.leaders("near");
     becomes(Some(vec![2; 3]), leaders);
+    assert!(site.run("elect near").contains("every partition has its preferred leader"));
+    site.refuses("elect near --to 1", "is not in the rack that should lead");
     cluster.node(2).kill9();
     becomes(Some(vec![3; 3]), leaders);
     cluster.node(2).restart();

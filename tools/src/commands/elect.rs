@@ -1,5 +1,7 @@
 //! `thalweg elect`
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::reassign::Move;
@@ -9,14 +11,15 @@ use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::ElectLeadersRequest;
 use thalweg_protocol::messages::elect_leaders_request::TopicPartitions;
 
+use super::config;
 use super::reassign::moves;
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, commas, count, or_dash};
 
-/// A partition's preferred leader is its first replica. For a partition that has lost its majority, see `thalweg
-/// cluster recover`.
+/// A partition's preferred leader is its first replica, or the first in the topic's `thalweg.leader.racks`. For a
+/// partition that has lost its majority, see `thalweg cluster recover`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// A topic, or the listed partitions of it. Default: all topics
@@ -45,6 +48,37 @@ struct Election {
     error: Option<String>,
 }
 
+const LEADER_RACKS: &str = "thalweg.leader.racks";
+
+/// The racks that topics prefer for their leaders.
+struct LeaderRacks {
+    by_topic: BTreeMap<String, Vec<config::Entry>>,
+    /// Only live nodes are listed.
+    by_node: BTreeMap<i32, String>,
+}
+
+impl LeaderRacks {
+    fn read(cluster: &mut Cluster, topics: &BTreeSet<String>) -> Result<Self, Failure> {
+        let nodes = cluster.nodes()?.1.into_iter().filter(|node| !node.is_fenced);
+        let by_node = nodes.filter_map(|node| Some((node.broker_id.0, node.rack?.to_string()))).collect();
+        // An election needs no right to read settings.
+        let by_topic = config::describe_topics(cluster, topics, &[LEADER_RACKS.to_owned()]).unwrap_or_default();
+        Ok(Self { by_topic, by_node })
+    }
+
+    /// The replicas in the best rack that has one, or else all.
+    fn candidates(&self, topic: &str, replicas: &[i32]) -> Vec<i32> {
+        let setting = self.by_topic.get(topic).and_then(|entries| entries.first()?.value.as_deref());
+        for rack in setting.unwrap_or_default().split(',').map(str::trim) {
+            let is_in_rack = |node: &i32| self.by_node.get(node).is_some_and(|own| own == rack);
+            if replicas.iter().any(is_in_rack) {
+                return replicas.iter().copied().filter(is_in_rack).collect();
+            }
+        }
+        replicas.to_vec()
+    }
+}
+
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     let (reorders, mut elections) = plan(&mut cluster, arguments)?;
@@ -69,12 +103,19 @@ fn plan(cluster: &mut Cluster, arguments: &Arguments) -> Result<(Vec<Move>, Vec<
     let topics = cluster.topics()?;
     let ongoing = arguments.to.map(|_| moves::ongoing(cluster)).transpose()?.unwrap_or_default();
     let (mut reorders, mut elections) = (Vec::new(), Vec::new());
-    for (topic, it) in scope::select(&topics, &arguments.topics)? {
-        let Some(&preferred) = it.replicas.first() else { continue };
+    let selected: Vec<_> = scope::select(&topics, &arguments.topics)?.into_iter().collect();
+    let racks = LeaderRacks::read(cluster, &selected.iter().map(|(topic, _)| (*topic).to_owned()).collect())?;
+    for (topic, it) in selected {
+        let candidates = racks.candidates(topic, &it.replicas);
+        let Some(&preferred) = candidates.first() else { continue };
         let (topic, partition, to) = (topic.to_owned(), it.index, arguments.to.unwrap_or(preferred));
         if !it.replicas.contains(&to) {
             return Err(Failure::new(format!("node {to} has no replica of {topic}-{partition}"))
                 .hint(format!("its replicas are {}; `thalweg reassign` changes them", commas(&it.replicas))));
+        }
+        if !candidates.contains(&to) {
+            return Err(Failure::new(format!("node {to} is not in the rack that should lead {topic}-{partition}"))
+                .hint(format!("change the topic's {LEADER_RACKS} first")));
         }
         // A reordering would keep the old and the new replicas.
         if ongoing.contains_key(&(topic.clone(), partition)) {
