@@ -11,7 +11,7 @@ use thalweg_model::limits::{
 use thalweg_model::metadata::PartitionInfo;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Signal, join_all, yield_if_due};
+use thalweg_reactor::{Signal, yield_if_due};
 use thalweg_replica::replication::notices::LeaderNotice;
 use uuid::Uuid;
 
@@ -22,6 +22,8 @@ use crate::question::{Question, Reply, ask_question};
 #[derive(Default)]
 pub(crate) struct LeaderNews {
     untold: RefCell<BTreeMap<NodeId, BTreeSet<GroupId>>>,
+    /// The nodes with a message in flight. Each has one at a time, so its notices arrive in order.
+    busy: RefCell<BTreeSet<NodeId>>,
     pub(crate) raised: Signal,
 }
 
@@ -31,19 +33,24 @@ impl LeaderNews {
         self.raised.raise();
     }
 
-    /// Up to a message's worth for each node. The rest causes another round.
+    /// Up to a message's worth for each node that is not busy. Those are then busy until [`Self::note_sent`].
     fn take(&self) -> Vec<(NodeId, Vec<GroupId>)> {
-        let mut untold = self.untold.borrow_mut();
-        let taken = untold.iter_mut().map(|(node, groups)| {
-            let part: Vec<GroupId> = std::iter::from_fn(|| groups.pop_first()).take(LEADER_NOTICES_MAX).collect();
-            (*node, part)
+        let mut taken = Vec::new();
+        self.untold.borrow_mut().retain(|node, groups| {
+            if !groups.is_empty() && self.busy.borrow_mut().insert(*node) {
+                taken.push((*node, std::iter::from_fn(|| groups.pop_first()).take(LEADER_NOTICES_MAX).collect()));
+            }
+            !groups.is_empty()
         });
-        let taken = taken.filter(|(_, groups)| !groups.is_empty()).collect();
-        untold.retain(|_, groups| !groups.is_empty());
-        if !untold.is_empty() {
+        taken
+    }
+
+    /// The node's other notices cause another round.
+    fn note_sent(&self, node: NodeId) {
+        self.busy.borrow_mut().remove(&node);
+        if self.untold.borrow().contains_key(&node) {
             self.raised.raise();
         }
-        taken
     }
 }
 
@@ -99,17 +106,20 @@ pub fn other_nodes(host: &impl ClusterHost) -> Vec<NodeId> {
     others.filter(|node| *node != me).collect()
 }
 
-/// Sends the queued notices, after a short delay to batch them.
+/// Sends the queued notices, after a short delay to batch them. A slow node holds up no other.
 pub async fn run_leader_news(host: impl ClusterHost) {
     let mut seen = 0;
     loop {
         seen = host.leadership().news.raised.wait(seen).await;
         thalweg_reactor::sleep(LEADER_NEWS_INTERVAL).await;
-        let told = host.leadership().news.take().into_iter().map(|(node, groups)| {
-            let host = host.clone();
-            async move { tell_leaders(&host, node, groups).await }
-        });
-        join_all(told).await;
+        for (node, groups) in host.leadership().news.take() {
+            let task_host = host.clone();
+            host.spawn(async move {
+                tell_leaders(&task_host, node, groups).await;
+                task_host.leadership().news.note_sent(node);
+            });
+            yield_if_due().await;
+        }
     }
 }
 
@@ -148,6 +158,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_slow_node_holds_up_no_other() {
+        let news = LeaderNews::default();
+        news.add(NodeId(2), [GroupId(1)]);
+        news.take();
+
+        news.add(NodeId(2), [GroupId(2)]);
+        news.add(NodeId(3), [GroupId(2)]);
+        assert_eq!(news.take(), [(NodeId(3), vec![GroupId(2)])]);
+    }
+
+    #[test]
     fn notices_beyond_one_message_get_further_rounds() {
         let news = LeaderNews::default();
         news.add(NodeId(2), (0..=2 * LEADER_NOTICES_MAX as u64).map(GroupId));
@@ -157,6 +178,8 @@ mod tests {
         while seen < news.raised.count() && sizes.len() < 5 {
             seen = news.raised.count();
             sizes.push(news.take().iter().map(|(_, groups)| groups.len()).sum::<usize>());
+            assert_eq!(news.take(), [], "a message is in flight");
+            news.note_sent(NodeId(2));
         }
         assert_eq!(sizes, [LEADER_NOTICES_MAX, LEADER_NOTICES_MAX, 1]);
     }
