@@ -18,6 +18,7 @@ pub mod jaas;
 pub mod java_text;
 pub mod lean;
 pub mod link;
+pub mod metadata_response;
 mod newer;
 pub mod records;
 pub mod remote;

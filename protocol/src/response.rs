@@ -35,7 +35,7 @@ fn undecodable(api_key: i16, version: i16, error: anyhow::Error) -> DecodeError 
     DecodeError::Message { api_key, version, reason: error.to_string() }
 }
 
-fn unencodable(version: i16, error: anyhow::Error) -> EncodeError {
+pub(crate) fn unencodable(version: i16, error: anyhow::Error) -> EncodeError {
     EncodeError::Message { version, reason: error.to_string() }
 }
 

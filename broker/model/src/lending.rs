@@ -48,7 +48,34 @@ impl Stake {
             self.loan = wanted.min(all_offered.saturating_sub(to_others));
             Some(to_others + self.loan)
         });
+        self.limit()
+    }
+
+    pub const fn limit(&self) -> usize {
         self.share.saturating_add(self.loan)
+    }
+}
+
+/// A stake in a cache. A cache stays full when it is idle, so its demand is its recent inflow, and a lender evicts.
+pub struct CacheStake {
+    stake: Stake,
+    recent_inflow: usize,
+}
+
+impl CacheStake {
+    /// An inflow counts for about so many renewals.
+    const MEMORY: usize = 60;
+
+    pub const fn new(share: usize, cores: usize) -> Self {
+        Self { stake: Stake::new(share, cores), recent_inflow: 0 }
+    }
+
+    /// Takes the inflow after the last call, and returns the limit until the next one.
+    pub fn renew(&mut self, lender: &Lender, inflow: usize) -> usize {
+        self.recent_inflow = self.recent_inflow - self.recent_inflow.div_ceil(Self::MEMORY) + inflow;
+        let limit = self.stake.renew(lender, self.recent_inflow);
+        let is_offer_taken = lender.lent.load(Ordering::Relaxed) > 0;
+        if is_offer_taken { limit - self.stake.offered } else { limit }
     }
 }
 
@@ -108,6 +135,22 @@ mod tests {
     }
 
     #[test]
+    fn a_cache_that_was_once_busy_lends_again_and_shrinks_only_for_a_borrower() {
+        let lender = Lender::default();
+        let mut stakes = [(); 4].map(|()| CacheStake::new(8000, 4));
+        let mut after_minutes = |inflows: [usize; 4]| {
+            let mut limits = Vec::new();
+            for _ in 0..600 {
+                limits = stakes.iter_mut().zip(inflows).map(|(stake, inflow)| stake.renew(&lender, inflow)).collect();
+            }
+            limits
+        };
+        assert_eq!(after_minutes([8000; 4]), [8000; 4]);
+        assert_eq!(after_minutes([8000, 1, 1, 0]), [16_000, 4000, 4000, 4000]);
+        assert_eq!(after_minutes([0; 4]), [8000; 4]);
+    }
+
+    #[test]
     fn a_busy_core_gets_as_much_as_on_two_cores_and_gives_it_back() {
         for cores in [2, 4, 16, 64] {
             let lender = Lender::default();
@@ -119,7 +162,8 @@ mod tests {
                 let of_others = (cores - busy) * (TOTAL / cores / BUSY_SHARE);
                 assert!(sum >= TOTAL / 2 && sum + of_others <= TOTAL, "{busy} of {cores} cores have {sum}");
             }
-            assert_eq!(limits(&lender, &mut stakes, 0), [0; 0]);
+            limits(&lender, &mut stakes, 0);
+            assert_eq!(lender.lent.load(Ordering::Relaxed), 0);
             assert_eq!(limits(&lender, &mut stakes, cores), vec![TOTAL / cores; cores]);
         }
     }

@@ -88,6 +88,15 @@ macro_rules! audited_api {
     };
 }
 
+/// An API with large responses, whose file has `answer` instead: an async function from request to [`Answer`].
+macro_rules! large_api {
+    ($key:ident, $request:ident, $area:ident::$file:ident) => {
+        api!($key, $request, $area::$file, |context, body| {
+            Starting::Ordered(answer_large(context, body, handlers::$area::$file::answer).boxed_local())
+        })
+    };
+}
+
 /// An API whose file has `start` instead, which encodes its own response.
 macro_rules! raw_api {
     ($key:ident, $request:ident, $area:ident::$file:ident) => {
@@ -105,7 +114,7 @@ pub static APIS: &[Api] = &[
     },
     raw_api!(Fetch, FetchRequest, fetch::k01_fetch),
     api!(ListOffsets, ListOffsetsRequest, fetch::k02_list_offsets),
-    api!(Metadata, MetadataRequest, topics::k03_metadata, start_metadata),
+    large_api!(Metadata, MetadataRequest, topics::k03_metadata),
     audited_api!(OffsetCommit, OffsetCommitRequest, groups::k08_offset_commit),
     api!(OffsetFetch, OffsetFetchRequest, groups::k09_offset_fetch),
     api!(FindCoordinator, FindCoordinatorRequest, groups::k10_find_coordinator),
@@ -165,7 +174,7 @@ pub static APIS: &[Api] = &[
     api!(DescribeQuorum, DescribeQuorumRequest, cluster::k55_describe_quorum),
     audited_api!(UpdateFeatures, UpdateFeaturesRequest, cluster::k57_update_features),
     api!(DescribeCluster, DescribeClusterRequest, cluster::k60_describe_cluster),
-    api!(DescribeProducers, DescribeProducersRequest, transactions::k61_describe_producers),
+    large_api!(DescribeProducers, DescribeProducersRequest, transactions::k61_describe_producers),
     audited_api!(UnregisterBroker, UnregisterBrokerRequest, cluster::k64_unregister_broker),
     api!(DescribeTransactions, DescribeTransactionsRequest, transactions::k65_describe_transactions),
     api!(ListTransactions, ListTransactionsRequest, transactions::k66_list_transactions),
@@ -202,19 +211,6 @@ pub static APIS: &[Api] = &[
 fn start_api_versions(context: Context, body: Bytes) -> Starting {
     let served = APIS.iter().map(|api| (api.key, api.versions));
     Starting::Ordered(handlers::clients::k18_api_versions::start(context, body, served))
-}
-
-fn start_metadata(context: Context, mut body: Bytes) -> Starting {
-    let answer = async move {
-        if body.len() > READ_BUFFER_BYTES {
-            make_room_to_decode(&context, messages::MetadataRequest::KEY, &body).await;
-        }
-        match decode(&context, &mut body) {
-            Ok(request) => handlers::topics::k03_metadata::answer(&context, request).await,
-            Err(close) => close,
-        }
-    };
-    Starting::Ordered(answer.boxed_local())
 }
 
 /// Whether a running producer or consumer waits for this API. The others run in [`Class::Background`].
@@ -327,6 +323,20 @@ where
         Err(close) => return close,
     };
     context.respond(&handle(copy_for_handler(&context), request).await)
+}
+
+async fn answer_large<R: Request>(
+    context: Context,
+    mut body: Bytes,
+    answer: impl AsyncFn(&Context, R) -> Answer,
+) -> Answer {
+    if body.len() > READ_BUFFER_BYTES {
+        make_room_to_decode(&context, R::KEY, &body).await;
+    }
+    match decode(&context, &mut body) {
+        Ok(request) => answer(&context, request).await,
+        Err(close) => close,
+    }
 }
 
 /// Keeps the code of the clone out of each API's [`answer`].

@@ -12,6 +12,7 @@ mod cluster;
 mod compaction;
 mod console;
 mod expected;
+mod large_requests;
 mod link;
 mod log_end;
 mod many_cores;

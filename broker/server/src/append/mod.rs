@@ -23,7 +23,7 @@ use thalweg_coordinator::Guard;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::ProduceRejection;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{spawn, within};
+use thalweg_reactor::{spawn, within, yield_now};
 use thalweg_replica::partition::{
     ACKS_ALL, ACKS_LEADER, Admitted, Appended, Beginning, Checked, Completion, Produced, Sent,
 };
@@ -34,6 +34,8 @@ use crate::cores::Core;
 
 /// The least time that a request waits for memory. Clients that do not wait for responses send a timeout of 0.
 const ADMISSION_TIME_MIN: Duration = Duration::from_secs(5);
+/// A request lets other tasks run after this time. A small one can decompress to gigabytes.
+const SLICE_TIME_MAX: Duration = Duration::from_millis(5);
 
 /// One partition's records, on their way to the owner.
 pub struct Item {
@@ -55,6 +57,7 @@ pub(crate) struct Outcome {
 }
 
 /// The results of one owner.
+#[derive(Default)]
 pub(crate) struct Part {
     pub(crate) outcomes: Vec<Outcome>,
     /// The partition of the first item.
@@ -63,7 +66,15 @@ pub(crate) struct Part {
     pub(crate) timing: Option<Timing>,
 }
 
-/// Appends, or queues for memory, before returning. The future resolves once `acks` is satisfied for all batches.
+impl Part {
+    fn extend(&mut self, later: Self) {
+        self.outcomes.extend(later.outcomes);
+        self.group = self.group.or(later.group);
+        self.timing = later.timing.or(self.timing.take());
+    }
+}
+
+/// Appends, or queues, before returning. The future resolves once `acks` is satisfied for all batches.
 pub(crate) fn execute(
     core: Core,
     items: Vec<Item>,
@@ -71,33 +82,55 @@ pub(crate) fn execute(
     timeout: Duration,
     admitted: Admitted,
 ) -> impl Future<Output = Part> {
+    let mut items = items.into_iter();
+    let mut slices = Vec::new();
     if core.replicas.admission.is_open(&core.store) {
-        return Either::Left(append(core, items, acks, timeout, admitted));
+        let slice = append_slice(core.clone(), &mut items, acks, timeout, admitted);
+        if items.len() == 0 {
+            return Either::Left(slice);
+        }
+        slices.push(slice);
     }
+
     let (began, (sender, part)) = (Instant::now(), oneshot::channel());
     // A task of its own, because the connection polls a request only after it has answered the earlier ones.
     let queued = async move {
-        let leads_any = || items.iter().any(|item| core.replicas.leads(item.group));
+        let leads_any = || items.as_slice().iter().any(|item| core.replicas.leads(item.group));
         let turn = core.replicas.admission.wait(&core.store, began + timeout.max(ADMISSION_TIME_MIN), leads_any).await;
-        let admitted = if turn.is_some() && !core.shared.is_stopping() { admitted } else { Admitted::Never };
-        let appended = append(core, items, acks, timeout.saturating_sub(began.elapsed()), admitted);
+        while items.len() > 0 {
+            // The turn keeps later requests behind this one.
+            if turn.is_some() && !slices.is_empty() {
+                yield_now().await;
+            }
+            let admitted = if turn.is_some() && !core.shared.is_stopping() { admitted } else { Admitted::Never };
+            let time_left = timeout.saturating_sub(began.elapsed());
+            slices.push(append_slice(core.clone(), &mut items, acks, time_left, admitted));
+        }
         drop(turn);
-        let _ = sender.send(appended.await);
+
+        let mut whole = Part::default();
+        for slice in slices {
+            whole.extend(slice.await);
+        }
+        let _ = sender.send(whole);
     };
     spawn(queued).detach();
     // Only the end of the reactor drops the task, and this future with it.
     Either::Right(async { if let Ok(part) = part.await { part } else { std::future::pending().await } })
 }
 
-fn append(
+/// Appends at least one item, and further ones for up to [`SLICE_TIME_MAX`].
+fn append_slice(
     core: Core,
-    items: Vec<Item>,
+    items: &mut std::vec::IntoIter<Item>,
     acks: i16,
     timeout: Duration,
     admitted: Admitted,
-) -> impl Future<Output = Part> {
+) -> impl Future<Output = Part> + use<> {
+    let ends_at = (items.len() > 1).then(|| Instant::now() + SLICE_TIME_MAX);
     let (now, durable) = (core.now(), Completion::default());
-    let (group, commits) = (items.first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
+    let (group, commits) =
+        (items.as_slice().first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
     let mut pending = Vec::with_capacity(items.len());
     for Item { slot, group, records, guard, checked, .. } in items {
         let produced = core.with_partition(group, |partition| {
@@ -111,6 +144,9 @@ fn append(
             produced
         });
         pending.push((slot, produced.ok_or_else(|| core.why_missing(group))));
+        if ends_at.is_some_and(|end| Instant::now() >= end) {
+            break;
+        }
     }
     let appended = Instant::now();
     let stopwatch = pending.iter().any(|(_, produced)| matches!(produced, Ok(Produced::Pending(..)))).then(|| {

@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 
 use thalweg_model::config::Config;
+use thalweg_model::lending::Stake;
 use thalweg_model::limits::{
     LARGE_FRAME_BYTES, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES, TLS_HANDSHAKES_AT_ONCE_MAX,
 };
@@ -11,6 +12,10 @@ use thalweg_reactor::Budget;
 use super::read_memory::ReadMemory;
 use super::state_memory::Counted;
 use crate::clients::fetch::memory::FetchMemory;
+
+/// The offsets whose lag a node measures. Further ones count as unmeasured.
+const MEASURED_OFFSETS_MAX: usize = 1 << 20;
+pub(super) const REREAD_SHARE: usize = 4;
 
 /// Each class of request has its own budget, so that one class cannot starve another.
 pub(crate) struct Budgets {
@@ -40,8 +45,9 @@ pub(crate) struct Budgets {
     pub(crate) handshakes: Budget,
     /// Produce requests that worker threads compress.
     pub(crate) recompressions: Budget,
-    /// Large Metadata responses in the making. Each takes five times the memory of its encoded form.
-    pub(crate) large_metadata: Budget,
+    /// Large lists of partitions or producers in the making. Each takes five times the memory of its encoded form.
+    pub(crate) large_responses: Budget,
+    pub(crate) measured_offsets: RefCell<Stake>,
     /// State memory that housekeeping counts.
     pub(crate) counted: RefCell<Counted>,
 }
@@ -61,12 +67,13 @@ impl Budgets {
             decoded: Budget::new(request_bytes / 4),
             waiting: Budget::new(config.waiting_memory_bytes_per_core(cores)),
             fetches: FetchMemory::new(fetch_bytes),
-            rereads: Budget::new(fetch_bytes / 4),
+            rereads: Budget::new(fetch_bytes / REREAD_SHARE),
             slow_clients: Budget::new(request_bytes / 4),
             reads: ReadMemory::new(fetch_bytes / 2),
             handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
             recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
-            large_metadata: Budget::new(1),
+            large_responses: Budget::new(1),
+            measured_offsets: RefCell::new(Stake::new(MEASURED_OFFSETS_MAX / cores, cores)),
             counted: RefCell::default(),
         }
     }

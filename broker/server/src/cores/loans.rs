@@ -1,25 +1,27 @@
 //! A core's loans of memory from the idle cores of its node. Housekeeping renews them, so no request touches shared state.
 
-use thalweg_model::lending::{Lender, Stake};
+use thalweg_model::lending::{CacheStake, Lender, Stake};
 use thalweg_reactor::Budget;
 
 use super::Core;
-use super::budgets::Budgets;
+use super::budgets::{Budgets, REREAD_SHARE};
 
-const REQUEST_BUDGETS: usize = 6;
+const REQUEST_BUDGETS: usize = 9;
 
 /// Shared by all cores.
 #[derive(Default)]
-pub(super) struct Lenders {
+pub(crate) struct Lenders {
     requests: [Lender; REQUEST_BUDGETS],
     fetches: Lender,
     caches: Lender,
+    /// Renewed with each sample of the groups.
+    pub(crate) measured_offsets: Lender,
 }
 
 pub(crate) struct Loans {
     requests: [Stake; REQUEST_BUDGETS],
     fetches: Stake,
-    caches: Stake,
+    caches: CacheStake,
 }
 
 impl Loans {
@@ -29,7 +31,7 @@ impl Loans {
         Self {
             requests: of_requests(&core.budgets).map(|budget| stake(budget.total_bytes())),
             fetches: stake(core.budgets.fetches.total_bytes()),
-            caches: stake(core.store.caches_limit_bytes()),
+            caches: CacheStake::new(core.store.caches_limit_bytes(), core.shared.cores),
         }
     }
 
@@ -42,13 +44,15 @@ impl Loans {
 
         let fetches = &core.budgets.fetches;
         fetches.set_total(self.fetches.renew(&lenders.fetches, fetches.take_peak()));
+        core.budgets.rereads.set_total(fetches.total_bytes() / REREAD_SHARE);
 
-        let cached_bytes = core.store.cached_bytes() + core.store.read_cache_bytes();
-        core.store.set_caches_limit(self.caches.renew(&lenders.caches, cached_bytes));
+        let inflow_bytes = core.store.take_cache_inflow_bytes();
+        core.store.set_caches_limit(self.caches.renew(&lenders.caches, inflow_bytes));
     }
 }
 
 const fn of_requests(budgets: &Budgets) -> [&Budget; REQUEST_BUDGETS] {
     let Budgets { requests, small_requests, large_requests, decoded, waiting, slow_clients, .. } = budgets;
-    [requests, small_requests, large_requests, decoded, waiting, slow_clients]
+    let [shard_reads, local_reads, tiered_reads] = budgets.reads.parts();
+    [requests, small_requests, large_requests, decoded, waiting, slow_clients, shard_reads, local_reads, tiered_reads]
 }

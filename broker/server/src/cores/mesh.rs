@@ -3,6 +3,7 @@
 //! A job is a closure that runs on the target core. Jobs from one core start in the order of submission. Only the
 //! closure itself is ordered, not the future that it returns. This keeps a connection's batches for a partition in
 //! order. Handlers group a request's partitions into one job per owner. A job can submit further jobs.
+//! After its first step, it runs in its sender's class.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -18,7 +19,7 @@ use thalweg_cluster::Stopping;
 use thalweg_model::CoreId;
 use thalweg_model::limits::MESH_QUEUE_MESSAGES_MAX;
 use thalweg_reactor::queue::{Receiver, Sender, bounded};
-use thalweg_reactor::{Signal, spawn, yield_now};
+use thalweg_reactor::{Class, Label, Signal, yield_if_due};
 
 use super::Core;
 
@@ -26,12 +27,9 @@ type Reply = Box<dyn Any + Send>;
 type Job = Box<dyn FnOnce(Core) -> LocalBoxFuture<'static, Reply> + Send>;
 type Notice = Box<dyn FnOnce(Core) + Send>;
 
-/// The number of envelopes that a core receives from one queue before it yields to other tasks.
-const TAKEN_BEFORE_YIELD: usize = 32;
-
 /// A message between two cores.
 pub(crate) enum Envelope {
-    Job { id: u64, job: Job },
+    Job { id: u64, job: Job, label: Label },
     Notice(Notice),
     Reply { id: u64, value: Reply },
 }
@@ -143,7 +141,12 @@ impl Mesh {
         let (sender, receiver) = oneshot::channel();
         self.waiting.borrow_mut().insert(id, (target, sender));
 
-        self.post(target, Envelope::Job { id, job });
+        // A job for a peer's request must not take the time of Raft's own traffic.
+        let mut label = Label::current();
+        if label.class == Class::Raft {
+            label.class = Class::Records;
+        }
+        self.post(target, Envelope::Job { id, job, label });
         PendingReply(receiver)
     }
 
@@ -226,13 +229,9 @@ impl Core {
             let Some(mut receiver) = receiver else { continue };
             let core = self.clone();
             self.in_background(async move {
-                let mut taken = 0_usize;
                 while let Some(envelope) = receiver.receive().await {
                     core.receive(CoreId(peer), envelope);
-                    taken += 1;
-                    if taken.is_multiple_of(TAKEN_BEFORE_YIELD) {
-                        yield_now().await;
-                    }
+                    yield_if_due().await;
                 }
                 core.mesh.gone(CoreId(peer));
             });
@@ -249,14 +248,15 @@ impl Core {
         match envelope {
             Envelope::Reply { id, value } => self.mesh.answered(id, value),
             Envelope::Notice(notice) => notice(self.clone()),
-            Envelope::Job { id, job } => {
+            Envelope::Job { id, job, label } => {
                 let running = job(self.clone());
                 let core = self.clone();
-                spawn(async move {
-                    let value = running.await;
-                    core.mesh.post(from, Envelope::Reply { id, value });
-                })
-                .detach();
+                label
+                    .spawn(async move {
+                        let value = running.await;
+                        core.mesh.post(from, Envelope::Reply { id, value });
+                    })
+                    .detach();
             }
         }
     }

@@ -21,12 +21,16 @@ impl ReadMemory {
         Self { shards: part(), local: part(), tiered: part() }
     }
 
+    pub(super) const fn parts(&self) -> [&Budget; 3] {
+        [&self.shards, &self.local, &self.tiered]
+    }
+
     pub(crate) fn used_bytes(&self) -> usize {
-        self.shards.used_bytes() + self.local.used_bytes() + self.tiered.used_bytes()
+        self.parts().into_iter().map(Budget::used_bytes).sum()
     }
 
     pub(crate) fn total_bytes(&self) -> usize {
-        self.shards.total_bytes() + self.local.total_bytes() + self.tiered.total_bytes()
+        self.parts().into_iter().map(Budget::total_bytes).sum()
     }
 
     /// Waits for the memory of a search through the partition's batches.

@@ -89,7 +89,7 @@ pub struct Shared {
     /// Below 1 while the process is larger than its budgets.
     pub cache_share: CacheShare,
     pub(crate) pools: NodePools,
-    pub(super) lenders: Lenders,
+    pub(crate) lenders: Lenders,
     pub(super) fetch_slots: Slots,
     pub(super) share_slots: Slots,
 }

@@ -9,6 +9,7 @@ use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{join_all, join_bounded};
 use thalweg_replica::collections::Grouped;
+use thalweg_storage::Stride;
 
 use super::topics;
 use crate::cores::Core;
@@ -37,7 +38,9 @@ where
 {
     let mut answers: Vec<Option<Result<A, ErrorCode>>> = Vec::with_capacity(asked.len());
     let mut by_owner: Grouped<CoreId, (usize, GroupId, Q)> = Grouped::default();
+    let mut stride = Stride::default();
     for (slot, Asked { topic, partition, question }) in asked.iter().enumerate() {
+        stride.advance().await;
         let info = topics::find(context, needed, false, topic, uuid::Uuid::nil()).and_then(|topic| {
             let info = topic.partition(PartitionIndex(*partition));
             info.map(|info| info.group).ok_or(ErrorCode::UnknownTopicOrPartition)

@@ -3,6 +3,9 @@
 use std::path::PathBuf;
 
 use thalweg_protocol::PartitionIndex;
+use thalweg_raft_types::GroupId;
+use thalweg_replica::replication::walk;
+use thalweg_storage::log::PartitionLog;
 
 use crate::cores::replicas::Replicas;
 
@@ -27,26 +30,29 @@ pub struct FutureSize {
 }
 
 impl Replicas {
-    /// The log sizes of this core's partitions, excluding the controller's log.
-    pub(crate) fn log_sizes(&self) -> Vec<LogSize> {
-        let partitions = self.partitions.borrow();
-        let logs = partitions.iter().filter(|(group, _)| **group != thalweg_cluster::controller::GROUP);
-        logs.map(|(_, partition)| {
-            let partition = partition.borrow();
-            let log = partition.log.borrow();
-            let descriptor = log.descriptor();
-            LogSize {
-                dir: descriptor.dir.parent().map(ToOwned::to_owned).unwrap_or_default(),
-                topic: descriptor.topic.clone(),
-                partition: descriptor.partition,
-                bytes: log.size_bytes(),
-                future: log.moving().map(|moving| FutureSize {
-                    dir: moving.dir.parent().map(ToOwned::to_owned).unwrap_or_default(),
-                    bytes: moving.copied_bytes,
-                    lag: log.next_offset().since(moving.copied_offset).max(0),
-                }),
-            }
-        })
-        .collect()
+    /// The log sizes of those groups that are open partitions of this core.
+    pub(crate) async fn log_sizes(&self, mut groups: Vec<GroupId>) -> Vec<LogSize> {
+        groups.retain(|group| *group != GroupId::CONTROLLER);
+        let mut sizes = Vec::new();
+        walk(groups, &mut |group| sizes.extend(self.with(group, |partition| LogSize::of(&partition.log.borrow()))))
+            .await;
+        sizes
+    }
+}
+
+impl LogSize {
+    fn of(log: &PartitionLog) -> Self {
+        let descriptor = log.descriptor();
+        Self {
+            dir: descriptor.dir.parent().map(ToOwned::to_owned).unwrap_or_default(),
+            topic: descriptor.topic.clone(),
+            partition: descriptor.partition,
+            bytes: log.size_bytes(),
+            future: log.moving().map(|moving| FutureSize {
+                dir: moving.dir.parent().map(ToOwned::to_owned).unwrap_or_default(),
+                bytes: moving.copied_bytes,
+                lag: log.next_offset().since(moving.copied_offset).max(0),
+            }),
+        }
     }
 }

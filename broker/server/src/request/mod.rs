@@ -43,6 +43,16 @@ impl Context {
         encode(self.correlation_id, self.version, response)
     }
 
+    /// Like [`Self::respond`], for a large response. A worker encodes and frees it.
+    pub async fn respond_apart<Response>(&self, response: Response) -> Answer
+    where
+        Response: Encodable + HeaderVersion + ErrorCodes + Send + 'static,
+    {
+        self.note_errors(&response);
+        let Self { correlation_id, version, .. } = *self;
+        thalweg_reactor::unblock(move || encode(correlation_id, version, &response)).await
+    }
+
     pub fn note_errors(&self, response: &dyn ErrorCodes) {
         response.for_each_error(&mut |code| {
             self.note_error(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError));

@@ -18,9 +18,6 @@ use crate::metrics::samples::Sample;
 use crate::metrics::series::Label;
 use crate::metrics::{Metric, Series};
 
-/// The offsets that a node measures. Further ones count as unmeasured.
-const OFFSETS_MAX: usize = 1 << 20;
-
 #[derive(Default)]
 pub(super) struct GroupsSample {
     groups: Vec<Group>,
@@ -58,7 +55,8 @@ struct Survey<'a> {
 impl GroupsSample {
     pub(super) async fn take(core: &Core) -> Self {
         let mut sample = Self::default();
-        let (image, offsets_left) = (core.image(), OFFSETS_MAX / core.shared.cores);
+        let image = core.image();
+        let offsets_left = core.budgets.measured_offsets.borrow().limit();
         let mut survey = Survey { core, image, by_leader: Grouped::default(), offsets_left, has_share_states: true };
         for shard in all_shards(core, OFFSETS_TOPIC).remove(&core.id).unwrap_or_default() {
             let Ok(hosted) = core.shard::<GroupShard>(shard).await else { continue };
@@ -68,6 +66,9 @@ impl GroupsSample {
                 yield_now().await;
             }
         }
+        let measured = offsets_left - survey.offsets_left;
+        core.budgets.measured_offsets.borrow_mut().renew(&core.shared.lenders.measured_offsets, measured);
+
         let asked =
             survey.by_leader.iter().map(|(leader, positions)| super::lag::backlogs_on(core, *leader, positions));
         sample.backlogs = join_all(asked).await;

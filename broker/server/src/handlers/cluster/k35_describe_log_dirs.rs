@@ -11,17 +11,21 @@
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
-use futures::future;
+use thalweg_model::CoreId;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
+use thalweg_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use thalweg_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use thalweg_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::{join_all, unblock};
+use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{join_all, unblock, yield_if_due};
+use thalweg_replica::collections::Grouped;
 
+use crate::cores::Core;
 use crate::handlers::topics;
 use crate::replicas::{FutureSize, LogSize};
 use crate::request::Context;
@@ -35,28 +39,48 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
     if let Err(code) = context.check_cluster(Operation::Describe) {
         return DescribeLogDirsResponse::default().with_error_code(code.code());
     }
-    let wanted: Option<HashSet<(String, i32)>> = request.topics.map(|topics| {
-        let pairs = topics.into_iter().flat_map(|topic| {
-            let name = topic.topic.0.to_string();
-            topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
-        });
-        pairs.collect()
-    });
-    let sizes = context.core.cores().map(|core| context.core.on(core, |core| future::ready(core.replicas.log_sizes())));
+    let sizes = match request.topics {
+        Some(topics) => sizes_of(&context.core, &topics).await,
+        None => all_sizes(&context.core).await,
+    };
     let mut by_dir: BTreeMap<PathBuf, Replicas> =
         context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).lean_collect();
-    for size in join_all(sizes).await.into_iter().flatten().flatten() {
-        if wanted.as_ref().is_none_or(|wanted| wanted.contains(&(size.topic.clone(), size.partition.0))) {
-            note(&mut by_dir, size);
-        }
-    }
     let offline = context.core.shared.config.lost_dirs.iter().map(|dir| {
         let dir = StrBytes::from_string(absolute(dir).display().to_string());
         DescribeLogDirsResult::default().with_error_code(ErrorCode::KafkaStorageError.code()).with_log_dir(dir)
     });
-    let describe_all = move || by_dir.into_iter().map(|(dir, replicas)| describe(&dir, replicas)).collect::<Vec<_>>();
+    let describe_all = move || {
+        sizes.into_iter().flatten().for_each(|size| note(&mut by_dir, size));
+        by_dir.into_iter().map(|(dir, replicas)| describe(&dir, replicas)).collect::<Vec<_>>()
+    };
     let results = unblock(describe_all).await.into_iter().chain(offline);
     DescribeLogDirsResponse::default().with_results(results.collect())
+}
+
+/// A list from each core.
+async fn all_sizes(core: &Core) -> Vec<Vec<LogSize>> {
+    let _turn = core.budgets.large_responses.take(1).await;
+    let list = async |core: Core| core.replicas.log_sizes(core.replicas.groups()).await;
+    join_all(core.cores().map(|owner| core.on(owner, list))).await.into_iter().flatten().collect()
+}
+
+/// A list from each core that owns one of these partitions.
+async fn sizes_of(core: &Core, topics: &[DescribableLogDirTopic]) -> Vec<Vec<LogSize>> {
+    let image = core.image();
+    let mut by_owner: Grouped<CoreId, GroupId> = Grouped::default();
+    let mut seen = HashSet::new();
+    for (name, index) in topics.iter().flat_map(|wanted| wanted.partitions.iter().map(|index| (&wanted.topic, *index)))
+    {
+        yield_if_due().await;
+        if let Some(info) = image.topic(name).and_then(|topic| topic.partition(PartitionIndex(index)))
+            && seen.insert(info.group)
+        {
+            by_owner.push(core.owner(info.group), info.group);
+        }
+    }
+
+    let list = |(owner, groups)| core.on(owner, async move |core| core.replicas.log_sizes(groups).await);
+    join_all(by_owner.into_iter().map(list)).await.into_iter().flatten().collect()
 }
 
 /// Adds the replica and, during a move, its copy.

@@ -41,6 +41,7 @@ pub(crate) async fn auto_create(context: &Context, names: Vec<String>) -> BTreeM
     let mut room = PARTITIONS_PER_REQUEST_MAX;
     let reservations = (!names.is_empty()).then(|| Reservations::of(&image));
     for name in names.into_iter().lean_collect::<BTreeSet<_>>() {
+        thalweg_reactor::yield_if_due().await;
         // The topic stays unknown until its link creates it.
         if reservations.as_ref().is_some_and(|reserved| reserved.has(&name)) {
             continue;

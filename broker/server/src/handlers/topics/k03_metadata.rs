@@ -2,7 +2,7 @@
 //!
 //! Behaviour:
 //! - The response comes from the image on the connection's core, without a hop to the owners.
-//! - A core builds one large response at a time, in time slices, and a worker encodes it.
+//! - A core builds and encodes one large response at a time, in time slices.
 //! - Brokers that are down are omitted, like fenced brokers in Kafka. Their replicas are listed as offline.
 //! - An unknown topic is created before the response if both the client and `auto.create.topics.enable` allow it. The
 //!   response still reports the topic as unknown, as in Kafka. Clients retry, and a program that checks for a deletion
@@ -20,7 +20,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use bytes::Bytes;
 use thalweg_cluster::leadership::seen::Seen;
+use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -30,19 +32,22 @@ use thalweg_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use thalweg_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
+use thalweg_protocol::metadata_response::MetadataEncoder;
+use thalweg_protocol::response::EncodeError;
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::{Permit, unblock, yield_if_due};
+use thalweg_reactor::{Permit, yield_if_due};
+use thalweg_storage::Stride;
 use uuid::Uuid;
 
 use super::implicit;
 use crate::creation;
 use crate::handlers::topics;
 use crate::request::acl::OPERATIONS_NOT_ASKED;
-use crate::request::{Answer, Context, encode};
+use crate::request::{Answer, Context};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 13 };
 
-/// A response with more partitions is large.
+/// A response with more partitions and unknown topics is large.
 const SMALL_PARTITIONS_MAX: usize = 2_000;
 const PARTITIONS_PER_STEP: usize = 64;
 
@@ -57,7 +62,7 @@ impl Size {
     /// A large response waits here, before it takes any memory.
     async fn expect(&mut self, context: &Context, partitions: usize) {
         if partitions > SMALL_PARTITIONS_MAX {
-            self.turn = Some(context.core.budgets.large_metadata.take(1).await);
+            self.turn = Some(context.core.budgets.large_responses.take(1).await);
         }
     }
 
@@ -76,8 +81,20 @@ pub(crate) async fn answer(context: &Context, request: MetadataRequest) -> Answe
     }
 
     context.note_errors(&response);
-    let Context { correlation_id, version, .. } = *context;
-    unblock(move || encode(correlation_id, version, &response)).await
+    match encode_in_slices(context, response).await {
+        Ok(pieces) => Answer::Send(pieces),
+        Err(error) => Answer::Close(format!("a MetadataResponse could not be encoded: {error}")),
+    }
+}
+
+/// A worker would take some core's CPU for a whole time slice of the kernel, which is milliseconds.
+async fn encode_in_slices(context: &Context, mut response: MetadataResponse) -> Result<Vec<Bytes>, EncodeError> {
+    let mut encoder = MetadataEncoder::new(context.version);
+    for topic in std::mem::take(&mut response.topics) {
+        yield_if_due().await;
+        encoder.add(&topic)?;
+    }
+    encoder.finish(context.correlation_id, &response)
 }
 
 async fn handle(context: &Context, request: MetadataRequest, size: &mut Size) -> MetadataResponse {
@@ -88,7 +105,8 @@ async fn handle(context: &Context, request: MetadataRequest, size: &mut Size) ->
     let topics = match wanted {
         None => describe_all(context, size).await,
         Some(wanted) => {
-            let may_create = request.allow_auto_topic_creation || context.version < 4;
+            let wants_creation = request.allow_auto_topic_creation || context.version < 4;
+            let may_create = wants_creation && context.core.shared.config.auto_create_topics_enable;
             find_all(context, wanted, may_create, size).await
         }
     };
@@ -170,27 +188,39 @@ async fn find_all(
     size: &mut Size,
 ) -> Vec<MetadataResponseTopic> {
     let image = context.core.image();
-    let named = wanted.iter().filter_map(asked_name).map(|name| name.0.as_str());
-    let missing = named.filter(|name| image.topic(name).is_none() && may_see(context, name));
-    let missing: Vec<String> = missing.map(ToOwned::to_owned).collect();
-    let failed = if may_create && context.core.shared.config.auto_create_topics_enable && !missing.is_empty() {
-        create(context, missing).await
-    } else {
-        Default::default()
-    };
-    let mut answered = HashSet::new();
-    let once = wanted.iter().filter(|topic| answered.insert((&topic.name, topic.topic_id)));
-    let once: Vec<&MetadataRequestTopic> = once.collect();
+    let mut seen = HashSet::with_capacity(wanted.len());
+    let mut once = Vec::new();
+    let mut missing = Vec::new();
+    let mut entries = 0;
+    let mut stride = Stride::default();
+    for topic in wanted {
+        stride.advance().await;
+        if !seen.insert((&topic.name, topic.topic_id)) {
+            continue;
+        }
+        once.push(topic);
 
-    let known = once.iter().filter_map(|wanted| match asked_name(wanted) {
-        Some(name) => image.topic(name),
-        None => image.topic_by_id(wanted.topic_id),
-    });
-    size.expect(context, known.map(|topic| topic.partitions.len()).sum()).await;
+        let name = asked_name(topic);
+        let known = name.map_or_else(|| image.topic_by_id(topic.topic_id), |name| image.topic(name));
+        entries += known.map_or(1, |known| known.partitions.len());
+        if let Some(name) = name
+            && may_create
+            && known.is_none()
+// The others stay unknown, and the client asks again.
+&& missing.len() < PARTITIONS_PER_REQUEST_MAX
+            && may_see(context, name)
+        {
+            missing.push(name.to_string());
+        }
+    }
+
+    let failed = if missing.is_empty() { Failures::new() } else { create(context, missing).await };
+    size.expect(context, entries).await;
 
     let mut topics = Vec::with_capacity(once.len());
     for topic in once {
         topics.push(find(context, &image, topic, &failed, size).await);
+        size.pause().await;
     }
     topics
 }

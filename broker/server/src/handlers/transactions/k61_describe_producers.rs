@@ -1,7 +1,9 @@
 //! DescribeProducers (KIP-664)
 //!
 //! Behaviour: returns the producer state on a partition's leader, including open transactions. Tools use it to find
-//! hanging transactions.
+//! hanging transactions. A repeated partition is answered once, because each answer can take megabytes.
+
+use std::collections::BTreeSet;
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
@@ -9,25 +11,37 @@ use thalweg_protocol::messages::describe_producers_response::{PartitionResponse,
 use thalweg_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 use thalweg_protocol::{StrBytes, VersionRange};
 use thalweg_raft_types::GroupId;
+use thalweg_reactor::yield_if_due;
 
 use crate::cores::Core;
 use crate::creation;
 use crate::handlers::split::{Asked, ask_owners};
-use crate::request::Context;
+use crate::request::{Answer, Context};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 /// The wire value for an unknown field.
 const NONE: i64 = -1;
 
-pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) -> DescribeProducersResponse {
-    let partitions = |topic: &thalweg_protocol::messages::describe_producers_request::TopicRequest| {
-        let name = topic.name.clone();
-        let asks = move |partition: &i32| Asked { topic: name.clone(), partition: *partition, question: () };
-        topic.partition_indexes.iter().map(asks).collect::<Vec<_>>()
-    };
-    let asked: Vec<_> = request.topics.iter().flat_map(partitions).collect();
-    let mut answers = ask_owners(&context, Some(Operation::Read), &asked, describe).await.into_iter();
+pub(crate) async fn answer(context: &Context, request: DescribeProducersRequest) -> Answer {
+    let _turn = context.core.budgets.large_responses.take(1).await;
+    context.respond_apart(handle(context, request).await).await
+}
+
+async fn handle(context: &Context, mut request: DescribeProducersRequest) -> DescribeProducersResponse {
+    let mut asked = Vec::new();
+    let mut seen = BTreeSet::new();
+    for topic in &mut request.topics {
+        for partition in std::mem::take(&mut topic.partition_indexes) {
+            yield_if_due().await;
+            if seen.insert((topic.name.clone(), partition)) {
+                topic.partition_indexes.push(partition);
+                asked.push(Asked { topic: topic.name.clone(), partition, question: () });
+            }
+        }
+    }
+
+    let mut answers = ask_owners(context, Some(Operation::Read), &asked, describe).await.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
         let invalid = creation::check_name(&topic.name.0).err();
         let partitions = topic.partition_indexes.iter().zip(answers.by_ref()).map(|(index, answer)| {
@@ -49,19 +63,22 @@ pub(crate) async fn handle(context: Context, request: DescribeProducersRequest) 
 
 async fn describe(core: Core, group: GroupId, (): ()) -> Result<Vec<ProducerState>, ErrorCode> {
     let partition = core.partition_here(group)?;
-    let partition = partition.borrow();
-    if !partition.serves() {
+    if !partition.borrow().serves() {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
-    let log = partition.log.borrow();
-    let producers = log.producers().iter().map(|(id, entry)| {
-        ProducerState::default()
+    let producers = partition.borrow().log.borrow().producers().clone();
+
+    let mut described = Vec::with_capacity(producers.len());
+    for (id, entry) in producers.iter() {
+        yield_if_due().await;
+        let state = ProducerState::default()
             .with_producer_id(ProducerId(id.0))
             .with_producer_epoch(i32::from(entry.epoch.0))
             .with_last_sequence(entry.batches.back().map_or(-1, |batch| batch.last_sequence))
             .with_last_timestamp(entry.last_timestamp().0)
             .with_coordinator_epoch(entry.coordinator_epoch.max(-1))
-            .with_current_txn_start_offset(entry.transaction_first_offset.map_or(NONE, |offset| offset.0))
-    });
-    Ok(producers.collect())
+            .with_current_txn_start_offset(entry.transaction_first_offset.map_or(NONE, |offset| offset.0));
+        described.push(state);
+    }
+    Ok(described)
 }
