@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::channel::oneshot;
 use futures::future::{Either, select};
 use thalweg_model::CoreId;
-use thalweg_reactor::{Listener, sleep, spawn};
+use thalweg_reactor::{Class, Listener, sleep, spawn_in};
 use thalweg_replica::errors::fatal;
 
 use crate::PeerHost;
@@ -22,6 +22,7 @@ const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 /// the listener when `admit` breaks.
 pub async fn accept_in_turns<H: PeerHost>(
     host: H,
+    class: Class,
     mut listener: TcpListener,
     admit: impl AsyncFn(&H, TcpStream) -> ControlFlow<()> + Copy + Send + 'static,
 ) {
@@ -32,7 +33,7 @@ pub async fn accept_in_turns<H: PeerHost>(
         host.tell(next, move |_| _ = answer.send(()));
 
         let (give_back, given_back) = oneshot::channel();
-        host.tell(holder, move |host| spawn(hold(host, listener, admit, give_back)).detach());
+        host.tell(holder, move |host| spawn_in(class, hold(host, listener, admit, give_back)).detach());
         listener = match given_back.await {
             Ok(Ok(Some(listener))) => listener,
             Ok(Err(error)) => fatal(&format!("cannot accept connections on a listener: {error}")),

@@ -29,6 +29,7 @@ use std::time::Duration;
 use thalweg_client::driver::{BoxFuture, Client, Dial, Peer, Stream};
 use thalweg_client::security::Security;
 use thalweg_client::{Connector, Error};
+use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::security::Principal;
 use thalweg_model::security::acl::Rights;
@@ -75,12 +76,13 @@ pub struct Broker {
     node: i32,
     host: Arc<dyn Host>,
     openings: mpsc::Sender<Opening>,
-    jobs: mpsc::UnboundedSender<Job>,
+    /// A queue for each core.
+    jobs: Arc<[mpsc::UnboundedSender<Job>]>,
 }
 
 impl Broker {
     /// For the broker, which serves the openings and the jobs once the node is ready.
-    pub fn new(host: Arc<dyn Host>, openings: mpsc::Sender<Opening>, jobs: mpsc::UnboundedSender<Job>) -> Self {
+    pub fn new(host: Arc<dyn Host>, openings: mpsc::Sender<Opening>, jobs: Arc<[mpsc::UnboundedSender<Job>]>) -> Self {
         Self { node: host.config().node_id.0, host, openings, jobs }
     }
 
@@ -95,7 +97,13 @@ impl Broker {
     /// Gives a job to the cores, and waits for its reply. Fails if the node stops first.
     pub async fn ask_cores<T>(&self, job: impl FnOnce(Reply<T>) -> Job) -> cluster::Result<T> {
         let (reply, replied) = oneshot::channel();
-        self.jobs.send(job(reply)).map_err(|_| cluster::Error::stopping())?;
+        let job = job(reply);
+        let core = match &job {
+            // That core passes it on if the replica has migrated.
+            Job::Mirror { group, .. } | Job::Upload { group, .. } => CoreId::of(*group, self.jobs.len()),
+            _ => CoreId::FIRST,
+        };
+        self.jobs.get(core.0).and_then(|queue| queue.send(job).ok()).ok_or_else(cluster::Error::stopping)?;
         replied.await.map_err(|_| cluster::Error::stopping())
     }
 

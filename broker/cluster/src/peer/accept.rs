@@ -17,7 +17,7 @@ use futures::future::{AbortHandle, abortable};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_HANDSHAKE_TIME_MAX;
 use thalweg_model::security::Principal;
-use thalweg_reactor::{Class, Stream, spawn, spawn_in, within};
+use thalweg_reactor::{Class, Stream, spawn_in, within};
 use thalweg_transport::TlsSession;
 
 use super::handshake::{Answer, Call, Purpose, Refusal, check};
@@ -68,7 +68,7 @@ pub async fn run_accept<H: PeerHost>(host: H, listener: TcpListener) {
         }
         ControlFlow::Continue(())
     };
-    crate::accept_in_turns(host, listener, take).await;
+    crate::accept_in_turns(host, Class::Raft, listener, take).await;
 }
 
 fn begin(host: &impl PeerHost, accepted: TcpStream, address: SocketAddr) {
@@ -80,7 +80,7 @@ fn begin(host: &impl PeerHost, accepted: TcpStream, address: SocketAddr) {
         host.node().figures.peer_refused.add(1);
     }
     let host = host.clone();
-    spawn(async move {
+    spawn_in(Class::Raft, async move {
         let greeted = greeting.await;
         host.node().greetings.end(id);
         match greeted {

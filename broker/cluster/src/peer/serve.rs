@@ -113,7 +113,16 @@ fn lane_ended(host: &impl PeerHost, caller: &Caller, wanted: usize) {
         return host.peer_missed(node);
     }
     // This lane may have carried messages for all cores: as a relay, or before the peer knew the core count.
-    host.cores().for_each(|each| host.tell(each, move |host| host.peer_missed(node)));
+    host.cores().for_each(|core| report_missed(host, core, node));
+}
+
+/// A report makes the core scan its groups, and a peer's lanes end together. So reports that wait count once.
+fn report_missed(host: &impl PeerHost, core: CoreId, sender: NodeId) {
+    if let Some(relayed) = host.node().relayed.get(core.0).cloned()
+        && relayed.note_missed(sender)
+    {
+        host.tell(core, move |host| relayed.take_missed().into_iter().for_each(|node| host.peer_missed(node)));
+    }
 }
 
 async fn write_answers(caller: &Caller, transport: Transport) -> Closed {
@@ -215,9 +224,7 @@ fn take_message<H: PeerHost>(host: &H, caller: &Caller, group: GroupId, message:
     let size_bytes =
         size_of_val(&message) + entries_bytes + message.snapshot.as_ref().map_or(0, |offer| offer.data.len());
     if !relayed.admit(size_bytes) {
-        if relayed.note_missed(sender) {
-            host.tell(owner, move |host| relayed.take_missed().into_iter().for_each(|node| host.peer_missed(node)));
-        }
+        report_missed(host, owner, sender);
         return Ok(());
     }
 

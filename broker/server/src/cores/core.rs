@@ -147,14 +147,7 @@ impl Core {
 
     /// Waits until every core sees an image of at least this version, and has done its part of that.
     pub async fn settle(&self, version: u64) -> Result<(), Stopping> {
-        let settle_on = |target, version| {
-            self.on(target, move |core| async move {
-                let mut seen = core.view.settled.count();
-                while core.view.settled_version.get() < version {
-                    seen = core.view.settled.wait(seen).await;
-                }
-            })
-        };
+        let settle_on = |target, version| self.on(target, async move |core| core.view.await_settled(version).await);
 
         settle_on(CoreId::FIRST, version).await?;
         let waits = self.cores().filter_map(|core| Some(settle_on(core, self.shared.board.owed(core, version)?)));

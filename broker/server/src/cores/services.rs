@@ -21,9 +21,9 @@ pub(crate) struct Services {
     pub(crate) image: ArcSwap<ClusterImage>,
     pub(crate) config: ArcSwap<Config>,
     pub(crate) hooks: Hooks,
-    pub(crate) jobs: mpsc::UnboundedSender<Job>,
-    /// The first core takes it.
-    queued_jobs: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
+    pub(crate) jobs: Arc<[mpsc::UnboundedSender<Job>]>,
+    /// One for each core. The first core hands them out when the node is ready.
+    queued_jobs: Mutex<Vec<mpsc::UnboundedReceiver<Job>>>,
     pub(crate) requests: mpsc::Sender<Opening>,
     /// The first core takes it when the node is ready.
     openings: Mutex<Option<mpsc::Receiver<Opening>>>,
@@ -36,14 +36,14 @@ pub(crate) struct Services {
 impl Services {
     pub(crate) fn new(config: &Config) -> Self {
         let (requests, openings) = mpsc::channel(OPENINGS_QUEUED_MAX);
-        let (jobs, queued_jobs) = mpsc::unbounded_channel();
+        let (jobs, queued_jobs): (Vec<_>, _) = (0..config.cores).map(|_| mpsc::unbounded_channel()).unzip();
         let shares = config.file_shares();
         Self {
             image: ArcSwap::default(),
             config: ArcSwap::from_pointee(config.clone()),
             hooks: Hooks::default(),
-            jobs,
-            queued_jobs: Mutex::new(Some(queued_jobs)),
+            jobs: jobs.into(),
+            queued_jobs: Mutex::new(queued_jobs),
             requests,
             openings: Mutex::new(Some(openings)),
             sockets: Sockets::new(&shares),
@@ -57,8 +57,8 @@ impl Services {
         self.openings.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    pub(crate) fn take_jobs(&self) -> Option<mpsc::UnboundedReceiver<Job>> {
-        self.queued_jobs.lock().unwrap_or_else(PoisonError::into_inner).take()
+    pub(crate) fn take_jobs(&self) -> Vec<mpsc::UnboundedReceiver<Job>> {
+        std::mem::take(&mut self.queued_jobs.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     pub(crate) fn adopt(&self, image: Arc<ClusterImage>) {

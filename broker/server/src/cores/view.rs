@@ -66,6 +66,13 @@ impl MetadataView {
         }
     }
 
+    /// Waits until this core has reconciled its replicas with an image of at least this version.
+    pub(crate) async fn await_settled(&self, version: u64) {
+        while self.settled_version.get() < version {
+            self.settled.wait(self.settled.count()).await;
+        }
+    }
+
     /// Returns the previous one.
     pub(crate) fn replace_image(&self, image: Arc<ClusterImage>) -> Arc<ClusterImage> {
         self.image.replace(image)

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use thalweg_model::CoreId;
 use thalweg_model::quota::connections::Verdict;
+use thalweg_reactor::Class;
 use thalweg_reactor::{sleep, spawn};
 
 use super::connection::{Arrival, serve};
@@ -21,7 +22,7 @@ pub async fn run_accept(core: Core, listener: TcpListener, index: usize) {
         admit(core, accepted, index).await;
         ControlFlow::Continue(())
     };
-    thalweg_cluster::accept_in_turns(core, listener, take).await;
+    thalweg_cluster::accept_in_turns(core, Class::Records, listener, take).await;
 }
 
 /// Enforces the connection rate limits. Above the broker's limit, accepting pauses. Above the limit of one address, its

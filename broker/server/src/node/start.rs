@@ -1,5 +1,6 @@
 //! Node startup: opens each core's storage, starts elections, reads the controller's log and registers the node.
 
+use std::collections::VecDeque;
 use std::net::TcpListener;
 use std::path::Path;
 use std::pin::pin;
@@ -16,12 +17,13 @@ use thalweg_cluster::membership::{begin, levels, lost_majority, owed_votes, soli
 use thalweg_cluster::peer::{self, pulse};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_reactor::{Class, Thread, sleep, spawn, spawn_in, spawn_thread, yield_if_due};
+use thalweg_raft_types::GroupId;
+use thalweg_reactor::{Class, Thread, sleep, spawn, spawn_in, spawn_thread, yield_now};
 use thalweg_replica::errors::fatal;
 use thalweg_replica::replication::{self, ReplicaHost as _, lifecycle};
 use thalweg_replica::settings;
 use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
-use thalweg_storage::store::{RecoveredGroup, Store, cores_on_full_drive};
+use thalweg_storage::store::{Listings, RecoveredGroup, Store, cores_on_full_drive};
 
 use super::{housekeeping, renewal, tokens};
 use crate::cores::mesh::{Ends, Mesh, connect};
@@ -33,6 +35,9 @@ use crate::replicas::{forgetting, watched_drives};
 use crate::startup_io::{explain_ring_error, run_alone};
 use crate::traces::{Tracer, start_exporter};
 use crate::{drives, scrape};
+
+/// Their state fits a CPU's cache.
+const REPLICAS_PER_WAVE: usize = 64;
 
 /// The running reactors.
 pub struct Node {
@@ -77,14 +82,16 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
     let exporter = start_exporter(&shared.node, &shared.metrics)
         .map_err(|error| format!("cannot start the thread for traces: {error}"))?;
     let audit = crate::audit::Writer::start(&shared.audit, &shared.config.audit)?;
+    let listings = Listings::default();
     for (core, ends) in connect(shared.cores).into_iter().enumerate() {
         let cpu = cpus.next();
         let shared = Arc::clone(shared);
+        let listings = listings.clone();
         let (first, tracer) = (first.take(), exporter.clone().map(Tracer::new));
-        let thread = spawn_thread(&format!("core-{core}"), cpu, move || run(shared, CoreId(core), ends, tracer, first))
-            .map_err(|error| {
-                format!("cannot start the reactor of core {core}: {}", explain_ring_error(&error, cores))
-            })?;
+        let thread = spawn_thread(&format!("core-{core}"), cpu, move || {
+            run(shared, CoreId(core), ends, listings, tracer, first)
+        })
+        .map_err(|error| format!("cannot start the reactor of core {core}: {}", explain_ring_error(&error, cores)))?;
         threads.push(thread);
     }
     Ok(Node { threads, audit })
@@ -117,22 +124,28 @@ pub fn count_on_full_drive(config: &Config) -> Option<usize> {
 }
 
 /// The main function of a core. Only the first core receives `first`.
-async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>, first: Option<(Listeners, Guest)>) {
+async fn run(
+    shared: Arc<Shared>,
+    id: CoreId,
+    ends: Ends,
+    listings: Listings,
+    tracer: Option<Tracer>,
+    first: Option<(Listeners, Guest)>,
+) {
     let drives: Vec<_> =
         shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone(), shared.cores))).collect();
     let backlogs = WatchedDrives::backlogs(&shared.config, id);
-    let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone(), backlogs.clone())).await;
+    let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone(), backlogs.clone()), listings).await;
     store.join_pools(shared.pools.clone());
     store.set_date_check(shared.clock.date_check());
     let reach = forgetting::begin(&shared, id, &store).await;
     let (mesh, receivers) = Mesh::new(id, ends);
     let core = Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer);
-    // This must come first: an earlier image would find no replicas and recreate them. A task spawned here starts at
-    // once, not at the next await.
-    for group in recovered {
-        lifecycle::open(&core, group.log);
-        yield_if_due().await;
-    }
+    forgetting::guard(&core);
+    core.log_io.set(Some(spawn(run_wal(core.clone()))));
+    // This must precede the mesh: an earlier image would find no replicas and recreate them. A task spawned here starts
+    // at once, not at the next await.
+    open_replicas(&core, recovered).await;
     forgetting::start(&core, reach);
     core.run_mesh(receivers);
     core.run_background();
@@ -145,14 +158,54 @@ async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, tracer: Option<Tracer>
     core.serve_until_stopped().await;
 }
 
-async fn open_store(shared: &Arc<Shared>, id: CoreId, disk: Rc<dyn Disk>) -> (Store, Vec<RecoveredGroup>) {
+async fn open_store(
+    shared: &Arc<Shared>,
+    id: CoreId,
+    disk: Rc<dyn Disk>,
+    listings: Listings,
+) -> (Store, Vec<RecoveredGroup>) {
     let config = settings::store_config(&shared.config, id.0, shared.cores, shared.cache_share.clone());
-    match Store::open(disk, config).await {
+    match Store::open_with(disk, config, listings).await {
         Ok(opened) => opened,
         Err(error) => {
             let advice = drives::failure_advice(&shared.config, id.0, &error);
             fatal(&format!("core {} cannot open its storage: {error}{advice}", id.0))
         }
+    }
+}
+
+/// Opens the replicas in waves. A sole voter goes dormant right after its election, so the next waves reuse its memory.
+async fn open_replicas(core: &Core, mut recovered: Vec<RecoveredGroup>) {
+    // The controller applies its entries only once the core runs.
+    let controller = recovered.extract_if(.., |replica| replica.group == GroupId::CONTROLLER).next();
+
+    let mut electing = VecDeque::new();
+    for wave in recovered.chunks(REPLICAS_PER_WAVE) {
+        core.take_short_turn();
+        while let Some(group) = electing.front().copied().filter(|group| core.replicas.serves(*group)) {
+            electing.pop_front();
+            core.replicas.raft.borrow_mut().rest(group);
+        }
+
+        for replica in wave {
+            lifecycle::open(core, Rc::clone(&replica.log));
+            if lifecycle::is_sole_voter(core, replica.group) {
+                electing.push_back(replica.group);
+            }
+        }
+        yield_now().await;
+    }
+
+    if let Some(controller) = controller {
+        lifecycle::open(core, controller.log);
+    }
+}
+
+async fn run_wal(core: Core) {
+    if let Err(error) = core.store.wal().run().await
+        && !core.shared.is_stopping()
+    {
+        core.storage_failed(&error);
     }
 }
 
@@ -174,18 +227,8 @@ impl Core {
     fn run_background(&self) {
         self.store.set_move_rate(self.config().move_bytes_per_second_max);
         self.store.set_scrub_budget(settings::scrub_budget(&self.config()));
-        let store = self.store.clone();
-        let wal = store.wal().clone();
-        let this = self.clone();
-        self.log_io.set(Some(spawn(async move {
-            if let Err(error) = wal.run().await
-                && !this.shared.is_stopping()
-            {
-                this.storage_failed(&error);
-            }
-        })));
         if let Some(remote) = self.shared.services.hooks.store.get() {
-            store.set_remote_reader(remote.reader());
+            self.store.set_remote_reader(remote.reader());
         }
         spawn(run_store(self.clone())).detach();
         spawn_in(Class::Background, run_compaction_and_scrub(self.clone())).detach();
@@ -200,7 +243,7 @@ impl Core {
             self.in_background(room::run_room(self.clone()));
             let missing_bytes = Arc::clone(&self.shared.metrics.wal_drive_missing_bytes);
             self.in_background(drives::wal_space::watch(Arc::clone(&self.shared.node), missing_bytes));
-            self.in_background(drives::strays::watch(Arc::clone(&self.shared.node)));
+            self.in_class(Class::Background, drives::strays::watch(Arc::clone(&self.shared.node)));
             self.in_background(owed_votes::run_owed_votes(self.clone()));
             self.in_background(replication::recovery::run_unclean_elections(self.clone()));
             self.in_class(Class::Background, balance::run_balancer(self.clone()));
@@ -220,7 +263,7 @@ impl Core {
     /// The first core's part of the startup: the controller, the broker's registration and the listeners.
     async fn lead_the_way(&self, doors: Listeners) {
         if let Some(listener) = doors.nodes {
-            self.in_background(peer::run_accept(self.clone(), listener));
+            self.in_class(Class::Raft, peer::run_accept(self.clone(), listener));
         }
         // Start renewal early, so that a node whose certificate its peers reject can join with a replacement.
         self.in_background(renewal::run_tls_renewal(self.clone()));
@@ -265,7 +308,7 @@ impl Core {
         self.accept_clients(clients);
         self.shared.ready.store(true, Ordering::Release);
         self.in_background(crate::net::run_openings(self.clone()));
-        self.in_background(crate::services::jobs::run_jobs(self.clone()));
+        crate::services::jobs::start(self);
 
         self.in_background(self.clone().run_returned());
         tracing::info!(

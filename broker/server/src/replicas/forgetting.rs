@@ -54,10 +54,14 @@ pub(crate) async fn begin(shared: &Shared, id: CoreId, store: &Store) -> Option<
 }
 
 /// Must precede the core's first Raft message.
-pub(crate) fn start(core: &Core, reach: Option<ReachWriter>) {
-    let Some((witness, reach)) = core.shared.witness.as_ref().zip(reach) else { return };
-    core.replicas.gate.guard(witness);
+pub(crate) fn guard(core: &Core) {
+    if let Some(witness) = &core.shared.witness {
+        core.replicas.gate.guard(witness);
+    }
+}
 
+pub(crate) fn start(core: &Core, reach: Option<ReachWriter>) {
+    let Some(reach) = reach else { return };
     core.in_background(forgetting::keep_reach(core.clone(), core.id.0, reach));
     core.in_background(forgetting::recover_sole_copies(core.clone(), direct_disk()));
     if core.id == CoreId::FIRST {

@@ -11,7 +11,7 @@ use thalweg_cluster::leadership::elections;
 use thalweg_model::limits::ELECTIONS_AT_ONCE_MAX;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
-use thalweg_replica::replication::in_sync;
+use thalweg_replica::replication::{in_sync, walk};
 
 use crate::cores::Core;
 
@@ -39,7 +39,7 @@ impl Core {
 
     async fn hand_over(&self, began: Instant) {
         loop {
-            let led = self.led_with_others();
+            let led = self.led_with_others().await;
             if led.is_empty() || began.elapsed() > HAND_OVER_TIME_MAX {
                 return;
             }
@@ -51,9 +51,15 @@ impl Core {
     }
 
     /// The groups that this core leads, each with its successor.
-    fn led_with_others(&self) -> Vec<(GroupId, NodeId)> {
-        let led = self.replicas.groups_where(|partition| partition.leads());
-        led.into_iter().filter_map(|group| Some((group, in_sync::successor(self, group)?))).collect()
+    async fn led_with_others(&self) -> Vec<(GroupId, NodeId)> {
+        let mut led = Vec::new();
+        walk(self.replicas.groups(), &mut |group| {
+            if self.replicas.leads(group) {
+                led.extend(in_sync::successor(self, group).map(|to| (group, to)));
+            }
+        })
+        .await;
+        led
     }
 
     async fn hand_over_group(&self, group: GroupId, to: NodeId) {

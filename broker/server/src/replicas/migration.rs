@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use thalweg_cluster::Stopping;
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::sleep;
+use thalweg_reactor::{sleep, within};
 use thalweg_replica::replication::migration::{self, Action, CoreLoad, Event, Migration, Migrator, may_relieve};
 use thalweg_storage::StorageError;
 use thalweg_storage::io::direct_disk;
@@ -17,6 +17,8 @@ use crate::cores::Core;
 
 /// The pause before the list of owners is committed again on a full drive.
 const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The other cores hold up Produce requests meanwhile.
+const SETTLE_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// Drives the node's [`Migrator`], on the first core.
 pub(crate) async fn run_migrations(core: Core) {
@@ -129,7 +131,10 @@ impl Core {
     /// Pauses reconciliation, and Produce requests for the group. Returns this core's settled image version, or `None`
     /// if reconciliation is pending.
     async fn hold(self, Migration { group, from, .. }: Migration) -> Option<u64> {
-        let (image, version) = (self.image(), self.view.settled_version.get());
+        // A core that was not woken for the latest topics takes their image only now.
+        let image = self.image();
+        within(SETTLE_TIME_MAX, self.view.await_settled(image.version)).await?;
+        let version = self.view.settled_version.get();
         if image.version != version || !self.replicas.migrations.try_hold(group, image) {
             return None;
         }

@@ -41,7 +41,7 @@ impl Core {
     }
 
     /// Like [`Self::take_turn`], and leaves the rest to a further turn.
-    fn take_short_turn(&self) {
+    pub(crate) fn take_short_turn(&self) {
         self.take_turn_of(SHORT_TURN_READIES);
     }
 
@@ -127,8 +127,11 @@ impl Core {
     pub(crate) async fn run_ticks(self) {
         loop {
             thalweg_reactor::sleep(thalweg_model::limits::RAFT_TICK_INTERVAL).await;
-            if self.replicas.raft.borrow_mut().tick() {
+            let ticking = self.replicas.raft.borrow().ticking();
+            for groups in ticking.chunks(SHORT_TURN_READIES) {
+                self.replicas.raft.borrow_mut().tick_groups(groups);
                 self.take_short_turn();
+                thalweg_reactor::yield_if_due().await;
             }
         }
     }

@@ -11,21 +11,28 @@ use thalweg_model::metadata::Command;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::link::{CutStep, Survey};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{join_all, spawn};
+use thalweg_reactor::{join_all, spawn, yield_if_due};
 use thalweg_replica::orders::remote::{Inventory, Standing};
 use thalweg_replica::replication::cut::{self, CutHost};
 use thalweg_replica::replication::{mirror, remote};
 use thalweg_replica::shards::Hosted;
 use thalweg_service::Job;
 use thalweg_service::cluster::{Error, Members, Placing};
+use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::cores::Core;
 use crate::creation;
 
-/// Runs on the first core.
-pub(crate) async fn run_jobs(core: Core) {
-    let Some(mut jobs) = core.shared.services.take_jobs() else { return };
+/// Lets each core take the jobs of its own queue.
+pub(crate) fn start(first: &Core) {
+    for (target, jobs) in first.cores().zip(first.shared.services.take_jobs()) {
+        first.tell(target, move |core| core.in_background(run_jobs(core.clone(), jobs)));
+    }
+}
+
+async fn run_jobs(core: Core, mut jobs: UnboundedReceiver<Job>) {
     while let Some(job) = jobs.recv().await {
+        yield_if_due().await;
         // The task that has asked may have ended, and then takes no reply.
         match job {
             Job::Mirror { group, epoch, order, reply } => core.tell(core.owner(group), move |core| {

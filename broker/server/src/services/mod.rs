@@ -12,5 +12,5 @@ use crate::cores::Shared;
 
 /// The handle through which a service reaches this node.
 pub fn broker(shared: &Arc<Shared>) -> Broker {
-    Broker::new(Arc::clone(shared) as _, shared.services.requests.clone(), shared.services.jobs.clone())
+    Broker::new(Arc::clone(shared) as _, shared.services.requests.clone(), Arc::clone(&shared.services.jobs))
 }

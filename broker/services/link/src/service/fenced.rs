@@ -2,6 +2,7 @@
 //! taken over.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use thalweg_admin::transactions;
@@ -39,13 +40,25 @@ pub(super) async fn run(site: &Local) {
         sightings = fences.map(|fence| (fence.at_ms, first_seen(fence.at_ms))).lean_collect();
 
         if sightings.values().all(|seen| site.now() >= *seen + WATCH) {
-            site.pause(60 * INTERVAL).await;
+            await_fence(site, image).await;
             continue;
         }
         if let Err(error) = abort(site, &image, &sightings).await {
             tracing::debug!(%error, "cannot abort the transactions of fenced topics; retrying");
         }
         site.sleep(INTERVAL).await;
+    }
+}
+
+/// Waits for a change that leaves a topic fenced.
+async fn await_fence(site: &Local, mut seen: Arc<ClusterImage>) {
+    loop {
+        site.pause(60 * INTERVAL).await;
+        let image = site.image();
+        if image.topics_changed_after(&seen).any(|topic| topic.fence.is_some()) {
+            return;
+        }
+        seen = image;
     }
 }
 
