@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 
 use super::Shape;
-use super::state::{LIMIT, PROBE, await_leaders, connect, leader_of, new_topics};
+use super::state::{LIMIT, PROBE, await_leaders, await_true, connect, leader_of, new_topics};
 use crate::client::Access;
 use crate::compare::admin;
 use crate::compare::broker::Broker;
@@ -48,6 +48,7 @@ pub(super) fn costs(session: &mut Session<'_>, shape: Shape) -> Result<Metrics> 
         connections.push(connection);
     }
 
+    await_flushes(session)?;
     let mut costs = steady_costs(session)?;
     let longest_before_ms = longest_task_ms(session.brokers())?;
     costs.push(("restart_cpu_ms".to_owned(), 1e3 * restart(session, shape)?));
@@ -56,6 +57,19 @@ pub(super) fn costs(session: &mut Session<'_>, shape: Shape) -> Result<Metrics> 
     }
     costs.push(("longest_task_ms".to_owned(), longest_task_ms(session.brokers())?.max(longest_before_ms)));
     Ok(costs)
+}
+
+/// Acknowledged records can take minutes to reach thousands of small segments, and that is no idling.
+fn await_flushes(session: &Session<'_>) -> Result<()> {
+    let mut before = Vec::new();
+    await_true(session, "the brokers still write segments", &mut || {
+        let mut unwritten = Vec::new();
+        for broker in session.brokers() {
+            let pools = series(broker, "thalweg_memory_used_bytes")?;
+            unwritten.extend(pools.into_iter().filter(|(labels, _)| labels.contains("unwritten")));
+        }
+        Ok(std::mem::replace(&mut before, unwritten) == before)
+    })
 }
 
 fn idle(session: &Session<'_>) -> Result<()> {
@@ -114,7 +128,7 @@ fn scrape(broker: &Broker) -> Result<String> {
 }
 
 /// The labels and the value of each series of a metric.
-pub(super) fn series(broker: &Broker, metric: &str) -> Result<Vec<(String, f64)>> {
+fn series(broker: &Broker, metric: &str) -> Result<Vec<(String, f64)>> {
     let page = scrape(broker)?;
     let lines = page.lines().filter_map(|line| line.strip_prefix(metric)?.rsplit_once(' '));
     lines.map(|(labels, value)| Ok((labels.to_owned(), value.parse()?))).collect()

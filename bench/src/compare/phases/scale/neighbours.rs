@@ -7,11 +7,14 @@ use anyhow::{Result, anyhow};
 use hdrhistogram::Histogram;
 use thalweg_client::{Connection, NewTopics, check, topic_name, wall_clock};
 use thalweg_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, MetadataRequest};
+use thalweg_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use thalweg_protocol::messages::{
+    AlterPartitionReassignmentsRequest, BrokerId, DescribeLogDirsRequest, MetadataRequest,
+};
 use thalweg_protocol::records::BatchBuilder;
 
 use super::PHASE;
-use super::events::{longest_task_ms, series};
+use super::events::longest_task_ms;
 use super::state::{PROBE, await_true, connect, leader_of, new_topics, write_all};
 use crate::client::metadata;
 use crate::compare::admin;
@@ -101,10 +104,22 @@ fn flood(session: &Session<'_>, time: Duration) -> Result<()> {
 
 fn compact(session: &Session<'_>) -> Result<()> {
     let broker = &session.deployment.broker;
+    let mut connection = connect(session)?;
+    let before_bytes = bulk_bytes(&mut connection)?;
     admin::set_topic_config(&broker.bootstrap, BULK, "cleanup.policy", "compact")?;
+    // A look at the metrics would itself delay the producer.
+    let mut last_bytes = before_bytes;
     await_true(session, "compaction has not ended", &mut || {
-        Ok(series(broker, "thalweg_compaction_passes_total")?.iter().any(|(_, passes)| *passes > 0.0))
+        let earlier_bytes = std::mem::replace(&mut last_bytes, bulk_bytes(&mut connection)?);
+        Ok(last_bytes < before_bytes && last_bytes == earlier_bytes)
     })
+}
+
+fn bulk_bytes(connection: &mut Connection) -> Result<i64> {
+    let topic = DescribableLogDirTopic::default().with_topic(topic_name(BULK)).with_partitions(vec![0]);
+    let answer = connection.call(&DescribeLogDirsRequest::default().with_topics(Some(vec![topic])))?;
+    let topics = answer.results.iter().flat_map(|dir| &dir.topics);
+    Ok(topics.flat_map(|topic| &topic.partitions).map(|partition| partition.partition_size).sum())
 }
 
 /// Returns when exactly these nodes have the topic's only partition, and are in sync.
