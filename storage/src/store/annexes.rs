@@ -46,13 +46,15 @@ impl Annexes {
 
         let number = self.last_number.get().unwrap_or_default().next();
         self.last_number.set(Some(number));
-        self.shared.borrow_mut().retain(|shared, _| number.checkpoints_since(*shared) < CHECKPOINTS_PER_ANNEX_MAX);
         Ok(Some(Annex::new(number, self.shared.borrow().keys().copied().lean_collect())))
     }
 
-    /// Makes the next checkpoint save all producers from memory.
-    pub(super) fn renew(&self) {
-        self.shared.take();
+    /// Makes the next checkpoint save the producers of old annexes from memory, and at a stop those of all.
+    pub(super) fn renew(&self, is_closing: bool) {
+        let next = self.last_number.get().unwrap_or_default().next();
+        self.shared
+            .borrow_mut()
+            .retain(|number, _| !is_closing && next.checkpoints_since(*number) < CHECKPOINTS_PER_ANNEX_MAX);
     }
 
     pub(super) async fn write(

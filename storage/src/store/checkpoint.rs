@@ -82,8 +82,8 @@ impl Inner {
         let began = Instant::now();
         let disk = self.shared.disk.as_ref();
         let path = self.config.checkpoint_path();
-        if self.closing.get() {
-            self.annexes.renew();
+        if !self.is_low_on_space.get() {
+            self.annexes.renew(self.closing.get());
         }
         let annex = self.annexes.begin(disk, &path).await?;
 

@@ -62,15 +62,21 @@ pub(crate) async fn save_producers(log: &LogRef, annex: &RefCell<Annex>) {
         return;
     }
 
+    let mut entries = committed.entries.clone();
     let mut encoded = BytesMut::with_capacity(committed.len() * USUAL_ENTRY_BYTES);
     let mut stride = Stride::of(PRODUCERS_PER_STEP);
     for (id, entry) in committed.iter() {
         stride.advance().await;
-        encode_entry(id, entry, &mut encoded);
+        if entry.transaction_first_offset.is_some() {
+            // It stays in the checkpoint. Nobody could find or abort the transaction of a producer in a lost annex.
+            entries.remove(&id);
+        } else {
+            encode_entry(id, entry, &mut encoded);
+        }
     }
 
-    let span = annex.borrow_mut().add(encoded.freeze(), committed.len() as u32);
-    log.borrow_mut().producers.saved = Some(Box::new(Saved { span, entries: committed.entries, repeated: 0 }));
+    let span = annex.borrow_mut().add(encoded.freeze(), entries.len() as u32);
+    log.borrow_mut().producers.saved = Some(Box::new(Saved { span, entries, repeated: 0 }));
 }
 
 impl ProducerState {

@@ -108,6 +108,12 @@ async fn read_from(
 }
 
 impl PartitionLog {
+    /// The entries of `low..high` that precede the first batch. They need no read.
+    pub fn entries_before_batch(&self, low: RaftIndex, high: RaftIndex) -> Vec<LogEntry> {
+        let entries = (low.0..high.0).map_while(|index| self.entry_without_disk(RaftIndex(index)));
+        entries.take_while(|entry| entry.kind != EntryKind::Batch).collect()
+    }
+
     fn entry_without_disk(&self, index: RaftIndex) -> Option<LogEntry> {
         self.entry_in_memory(index).cloned().or_else(|| self.raft_only(index))
     }

@@ -5,7 +5,7 @@ use thalweg_protocol::records::{Marker, control, stamp};
 use super::*;
 
 /// The log's next entry: a transactional batch of this producer, or with `end` its marker.
-fn transaction_entry(log: &LogRef, producer: i64, end: Option<Marker>) -> LogEntry {
+pub(super) fn transaction_entry(log: &LogRef, producer: i64, end: Option<Marker>) -> LogEntry {
     let (index, base) = (log.borrow().last_index().next(), log.borrow().next_offset());
     let (id, epoch) = (ProducerId(producer), ProducerEpoch(2));
     let data = match end {

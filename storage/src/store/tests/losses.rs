@@ -124,12 +124,16 @@ fn every_loss_of_a_cores_files_is_found_and_the_flushed_batches_are_kept() {
 }
 
 #[test]
-fn a_missing_annex_costs_only_its_producers() {
+fn a_missing_annex_costs_only_its_idle_producers() {
     let sim = SimDisk::new(1);
-    let (mut running, log) = life::annexes::with_idle_producers(&sim);
-    life::annexes::write(&mut running, &log, 0..2);
-    life::annexes::commit(&log);
-    life::annexes::checkpoint(&mut running);
+    let mut running = life::annexes::open(&sim);
+    let log = running.create(1);
+    running.store.persist_entry(GroupId(1), golden::transaction_entry(&log, 5000, None));
+    for producers in [0..1000, 7..8] {
+        life::annexes::write(&mut running, &log, producers);
+        life::annexes::commit(&log);
+        life::annexes::checkpoint(&mut running);
+    }
     drop(running);
     sim.kill();
     assert_eq!(finding(&sim), None);
@@ -139,7 +143,8 @@ fn a_missing_annex_costs_only_its_producers() {
 
     block_on(salvage_all(&sim, examined(&sim)));
     assert_eq!(kept(&sim), Some(501));
-    assert_eq!(Running::open(&sim).store.log(GroupId(1)).unwrap().borrow().producers().len(), 2);
+    let producers = Running::open(&sim).store.log(GroupId(1)).unwrap().borrow().producers().clone();
+    assert_eq!(producers.iter().map(|(id, _)| id.0).collect::<Vec<_>>(), [7, 5000]);
 }
 
 #[test]

@@ -48,7 +48,7 @@ pub(in crate::store) fn annexes(sim: &SimDisk) -> Vec<PathBuf> {
         .collect()
 }
 
-pub(in crate::store) fn with_idle_producers(sim: &SimDisk) -> (Running, LogRef) {
+fn with_idle_producers(sim: &SimDisk) -> (Running, LogRef) {
     let mut running = open(sim);
     let log = running.create(1);
     write(&mut running, &log, 0..1000);
