@@ -180,11 +180,16 @@ impl ClusterImage {
         self.topics.get(topic)?.partition(*index)
     }
 
+    /// Whether a node has reported that its drives are full.
+    pub fn is_full(&self, node: NodeId) -> bool {
+        self.brokers.get(&node.0).is_some_and(|broker| broker.is_full)
+    }
+
     /// Whether the partition is being reassigned, and its former replicas have a majority only with one on a full node.
     pub fn needs_full_replica_to_move(&self, group: GroupId, is_up: &dyn Fn(NodeId) -> bool) -> bool {
         let Some(info) = self.partition_of_group(group).filter(|info| info.is_reassigning()) else { return false };
         let voters = || info.replicas.iter().filter(|node| !info.adding.contains(node));
-        let is_full = |node: &i32| self.brokers.get(node).is_some_and(|broker| broker.is_full);
+        let is_full = |node: &i32| self.is_full(NodeId(*node));
 
         let writable = voters().filter(|node| !is_full(node) && is_up(NodeId(**node))).count();
         voters().count() > 1 && voters().any(is_full) && writable * 2 <= voters().count()

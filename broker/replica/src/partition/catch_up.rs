@@ -3,13 +3,15 @@
 //! A follower in sync would get those bytes anyway. If they counted against the recovery rate, a follower of a busier
 //! partition would never catch up.
 
+use thalweg_protocol::NodeId;
+
 use super::Partition;
 
 /// It has no expiry: among thousands of lagging partitions, each waits minutes for its turn.
 #[derive(Default)]
 pub(super) struct IngestCredit {
     appended_bytes: u64,
-    /// The live replicas that are not in sync. Each of them needs the ingest.
+    /// The replicas that are catching up. Each of them needs the ingest.
     lagging: u64,
     credit_bytes: u64,
 }
@@ -24,7 +26,7 @@ impl IngestCredit {
         self.credit_bytes = self.credit_bytes.saturating_add(bytes);
     }
 
-    pub(super) const fn set_lagging(&mut self, lagging: usize) {
+    const fn set_lagging(&mut self, lagging: usize) {
         self.lagging = lagging as u64;
         if lagging == 0 {
             self.credit_bytes = 0;
@@ -40,6 +42,13 @@ impl IngestCredit {
 }
 
 impl Partition {
+    /// Call it after a check of the in-sync replicas.
+    pub(crate) fn count_lagging(&mut self, takes_batches: impl Fn(NodeId) -> bool) {
+        let in_sync = self.in_sync();
+        let lagging = self.replicas.iter().filter(|node| !in_sync.contains(node) && takes_batches(NodeId(**node)));
+        self.replication.ingest.set_lagging(lagging.count());
+    }
+
     /// The part of a transfer from or to this replica that counts against the recovery rate.
     pub fn beyond_ingest(&mut self, bytes: usize) -> usize {
         self.replication.ingest.spend(bytes as u64) as usize

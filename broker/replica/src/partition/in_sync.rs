@@ -65,9 +65,6 @@ impl Partition {
         let (before, end) = (self.in_sync(), self.log.borrow().last_index());
         let standing = self.replication.followers.check(self.node, matched, end, moment);
         self.leadership.set_in_sync(&standing.in_sync);
-        let lags = |node: &&i32| !standing.in_sync.contains(node) && (moment.is_up)(NodeId(**node));
-        self.replication.ingest.set_lagging(self.replicas.iter().filter(lags).count());
-
         let is_available = |voter: &&u64| standing.available.iter().any(|node| raft_id(NodeId(*node)) == **voter);
         let lacks_majority = |voters: &[u64]| voters.iter().filter(is_available).count() * 2 <= voters.len();
         self.replication.lacks_majority =
@@ -115,6 +112,11 @@ impl Partition {
     /// Whether this leader and its in-sync followers have applied the entry at `index`.
     pub(crate) fn is_applied_by_in_sync_replicas(&self, index: RaftIndex) -> bool {
         self.log.borrow().commit_index() >= index && self.replication.followers.have_committed(index)
+    }
+
+    /// Whether the in-sync replicas suffice for acks=all.
+    pub(crate) fn has_enough_in_sync(&self) -> bool {
+        self.in_sync().len() >= self.majority.max(self.config.min_insync_replicas)
     }
 
     /// Whether a majority is not enough for acks=all.

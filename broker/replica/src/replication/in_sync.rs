@@ -21,6 +21,7 @@ pub fn check(host: &impl ReplicaHost, group: GroupId) {
     if partition.borrow_mut().check_followers(&members, &matched, &moment) {
         host.notify(group, Event::NoticeChanged);
     }
+    partition.borrow_mut().count_lagging(|node| is_up(node) && !image.is_full(node));
 }
 
 /// Like [`check`], for any group, and cheaper for a sole replica.

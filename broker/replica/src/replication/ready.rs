@@ -1,11 +1,15 @@
 //! Processes a Raft group's ready state, in the order that the driving contract in `raft/src/lib.rs` requires.
 
+use std::ops::Range;
+
 use thalweg_model::limits::FOLLOWER_READ_BYTES;
+use thalweg_protocol::NodeId;
 use thalweg_raft::{
     GroupReady, Membership, MembershipChange, MultiRaft, ProposeError, ReadyNumber, RoleChange, node_id,
 };
 use thalweg_raft_types::{EntryKind, GroupId, HardState, LogEntry, RaftIndex};
-use thalweg_storage::log::{AppendError, read_entries};
+use thalweg_reactor::Permit;
+use thalweg_storage::log::{AppendError, LogRef, read_entries};
 use thalweg_storage::store::{Store, Urgency};
 use thalweg_storage::types::WalSequence;
 
@@ -191,18 +195,12 @@ fn read_for_follower(host: &impl ReplicaHost, group: GroupId, low: RaftIndex, hi
     let task_host = host.clone();
     host.spawn(async move {
         let (host, replicas) = (&task_host, task_host.replicas());
-        let receiver = if is_needed_out_of_sync(host, group, low) { Receiver::Lagging } else { Receiver::InSync };
-        // A read returns at least one batch.
-        let size_bytes = FOLLOWER_READ_BYTES.max(partition.borrow().config.max_message_bytes);
-        let read = read_entries(&log, low, high, FOLLOWER_READ_BYTES);
-        let (entries, _permit) = peer_reads::reserved(host, group, receiver, size_bytes, read).await;
-        let entries = entries.unwrap_or_else(|error| {
-            tracing::error!(%group, %error, "entries for a follower cannot be read");
-            Vec::new()
-        });
-        if receiver == Receiver::Lagging {
-            host.throttle(Transfer::Sending, group, entries.iter().map(|entry| entry.data.len()).sum()).await;
-        }
+        let (entries, _permit) = if is_needed_only_on_full_nodes(host, group, low) {
+            // They would drop the batches after those had taken the recovery rate of all other followers.
+            (log.borrow().entries_before_batch(low, high), None)
+        } else {
+            read_at_rate(host, &partition, &log, low..high).await
+        };
         // The replica may have been replaced by one of another incarnation, whose indexes mean other entries.
         if replicas.get(group).is_none_or(|open| !std::rc::Rc::ptr_eq(&open, &partition)) {
             return;
@@ -217,12 +215,47 @@ fn read_for_follower(host: &impl ReplicaHost, group: GroupId, low: RaftIndex, hi
     });
 }
 
-/// Whether a live follower that is not in sync needs entries from `low` on.
-fn is_needed_out_of_sync(host: &impl ReplicaHost, group: GroupId, low: RaftIndex) -> bool {
-    let replicas = host.replicas();
-    let in_sync = replicas.with(group, |partition| partition.in_sync()).unwrap_or_default();
-    let is_out = |id: u64| {
-        node_id(id).is_some_and(|node| node != replicas.node && !in_sync.contains(&node.0) && host.is_node_up(node))
-    };
-    replicas.raft.borrow().matched(group).iter().any(|(id, matched)| *matched < low && is_out(*id))
+async fn read_at_rate(
+    host: &impl ReplicaHost,
+    partition: &PartitionRef,
+    log: &LogRef,
+    wanted: Range<RaftIndex>,
+) -> (Vec<LogEntry>, Option<Permit>) {
+    let group = partition.borrow().group;
+    let in_sync = partition.borrow().in_sync();
+    let are_in_sync = followers_without(host, group, wanted.start).iter().all(|node| in_sync.contains(&node.0));
+    let receiver = if are_in_sync { Receiver::InSync } else { Receiver::Lagging };
+
+    // A read returns at least one batch.
+    let size_bytes = FOLLOWER_READ_BYTES.max(partition.borrow().config.max_message_bytes);
+    let read = read_entries(log, wanted.start, wanted.end, FOLLOWER_READ_BYTES);
+    let (entries, permit) = peer_reads::reserved(host, group, receiver, size_bytes, read).await;
+    let entries = entries.unwrap_or_else(|error| {
+        tracing::error!(%group, %error, "entries for a follower cannot be read");
+        Vec::new()
+    });
+
+    if receiver == Receiver::Lagging {
+        host.throttle(Transfer::Sending, group, entries.iter().map(|entry| entry.data.len()).sum()).await;
+    }
+    (entries, permit)
+}
+
+/// False if the partition cannot do without those nodes, because the metadata may be out of date.
+fn is_needed_only_on_full_nodes(host: &impl ReplicaHost, group: GroupId, index: RaftIndex) -> bool {
+    let image = host.metadata();
+    let followers = followers_without(host, group, index);
+    let are_full = !followers.is_empty() && followers.iter().all(|node| image.is_full(*node));
+
+    are_full
+        && group != GroupId::CONTROLLER
+        && host.replicas().with(group, |partition| partition.has_enough_in_sync()) == Some(true)
+        && !image.needs_full_replica_to_move(group, &|node| host.is_node_up(node))
+}
+
+/// The live followers that lack an entry.
+fn followers_without(host: &impl ReplicaHost, group: GroupId, index: RaftIndex) -> Vec<NodeId> {
+    let matched = host.replicas().raft.borrow().matched(group);
+    let behind = matched.into_iter().filter(|(_, matched)| *matched < index).filter_map(|(id, _)| node_id(id));
+    behind.filter(|node| *node != host.replicas().node && host.is_node_up(*node)).collect()
 }
