@@ -229,7 +229,7 @@ impl Planner {
                     .situation
                     .partitions
                     .get(at)
-                    .is_some_and(|placed| self.crowd(placed, from, to) < crowd && self.fits(placed, from, to))
+                    .is_some_and(|placed| self.crowd(placed, from, to) < crowd && self.stays_roomy(placed, to))
             {
                 self.carry_out(at, from, to, MoveReason::Rack);
             }
@@ -362,8 +362,10 @@ impl Planner {
 
     /// Whether a replica may move to even out the nodes.
     fn fits(&self, placed: &Placed, from: i32, to: i32) -> bool {
-        self.stays_roomy(placed, to)
-            && !self.leaves_preferred_rack(placed, from, to)
+        let hosts = self.situation.nodes.get(&from).zip(self.situation.nodes.get(&to));
+        hosts.is_some_and(|(source, target)| {
+            target.stays_roomy_with(placed) && !target.would_undo_relief(source, placed)
+        }) && !self.leaves_preferred_rack(placed, from, to)
             && self.may_replace(placed, from, to)
     }
 

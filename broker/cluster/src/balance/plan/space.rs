@@ -14,7 +14,7 @@ pub(in crate::balance) const SHORT_PERCENT: u64 = 10;
 pub(in crate::balance) const RELIEVED_PERCENT: u64 = 20;
 /// A node keeps this much when it takes a replica that could stay elsewhere. It then need not give that away again.
 const KEPT_PERCENT: u64 = 15;
-/// Where no node can keep that much, the target must end up with a free share that is larger by this.
+/// The least difference between the free shares of two nodes that counts.
 const ROOMIER_SHARE: f64 = 0.01;
 
 impl Host {
@@ -24,13 +24,24 @@ impl Host {
     }
 
     pub(super) const fn stays_roomy_with(&self, placed: &Placed) -> bool {
-        !self.was_short && self.free_bytes.saturating_sub(placed.size_bytes) >= self.capacity_bytes / 100 * KEPT_PERCENT
+        self.free_bytes.saturating_sub(placed.size_bytes) >= self.capacity_bytes / 100 * KEPT_PERCENT
+    }
+
+    /// Whether the move would take back space that a relief gains, for a source that has clearly more.
+    pub(super) fn would_undo_relief(&self, source: &Self, placed: &Placed) -> bool {
+        let own_share = self.free_share_with(placed);
+        let sources_share = source.free_bytes as f64 / source.capacity_bytes as f64;
+        self.was_short || own_share < RELIEVED_PERCENT as f64 / 100.0 && own_share + ROOMIER_SHARE < sources_share
+    }
+
+    /// Not a number if the capacity is unknown, so that every comparison fails.
+    fn free_share_with(&self, placed: &Placed) -> f64 {
+        self.free_bytes.saturating_sub(placed.size_bytes) as f64 / self.capacity_bytes as f64
     }
 
     fn stays_roomier_than(&self, source: &Self, placed: &Placed) -> bool {
-        let own_share = self.free_bytes.saturating_sub(placed.size_bytes) as f64 / self.capacity_bytes as f64;
         let sources_bytes = source.free_bytes + source.leaving_bytes + placed.size_bytes;
-        own_share >= sources_bytes as f64 / source.capacity_bytes as f64 + ROOMIER_SHARE
+        self.free_share_with(placed) >= sources_bytes as f64 / source.capacity_bytes as f64 + ROOMIER_SHARE
     }
 }
 

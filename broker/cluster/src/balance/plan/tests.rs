@@ -261,6 +261,16 @@ fn a_relief_goes_on_in_later_plans() {
 }
 
 #[test]
+fn a_relieved_node_is_filled_again_only_for_its_rack() {
+    assert_eq!(targets(with_free_gib(&["", ""], &[900, 205])), [0; 0]);
+
+    let mut crowded = with_free_gib(&["a", "a", "b"], &[900, 900, 170]);
+    crowded.partitions.iter_mut().for_each(|placed| placed.replicas.push(2));
+    crowded.nodes.entry(3).or_default().was_short = true;
+    assert_eq!(targets(crowded), [3; 2]);
+}
+
+#[test]
 fn neither_a_drain_nor_a_rack_fills_a_node_that_is_short_of_space() {
     let mut situation = with_free_gib(&["a", "a", "b"], &[900, 900, 120]);
     let mut crowded = situation.clone();
