@@ -52,26 +52,26 @@ const LEADER_RACKS: &str = "thalweg.leader.racks";
 
 /// The racks that topics prefer for their leaders.
 struct LeaderRacks {
-    by_topic: BTreeMap<String, Vec<config::Entry>>,
-    /// Only live nodes are listed.
+    /// `None` if the settings could not be read.
+    by_topic: Option<BTreeMap<String, Vec<config::Entry>>>,
     by_node: BTreeMap<i32, String>,
 }
 
 impl LeaderRacks {
     fn read(cluster: &mut Cluster, topics: &BTreeSet<String>) -> Result<Self, Failure> {
-        let nodes = cluster.nodes()?.1.into_iter().filter(|node| !node.is_fenced);
+        let nodes = cluster.nodes()?.1.into_iter();
         let by_node = nodes.filter_map(|node| Some((node.broker_id.0, node.rack?.to_string()))).collect();
         // An election needs no right to read settings.
-        let by_topic = config::describe_topics(cluster, topics, &[LEADER_RACKS.to_owned()]).unwrap_or_default();
+        let by_topic = config::describe_topics(cluster, topics, &[LEADER_RACKS.to_owned()]).ok();
         Ok(Self { by_topic, by_node })
     }
 
-    /// The replicas in the best rack that has one, or else all.
-    fn candidates(&self, topic: &str, replicas: &[i32]) -> Vec<i32> {
-        let setting = self.by_topic.get(topic).and_then(|entries| entries.first()?.value.as_deref());
+    /// The replicas in the best rack that has one in sync, or else all.
+    fn candidates(&self, topic: &str, replicas: &[i32], in_sync: &[i32]) -> Vec<i32> {
+        let setting = self.by_topic.as_ref().and_then(|topics| topics.get(topic)?.first()?.value.as_deref());
         for rack in setting.unwrap_or_default().split(',').map(str::trim) {
             let is_in_rack = |node: &i32| self.by_node.get(node).is_some_and(|own| own == rack);
-            if replicas.iter().any(is_in_rack) {
+            if in_sync.iter().any(is_in_rack) {
                 return replicas.iter().copied().filter(is_in_rack).collect();
             }
         }
@@ -105,8 +105,13 @@ fn plan(cluster: &mut Cluster, arguments: &Arguments) -> Result<(Vec<Move>, Vec<
     let (mut reorders, mut elections) = (Vec::new(), Vec::new());
     let selected: Vec<_> = scope::select(&topics, &arguments.topics)?.into_iter().collect();
     let racks = LeaderRacks::read(cluster, &selected.iter().map(|(topic, _)| (*topic).to_owned()).collect())?;
+    if racks.by_topic.is_none() && !racks.by_node.is_empty() {
+        crate::progress::note(format!(
+            "warning: cannot read {LEADER_RACKS}: topics that set it get other leaders than those shown"
+        ));
+    }
     for (topic, it) in selected {
-        let candidates = racks.candidates(topic, &it.replicas);
+        let candidates = racks.candidates(topic, &it.replicas, &it.in_sync);
         let Some(&preferred) = candidates.first() else { continue };
         let (topic, partition, to) = (topic.to_owned(), it.index, arguments.to.unwrap_or(preferred));
         if !it.replicas.contains(&to) {

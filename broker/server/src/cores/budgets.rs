@@ -45,8 +45,10 @@ pub(crate) struct Budgets {
     pub(crate) handshakes: Budget,
     /// Produce requests that worker threads compress.
     pub(crate) recompressions: Budget,
-    /// Large lists of partitions or producers in the making. Each takes five times the memory of its encoded form.
+    /// Large lists of partitions in the making. Each takes five times the memory of its encoded form.
     pub(crate) large_responses: Budget,
+    /// DescribeProducers responses in the making, whose size is not known beforehand.
+    pub(crate) producer_lists: Budget,
     pub(crate) measured_offsets: RefCell<Stake>,
     /// State memory that housekeeping counts.
     pub(crate) counted: RefCell<Counted>,
@@ -73,6 +75,7 @@ impl Budgets {
             handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
             recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
             large_responses: Budget::new(1),
+            producer_lists: Budget::new(1),
             measured_offsets: RefCell::new(Stake::new(MEASURED_OFFSETS_MAX / cores, cores)),
             counted: RefCell::default(),
         }

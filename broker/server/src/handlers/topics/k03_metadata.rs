@@ -203,11 +203,11 @@ async fn find_all(
         let name = asked_name(topic);
         let known = name.map_or_else(|| image.topic_by_id(topic.topic_id), |name| image.topic(name));
         entries += known.map_or(1, |known| known.partitions.len());
+        // Topics beyond the limit stay unknown, and the client asks again.
         if let Some(name) = name
             && may_create
             && known.is_none()
-// The others stay unknown, and the client asks again.
-&& missing.len() < PARTITIONS_PER_REQUEST_MAX
+            && missing.len() < PARTITIONS_PER_REQUEST_MAX
             && may_see(context, name)
         {
             missing.push(name.to_string());

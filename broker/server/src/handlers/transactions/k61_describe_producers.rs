@@ -24,7 +24,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 const NONE: i64 = -1;
 
 pub(crate) async fn answer(context: &Context, request: DescribeProducersRequest) -> Answer {
-    let _turn = context.core.budgets.large_responses.take(1).await;
+    let _turn = context.core.budgets.producer_lists.take(1).await;
     context.respond_apart(handle(context, request).await).await
 }
 
