@@ -309,6 +309,13 @@ impl MultiRaft {
         Some(Membership::from_library(&it.node.raft.prs().conf().to_conf_state()))
     }
 
+    /// Whether this replica is the only voter of the applied membership.
+    pub fn is_sole_voter(&self, group: GroupId) -> bool {
+        let Some(open) = self.groups.get(&group) else { return self.dormant.contains_key(&group) };
+        let raft = &open.node.raft;
+        raft.prs().is_singleton() && raft.prs().conf().voters().contains(raft.id)
+    }
+
     /// Each member's matched index. Empty unless this node leads.
     pub fn matched(&self, group: GroupId) -> Vec<(u64, RaftIndex)> {
         let Some(it) = self.groups.get(&group).filter(|it| it.is_leader()) else {

@@ -1,11 +1,16 @@
 //! The types of a Raft log. `thalweg-raft` and `thalweg-storage` share them, so that neither depends on the other.
 
+mod group_hasher;
 mod limit;
 pub mod remote;
 mod rewind;
 
+use std::collections::HashMap;
+use std::hash::BuildHasherDefault;
+
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
+pub use self::group_hasher::GroupHasher;
 pub use self::limit::Limit;
 pub use self::rewind::Rewind;
 
@@ -59,7 +64,7 @@ impl GroupId {
 }
 
 /// A map by group with a fast hash. The controller assigns the keys, so clients cannot cause collisions.
-pub type GroupMap<T> = rustc_hash::FxHashMap<GroupId, T>;
+pub type GroupMap<T> = HashMap<GroupId, T, BuildHasherDefault<GroupHasher>>;
 
 number! {
     /// Index of an entry in one group's Raft log; the first entry has index 1.

@@ -182,6 +182,10 @@ async fn balance(host: &impl ClusterHost) -> bool {
 }
 
 fn plan_step(survey: &Survey, aims: Aims) -> Step {
+    if survey.image.brokers.len() < 2 {
+        return Step { moves: Vec::new(), under_way: 0, is_leaving: false };
+    }
+
     let situation = survey.situation();
     let under_way = situation.partitions.iter().filter(|placed| placed.is_moving && !placed.is_stuck).count();
     let leaves = |node: &i32| situation.nodes.get(node).is_some_and(|host| host.state == NodeState::Decommissioning);

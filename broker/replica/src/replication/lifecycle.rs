@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use thalweg_model::metadata::ClusterImage;
-use thalweg_raft::{GroupRestore, Membership, MessageError, raft_id};
+use thalweg_raft::{GroupRestore, Membership, MessageError};
 use thalweg_raft_types::{GroupId, HardState, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::Stride;
@@ -74,9 +74,10 @@ pub fn open(host: &impl ReplicaHost, log: LogRef) {
 
 /// Applies the topic's settings and replicas to an open replica. One that waits for the remote store closes.
 pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
-    let Some(topic) = image.groups.get(&group).and_then(|(topic, _)| image.topic(topic)) else { return };
+    let Some((name, index)) = image.groups.get(&group) else { return };
+    let Some(topic) = image.topic(name) else { return };
     // A replica of an earlier incarnation must not write to the current one's view of its leader.
-    let current = image.partition_of_group(group).map(|info| info.recovery).unwrap_or_default();
+    let current = topic.partition(*index).map(|info| info.recovery).unwrap_or_default();
     fence(host, group, current.incarnation);
     if current.awaits_store && host.replicas().get(group).is_some() {
         close(host, group);
@@ -86,7 +87,7 @@ pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) 
     let resolved = host.replicas().topic_configs.borrow_mut().resolve(&settings, &topic.configs);
     if host.replicas().with(group, |partition| partition.attach(topic, resolved, &settings)).is_some() {
         super::ready::evict_if_throttled(host, group);
-        members::note(host, group);
+        members::note_unless_agreed(host, image, group);
         host.notify(group, Event::Configured);
     }
 }
@@ -120,8 +121,7 @@ pub fn fence(host: &impl ReplicaHost, group: GroupId, known: Incarnation) {
 }
 
 pub fn is_sole_voter(host: &impl ReplicaHost, group: GroupId) -> bool {
-    let members = host.replicas().raft.borrow().membership(group).unwrap_or_default();
-    members.voters == [raft_id(host.replicas().node)] && members.voters_outgoing.is_empty()
+    host.replicas().raft.borrow().is_sole_voter(group)
 }
 
 /// Starts an election. A replica that cannot campaign now waits for its election timeout.

@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use thalweg_model::limits::{MEMBER_COMMANDS_MAX, MEMBER_LOOK_INTERVAL_MAX, MEMBER_LOOK_INTERVAL_MIN};
+use thalweg_model::metadata::ClusterImage;
 use thalweg_raft_types::{GroupId, Limit, RaftIndex};
 use thalweg_reactor::Signal;
 use thalweg_storage::Stride;
@@ -21,12 +22,27 @@ pub(super) struct MemberWork {
     raised: Signal,
 }
 
+/// The goal of a group's first check, which no follower has reached.
+const NO_GOAL: RaftIndex = RaftIndex(u64::MAX);
+
 /// Schedules a check after a group's members, leader or target replicas have changed.
 pub(super) fn note(host: &impl ReplicaHost, group: GroupId) {
     let replicas = host.replicas();
-    if group != GroupId::CONTROLLER && replicas.leads(group) {
-        replicas.member_work.groups.borrow_mut().entry(group).or_insert(RaftIndex(u64::MAX));
+    // A group that the image lacks is noted when it is configured.
+    if host.metadata().groups.contains_key(&group) && replicas.leads(group) {
+        replicas.member_work.groups.borrow_mut().entry(group).or_insert(NO_GOAL);
         replicas.member_work.raised.raise();
+    }
+}
+
+/// Like [`note`], but it looks at once. Nearly all groups of a walk agree, and a later look would miss the CPU's cache.
+pub(super) fn note_unless_agreed(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) {
+    let replicas = host.replicas();
+    let is_up = |node| host.is_node_up(node);
+    let step = replicas
+        .with(group, |partition| next_step(partition, &replicas.raft.borrow(), image, replicas.node.0, NO_GOAL, is_up));
+    if step.flatten() != Some(Step::Agreed) {
+        note(host, group);
     }
 }
 
