@@ -40,7 +40,7 @@ pub struct Api {
     pub key: ApiKey,
     name: &'static str,
     pub versions: VersionRange,
-    /// The API is registered with `audited_api!`.
+    /// The API's outcome goes to the audit log.
     pub is_audited: bool,
     start: Start,
     in_order: bool,
@@ -126,7 +126,7 @@ pub static APIS: &[Api] = &[
     api!(ListGroups, ListGroupsRequest, groups::k16_list_groups),
     raw_api!(SaslHandshake, SaslHandshakeRequest, security::k17_sasl_handshake),
     api!(ApiVersions, ApiVersionsRequest, clients::k18_api_versions, start_api_versions),
-    audited_api!(CreateTopics, CreateTopicsRequest, topics::k19_create_topics),
+    Api { is_audited: true, ..large_api!(CreateTopics, CreateTopicsRequest, topics::k19_create_topics) },
     audited_api!(DeleteTopics, DeleteTopicsRequest, topics::k20_delete_topics),
     audited_api!(DeleteRecords, DeleteRecordsRequest, topics::k21_delete_records),
     api!(InitProducerId, InitProducerIdRequest, transactions::k22_init_producer_id),

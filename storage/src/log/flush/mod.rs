@@ -33,7 +33,7 @@ mod roll;
 /// The limit on batch bytes in one flush step.
 const PIECE_SIZE_MAX_BYTES: usize = 4 << 20;
 /// Those bytes can be 60 000 small batches, which would hold the core for 20 ms.
-const PIECE_ENTRIES_MAX: usize = 8192;
+const PIECE_ENTRIES_MAX: usize = 2048;
 
 /// How far a flush goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -29,12 +29,25 @@ use thalweg_reactor::yield_if_due;
 use uuid::Uuid;
 
 use crate::creation::{self, NewTopic};
+use crate::handlers::audited;
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Answer, Context};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 7 };
 
-pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
+/// The response has all settings of each topic, so a longer one is large.
+const FEW_TOPICS_MAX: usize = 64;
+
+pub(crate) async fn answer(context: &Context, request: CreateTopicsRequest) -> Answer {
+    let response = audited::handle(context.clone(), request, handle).await;
+    if response.topics.len() <= FEW_TOPICS_MAX {
+        context.respond(&response)
+    } else {
+        context.respond_apart(response).await
+    }
+}
+
+async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
     let mut seen: HashMap<TopicName, usize> = HashMap::new();
     for topic in &request.topics {
         *seen.entry(topic.name.clone()).or_default() += 1;
