@@ -216,10 +216,10 @@ impl Peers {
         self.inner.filled.borrow_mut().drain(..).for_each(|lane| lane.seal());
     }
 
-    /// Takes the groups and Raft ids with dropped messages. Raft then probes them one message at a time. `groups` lists
-    /// all of this core's groups, because a broken connection may have lost messages of any of them.
-    pub fn take_unreachable(&self, groups: impl Fn() -> Vec<GroupId>) -> Vec<(GroupId, u64)> {
-        let mut unreachable = std::mem::take(&mut *self.inner.unreachable.borrow_mut());
+    /// Takes up to `count_max` groups and Raft ids with dropped messages. Raft then probes them one message at a time.
+    /// `groups` lists all of this core's groups, because a broken connection may have lost messages of any of them.
+    pub fn take_unreachable(&self, count_max: usize, groups: impl Fn() -> Vec<GroupId>) -> Vec<(GroupId, u64)> {
+        let mut unreachable = self.inner.unreachable.borrow_mut();
         let broken = std::mem::take(&mut *self.inner.broken.borrow_mut());
         if !broken.is_empty() {
             let groups = groups();
@@ -229,7 +229,10 @@ impl Peers {
                 unreachable.extend(over_it.map(|group| (*group, raft_id(node))));
             }
         }
-        unreachable.into_iter().collect()
+        if unreachable.is_empty() {
+            return Vec::new();
+        }
+        unreachable.extract_if(|_| true).take(count_max).collect()
     }
 
     /// Whether this core considers a node up. Always true for the local node.

@@ -17,7 +17,7 @@ use super::peer_reads::{self, Receiver};
 use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, log_start, members, messages, rewind, snapshots};
 use crate::partition::PartitionRef;
 
-const PERSISTED_AT_ONCE_MAX: usize = 1024;
+const PERSISTED_AT_ONCE_MAX: usize = 256;
 
 /// Proposes a membership change. Like a batch, it goes into the log at once. Otherwise a batch that is appended before
 /// Raft returns the entry would leave a gap.

@@ -11,7 +11,7 @@ use thalweg_storage::types::WalSequence;
 use crate::cores::Core;
 
 /// A short turn ends after about this many Readies, which take a few milliseconds.
-const SHORT_TURN_READIES: usize = 1024;
+const SHORT_TURN_READIES: usize = 512;
 
 impl Core {
     /// Proposes a stamped batch to a group, and requests a turn.
@@ -46,7 +46,7 @@ impl Core {
     }
 
     fn take_turn_of(&self, readies_max: usize) {
-        self.note_unreachable();
+        self.note_unreachable(readies_max);
         let mut taken = 0;
         loop {
             let has_more_persisted = self.note_persisted();
@@ -70,8 +70,11 @@ impl Core {
     }
 
     /// Reports lost messages to Raft, which then sends those peers one message at a time until they respond.
-    fn note_unreachable(&self) {
-        let unreachable = self.peers.take_unreachable(|| self.replicas.raft.borrow().groups().collect());
+    fn note_unreachable(&self, count_max: usize) {
+        let unreachable = self.peers.take_unreachable(count_max, || self.replicas.raft.borrow().groups().collect());
+        if unreachable.len() == count_max {
+            self.replicas.turn.raise();
+        }
         for (group, peer) in unreachable {
             self.replicas.raft.borrow_mut().unreachable(group, peer);
         }
