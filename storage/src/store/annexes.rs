@@ -41,7 +41,7 @@ impl Annexes {
             names.retain(|name| AnnexNumber::of_file(name).is_some());
             self.last_number.set(names.iter().filter_map(|name| AnnexNumber::of_file(name)).max());
             self.files.replace(names);
-            self.delete_leftovers(disk, checkpoint).await;
+            self.delete_leftovers(disk, checkpoint).await?;
         }
 
         let number = self.last_number.get().unwrap_or_default().next();
@@ -90,14 +90,18 @@ impl Annexes {
     }
 
     /// Deletes the annexes of checkpoints that have failed. On a full drive they would take the next one's room.
-    pub(super) async fn delete_leftovers(&self, disk: &dyn Disk, checkpoint: &Path) {
-        // A checkpoint can fail after its rename. The sync rules out that a crash brings back the one before.
-        if self.files.borrow().is_empty() || disk.sync_dir(checkpoint.parent().unwrap_or(checkpoint)).await.is_err() {
-            return;
+    pub(super) async fn delete_leftovers(&self, disk: &dyn Disk, checkpoint: &Path) -> Result<(), StorageError> {
+        if self.files.borrow().is_empty() {
+            return Ok(());
         }
-        let Ok(durable) = read_checkpoint(disk, checkpoint).await else { return };
+        // A checkpoint can fail after its rename. The sync rules out that a crash brings back the one before.
+        let dir = checkpoint.parent().unwrap_or(checkpoint);
+        disk.sync_dir(dir).await.map_err(StorageError::sync_dir(dir))?;
+
+        let Ok(durable) = read_checkpoint(disk, checkpoint).await else { return Ok(()) };
         let named: Vec<_> = durable.iter().flat_map(Checkpoint::annex_paths).map(|(number, _)| number).collect();
         self.delete_all_but(disk, checkpoint, &named).await;
+        Ok(())
     }
 
     async fn delete_all_but(&self, disk: &dyn Disk, checkpoint: &Path, named: &[AnnexNumber]) {

@@ -112,7 +112,7 @@ impl Inner {
         self.shared.check_no_failure()?;
         let written = disk.replace_file_with_parts(&path, parts).await.map_err(StorageError::io("write", &path));
         if written.as_ref().is_err_and(StorageError::is_disk_full) {
-            self.annexes.delete_leftovers(disk, &path).await;
+            self.annexes.delete_leftovers(disk, &path).await?;
         }
         written?;
         self.wal.trim(sequence);
