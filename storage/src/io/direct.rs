@@ -3,13 +3,14 @@
 //! Where the file system has no O_DIRECT, files are opened through the page cache instead, with one warning per
 //! process: slower, equally durable (O_DSYNC and fdatasync do the same work there).
 
+use std::collections::VecDeque;
 use std::fs;
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Once;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
@@ -21,7 +22,7 @@ use super::backlog::{Backlog, InFlight};
 use super::descriptors::{on_worker, with_retries};
 use super::meter::{DriveMeter, Operation};
 use super::sectors::in_blocks;
-use super::{Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len};
+use super::{Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len, split_parts};
 
 /// The largest read in one submission; longer ones are several.
 const READ_SIZE_MAX_BYTES: usize = 4 << 20;
@@ -178,6 +179,14 @@ impl DirectFile {
         self.backlog.as_deref().map(Backlog::begin)
     }
 
+    async fn write_piece(&self, position: u64, parts: Vec<Bytes>, priority: Priority) -> io::Result<()> {
+        let len = padded_len(&parts);
+        let _turn = self.meter.queue.admit(len, priority, Instant::now()).await;
+        let buffer = aligned(len).filled_with(&parts);
+        drop(parts);
+        self.write_metered(position, buffer).await
+    }
+
     async fn write_metered(&self, position: u64, buffer: DmaBuffer) -> io::Result<()> {
         let _in_flight = self.in_flight();
         let (_timed, len) = (self.meter.begin(self.write), buffer.len());
@@ -195,8 +204,8 @@ impl DiskFile for DirectFile {
             let queue = &self.meter.queue;
             let _turn = match self.write {
                 // The write-ahead log has its own bound, and waits for no other write.
-                Operation::DurableWrite => queue.begin_urgent(),
-                _ => queue.admit(buffer.len(), Priority::Background).await,
+                Operation::DurableWrite => queue.begin_urgent(buffer.len(), Instant::now()),
+                _ => queue.admit(buffer.len(), Priority::Background, Instant::now()).await,
             };
             self.write_metered(position, buffer).await
         }
@@ -205,11 +214,21 @@ impl DiskFile for DirectFile {
 
     fn write_parts(&self, position: u64, parts: Vec<Bytes>, priority: Priority) -> LocalBoxFuture<'_, io::Result<()>> {
         async move {
+            let piece_bytes = || self.meter.queue.piece_bytes(Instant::now());
             let len = padded_len(&parts);
-            let _turn = self.meter.queue.admit(len, priority).await;
-            let buffer = aligned(len).filled_with(&parts);
-            drop(parts);
-            self.write_metered(position, buffer).await
+            if priority == Priority::Urgent || len <= piece_bytes() {
+                return self.write_piece(position, parts, priority).await;
+            }
+
+            let mut rest = VecDeque::from(parts);
+            let mut done = 0;
+            while done < len {
+                let piece = split_parts(&mut rest, piece_bytes());
+                let start = position + done as u64;
+                done += padded_len(&piece);
+                self.write_piece(start, piece, priority).await?;
+            }
+            Ok(())
         }
         .boxed_local()
     }
@@ -223,6 +242,28 @@ impl DiskFile for DirectFile {
             let _in_flight = self.in_flight();
             let _timed = self.meter.begin(Operation::Read);
             read(&self.file, self.sector_bytes, position, len).await.inspect(|bytes| self.meter.note_read(bytes.len()))
+        }
+        .boxed_local()
+    }
+
+    fn read_in_background(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {
+        async move {
+            let queue = &self.meter.queue;
+            let mut joined = BytesMut::new();
+            loop {
+                let piece_bytes = queue.piece_bytes(Instant::now()).min(len - joined.len());
+                let _turn = queue.admit(piece_bytes, Priority::Background, Instant::now()).await;
+                let piece = self.read_at(position + joined.len() as u64, piece_bytes).await?;
+                if piece_bytes == len {
+                    return Ok(piece);
+                }
+
+                joined.reserve(len - joined.len());
+                joined.extend_from_slice(&piece);
+                if piece.len() < piece_bytes || joined.len() == len {
+                    return Ok(joined.freeze());
+                }
+            }
         }
         .boxed_local()
     }

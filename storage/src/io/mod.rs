@@ -6,6 +6,7 @@
 //!
 //! **Invariant:** within this crate, only this folder uses the reactor, tests aside.
 
+use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -123,6 +124,10 @@ pub trait DiskFile {
     fn allocate(&self, len: u64) -> LocalBoxFuture<'_, io::Result<()>>;
     /// Reads up to `len` bytes from any position; fewer only at the end of the file.
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>>;
+    /// Like [`Self::read_at`], within the drive's window for background work.
+    fn read_in_background(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {
+        self.read_at(position, len)
+    }
     fn fdatasync(&self) -> LocalBoxFuture<'_, io::Result<()>>;
     fn truncate(&self, len: u64) -> LocalBoxFuture<'_, io::Result<()>>;
     /// Waits for writes that a killed process left in flight. The kernel completes them after the process has exited,
@@ -131,16 +136,32 @@ pub trait DiskFile {
     fn len(&self) -> LocalBoxFuture<'_, io::Result<u64>>;
 }
 
-/// A write's class in its drive's queue.
+/// An operation's class in its drive's queue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Priority {
-    /// A producer waits for it.
+    /// A client waits for it.
     Urgent,
     Background,
 }
 
 fn padded_len(parts: &[Bytes]) -> usize {
     parts.iter().map(Bytes::len).sum::<usize>().next_multiple_of(BLOCK_SIZE_BYTES)
+}
+
+/// Removes the first `len` bytes.
+pub(crate) fn split_parts(parts: &mut VecDeque<Bytes>, mut len: usize) -> Vec<Bytes> {
+    let mut taken = Vec::new();
+    while len > 0
+        && let Some(part) = parts.front_mut()
+    {
+        let piece = part.split_to(part.len().min(len));
+        if part.is_empty() {
+            parts.pop_front();
+        }
+        len -= piece.len();
+        taken.push(piece);
+    }
+    taken
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

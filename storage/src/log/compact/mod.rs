@@ -355,7 +355,7 @@ async fn try_rewrite(
     let mut output = Output::create(shared, dir, fresh, interval, budget.write_size_bytes, had_aborted).await?;
     for (view, source) in group.views.iter().zip(&group.sources) {
         let aborted = aborted_in(log, source).await?;
-        let mut scan = Scan::new(view.clone(), SCAN_CHUNK_BYTES);
+        let mut scan = Scan::new(view.in_background(), SCAN_CHUNK_BYTES);
         while let Some((header, position, batch)) = scan.next().await? {
             pace.spend(batch.len()).await?;
             let damaged = |error: thalweg_protocol::records::RecordError| view.damaged(position, error.to_string());

@@ -39,7 +39,7 @@ impl Survey {
     }
 
     async fn segment(&mut self, view: &SegmentView, beyond: bool, pace: &mut Pace<'_>) -> Result<(), StorageError> {
-        let mut scan = Scan::new(view.clone(), SCAN_CHUNK_BYTES);
+        let mut scan = Scan::new(view.in_background(), SCAN_CHUNK_BYTES);
         // Whole batches are verified: a changed producer id or attribute would change the outcome of a transaction.
         while let Some((header, position, batch)) = scan.next().await? {
             pace.spend(batch.len()).await?;
@@ -64,7 +64,7 @@ pub(super) async fn map_keys(
     pace: &mut Pace<'_>,
 ) -> Result<(), StorageError> {
     for view in dirty {
-        let mut scan = Scan::new(view.clone(), SCAN_CHUNK_BYTES);
+        let mut scan = Scan::new(view.in_background(), SCAN_CHUNK_BYTES);
         while let Some((header, position, batch)) = scan.next().await? {
             pace.spend(batch.len()).await?;
             let counts = header.next_offset() > from && !header.attributes.is_control();

@@ -82,7 +82,7 @@ impl LogCopy {
                 return Ok(FileCopy::Changed);
             }
             let len = CHUNK_SIZE_BYTES.min((range.end - at) as usize);
-            let bytes = from.read_at(at, len).await.map_err(StorageError::io("read", &place.path))?;
+            let bytes = from.read_in_background(at, len).await.map_err(StorageError::io("read", &place.path))?;
             if bytes.len() < len {
                 return Ok(FileCopy::Changed);
             }

@@ -10,7 +10,7 @@ use thalweg_raft_types::Limit;
 
 use super::rules::{Cursor, Rules, check_crc};
 use crate::error::StorageError;
-use crate::io::DiskFile;
+use crate::io::{DiskFile, Priority};
 use crate::log::PartitionLog;
 use crate::log::segment::sums::{Sums, header_sum};
 use crate::log::segment::{FileKind, FilePlace, Identity, Segment};
@@ -33,6 +33,7 @@ pub(in crate::log) struct SegmentView {
     pub(in crate::log) written: u64,
     fragment: Bytes,
     shared: Rc<CoreShared>,
+    priority: Priority,
 }
 
 impl PartitionLog {
@@ -50,11 +51,17 @@ impl PartitionLog {
             written: segment.file_bytes(),
             fragment: fragment.unwrap_or_default(),
             shared: Rc::clone(&self.shared),
+            priority: Priority::Urgent,
         }
     }
 }
 
 impl SegmentView {
+    /// A copy for work that no client waits for.
+    pub(in crate::log) fn in_background(&self) -> Self {
+        Self { priority: Priority::Background, ..self.clone() }
+    }
+
     /// Reads `len` bytes at `position`, or fewer at the segment's end.
     pub(in crate::log) async fn read(&self, position: u64, len: usize) -> Result<Bytes, StorageError> {
         let end = (position + len as u64).min(self.size_bytes);
@@ -89,7 +96,12 @@ impl SegmentView {
     }
 
     async fn read_at(&self, from: u64, len: usize) -> Result<Bytes, StorageError> {
-        self.open().await?.read_at(from, len).await.map_err(StorageError::io("read", &self.place.path))
+        let file = self.open().await?;
+        let read = match self.priority {
+            Priority::Urgent => file.read_at(from, len),
+            Priority::Background => file.read_in_background(from, len),
+        };
+        read.await.map_err(StorageError::io("read", &self.place.path))
     }
 
     pub(in crate::log) async fn open(&self) -> Result<Rc<dyn DiskFile>, StorageError> {

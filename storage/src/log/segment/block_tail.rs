@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 use futures::future::join_all;
 use thalweg_raft_types::Limit;
 
-use crate::io::{BLOCK_SIZE_BYTES, DiskFile, Priority};
+use crate::io::{BLOCK_SIZE_BYTES, DiskFile, Priority, split_parts};
 
 /// The largest single write, in bytes.
 const WRITE_SIZE_MAX_BYTES: usize = 1 << 20;
@@ -105,17 +105,8 @@ impl Source {
         starts.map(|start| (position + start as u64, self.split_to(write_bytes.min(len - start)))).collect()
     }
 
-    fn split_to(&mut self, mut len: usize) -> Vec<Bytes> {
-        let mut taken = Vec::new();
-        while let Some(part) = self.parts.front_mut().filter(|_| len > 0) {
-            let piece = part.split_to(part.len().min(len));
-            if part.is_empty() {
-                self.parts.pop_front();
-            }
-            len -= piece.len();
-            taken.push(piece);
-        }
-        taken
+    fn split_to(&mut self, len: usize) -> Vec<Bytes> {
+        split_parts(&mut self.parts, len)
     }
 
     /// Copies the remaining bytes, so that they do not pin a larger allocation.

@@ -120,7 +120,7 @@ impl Shipment {
         if !is_within {
             return Ok(None);
         }
-        let read = file.open(shipped).await?.read_at(position, len).await;
+        let read = file.open(shipped).await?.read_in_background(position, len).await;
         if let Some(view) = self.verifier.views.get(&shipped.base_offset).filter(|_| shipped.kind == FileKind::Log) {
             return self.verifier.check(view, position, len, read).map(Some);
         }
