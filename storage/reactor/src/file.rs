@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
@@ -23,6 +24,19 @@ pub fn sector_bytes(file: &fs::File) -> usize {
     let status = statx(file, c"", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN);
     let told = status.map_or(0, |status| status.stx_dio_offset_align as usize);
     if told.is_power_of_two() && told <= SECTOR_MAX_BYTES { told.max(ALIGNMENT_BYTES) } else { ALIGNMENT_BYTES }
+}
+
+/// The crate `libc` does not name it. It is the same on all supported architectures.
+const F_SETSIG: libc::c_int = 10;
+
+/// Returns whether this is the only open handle of its file, in any process. Others then cannot open the file before
+/// the handle is closed. False if the file system has no leases, or another user owns the file.
+#[expect(unsafe_code, reason = "leases have no safe interface")]
+pub fn try_lease(file: &fs::File) -> bool {
+    // SAFETY: both commands take a number.
+    let set = |command, value: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), command, value) } == 0;
+    // An attempt to open the file signals the lease's holder. SIGURG is ignored, whereas SIGIO would end the process.
+    set(F_SETSIG, libc::SIGURG) && set(libc::F_SETLEASE, libc::F_WRLCK)
 }
 
 /// An open file of this core; clones are the same file.

@@ -46,7 +46,7 @@ pub use self::classes::Class;
 pub use self::executor::{
     Label, Task, Thread, poll_before_sleep, run, run_in, spawn, spawn_in, spawn_thread, yield_if_due, yield_now,
 };
-pub use self::file::{File, SECTOR_MAX_BYTES, sector_bytes};
+pub use self::file::{File, SECTOR_MAX_BYTES, sector_bytes, try_lease};
 pub use self::histogram::Histogram;
 pub use self::join::{join_all, join_at_most, join_bounded};
 pub use self::load::{Load, load, stalls};

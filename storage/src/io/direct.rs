@@ -22,7 +22,9 @@ use super::backlog::{Backlog, InFlight};
 use super::descriptors::{on_worker, with_retries};
 use super::meter::{DriveMeter, Operation};
 use super::sectors::in_blocks;
-use super::{Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len, split_parts};
+use super::{
+    Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len, shrink, split_parts,
+};
 
 /// The largest read in one submission; longer ones are several.
 const READ_SIZE_MAX_BYTES: usize = 4 << 20;
@@ -80,6 +82,20 @@ impl Disk for DirectDisk {
 
     fn remove_dir_all<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {
         on_path(path, fs::remove_dir_all)
+    }
+
+    fn shrink_unused<'a>(&'a self, path: &'a Path, step_bytes: u64) -> LocalBoxFuture<'a, io::Result<bool>> {
+        on_path(path, move |path| shrink::shrink_unused(&path, step_bytes))
+    }
+
+    fn link_if_longer<'a>(
+        &'a self,
+        path: &'a Path,
+        alias: &Path,
+        size_bytes: u64,
+    ) -> LocalBoxFuture<'a, io::Result<bool>> {
+        let alias = alias.to_path_buf();
+        on_path(path, move |path| shrink::link_if_longer(&path, &alias, size_bytes))
     }
 
     fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> LocalBoxFuture<'a, io::Result<()>> {

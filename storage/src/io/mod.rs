@@ -27,6 +27,7 @@ mod meter;
 mod planted;
 mod queue;
 mod sectors;
+mod shrink;
 pub mod sim;
 
 pub use self::backlog::Backlog;
@@ -58,6 +59,20 @@ pub trait Disk {
     fn read_dir<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Vec<PathBuf>>>;
     fn remove_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
     fn remove_dir_all<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
+    /// Frees the last bytes of a file that awaits its removal, unless it is that short or still in use. Returns whether
+    /// it did.
+    fn shrink_unused<'a>(&'a self, _path: &'a Path, _step_bytes: u64) -> LocalBoxFuture<'a, io::Result<bool>> {
+        Box::pin(async { Ok(false) })
+    }
+    /// Gives a file above this size a second name, for [`Self::shrink_unused`]. Returns whether it did.
+    fn link_if_longer<'a>(
+        &'a self,
+        _path: &'a Path,
+        _alias: &Path,
+        _size_bytes: u64,
+    ) -> LocalBoxFuture<'a, io::Result<bool>> {
+        Box::pin(async { Ok(false) })
+    }
     fn rename<'a>(&'a self, from: &'a Path, to: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
     /// Makes creations, removals and renames in this directory durable.
     fn sync_dir<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;

@@ -52,6 +52,7 @@ impl Store {
             self.run_clock(),
             self.run_space_checks(),
             self.run_tidying(),
+            self.run_sweeps(),
             self.run_downloads(),
             self.run_eviction(),
             self.run_moves()
@@ -116,7 +117,16 @@ impl Store {
         Ok(())
     }
 
-    /// Runs retention and deletes files. A deletion waits until its record in the write-ahead log is durable.
+    async fn run_sweeps(&self) -> Result<(), StorageError> {
+        let inner = &self.inner;
+        let mut ticks = pin!(ticks(inner));
+        while next(inner, &inner.closed, ticks.as_mut()).await.is_some() {
+            inner.deleter.sweep_gradually(inner).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs retention, and renames files for their removal. A deletion waits until its record in the write-ahead log is durable.
     async fn run_tidying(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
         inner.look_for_missing_files().await;
@@ -152,6 +162,7 @@ impl Store {
         self.inner.note_time(now);
         self.work().await?;
         self.tidy(now).await?;
+        self.inner.deleter.sweep(&self.inner, now.instant).await?;
         self.inner.check_free_space().await
     }
 
@@ -169,8 +180,7 @@ impl Store {
             inner.retention_due.set(after(now.instant, inner.config.retention_check_interval_ms));
             self.check_retention_among(self.logs(), now).await?;
         }
-        self.check_retention_where_wanted(now).await?;
-        inner.deleter.sweep(inner, now.instant).await
+        self.check_retention_where_wanted(now).await
     }
 }
 

@@ -124,6 +124,7 @@ impl Inner {
         }
         for (log, swaps) in &draft.swaps.into_inner() {
             let settled = async {
+                self.deleter.keep_replaced(self, log, swaps).await;
                 settle_swaps(log, swaps).await?;
                 self.deleter.delete_merged(self, log, &swaps.merged).await
             };

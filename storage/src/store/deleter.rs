@@ -21,6 +21,8 @@ use crate::time::after;
 use crate::types::{GroupId, WalSequence};
 use crate::wal::WalRecord;
 
+mod gradual;
+
 /// The pending deletions of one core.
 #[derive(Default)]
 pub(super) struct Deleter {
@@ -40,6 +42,7 @@ pub(super) struct Deleter {
 }
 
 /// A renamed file or directory that waits for its removal.
+#[derive(Clone)]
 struct Doomed {
     path: PathBuf,
     is_directory: bool,
@@ -202,8 +205,9 @@ impl Deleter {
 
     /// Removes the files and directories whose delay has passed. Removed replicas do not keep a drive full that long.
     pub(super) async fn sweep(&self, inner: &Inner, now: Instant) -> Result<(), StorageError> {
-        let _guard = self.gate.pass().await;
         loop {
+            // A checkpoint needs the gate, and must not wait for a whole sweep: the write-ahead log would fill.
+            let _guard = self.gate.pass().await;
             let due = {
                 let mut doomed = self.doomed.borrow_mut();
                 let is_full = inner.is_low_on_space.get();

@@ -149,7 +149,7 @@ impl Inner {
         if !was_full {
             return Ok(());
         }
-        // The task that normally deletes files may be waiting for room in the write-ahead log.
+        // The next regular sweep may be a second away.
         self.deleter.sweep(self, self.shared.disk.instant()).await?;
         if is_low {
             return Ok(());

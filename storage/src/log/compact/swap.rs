@@ -45,6 +45,11 @@ pub(crate) struct Swaps {
 }
 
 impl Swaps {
+    /// The base offsets of the segments whose files the renames replace.
+    pub(crate) fn replaced(&self) -> impl Iterator<Item = KafkaOffset> {
+        self.segments.iter().map(|(base, _)| *base)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.segments.is_empty() && self.merged.is_empty()
     }
