@@ -14,7 +14,7 @@ use crate::error::StorageError;
 use crate::event::{Gate, Signal};
 use crate::log::{
     CacheShare, CompactionBudget, CoreLimits, CoreShared, Delivery, LogConfig, LogDescriptor, LogPoint, LogRef,
-    LogStartError, NodePools, PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed, pack,
+    LogStartError, NodePools, PartitionLog, ProducerState, Shipment, UpkeepStats, encode_installed,
 };
 use crate::types::{EntryKind, GroupId, GroupMap, HardState, Incarnation, LogEntry, RaftIndex, Term, WalSequence};
 use crate::wal::{Wal, WalConfig, WalRecord};
@@ -368,7 +368,7 @@ impl Store {
     /// When the disk fails or is full, or a segment is damaged.
     pub async fn ship(&self, group: GroupId) -> Result<Option<Shipment>, StorageError> {
         match self.log(group) {
-            Some(log) => pack(&log).await,
+            Some(log) => self.inner.pack_without_direct_appends(&log).await,
             None => Ok(None),
         }
     }

@@ -4,7 +4,8 @@
 use std::cell::Cell;
 
 use super::{Inner, Store};
-use crate::log::{DirectAppends, LogRef, PartitionLog, write_direct};
+use crate::error::StorageError;
+use crate::log::{DirectAppends, LogRef, PartitionLog, Shipment, pack, write_direct};
 
 /// Entries gather once their log has this many times the minimum of a direct append in flight. With less, the wait for
 /// the previous write would not fill a run.
@@ -57,7 +58,28 @@ impl Inner {
         let is_readable = self.shared.has_level_5.get();
         // If checkpoints fall behind, batches must fill the write-ahead log, which slows the producers.
         let is_covered_soon = self.direct.uncovered_bytes() < self.wal.capacity_bytes();
-        is_allowed && is_readable && is_covered_soon && log.takes_direct_appends()
+        // A repair may have to seal the active segment.
+        let is_intact = !self.shared.damages.has(log.group());
+        is_allowed && is_readable && is_covered_soon && is_intact && log.takes_direct_appends()
+    }
+
+    /// A shipment seals the active segment at the commit index, which cuts off uncommitted direct appends. Their commit
+    /// may need the shipment's receiver, so a checkpoint takes them over.
+    pub(super) async fn pack_without_direct_appends(&self, log: &LogRef) -> Result<Option<Shipment>, StorageError> {
+        let _pause = log.borrow_mut().pause_direct_appends();
+        if !log.borrow().may_seal() {
+            // Most entries are committed meanwhile, or covered by another shipment's checkpoint.
+            self.wait_durable(self.wal.last_appended()).await?;
+            drop(self.checkpointing.pass().await);
+        }
+
+        let shipment = pack(log).await?;
+        if shipment.is_some() || !log.borrow().direct.awaits_checkpoint() || log.borrow().may_seal() {
+            return Ok(shipment);
+        }
+        // The caller takes an error for one of this log, but a failed checkpoint concerns the whole store.
+        self.try_checkpoint().await.inspect_err(|error| self.shared.fail(error))?;
+        pack(log).await
     }
 
     /// Returns false if the entries must go to the write-ahead log instead.

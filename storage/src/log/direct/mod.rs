@@ -11,6 +11,7 @@
 //! - **Invariant:** referenced bytes stay until a checkpoint covers the reference, or their entry is durably replaced.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::{Rc, Weak};
 
 use thalweg_protocol::KafkaOffset;
 
@@ -47,6 +48,8 @@ pub(crate) type ReferencedSegments = BTreeMap<KafkaOffset, RaftIndex>;
 #[derive(Default)]
 pub(crate) struct Direct {
     pub(crate) allowed: DirectAppends,
+    /// Alive while a shipment is about to seal the active segment.
+    pause: Weak<()>,
     /// A segment, and the length up to which space was allocated for its file.
     allocated: (KafkaOffset, u64),
     /// During replay: the first entry whose reference is not confirmed.
@@ -116,6 +119,11 @@ impl Direct {
         self.referenced.contains_key(&segment) || self.last_placed_in(segment).is_some()
     }
 
+    /// Whether the write-ahead log has references that no checkpoint covers.
+    pub(crate) fn awaits_checkpoint(&self) -> bool {
+        !self.referenced.is_empty()
+    }
+
     /// Entries from `index` on are replaced.
     pub(super) fn truncate(&mut self, index: RaftIndex) {
         self.replacement = index;
@@ -163,22 +171,40 @@ impl PartitionLog {
         self.direct.allowed = allowed;
     }
 
-    /// False for compacted logs, because shipping one seals its active segment at the commit index.
     pub(crate) fn takes_direct_appends(&self) -> bool {
-        self.is_append_only() && self.commit >= self.direct.replacement
+        self.is_usable_in_place() && self.commit >= self.direct.replacement && self.direct.pause.strong_count() == 0
     }
 
     /// Whether the log is usable, stays in its directory, and is not compacted.
     pub(crate) fn is_append_only(&self) -> bool {
+        let is_compacted = self.config.compact_enabled || self.has_records_before_entries();
+        self.is_usable_in_place() && !is_compacted
+    }
+
+    fn is_usable_in_place(&self) -> bool {
         let state = &self.disk_state;
         let is_usable = !(state.removed || state.lost || state.unwritable) && self.direct.unread.is_empty();
-        let stays = state.moving.is_none() && !self.direct.has_moved;
-        let is_compacted = self.config.compact_enabled || self.has_records_before_entries();
-        is_usable && stays && !is_compacted
+        is_usable && state.moving.is_none() && !self.direct.has_moved
+    }
+
+    /// Sends all entries through the write-ahead log until the result is dropped.
+    pub(crate) fn pause_direct_appends(&mut self) -> Rc<()> {
+        let pause = self.direct.pause.upgrade().unwrap_or_default();
+        self.direct.pause = Rc::downgrade(&pause);
+        pause
+    }
+
+    /// Gives up the places of unflushed entries in the files, if a checkpoint holds those entries. The caller holds the
+    /// log's gate.
+    pub(super) fn release_covered_places(&mut self) {
+        assert!(self.direct.pause.strong_count() > 0, "group {}: a run may be in flight", self.group);
+        if !self.direct.awaits_checkpoint() && self.direct.unread.is_empty() {
+            self.direct.forget_ahead();
+        }
     }
 
     /// Whether the bytes past the active segment's logical end can be discarded.
-    pub(super) fn may_seal(&self) -> bool {
+    pub(crate) fn may_seal(&self) -> bool {
         let direct = &self.direct;
         direct.ahead.is_empty() && (direct.referenced.is_empty() || self.commit >= direct.replacement)
     }

@@ -130,7 +130,7 @@ impl Shipment {
 }
 
 /// Seals the active segment and packs all committed entries. Returns `None` while a membership change is being applied
-/// or direct appends are uncommitted, and for a removed replica.
+/// or recovery needs bytes past the segment's end, and for a removed replica. Direct appends must be paused.
 ///
 /// # Errors
 /// When the disk fails or is full, or a segment is damaged.
@@ -142,6 +142,7 @@ async fn try_pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
     write_committed(log).await?;
+    log.borrow_mut().release_covered_places();
     if !log.borrow().may_seal() {
         return Ok(None);
     }

@@ -25,12 +25,10 @@ fn replace(running: &Running, index: u64) {
 }
 
 #[test]
-fn compacted_moving_and_damaged_logs_take_no_direct_appends() {
+fn compacted_logs_take_direct_appends_unless_they_move_or_are_damaged() {
     let sim = SimDisk::new(1);
     let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
     log.borrow_mut().set_config(LogConfig { compact_enabled: true, ..direct_config().log_config });
-    assert!(!goes_direct(&mut running, &log, LARGE_BYTES), "compacted");
-    log.borrow_mut().set_config(direct_config().log_config);
     assert!(goes_direct(&mut running, &log, LARGE_BYTES));
     assert!(matches!(running.store.ask_move(GROUP, Path::new("/data")), MoveAsked::Begun(_)));
     assert!(!goes_direct(&mut running, &log, LARGE_BYTES), "moving");
@@ -118,13 +116,42 @@ fn an_unlogged_entry_does_not_overwrite_a_batch_that_is_being_replaced() {
 
 /// Sealing truncates the segment's file.
 #[test]
-fn a_shipment_does_not_cut_off_a_batch_that_is_being_replaced() {
+fn a_shipment_does_not_cut_off_a_batch_that_recovery_needs() {
+    for (turns, is_replaced) in (0..80).flat_map(|turns| [(turns, false), (turns, true)]) {
+        let sim = SimDisk::new(turns);
+        let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
+        assert!(goes_direct(&mut running, &log, LARGE_BYTES));
+        sim.change_faults(|faults| faults.one_at_a_time = true);
+        if is_replaced {
+            replace(&running, 2);
+        }
+        let store = running.store.clone();
+        running.begin(turns, async move { drop(store.ship(GROUP).await.unwrap()) });
+        drop((running, log));
+
+        let (mut running, log) = reopen(&sim, direct_config());
+        assert!(running.store.damaged().is_empty(), "{turns} turns");
+        assert!(running.run(read_all(&log)).len() > LARGE_BYTES, "{turns} turns");
+    }
+}
+
+/// With one follower down, the commit waits for the shipment's receiver.
+#[test]
+fn a_shipment_does_not_wait_for_the_commit_of_a_direct_append() {
     let sim = SimDisk::new(1);
     let (mut running, log) = begin(&sim, DirectAppends::OnAnyDrive);
     assert!(goes_direct(&mut running, &log, LARGE_BYTES));
-    replace(&running, 2);
-    assert!(running.run(running.store.clone().ship(GROUP)).unwrap().is_none());
-    assert!(sim.content(Path::new(SEGMENT)).unwrap().len() > 16_000);
+    let shipment = running.run(running.store.clone().ship(GROUP)).unwrap().unwrap();
+    assert_eq!(shipment.end.index, RaftIndex(1));
+
+    log.borrow_mut().commit(RaftIndex(2));
+    running.run(flush(&log, FlushMode::FullBlocks)).unwrap();
+    assert!(goes_direct(&mut running, &log, LARGE_BYTES));
+    log.borrow_mut().commit(RaftIndex(3));
+    let expected = running.run(read_all(&log));
+    drop((running, log));
+    let (mut running, log) = reopen(&sim, direct_config());
+    assert!(running.run(read_all(&log)) == expected);
 }
 
 #[test]
