@@ -23,7 +23,7 @@ use super::descriptors::{on_worker, with_retries};
 use super::meter::{DriveMeter, Operation};
 use super::sectors::in_blocks;
 use super::{
-    Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len, shrink, split_parts,
+    Cause, Disk, DiskFile, DiskSpace, DmaBuffer, Inner, OpenMode, Priority, blocking, padded_len, shrink, split_parts,
 };
 
 /// The largest read in one submission; longer ones are several.
@@ -56,6 +56,7 @@ impl DirectDisk {
 impl Disk for DirectDisk {
     fn open<'a>(&'a self, path: &'a Path, mode: OpenMode) -> LocalBoxFuture<'a, io::Result<Rc<dyn DiskFile>>> {
         async move {
+            let cause = Cause::of(path);
             let backlog = Backlog::of(&self.backlogs, path).cloned();
             let (meter, path) = (Rc::clone(self.meter(path)), path.to_path_buf());
             let inspect = |file: fs::File| (sector_bytes(&file), File::new(file));
@@ -63,7 +64,7 @@ impl Disk for DirectDisk {
             // Durable writes delay acknowledgements, so they are submitted at once.
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
             let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
-            Ok(in_blocks(Rc::new(DirectFile { file, sector_bytes, meter, backlog, write }), mode))
+            Ok(in_blocks(Rc::new(DirectFile { file, sector_bytes, meter, backlog, write, cause }), mode))
         }
         .boxed_local()
     }
@@ -116,13 +117,13 @@ impl Disk for DirectDisk {
     }
 
     fn replace_file_with_parts<'a>(&'a self, path: &'a Path, parts: Vec<Bytes>) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.meter(path).note_written(parts.iter().map(Bytes::len).sum());
+        self.meter(path).note_written(Cause::of(path), parts.iter().map(Bytes::len).sum());
         let path = path.to_path_buf();
         unblock(move || blocking::replace_file(&path, parts)).boxed_local()
     }
 
     fn write_file<'a>(&'a self, path: &'a Path, content: Bytes) -> LocalBoxFuture<'a, io::Result<()>> {
-        self.meter(path).note_written(content.len());
+        self.meter(path).note_written(Cause::of(path), content.len());
         on_path(path, move |path| blocking::write_file(&path, &content))
     }
 
@@ -145,7 +146,7 @@ impl Disk for DirectDisk {
 }
 
 fn aligned(len: usize) -> DmaBuffer {
-    DmaBuffer { inner: Inner::Aligned(AlignedBuffer::for_writing(len)) }
+    DmaBuffer { inner: Inner::Aligned(AlignedBuffer::for_writing(len)), content_bytes: len }
 }
 
 fn on_path<T: Send + 'static>(
@@ -188,6 +189,7 @@ struct DirectFile {
     backlog: Option<Rc<Backlog>>,
     /// The kind of this file's writes.
     write: Operation,
+    cause: Cause,
 }
 
 impl DirectFile {
@@ -205,8 +207,14 @@ impl DirectFile {
 
     async fn write_metered(&self, position: u64, buffer: DmaBuffer) -> io::Result<()> {
         let _in_flight = self.in_flight();
-        let (_timed, len) = (self.meter.begin(self.write), buffer.len());
-        write(&self.file, self.sector_bytes, position, buffer).await.inspect(|()| self.meter.note_written(len))
+        let _timed = self.meter.begin(self.write);
+        let content_bytes = buffer.content_bytes;
+        let blank_bytes = buffer.len() - content_bytes;
+        write(&self.file, self.sector_bytes, position, buffer).await?;
+
+        self.meter.note_written(self.cause, content_bytes);
+        self.meter.note_written(if content_bytes == 0 { Cause::Zeroing } else { Cause::Padding }, blank_bytes);
+        Ok(())
     }
 }
 
@@ -220,7 +228,7 @@ impl DiskFile for DirectFile {
             let queue = &self.meter.queue;
             let _turn = match self.write {
                 // The write-ahead log has its own bound, and waits for no other write.
-                Operation::DurableWrite => queue.begin_urgent(buffer.len(), Instant::now()),
+                Operation::DurableWrite => queue.begin_urgent(buffer.content_bytes, Instant::now()),
                 _ => queue.admit(buffer.len(), Priority::Background, Instant::now()).await,
             };
             self.write_metered(position, buffer).await

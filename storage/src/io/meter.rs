@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use thalweg_reactor::Histogram;
 
+use super::Cause;
 use super::queue::WriteQueue;
 
 /// A kind of file operation.
@@ -26,7 +27,8 @@ pub struct DriveUsage {
     pub reads: Histogram,
     pub syncs: Histogram,
     pub in_flight: u64,
-    pub written_bytes: u64,
+    /// In the order of [`Cause::ALL`].
+    pub written_bytes: [u64; Cause::ALL.len()],
     pub read_bytes: u64,
 }
 
@@ -41,7 +43,8 @@ impl DriveMeter {
     /// `cores` is the number of cores that share the drive.
     pub fn new(dir: PathBuf, cores: usize) -> Self {
         let [durable_writes, writes, reads, syncs] = [Histogram::SECONDS; _];
-        let usage = DriveUsage { durable_writes, writes, reads, syncs, in_flight: 0, written_bytes: 0, read_bytes: 0 };
+        let usage =
+            DriveUsage { durable_writes, writes, reads, syncs, in_flight: 0, written_bytes: [0; _], read_bytes: 0 };
         Self { dir, usage: RefCell::new(usage), queue: WriteQueue::new(cores) }
     }
 
@@ -59,8 +62,10 @@ impl DriveMeter {
         Timed { meter: self, operation, began: Instant::now() }
     }
 
-    pub(super) fn note_written(&self, bytes: usize) {
-        self.usage.borrow_mut().written_bytes += bytes as u64;
+    pub(super) fn note_written(&self, cause: Cause, bytes: usize) {
+        if let Some(total) = self.usage.borrow_mut().written_bytes.get_mut(cause as usize) {
+            *total += bytes as u64;
+        }
     }
 
     pub(super) fn note_read(&self, bytes: usize) {

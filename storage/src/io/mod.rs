@@ -20,6 +20,7 @@ use thalweg_reactor::AlignedBuffer;
 mod backlog;
 mod blocking;
 mod canary;
+mod cause;
 pub mod descriptors;
 mod direct;
 mod links;
@@ -32,6 +33,7 @@ pub mod sim;
 
 pub use self::backlog::Backlog;
 pub use self::canary::Canary;
+pub use self::cause::Cause;
 pub use self::direct::{direct_disk, metered_disk};
 pub use self::links::{HostLinks, Links, Lock};
 pub use self::meter::{DriveMeter, DriveUsage};
@@ -188,6 +190,8 @@ pub struct DiskSpace {
 /// Memory that a disk writes from.
 pub struct DmaBuffer {
     inner: Inner,
+    /// The rest is padding. A buffer without content zeroes its file.
+    pub(crate) content_bytes: usize,
 }
 
 enum Inner {
@@ -199,7 +203,7 @@ enum Inner {
 impl DmaBuffer {
     /// A heap buffer, for disks that need no alignment. It holds a non-zero pattern, to expose code that expects zeros.
     pub(crate) fn heap(len: usize) -> Self {
-        Self { inner: Inner::Heap(vec![0xa5; len]) }
+        Self { inner: Inner::Heap(vec![0xa5; len]), content_bytes: len }
     }
 
     /// Copies `parts` to the start, and zeroes the rest.
@@ -211,6 +215,8 @@ impl DmaBuffer {
             target.copy_from_slice(part);
         }
         rest.fill(0);
+        let padding_bytes = rest.len();
+        self.content_bytes = self.len() - padding_bytes;
         self
     }
 

@@ -76,6 +76,7 @@ impl WalFile {
         }
         let mut zeros = disk.allocate(len as usize);
         zeros.as_mut_slice().fill(0);
+        zeros.content_bytes = 0;
         self.handle.write_at(from, zeros).await.map_err(StorageError::io("zero", &self.path))?;
         self.zeroed_bytes.set(from + len);
         Ok(())

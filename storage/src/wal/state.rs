@@ -267,6 +267,7 @@ impl State {
             frames: taken.frames,
             payload_len: taken.payload_len as u32,
         };
+        buffer.content_bytes = HEADER_LEN + taken.payload_len;
         header.seal(buffer.as_mut_slice());
         let (_, padding) = buffer.as_mut_slice().split_at_mut(header.size_bytes());
         assert!(padding.len() < self.current.file.handle.sector_bytes(), "a block reaches its write's last sector");

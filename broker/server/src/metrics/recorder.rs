@@ -9,7 +9,7 @@ use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft::{Role, RoleChange};
 use thalweg_raft_types::{GroupId, GroupMap};
 use thalweg_reactor::Histogram;
-use thalweg_storage::io::DriveMeter;
+use thalweg_storage::io::{Cause, DriveMeter};
 
 use super::requests::Requests;
 use super::series::Label;
@@ -142,8 +142,11 @@ fn report_drive(series: &mut Series, drive: &DriveMeter) {
     for (operation, latency) in operations {
         series.add(Metric::drive_operation_seconds, &[dir.clone(), operation.into()], &latency);
     }
+    for (cause, bytes) in Cause::ALL.into_iter().zip(usage.written_bytes) {
+        series.add(Metric::drive_written_by_cause_bytes_total, &[dir.clone(), cause.name().into()], bytes);
+    }
     let dir = &[dir];
     series.add(Metric::drive_operations_in_flight, dir, usage.in_flight);
-    series.add(Metric::drive_written_bytes_total, dir, usage.written_bytes);
+    series.add(Metric::drive_written_bytes_total, dir, usage.written_bytes.iter().sum::<u64>());
     series.add(Metric::drive_read_bytes_total, dir, usage.read_bytes);
 }

@@ -102,6 +102,8 @@ metrics! {
             "Longest response time of a drive in the last 3 s, from its checks and its operations in flight";
         drive_stalled: Gauge[dir], "1 if a drive hangs or crawls while another node's are quicker, or has hung for 15 s";
         drive_written_bytes_total: Counter[dir], "Bytes written, for all purposes";
+        drive_written_by_cause_bytes_total: Counter[dir, cause],
+            "Those bytes by cause: log, zeroing, padding, segments, rewrites, indexes, checkpoints or other";
         drive_read_bytes_total: Counter[dir], "Bytes read, for all purposes";
         disk_full: Gauge[core], "1 if a drive has too little space for more records";
         dead_drives: Gauge[core], "Directories of log.dirs that are offline";
