@@ -1,11 +1,50 @@
 //! The settings of mimalloc, the allocator of `thalwegd`, and the watch on the size of the process.
 
+use std::alloc::{GlobalAlloc, Layout};
 use std::time::Duration;
 
-use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
+use libmimalloc_sys::{mi_collect, mi_malloc, mi_option_set_default, mi_option_t};
+use mimalloc::MiMalloc;
 use thalweg_model::config::Config;
+use thalweg_reactor::count_allocation;
 use thalweg_replica::settings;
 use thalweg_storage::log::CacheShare;
+
+/// mimalloc, with a count for each thread.
+pub struct Allocator;
+
+#[expect(unsafe_code, reason = "an allocator's interface is unsafe")]
+// SAFETY: all memory is mimalloc's, whose every block has a word's alignment.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline(always)]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        count_allocation();
+        // SAFETY: the caller's guarantees are passed on. The call with an alignment takes twice the instructions.
+        unsafe {
+            if layout.align() <= align_of::<usize>() { mi_malloc(layout.size()).cast() } else { MiMalloc.alloc(layout) }
+        }
+    }
+
+    #[inline(always)]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        count_allocation();
+        // SAFETY: the caller's guarantees are passed on.
+        unsafe { MiMalloc.alloc_zeroed(layout) }
+    }
+
+    #[inline(always)]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        count_allocation();
+        // SAFETY: the caller's guarantees are passed on.
+        unsafe { MiMalloc.realloc(block, layout, size) }
+    }
+
+    #[inline(always)]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: the caller's guarantees are passed on.
+        unsafe { MiMalloc.dealloc(block, layout) }
+    }
+}
 
 /// `mi_option_purge_delay`, which the crate does not name.
 const PURGE_DELAY: mi_option_t = 15;

@@ -4,6 +4,8 @@ mod allocator;
 pub mod process;
 mod signals;
 
+pub use self::allocator::Allocator;
+
 /// The services of `thalwegd`, in the order of their start.
 pub const SERVICES: &[thalweg_service::Prepare] = &[
     thalweg_registry::prepare,

@@ -1,7 +1,7 @@
 //! `thalwegd`
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: thalweg_broker::Allocator = thalweg_broker::Allocator;
 
 fn main() -> std::process::ExitCode {
     thalweg_broker::process::main(thalweg_broker::SERVICES)

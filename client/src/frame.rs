@@ -20,6 +20,10 @@ pub(crate) const RESPONSE_SIZE_MAX_BYTES: usize = 128 << 20;
 /// A request with its size prefix and header, ready to send.
 pub fn encode<Q: Request>(request: &Q, version: i16, correlation_id: i32, client_id: &StrBytes) -> Result<Bytes> {
     let mut frame = start_request(Q::KEY, version, Q::header_version(version), correlation_id, client_id)?;
+    if Q::KEY == ApiKey::Produce as i16 {
+        // A growing buffer would copy the records several times.
+        frame.reserve(request.compute_size(version).unwrap_or_default());
+    }
     request.encode(&mut frame, version).map_err(|error| unencodable(Q::KEY, version, &error))?;
     finish_request(frame, Q::KEY, version)
 }

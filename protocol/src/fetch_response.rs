@@ -3,12 +3,13 @@
 //! The message types would copy every batch. Here a response is a list of pieces: slices of one buffer with all other
 //! fields, and between them the batches as they are in memory.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::fetch_response::{FetchResponse, NodeEndpoint, PartitionData};
 use kafka_protocol::protocol::{Encodable, Message, StrBytes};
 use uuid::Uuid;
 
+use crate::Few;
 use crate::error::ErrorCode;
 use crate::response::EncodeError;
 use crate::wire::put_unsigned_varint;
@@ -69,7 +70,7 @@ impl FetchLayout {
         if version < known.min || version > known.max {
             return Err(EncodeError::Message { version, reason: "no such version".to_owned() });
         }
-        let mut writer = Writer { version, own: BytesMut::with_capacity(estimate(body)), cuts: Vec::new() };
+        let mut writer = Writer { version, own: Vec::with_capacity(estimate(body)), cuts: Few::new() };
         writer.own.put_i32(0);
         writer.own.put_i32(correlation_id);
         writer.no_tags();
@@ -103,9 +104,9 @@ fn estimate(body: &FetchBody) -> usize {
 struct Writer {
     version: i16,
     /// Everything but records.
-    own: BytesMut,
+    own: Vec<u8>,
     /// Positions in `own` where a partition's records belong, for each partition that has some.
-    cuts: Vec<usize>,
+    cuts: Few<usize>,
 }
 
 impl Writer {
@@ -133,7 +134,7 @@ impl Writer {
 
     /// The response's tagged field 0: tag, size and a compact array.
     fn node_endpoints(&mut self, endpoints: &[NodeEndpoint]) -> Result<(), EncodeError> {
-        let mut field = Self { version: self.version, own: BytesMut::new(), cuts: Vec::new() };
+        let mut field = Self { version: self.version, own: Vec::new(), cuts: Few::new() };
         field.count(endpoints.len())?;
         for endpoint in endpoints {
             field.encode(endpoint)?;
@@ -192,7 +193,7 @@ impl Writer {
 
     fn partition_tags(&mut self, data: &PartitionData) -> Result<(), EncodeError> {
         let defaults = PartitionData::default();
-        let mut fields = Self { version: self.version, own: BytesMut::new(), cuts: Vec::new() };
+        let mut fields = Self { version: self.version, own: Vec::new(), cuts: Few::new() };
         let mut count = 0;
         if data.diverging_epoch != defaults.diverging_epoch {
             fields.tagged_struct(0, &data.diverging_epoch)?;
@@ -212,7 +213,7 @@ impl Writer {
     }
 
     fn tagged_struct<T: Encodable>(&mut self, tag: u32, value: &T) -> Result<(), EncodeError> {
-        let mut field = Self { version: self.version, own: BytesMut::new(), cuts: Vec::new() };
+        let mut field = Self { version: self.version, own: Vec::new(), cuts: Few::new() };
         field.encode(value)?;
         self.tagged(tag, &field.own)
     }
@@ -262,7 +263,7 @@ impl Writer {
             *place = byte;
         }
 
-        let own = self.own.freeze();
+        let own = Bytes::from(self.own);
         let mut pieces = Vec::with_capacity(2 * self.cuts.len() + 1);
         let mut position = 0;
         let with_records = partitions().filter(|partition| partition.records_size() > 0);

@@ -50,3 +50,6 @@ pub use types::{
     KafkaOffset, LeaderEpoch, NodeId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, parse_uuid, uuid_text,
 };
 pub use wire::WireError;
+
+/// A list that usually has one element, and then needs no allocation.
+pub type Few<T> = smallvec::SmallVec<[T; 1]>;

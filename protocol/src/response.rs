@@ -1,6 +1,9 @@
 //! Responses: size, header, body.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use std::ops::DerefMut;
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::protocol::buf::ByteBufMut;
 use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion, Request};
 use thiserror::Error;
 
@@ -16,8 +19,6 @@ pub enum EncodeError {
     TooLarge { size_bytes: usize },
 }
 
-/// The size, the correlation id, and no tags.
-const HEAD_LEN_MAX: usize = 9;
 /// The initial capacity for a small response.
 const SMALL_ROOM_BYTES: usize = 256;
 
@@ -49,7 +50,9 @@ pub fn encode_response<T: Encodable + HeaderVersion>(
     body: &T,
 ) -> Result<Bytes, EncodeError> {
     let size = body.compute_size(version).map_err(|error| unencodable(version, error))?;
-    write(BytesMut::with_capacity(HEAD_LEN_MAX + size), correlation_id, version, body)
+    let mut frame = BytesMut::with_capacity(head_len::<T>(version) + size);
+    write(&mut frame, correlation_id, version, body)?;
+    Ok(frame.freeze())
 }
 
 /// Like [`encode_response`], but without computing the size first, which costs as much as encoding a small response.
@@ -61,27 +64,35 @@ pub fn encode_small_response<T: Encodable + HeaderVersion>(
     version: i16,
     body: &T,
 ) -> Result<Bytes, EncodeError> {
-    write(BytesMut::with_capacity(SMALL_ROOM_BYTES), correlation_id, version, body)
+    // Unlike `BytesMut`, a vector takes a field without a call.
+    let mut frame = Vec::with_capacity(SMALL_ROOM_BYTES);
+    write(&mut frame, correlation_id, version, body)?;
+    Ok(frame.into())
+}
+
+/// The size, the correlation id, and in flexible versions no tags. A full buffer is frozen without an allocation.
+fn head_len<T: HeaderVersion>(version: i16) -> usize {
+    8 + usize::from(T::header_version(version) >= 1)
 }
 
 fn write<T: Encodable + HeaderVersion>(
-    mut frame: BytesMut,
+    frame: &mut (impl ByteBufMut + DerefMut<Target = [u8]>),
     correlation_id: i32,
     version: i16,
     body: &T,
-) -> Result<Bytes, EncodeError> {
+) -> Result<(), EncodeError> {
     frame.put_i32(0);
     frame.put_i32(correlation_id);
     if T::header_version(version) >= 1 {
         frame.put_u8(0);
     }
-    body.encode(&mut frame, version).map_err(|error| unencodable(version, error))?;
+    body.encode(frame, version).map_err(|error| unencodable(version, error))?;
     let size_bytes = frame.len() - 4;
     let announced = i32::try_from(size_bytes).map_err(|_| EncodeError::TooLarge { size_bytes })?;
     for (place, byte) in frame.iter_mut().zip(announced.to_be_bytes()) {
         *place = byte;
     }
-    Ok(frame.freeze())
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Reading Kafka's primitive types from borrowed bytes. Every read is checked; nothing is allocated.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BufMut;
 use thiserror::Error;
 
 /// The reason why a primitive is unreadable.
@@ -128,17 +128,17 @@ impl<'a> Reader<'a> {
 }
 
 /// Appends a number in unsigned LEB128.
-pub(crate) fn put_unsigned_varint(out: &mut BytesMut, value: u32) {
+pub(crate) fn put_unsigned_varint(out: &mut impl BufMut, value: u32) {
     put_leb128(out, u64::from(value));
 }
 
 /// Appends a zigzag number of up to five bytes.
-pub(crate) fn put_varint(out: &mut BytesMut, value: i32) {
+pub(crate) fn put_varint(out: &mut impl BufMut, value: i32) {
     put_leb128(out, u64::from(zigzag32(value)));
 }
 
 /// Appends a zigzag number of up to ten bytes.
-pub(crate) fn put_varlong(out: &mut BytesMut, value: i64) {
+pub(crate) fn put_varlong(out: &mut impl BufMut, value: i64) {
     put_leb128(out, zigzag64(value));
 }
 
@@ -165,7 +165,7 @@ const fn leb128_len(value: u64) -> usize {
     bits.div_ceil(7)
 }
 
-fn put_leb128(out: &mut BytesMut, mut value: u64) {
+fn put_leb128(out: &mut impl BufMut, mut value: u64) {
     while value >= 0x80 {
         out.put_u8((value & 0x7f) as u8 | 0x80);
         value >>= 7;

@@ -120,6 +120,16 @@ fn varint(out: &mut BytesMut, mut value: u64) {
     out.put_u8(u8::try_from(value).unwrap_or(0));
 }
 
+#[inline]
+pub(crate) fn peer_messages(messages: Vec<eraftpb::Message>) -> Vec<PeerMessage> {
+    // A collection in place would reallocate the list, and most are empty.
+    let mut converted = Vec::with_capacity(messages.len());
+    if !messages.is_empty() {
+        converted.extend(messages.into_iter().filter_map(peer_message));
+    }
+    converted
+}
+
 /// Converts a message of the library. Returns `None` for a kind that is never sent to peers.
 pub(crate) fn peer_message(mut message: eraftpb::Message) -> Option<PeerMessage> {
     use eraftpb::MessageType as M;

@@ -1,7 +1,6 @@
 //! The driver: all groups of one core.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::mem;
 
 use bytes::Bytes;
 use raft::eraftpb;
@@ -39,7 +38,7 @@ pub struct MultiRaft {
     ticking: BTreeSet<GroupId>,
     nodes: NodeStates,
     /// The last messages of closed replicas.
-    closing_readies: Vec<GroupReady>,
+    closing_readies: VecDeque<GroupReady>,
 }
 
 impl MultiRaft {
@@ -53,7 +52,7 @@ impl MultiRaft {
             dirty: VecDeque::new(),
             ticking: BTreeSet::new(),
             nodes: NodeStates::default(),
-            closing_readies: Vec::new(),
+            closing_readies: VecDeque::new(),
         }
     }
 
@@ -206,7 +205,6 @@ impl MultiRaft {
     }
 
     fn propose_entry(&mut self, group: GroupId, entry: eraftpb::Entry) -> Result<(RaftIndex, Term), ProposeError> {
-        let id = raft_id(self.config.node);
         let proposed = self.with(group, |it| {
             if !it.is_leader() {
                 // The library would forward the proposal, but Kafka clients find the leader themselves.
@@ -216,12 +214,10 @@ impl MultiRaft {
             if let Some(to) = it.node.raft.lead_transferee {
                 return Err(ProposeError::Transferring { to });
             }
-            let mut message = eraftpb::Message::default();
-            message.set_msg_type(eraftpb::MessageType::MsgPropose);
-            message.from = id;
-            message.set_entries(vec![entry].into());
             // The only remaining cause of a dropped proposal is the limit on uncommitted bytes.
-            it.node.raft.step(message).map_err(|_| ProposeError::TooMuchUncommitted)?;
+            if !it.propose(entry) {
+                return Err(ProposeError::TooMuchUncommitted);
+            }
             Ok((RaftIndex(it.node.raft.raft_log.last_index()), Term(it.node.raft.term)))
         });
         proposed.unwrap_or(Err(ProposeError::UnknownGroup(group)))
@@ -336,18 +332,25 @@ impl MultiRaft {
     /// Takes one ready from each of the groups that have waited longest. Handling them can produce more, so call this
     /// until it returns none.
     pub fn take_ready(&mut self) -> Vec<GroupReady> {
-        let count = self.dirty.len().min(READIES_MAX);
-        let mut readies = mem::take(&mut self.closing_readies);
-        // Reserve no spare capacity: readies are large, and there is usually only one.
-        readies.reserve_exact(count);
-        for _ in 0..count {
-            let Some(group) = self.dirty.pop_front() else { break };
-            if let Some(it) = self.groups.get_mut(&group) {
-                it.is_dirty = false;
-            }
-            readies.extend(self.with(group, Group::take));
+        let count = self.closing_readies.len() + self.dirty.len().min(READIES_MAX);
+        std::iter::from_fn(|| self.next_ready()).take(count).collect()
+    }
+
+    /// Like [`Self::take_ready`], for one group at a time.
+    pub fn next_ready(&mut self) -> Option<GroupReady> {
+        if let Some(closing) = self.closing_readies.pop_front() {
+            return Some(closing);
         }
-        readies
+        loop {
+            let group = self.dirty.pop_front()?;
+            let take = |open: &mut Group| {
+                open.is_dirty = false;
+                open.take()
+            };
+            if let Ok(ready) = self.with(group, take) {
+                return Some(ready);
+            }
+        }
     }
 
     /// Reports that the entries and hard state of this ready and all earlier ones are durable. Does nothing for a ready

@@ -1,5 +1,6 @@
 //! A group's effects and status.
 
+use thalweg_protocol::Few;
 use thalweg_raft_types::{GroupId, HardState, LogEntry, RaftIndex, Term};
 
 use crate::membership::Membership;
@@ -68,7 +69,7 @@ pub struct GroupReady {
     pub role: Option<RoleChange>,
     /// Replaces the whole log. Install it before calling `persisted`.
     pub snapshot: Option<GroupSnapshot>,
-    pub entries: Vec<LogEntry>,
+    pub entries: Few<LogEntry>,
     pub hard_state: Option<HardState>,
     /// Only the commit index changed in `hard_state`. It needs no write of its own, even with `must_persist`.
     pub commit_only: bool,
@@ -80,7 +81,7 @@ pub struct GroupReady {
     pub received: Option<RaftIndex>,
     /// Messages that may be sent before the write.
     pub messages: Vec<PeerMessage>,
-    pub committed: Vec<LogEntry>,
+    pub committed: Few<LogEntry>,
     /// The index of each applied membership change, and the resulting membership. It comes later than the change's
     /// entry, because a change takes effect only once a commit index that covers it is durable on this node.
     pub membership: Vec<(RaftIndex, Membership)>,
@@ -97,14 +98,14 @@ impl GroupReady {
             number: ReadyNumber(0),
             role: None,
             snapshot: None,
-            entries: Vec::new(),
+            entries: Few::new(),
             hard_state: None,
             commit_only: false,
             must_persist: false,
             may_defer: false,
             received: None,
             messages: Vec::new(),
-            committed: Vec::new(),
+            committed: Few::new(),
             membership: Vec::new(),
             read_entries: None,
             snapshot_wanted: None,

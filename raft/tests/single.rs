@@ -81,7 +81,7 @@ fn a_restarted_group_appends_after_its_restored_log() {
     let mut raft = MultiRaft::new(RaftConfig::new(NodeId(0), 1));
     raft.open(group, restore).unwrap();
     let found = drain(&mut raft);
-    assert_eq!(found[0].committed, vec![entry(11, 3, b"a")], "the commit hint is enough to resume applying");
+    assert_eq!(*found[0].committed, [entry(11, 3, b"a")], "the commit hint is enough to resume applying");
     raft.campaign(group).unwrap();
     let elected = drain(&mut raft);
     assert_eq!((elected[0].entries[0].index, elected[0].entries[0].term), (RaftIndex(13), Term(5)));

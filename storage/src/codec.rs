@@ -123,7 +123,7 @@ pub(crate) trait WriteExt {
     fn put_prefixed(&mut self, bytes: &[u8]);
 }
 
-impl WriteExt for BytesMut {
+impl<B: bytes::BufMut> WriteExt for B {
     #[expect(clippy::expect_used, reason = "no count or length in this crate reaches 2^32")]
     fn put_count(&mut self, count: usize) {
         self.put_u32_le(u32::try_from(count).expect("a count fits 32 bits"));

@@ -6,11 +6,13 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
+use thalweg_protocol::Few;
+
 /// Wakes the waiting tasks. A signal raised while no task waits is kept for the next wait.
 #[derive(Default)]
 pub(crate) struct Signal {
     raised: Cell<bool>,
-    waiting: RefCell<Vec<Waker>>,
+    waiting: RefCell<Few<Waker>>,
 }
 
 impl Signal {

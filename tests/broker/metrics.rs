@@ -1,5 +1,6 @@
 //! The values of `GET /metrics`, and the slow-request log. `monitoring/tests` covers failures with a real Prometheus.
 
+mod costs;
 pub(crate) mod page;
 mod traces;
 

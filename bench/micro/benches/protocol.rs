@@ -102,7 +102,7 @@ fn produce_body(partitions: i32, batch: &Bytes) -> ProduceBody {
     let data = |index| ProducePartition { index: PartitionIndex(index), records: Some(batch.clone()) };
     let topic =
         ProduceTopic { name: topic_name(), id: uuid::Uuid::nil(), partitions: (0..partitions).map(data).collect() };
-    ProduceBody { transactional_id: None, acks: -1, timeout_ms: 30_000, topics: vec![topic] }
+    ProduceBody { transactional_id: None, acks: -1, timeout_ms: 30_000, topics: [topic].into() }
 }
 
 fn fetch_request(partitions: i32) -> FetchRequest {

@@ -4,6 +4,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_protocol::StrBytes;
 use thiserror::Error;
 
+/// Room for most keys and values, so that their buffers do not grow field by field.
+pub(crate) const USUAL_RECORD_BYTES: usize = 96;
+
 /// A failure to encode or decode a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
 pub enum CodecError {

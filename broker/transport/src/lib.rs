@@ -5,4 +5,4 @@ mod stream;
 pub mod tls;
 
 pub use self::session::Session as TlsSession;
-pub use self::stream::{Secured, Transport};
+pub use self::stream::{SPARE_MIN_BYTES, Secured, Transport, idle_room};

@@ -23,6 +23,16 @@ const GOODBYE_TIME_MAX: Duration = Duration::from_millis(500);
 const RECORD_OVERHEAD_BYTES: usize = 2048 + 5;
 const RECORD_MAX_BYTES: usize = (16 << 10) + RECORD_OVERHEAD_BYTES;
 
+/// A smaller rest of a receive buffer is not worth a read.
+pub const SPARE_MIN_BYTES: usize = 512;
+
+/// The room for a frame of unknown length. Small frames share a buffer until it is nearly full.
+#[inline]
+pub fn idle_room(buffer: &BytesMut) -> usize {
+    let spare_bytes = buffer.capacity() - buffer.len();
+    if spare_bytes >= SPARE_MIN_BYTES { spare_bytes.min(IDLE_READ_BYTES) } else { IDLE_READ_BYTES }
+}
+
 /// A connection on this core. Clones share the connection.
 #[derive(Clone)]
 pub enum Transport {

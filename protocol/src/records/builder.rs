@@ -22,7 +22,7 @@ pub struct BatchBuilder {
     max_timestamp: TimestampMs,
     append_time: Option<TimestampMs>,
     records_count: i32,
-    body: BytesMut,
+    body: Vec<u8>,
 }
 
 impl Default for BatchBuilder {
@@ -46,8 +46,15 @@ impl BatchBuilder {
             max_timestamp: TimestampMs::NONE,
             append_time: None,
             records_count: 0,
-            body: BytesMut::new(),
+            body: Vec::new(),
         }
+    }
+
+    /// Makes room for records of this size.
+    #[must_use]
+    pub fn with_capacity(mut self, bytes: usize) -> Self {
+        self.body.reserve(bytes);
+        self
     }
 
     #[must_use]
@@ -149,7 +156,7 @@ impl BatchBuilder {
         }
         let body = match self.codec.compression {
             Compression::None => self.body,
-            _ => BytesMut::from(compress(self.codec, &self.body)?.as_slice()),
+            _ => compress(self.codec, &self.body)?,
         };
         let kind = if self.append_time.is_some() { TimestampType::LogAppendTime } else { TimestampType::CreateTime };
         let header = BatchHeader {

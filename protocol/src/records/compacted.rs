@@ -2,7 +2,7 @@
 //!
 //! Offsets, sequence numbers, the producer and the leader epoch are unchanged.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::builder::assemble;
 use super::compression::{Codec, Compression, compress};
@@ -23,7 +23,7 @@ pub fn retained_batch(
     let first = records.first().ok_or(RecordError::RecordCount { announced: 0, found: 0 })?;
     // The horizon replaces the base timestamp, so the records' timestamps become relative to it.
     let base_timestamp = delete_horizon.unwrap_or(first.timestamp);
-    let mut body = BytesMut::new();
+    let mut body = Vec::new();
     for record in records {
         let headers: Vec<HeaderRef<'_>> =
             record.headers.iter().map(|(key, value)| (key.as_ref(), value.as_deref())).collect();
@@ -33,7 +33,7 @@ pub fn retained_batch(
     let codec = header.attributes.compression()?;
     let body = match codec {
         Compression::None => body,
-        _ => BytesMut::from(compress(Codec::from(codec), &body)?.as_slice()),
+        _ => compress(Codec::from(codec), &body)?,
     };
     let newest = records.iter().map(|record| record.timestamp).max().unwrap_or(TimestampMs::NONE);
     let max_timestamp = match header.attributes.timestamp_type() {

@@ -1,6 +1,6 @@
 //! The records after a batch's header.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::header::{BatchHeader, RecordError, TimestampType};
 use crate::types::{KafkaOffset, TimestampMs};
@@ -136,7 +136,7 @@ pub(super) type HeaderRef<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// Appends a record in format v2.
 pub(super) fn put_record(
-    out: &mut BytesMut,
+    out: &mut Vec<u8>,
     timestamp_delta: i64,
     offset_delta: i32,
     key: Option<&[u8]>,
@@ -152,8 +152,10 @@ pub(super) fn put_record(
         + bytes_len(value)
         + varint_len(headers_count)
         + headers_size;
-    put_varint(out, length(size)?);
-    out.extend_from_slice(&[0]);
+    let announced = length(size)?;
+    out.reserve(varint_len(announced) + size);
+    put_varint(out, announced);
+    out.push(0);
     put_varlong(out, timestamp_delta);
     put_varint(out, offset_delta);
     put_bytes(out, key);
@@ -175,7 +177,7 @@ fn bytes_len(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| varint_len(i32::try_from(bytes.len()).unwrap_or(i32::MAX)) + bytes.len())
 }
 
-fn put_bytes(out: &mut BytesMut, bytes: Option<&[u8]>) {
+fn put_bytes(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         None => put_varint(out, -1),
         Some(bytes) => {

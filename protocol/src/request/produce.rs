@@ -9,6 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::DecodeError;
+use crate::Few;
 use crate::messages::ApiKey;
 use crate::shape::guard::{ELEMENTS_MAX, GuardError, plain_len};
 use crate::types::PartitionIndex;
@@ -29,7 +30,7 @@ pub struct ProduceBody {
     pub transactional_id: Option<TransactionalId>,
     pub acks: i16,
     pub timeout_ms: i32,
-    pub topics: Vec<ProduceTopic>,
+    pub topics: Few<ProduceTopic>,
 }
 
 /// One topic of a Produce request. The version decides whether it has a name or an id; the other is empty.
@@ -37,7 +38,7 @@ pub struct ProduceBody {
 pub struct ProduceTopic {
     pub name: TopicName,
     pub id: Uuid,
-    pub partitions: Vec<ProducePartition>,
+    pub partitions: Few<ProducePartition>,
 }
 
 /// One partition of a Produce request.
@@ -106,11 +107,11 @@ impl Body<'_> {
         Ok(ProducePartition { index, records })
     }
 
-    fn array<T>(&mut self, element: fn(&mut Self) -> Result<T, GuardError>) -> Result<Vec<T>, GuardError> {
+    fn array<T>(&mut self, element: fn(&mut Self) -> Result<T, GuardError>) -> Result<Few<T>, GuardError> {
         let count = self.length()?.ok_or(WireError::NegativeLength { length: -1 })?;
         self.spend(count)?;
         // The remaining bytes bound the number of elements.
-        let mut elements = Vec::with_capacity(count.min(self.reader.remaining() / ELEMENT_LEN_MIN));
+        let mut elements = Few::with_capacity(count.min(self.reader.remaining() / ELEMENT_LEN_MIN));
         for _ in 0..count {
             elements.push(element(self)?);
         }

@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use raft::Ready;
+use raft::{Ready, eraftpb};
 use thalweg_raft_types::{EntryKind, Limit, LogEntry, RaftIndex, Term};
 
 use super::receipts::is_acceptance;
@@ -13,12 +13,34 @@ use crate::message::{PeerMessage, PeerMessageKind};
 use crate::queue::pop_front_if;
 use crate::ready::{GroupReady, GroupSnapshot, ReadyNumber};
 
+/// The capacity with which a queue begins.
+const QUEUE_KEPT: usize = 4;
+
 /// Whether this is a heartbeat response that does not confirm quiescence.
 fn is_plain_heartbeat_response(message: &PeerMessage) -> bool {
     message.kind == PeerMessageKind::HeartbeatResponse && message.index == RaftIndex::ZERO
 }
 
 impl Group {
+    /// For a leader without a transfer. Returns false if the library has dropped the entry.
+    pub(crate) fn propose(&mut self, entry: eraftpb::Entry) -> bool {
+        let raft = &mut self.node.raft;
+        // A message would only add the checks of a membership change.
+        if entry.get_entry_type() == eraftpb::EntryType::EntryNormal {
+            let is_appended = raft.append_entry(&mut [entry]);
+            if is_appended {
+                raft.bcast_append();
+            }
+            return is_appended;
+        }
+
+        let mut message = eraftpb::Message::default();
+        message.set_msg_type(eraftpb::MessageType::MsgPropose);
+        message.from = raft.id;
+        message.set_entries(vec![entry].into());
+        raft.step(message).is_ok()
+    }
+
     /// Takes all pending effects of this group.
     pub(crate) fn take(&mut self) -> GroupReady {
         let mut out = GroupReady::empty(self.id);
@@ -56,8 +78,8 @@ impl Group {
             out.entries.push(entry);
         }
         out.committed = ready.take_committed_entries().into_iter().map(convert::log_entry).collect();
-        let mut immediate: Vec<_> = ready.take_messages().into_iter().filter_map(convert::peer_message).collect();
-        let mut held: Vec<_> = ready.take_persisted_messages().into_iter().filter_map(convert::peer_message).collect();
+        let mut immediate = convert::peer_messages(ready.take_messages());
+        let mut held = convert::peer_messages(ready.take_persisted_messages());
         self.tag_heartbeats_with_round(&mut immediate);
         self.tag_heartbeats_with_round(&mut held);
         // A heartbeat response depends only on a durable term, so it need not wait for entries to be written. Otherwise
@@ -109,6 +131,8 @@ impl Group {
     ) {
         if changes_term || self.unpersisted_terms > 0 {
             held.extend(immediate);
+        } else if out.messages.is_empty() {
+            out.messages = immediate;
         } else {
             out.messages.extend(immediate);
         }
@@ -204,9 +228,10 @@ impl Group {
         }
         self.apply_up_to(done);
         if self.unpersisted.is_empty() {
-            // Free the queues of an idle group, because a core may hold ten thousand groups.
-            self.unpersisted.shrink_to_fit();
-            self.applying.shrink_to(0);
+            // A core may hold ten thousand groups, so only those that take batches keep room for the next ready.
+            let kept = if self.last_raft_only < self.node.raft.raft_log.last_index() { QUEUE_KEPT } else { 0 };
+            self.unpersisted.shrink_to(kept);
+            self.applying.shrink_to(kept);
         }
     }
 

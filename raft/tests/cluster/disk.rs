@@ -22,7 +22,7 @@ impl Write {
             number: ready.number,
             must_persist: ready.must_persist,
             snapshot: ready.snapshot.clone(),
-            entries: ready.entries.clone(),
+            entries: ready.entries.to_vec(),
             hard_state: ready.hard_state,
         }
     }

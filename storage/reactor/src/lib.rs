@@ -49,11 +49,11 @@ pub use self::executor::{
 pub use self::file::{File, SECTOR_MAX_BYTES, sector_bytes, try_lease};
 pub use self::histogram::Histogram;
 pub use self::join::{join_all, join_at_most, join_bounded};
-pub use self::load::{Load, load, stalls};
+pub use self::load::{Load, count_allocation, load, stalls};
 pub use self::outgoing::Outgoing;
 pub use self::ring::{RING_LOCKED_BYTES, try_rings};
 pub use self::signal::Signal;
 pub use self::socket::{Listener, Stream};
 pub use self::stalls::Stalls;
-pub use self::timer::{sleep, within};
+pub use self::timer::{before, sleep, within};
 pub use self::workers::unblock;

@@ -19,6 +19,19 @@ pub struct Load {
     pub busy: Duration,
     /// The longest recent time between two polls for I/O.
     pub longest_turn: Duration,
+    /// Zero unless the program's allocator calls [`count_allocation`].
+    pub allocations: u64,
+}
+
+thread_local! {
+    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Counts an allocation of this thread. It allocates nothing itself.
+// Inlined into a crate that is optimised for size, the access would take several calls.
+#[inline(never)]
+pub fn count_allocation() {
+    ALLOCATIONS.with(|count| count.update(|count| count + 1));
 }
 
 /// The load of this thread's reactor.
@@ -31,7 +44,7 @@ pub fn load() -> Load {
     // Polling is measured in elapsed time, which exceeds its CPU time if the thread is preempted.
     let worked = cpu_time.saturating_sub(meter.cpu_time.replace(cpu_time)).saturating_sub(meter.polled.take());
     meter.busy.update(|busy| busy + worked);
-    Load { busy: meter.busy.get(), longest_turn: meter.longest_turn() }
+    Load { busy: meter.busy.get(), longest_turn: meter.longest_turn(), allocations: ALLOCATIONS.get() }
 }
 
 /// The stalls of this thread's reactor, by the name of the task.

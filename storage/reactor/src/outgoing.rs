@@ -2,10 +2,15 @@
 
 use bytes::Bytes;
 
+/// Most responses are one piece.
+type Pieces = smallvec::SmallVec<[Bytes; 1]>;
+
+const JOINED_MAX_BYTES: usize = 4096;
+
 /// Pieces to be sent back to back, and the position reached. The pieces stay whole, so their owner can take them back.
 #[derive(Default)]
 pub struct Outgoing {
-    pieces: Vec<Bytes>,
+    pieces: Pieces,
     /// The first piece with unsent bytes.
     next: usize,
     /// The sent bytes of that piece.
@@ -14,8 +19,8 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    pub fn new(pieces: Vec<Bytes>) -> Self {
-        let mut outgoing = Self { pieces, ..Self::default() };
+    pub fn new(pieces: impl Into<Pieces>) -> Self {
+        let mut outgoing = Self { pieces: pieces.into(), ..Self::default() };
         outgoing.advance(0);
         outgoing
     }
@@ -30,7 +35,21 @@ impl Outgoing {
 
     /// All pieces, including the sent ones.
     pub fn into_pieces(self) -> Vec<Bytes> {
-        self.pieces
+        self.pieces.into_vec()
+    }
+
+    /// The last piece, if nothing else is left and it fits.
+    pub(crate) fn only_piece(&mut self, room_bytes: usize) -> Option<&mut Bytes> {
+        match self.pieces.get_mut(self.next..)? {
+            [only] if self.skip_bytes == 0 && only.len() <= room_bytes => Some(only),
+            _ => None,
+        }
+    }
+
+    /// A copy of the unsent bytes, if they are so few that it costs less than a vectored send.
+    pub(crate) fn joined(&self) -> Option<Bytes> {
+        let unsent = self.pieces.get(self.next..)?;
+        (self.skip_bytes == 0 && are_few_bytes(unsent)).then(|| unsent.concat().into())
     }
 
     /// The next unsent bytes, within both limits.
@@ -62,6 +81,10 @@ impl Outgoing {
         }
         assert!(!self.is_sent() || self.skip_bytes == 0, "more bytes were sent than exist");
     }
+}
+
+fn are_few_bytes(pieces: &[Bytes]) -> bool {
+    pieces.iter().try_fold(JOINED_MAX_BYTES, |left, piece| left.checked_sub(piece.len())).is_some()
 }
 
 #[cfg(test)]

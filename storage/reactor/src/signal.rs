@@ -19,10 +19,7 @@ impl Signal {
 
     pub fn raise(&self) {
         self.raised.set(self.raised.get() + 1);
-        let waiting = std::mem::take(&mut *self.waiting.borrow_mut());
-        for waker in waiting {
-            waker.wake();
-        }
+        self.waiting.borrow_mut().drain(..).for_each(Waker::wake);
     }
 
     /// Resolves when the count exceeds `seen`, and returns the count.

@@ -143,18 +143,19 @@ impl Stream {
         }
     }
 
-    /// Sends as much as the socket takes without waiting for the peer.
+    /// Sends as much as the socket takes without waiting for the peer. If the future is dropped, the connection must end.
     ///
     /// # Errors
     /// The kernel's.
     pub async fn offer(&self, outgoing: &mut Outgoing) -> io::Result<()> {
         let mut room_bytes = SEND_MAX_BYTES;
         while !outgoing.is_sent() {
-            let portion = outgoing.portion(room_bytes, PIECES_MAX);
-            let offered_bytes: usize = portion.iter().map(Bytes::len).sum();
             let runs = Local::current().runs.get();
-
-            let taken_bytes = self.offer_portion(portion).await?;
+            let (offered_bytes, sent) = self.offer_portion(outgoing, room_bytes).await;
+            let taken_bytes = match sent {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => 0,
+                sent => progress(sent?)?,
+            };
             outgoing.advance(taken_bytes);
             if taken_bytes < offered_bytes {
                 break;
@@ -164,18 +165,25 @@ impl Stream {
         Ok(())
     }
 
-    async fn offer_portion(&self, mut portion: Vec<Bytes>) -> io::Result<usize> {
-        let sent = if portion.len() == 1 {
-            let op = Local::current().driver.send(&self.fd, portion.swap_remove(0), Patience::None);
-            op.await.0
-        } else {
-            let op = Local::current().driver.send_message(&self.fd, Message::new(portion), Patience::None);
-            op.await.0
-        };
-        match sent {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(0),
-            sent => progress(sent?),
+    /// Returns the bytes that it offered, and the kernel's result.
+    async fn offer_portion(&self, outgoing: &mut Outgoing, room_bytes: usize) -> (usize, io::Result<u32>) {
+        if let Some(piece) = outgoing.only_piece(room_bytes) {
+            // The operation borrows the piece, because its first clone would allocate.
+            let op = Local::current().driver.send(&self.fd, std::mem::take(piece), Patience::None);
+            let (sent, (_, returned)) = op.await;
+            *piece = returned;
+            return (piece.len(), sent);
         }
+        if let Some(piece) = outgoing.joined() {
+            let offered_bytes = piece.len();
+            let op = Local::current().driver.send(&self.fd, piece, Patience::None);
+            return (offered_bytes, op.await.0);
+        }
+
+        let portion = outgoing.portion(room_bytes, PIECES_MAX);
+        let offered_bytes = portion.iter().map(Bytes::len).sum();
+        let op = Local::current().driver.send_message(&self.fd, Message::new(portion), Patience::None);
+        (offered_bytes, op.await.0)
     }
 
     async fn receive_with(&self, buffer: BytesMut, room: usize, patience: Patience) -> (io::Result<usize>, BytesMut) {
@@ -196,7 +204,10 @@ impl Stream {
     ///
     /// # Errors
     /// The kernel's. How much was sent is then unknown.
-    pub async fn send(&self, pieces: Vec<Bytes>) -> io::Result<()> {
+    pub async fn send(&self, mut pieces: Vec<Bytes>) -> io::Result<()> {
+        if matches!(pieces.as_slice(), [only] if only.len() <= SEND_MAX_BYTES) {
+            return self.send_piece(pieces.swap_remove(0)).await;
+        }
         let (mut pieces, mut room_bytes) = (VecDeque::from(pieces), SEND_MAX_BYTES);
         loop {
             let (mut portion, runs) = (next_portion(&mut pieces, room_bytes), Local::current().runs.get());

@@ -50,6 +50,14 @@ pub fn sleep(time: Duration) -> impl Future<Output = ()> {
     Sleep { due: Instant::now() + time.min(SLEEP_MAX), registered: None }
 }
 
+/// Like [`within`], without its reading of the clock and its extra poll.
+pub async fn before<T>(deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
+    match select(pin!(future), Sleep { due: deadline, registered: None }).await {
+        Either::Left((result, _)) => Some(result),
+        Either::Right(((), _)) => None,
+    }
+}
+
 /// The future's output, or `None` if it takes longer than `limit`. A future that is ready at once needs no timer.
 pub async fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Option<T> {
     let mut future = pin!(future);

@@ -94,9 +94,7 @@ impl BlockHeader {
         let mut head = [0; HEADER_LEN];
         let mut at = 0;
         let mut put = |bytes: &[u8]| {
-            for (to, from) in head.iter_mut().skip(at).zip(bytes) {
-                *to = *from;
-            }
+            head.get_mut(at..at + bytes.len()).unwrap_or_default().copy_from_slice(bytes);
             at += bytes.len();
         };
         put(&MAGIC);

@@ -13,6 +13,8 @@ pub const RECORD_LEN_MAX: usize = 256 << 20;
 
 pub(crate) struct Gather {
     queue: VecDeque<Waiting>,
+    /// The heads of the queue's records, back to back.
+    heads: Vec<u8>,
     /// The bytes of the first record that earlier blocks have taken.
     front_taken: usize,
     /// The payload size of the whole queue, including frame headers.
@@ -22,20 +24,21 @@ pub(crate) struct Gather {
 
 struct Waiting {
     sequence: WalSequence,
-    head: Bytes,
+    head_len: usize,
     tail: Bytes,
 }
 
 impl Waiting {
-    fn new(sequence: WalSequence, record: &WalRecord) -> Self {
-        let (head, tail) = record.encode_parts();
-        let waiting = Self { sequence, head: head.freeze(), tail };
+    fn new(sequence: WalSequence, record: &WalRecord, heads: &mut Vec<u8>) -> Self {
+        let start = heads.len();
+        let tail = record.encode_parts(heads);
+        let waiting = Self { sequence, head_len: heads.len() - start, tail };
         assert!(waiting.len() <= RECORD_LEN_MAX, "a record of {} bytes for the write-ahead log", waiting.len());
         waiting
     }
 
     fn len(&self) -> usize {
-        self.head.len() + self.tail.len()
+        self.head_len + self.tail.len()
     }
 }
 
@@ -52,12 +55,12 @@ pub(crate) struct Taken {
 
 impl Gather {
     pub(crate) fn new(last_sequence: WalSequence) -> Self {
-        Self { queue: VecDeque::new(), front_taken: 0, bytes: 0, last_sequence }
+        Self { queue: VecDeque::new(), heads: Vec::new(), front_taken: 0, bytes: 0, last_sequence }
     }
 
     pub(crate) fn push(&mut self, record: &WalRecord) {
         self.last_sequence = self.last_sequence.next();
-        let waiting = Waiting::new(self.last_sequence, record);
+        let waiting = Waiting::new(self.last_sequence, record, &mut self.heads);
         self.bytes += FRAME_HEADER_LEN + waiting.len();
         self.queue.push_back(waiting);
     }
@@ -94,6 +97,7 @@ impl Gather {
             last_sequence: first_sequence,
             complete: first_sequence.previous(),
         };
+        let mut heads = self.heads.as_slice();
         while let Some(front) = self.queue.front() {
             if room.len() <= FRAME_HEADER_LEN {
                 break;
@@ -101,12 +105,14 @@ impl Gather {
             let (starts, left) = (self.front_taken == 0, front.len() - self.front_taken);
             let len = left.min(room.len() - FRAME_HEADER_LEN);
             let ends = len == left;
-            copy_part(front, self.front_taken, put_frame_header(room, FrameKind::of(starts, ends), len));
+            let (head, later_heads) = heads.split_at(front.head_len);
+            copy_part(head, &front.tail, self.front_taken, put_frame_header(room, FrameKind::of(starts, ends), len));
             room = room.get_mut(FRAME_HEADER_LEN + len..).unwrap_or_default();
             taken.frames += 1;
             taken.last_sequence = front.sequence;
             if ends {
                 taken.complete = front.sequence;
+                heads = later_heads;
                 self.queue.pop_front();
                 self.front_taken = 0;
                 self.bytes -= FRAME_HEADER_LEN + len;
@@ -115,18 +121,19 @@ impl Gather {
                 self.bytes -= len; // Its next frame needs a header too.
             }
         }
+        self.heads.drain(..self.heads.len() - heads.len());
         taken.payload_len = capacity - room.len();
         assert!(taken.frames > 0, "a block of {capacity} bytes has no space for a frame");
         taken
     }
 }
 
-/// Copies `to.len()` bytes of the record, starting at byte `from`.
-fn copy_part(record: &Waiting, from: usize, to: &mut [u8]) {
-    let from_head = record.head.get(from..).unwrap_or_default();
+/// Copies `to.len()` bytes of a record, starting at byte `from`.
+fn copy_part(head: &[u8], tail: &[u8], from: usize, to: &mut [u8]) {
+    let from_head = head.get(from..).unwrap_or_default();
     let head_len = from_head.len().min(to.len());
     let (to_head, to_tail) = to.split_at_mut(head_len);
     to_head.copy_from_slice(from_head.get(..head_len).unwrap_or_default());
-    let start = from.saturating_sub(record.head.len());
-    to_tail.copy_from_slice(record.tail.get(start..start + to_tail.len()).unwrap_or_default());
+    let start = from.saturating_sub(head.len());
+    to_tail.copy_from_slice(tail.get(start..start + to_tail.len()).unwrap_or_default());
 }

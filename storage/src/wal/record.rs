@@ -3,7 +3,7 @@
 //! A record is one byte of kind, the group, and the kind's fields. Numbers are little-endian. The last field takes the
 //! remaining bytes. Lengths and checksums belong to the block (`docs/formats/wal.md`).
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{BufMut as _, Bytes};
 use thalweg_protocol::KafkaOffset;
 
 use super::BatchReference;
@@ -99,78 +99,77 @@ impl WalRecord {
         }
     }
 
-    /// Encodes the fixed fields and the shared last field separately, so that a batch is copied only into its block.
-    pub(crate) fn encode_parts(&self) -> (BytesMut, Bytes) {
-        let mut head = BytesMut::with_capacity(34);
-        let tail = match self {
+    /// Appends the fixed fields to `head`, and returns the shared last field, so that a batch is copied only into its block.
+    pub(crate) fn encode_parts(&self, head: &mut Vec<u8>) -> Bytes {
+        match self {
             Self::Create { group, descriptor } => {
-                put_head(&mut head, CREATE, *group);
+                put_head(head, CREATE, *group);
                 descriptor.clone()
             }
             Self::Remove { group } => {
-                put_head(&mut head, REMOVE, *group);
+                put_head(head, REMOVE, *group);
                 Bytes::new()
             }
             Self::Cleared { group } => {
-                put_head(&mut head, CLEARED, *group);
+                put_head(head, CLEARED, *group);
                 Bytes::new()
             }
             Self::Entry { group, entry } => {
-                put_head(&mut head, ENTRY, *group);
-                put_entry(&mut head, entry)
+                put_head(head, ENTRY, *group);
+                put_entry(head, entry)
             }
             Self::Incarnation { group, incarnation, entry } => {
-                put_head(&mut head, INCARNATION, *group);
+                put_head(head, INCARNATION, *group);
                 head.put_u64_le(incarnation.0);
-                put_entry(&mut head, entry)
+                put_entry(head, entry)
             }
             Self::Confirmed { group } => {
-                put_head(&mut head, CONFIRMED, *group);
+                put_head(head, CONFIRMED, *group);
                 Bytes::new()
             }
             Self::Reference { group, reference } | Self::Unconfirmed { group, reference } => {
                 let kind = if matches!(self, Self::Reference { .. }) { REFERENCE } else { UNCONFIRMED };
-                put_head(&mut head, kind, *group);
+                put_head(head, kind, *group);
                 head.put_u64_le(reference.index.0);
                 head.put_u64_le(reference.term.0);
                 reference.encode()
             }
             Self::HardState { group, state } => {
-                put_head(&mut head, HARD_STATE, *group);
+                put_head(head, HARD_STATE, *group);
                 head.put_u64_le(state.term.0);
                 head.put_u64_le(state.vote);
                 head.put_u64_le(state.commit.0);
                 Bytes::new()
             }
             Self::LogStart { group, log_start_offset } => {
-                put_head(&mut head, LOG_START, *group);
+                put_head(head, LOG_START, *group);
                 head.put_i64_le(log_start_offset.0);
                 Bytes::new()
             }
             Self::Snapshot { group, index, members, descriptor } => {
-                put_head(&mut head, SNAPSHOT, *group);
+                put_head(head, SNAPSHOT, *group);
                 head.put_u64_le(index.0);
                 head.put_prefixed(members);
                 descriptor.clone()
             }
             Self::Members { group, from, members } => {
-                put_head(&mut head, MEMBERS, *group);
+                put_head(head, MEMBERS, *group);
                 head.put_u64_le(from.0);
                 members.clone()
             }
             Self::Installed { group, state } => {
-                put_head(&mut head, INSTALLED, *group);
+                put_head(head, INSTALLED, *group);
                 state.clone()
             }
-        };
-        (head, tail)
+        }
     }
 
     /// Encodes the record into one buffer.
     pub fn encode(&self) -> Bytes {
-        let (mut head, tail) = self.encode_parts();
+        let mut head = Vec::new();
+        let tail = self.encode_parts(&mut head);
         head.extend_from_slice(&tail);
-        head.freeze()
+        head.into()
     }
 
     /// Decodes a record, which shares the memory of `bytes`.
@@ -210,13 +209,13 @@ impl WalRecord {
     }
 }
 
-fn put_head(head: &mut BytesMut, kind: u8, group: GroupId) {
+fn put_head(head: &mut Vec<u8>, kind: u8, group: GroupId) {
     head.put_u8(kind);
     head.put_u64_le(group.0);
 }
 
 /// Returns the entry's data, which follows the fixed fields.
-fn put_entry(head: &mut BytesMut, entry: &LogEntry) -> Bytes {
+fn put_entry(head: &mut Vec<u8>, entry: &LogEntry) -> Bytes {
     head.put_u64_le(entry.index.0);
     head.put_u64_le(entry.term.0);
     head.put_u8(entry.kind as u8);

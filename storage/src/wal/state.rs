@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Waker;
 
+use thalweg_protocol::Few;
 use thalweg_raft_types::Limit;
 
 use super::WalConfig;
@@ -289,7 +290,7 @@ impl State {
     }
 
     /// Notes a finished write, and advances the durable sequence over all consecutive finished blocks.
-    pub(crate) fn written(&mut self, block: u64) -> Vec<Waker> {
+    pub(crate) fn written(&mut self, block: u64) -> Few<Waker> {
         let before = self.durable;
         if let Some(write) = self.in_flight.iter_mut().find(|write| write.block == block) {
             write.done = true;
@@ -302,7 +303,7 @@ impl State {
             self.in_flight_bytes -= first.len;
         }
         assert!(self.durable <= self.gather.last_sequence(), "durable before it was appended");
-        if self.durable > before { self.waiters.satisfied(self.durable) } else { Vec::new() }
+        if self.durable > before { self.waiters.satisfied(self.durable) } else { Few::new() }
     }
 
     fn may_grow(&self, config: &WalConfig) -> bool {

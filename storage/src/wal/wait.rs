@@ -4,6 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::task::{Context, Poll, Waker};
 
+use thalweg_protocol::Few;
+
 use crate::types::WalSequence;
 
 /// Wakes one task. A ring is kept until the task next waits.
@@ -25,7 +27,10 @@ impl Bell {
         if self.rung.replace(false) {
             return Poll::Ready(());
         }
-        *self.sleeper.borrow_mut() = Some(context.waker().clone());
+        match &mut *self.sleeper.borrow_mut() {
+            Some(sleeper) => sleeper.clone_from(context.waker()),
+            none => *none = Some(context.waker().clone()),
+        }
         Poll::Pending
     }
 
@@ -56,8 +61,8 @@ impl Waiters {
     }
 
     /// Removes and returns the waiters whose sequence is below `durable`.
-    pub(crate) fn satisfied(&mut self, durable: WalSequence) -> Vec<Waker> {
-        let mut satisfied = Vec::new();
+    pub(crate) fn satisfied(&mut self, durable: WalSequence) -> Few<Waker> {
+        let mut satisfied = Few::new();
         while let Some(first) = self.wakers.first_entry().filter(|first| first.key().0 < durable) {
             satisfied.push(first.remove());
         }

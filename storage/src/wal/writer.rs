@@ -5,9 +5,8 @@ use std::io;
 use std::rc::Rc;
 use std::task::Poll;
 
+use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt as _, StreamExt as _};
 
 use super::Shared;
 use super::state::BlockWrite;
@@ -15,7 +14,8 @@ use crate::StorageError;
 
 /// A block's number, and the result of its write.
 type Done = (u64, io::Result<()>);
-type Writes = FuturesUnordered<LocalBoxFuture<'static, Done>>;
+/// They are few, so all are polled each time.
+type Writes = Vec<LocalBoxFuture<'static, Done>>;
 
 /// The pause after the start of a write. Records gather during it, and share the next write.
 type Pause<'a> = Option<LocalBoxFuture<'a, ()>>;
@@ -78,8 +78,11 @@ async fn next_event(shared: &Shared, writes: &mut Writes, pause: &mut Pause<'_>)
             *pause = None;
             return Poll::Ready(None);
         }
-        if let Poll::Ready(Some(done)) = writes.poll_next_unpin(context) {
-            return Poll::Ready(Some(done));
+        for (at, write) in writes.iter_mut().enumerate() {
+            if let Poll::Ready(done) = write.poll_unpin(context) {
+                drop(writes.remove(at));
+                return Poll::Ready(Some(done));
+            }
         }
         shared.writer.poll_rung(context).map(|()| None)
     })

@@ -236,8 +236,8 @@ impl SimCore {
 
     pub(super) fn process_readies(&self) {
         loop {
-            let readies = self.replicas.raft.borrow_mut().take_ready();
-            if readies.is_empty() || self.tear.get() == Tear::Done {
+            let mut readies = std::iter::from_fn(|| self.replicas.raft.borrow_mut().next_ready()).peekable();
+            if readies.peek().is_none() || self.tear.get() == Tear::Done {
                 break;
             }
             for mut ready in readies {
@@ -248,7 +248,8 @@ impl SimCore {
                         if ready.snapshot.is_none() && ready.entries.last().map(|entry| entry.term) > term =>
                     {
                         (ready.hard_state, ready.role) = (None, None);
-                        (ready.committed, ready.membership) = (Vec::new(), Vec::new());
+                        ready.committed.clear();
+                        ready.membership.clear();
                         self.tear.set(Tear::Done);
                     }
                     _ => {}

@@ -17,8 +17,8 @@ const UNCHECKED_BYTES: usize = 21;
 /// Entries up to this size are copied, which is cheaper than a separate buffer.
 const COPIED_MAX_BYTES: usize = 1024;
 
-/// The typical size of a message header.
-const MESSAGE_HEAD_BYTES: usize = 64;
+/// The typical size of the header of an append with one entry.
+const MESSAGE_HEAD_BYTES: usize = 96;
 
 /// The frame type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -165,10 +165,11 @@ fn check_sum(head: &Head, computed: u32) -> Result<(), FrameError> {
 
 /// Encodes Raft messages as one frame, in buffers to be sent in order.
 pub(super) fn raft(messages: &[(GroupId, PeerMessage)]) -> Vec<Bytes> {
-    let mut out = BytesMut::with_capacity(HEAD_BYTES + messages.len() * MESSAGE_HEAD_BYTES);
+    let entries = || messages.iter().flat_map(|(_, message)| &message.entries);
+    let copied_bytes: usize = entries().map(|entry| entry.data.len()).filter(|len| *len <= COPIED_MAX_BYTES).sum();
+    let mut out = BytesMut::with_capacity(HEAD_BYTES + messages.len() * MESSAGE_HEAD_BYTES + copied_bytes);
     out.put_bytes(0, HEAD_BYTES);
     messages.iter().for_each(|(group, message)| encode_message_head(*group, message, &mut out));
-    let entries = || messages.iter().flat_map(|(_, message)| &message.entries);
     let body = out.get(HEAD_BYTES..).unwrap_or_default();
     let sum = entries().fold(checksum(Kind::Raft, 0, body), append_entry);
     let (body, data) = (body.len(), entries().map(|entry| entry.data.len()).sum::<usize>());

@@ -17,6 +17,9 @@ use super::send_memory::LaneShare;
 /// The size at which a frame is sealed before the turn ends.
 const FRAME_BYTES: usize = 4 << 20;
 
+/// An idle lane keeps room for this many messages.
+const GATHERED_KEPT: usize = 4;
+
 /// The overhead charged per message and per entry.
 const MESSAGE_BYTES: usize = 64;
 const ENTRY_BYTES: usize = 16;
@@ -125,7 +128,7 @@ impl Outbox {
     /// Encodes the turn's messages if the lane is connected. Returns whether anything is queued.
     pub(super) fn seal(&mut self) -> bool {
         if self.link == Link::Up && !self.gathered.is_empty() {
-            let gathered = std::mem::take(&mut self.gathered);
+            let mut gathered = std::mem::take(&mut self.gathered);
             self.gathered_bytes = 0;
             // Messages queued while connecting may need several frames.
             let mut rest = gathered.as_slice();
@@ -134,6 +137,9 @@ impl Outbox {
                 self.append(frame::raft(frame));
                 rest = behind;
             }
+            gathered.clear();
+            gathered.shrink_to(GATHERED_KEPT);
+            self.gathered = gathered;
         }
         !self.is_empty()
     }

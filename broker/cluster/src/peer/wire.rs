@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thalweg_model::limits::{FRAME_GROWTH_MAX_BYTES, IDLE_READ_BYTES, LARGE_FRAME_BYTES};
 use thalweg_raft::MessageLimits;
-use thalweg_transport::Transport;
+use thalweg_transport::{Transport, idle_room};
 
 use super::frame::{Frame, FrameError, HEAD_BYTES, Head};
 use super::handshake::{self, HandshakeError, PREFIX_BYTES};
@@ -108,7 +108,7 @@ impl Wire {
             if !self.buffer.is_empty() && progress.began.get().is_none() {
                 progress.began.set(Some(Instant::now()));
             }
-            let room = (length - self.buffer.len()).clamp(IDLE_READ_BYTES, FRAME_GROWTH_MAX_BYTES);
+            let room = (length - self.buffer.len()).clamp(idle_room(&self.buffer), FRAME_GROWTH_MAX_BYTES);
             let (received, buffer) = self.transport.receive(std::mem::take(&mut self.buffer), room, false).await;
             self.buffer = buffer;
             let received = received?;

@@ -18,8 +18,8 @@ use super::record::{GroupRecord, MemberRecord, OffsetKey, Record};
 use super::{share, streams};
 pub(crate) use crate::codec::CodecError;
 use crate::codec::{
-    bytes, compact, int32, int64, nullable, put_bytes, put_compact, put_length, put_nullable, put_string, put_varint,
-    tagged, text,
+    USUAL_RECORD_BYTES, bytes, compact, int32, int64, nullable, put_bytes, put_compact, put_length, put_nullable,
+    put_string, put_varint, tagged, text,
 };
 
 const OFFSET_KEY_VERSION_MAX: i16 = 1;
@@ -33,7 +33,7 @@ const GROUP_VALUE_VERSION: i16 = 3;
 
 /// Key and value of `record`.
 pub(crate) fn encode(record: &Record) -> Result<(Bytes, Option<Bytes>), CodecError> {
-    let mut key = BytesMut::new();
+    let mut key = BytesMut::with_capacity(USUAL_RECORD_BYTES);
     match record {
         Record::Offset(of, value) => {
             key.put_i16(OFFSET_KEY_VERSION_MAX);
@@ -55,7 +55,7 @@ pub(crate) fn encode(record: &Record) -> Result<(Bytes, Option<Bytes>), CodecErr
 }
 
 fn encode_offset(offset: &CommittedOffset) -> Result<Bytes, CodecError> {
-    let mut value = BytesMut::new();
+    let mut value = BytesMut::with_capacity(USUAL_RECORD_BYTES);
     let with_expiry = offset.expires_at.is_some();
     value.put_i16(if with_expiry { OFFSET_VALUE_VERSION_WITH_EXPIRY } else { OFFSET_VALUE_VERSION });
     value.put_i64(offset.offset);

@@ -15,7 +15,8 @@ use super::state::State;
 use super::version::TransactionVersion;
 use crate::batch::KeyValue;
 use crate::codec::{
-    CodecError, compact, int32, int64, put_compact, put_length, put_string, put_varint, tagged, text, varint,
+    CodecError, USUAL_RECORD_BYTES, compact, int32, int64, put_compact, put_length, put_string, put_varint, tagged,
+    text, varint,
 };
 
 const KEY_VERSION: i16 = 0;
@@ -41,7 +42,7 @@ pub(super) fn encode(
     metadata: Option<&Metadata>,
     version: TransactionVersion,
 ) -> Result<KeyValue, CodecError> {
-    let mut key = BytesMut::new();
+    let mut key = BytesMut::with_capacity(USUAL_RECORD_BYTES);
     key.put_i16(KEY_VERSION);
     put_string(&mut key, "transactional id", id)?;
     Ok((key.freeze(), metadata.map(|metadata| encode_value(metadata, version)).transpose()?))
@@ -49,7 +50,7 @@ pub(super) fn encode(
 
 fn encode_value(metadata: &Metadata, version: TransactionVersion) -> Result<Bytes, CodecError> {
     let flexible = version >= TransactionVersion::V1;
-    let mut value = BytesMut::new();
+    let mut value = BytesMut::with_capacity(USUAL_RECORD_BYTES);
     value.put_i16(if flexible { VALUE_VERSION_FLEXIBLE } else { 0 });
     value.put_i64(metadata.producer.id.0);
     value.put_i16(metadata.producer.epoch.0);

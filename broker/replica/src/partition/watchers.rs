@@ -8,6 +8,7 @@ use std::task::Poll;
 
 use futures::task::AtomicWaker;
 use rustc_hash::FxHashMap;
+use thalweg_protocol::Few;
 use thalweg_reactor::Signal;
 
 /// The partitions of one fetch session that have changed, by their slots in the session.
@@ -16,14 +17,14 @@ use thalweg_reactor::Signal;
 /// its producer is answered.
 #[derive(Default, Debug)]
 pub struct Changes {
-    slots: Mutex<Vec<usize>>,
+    slots: Mutex<Few<usize>>,
     waiting: AtomicWaker,
 }
 
 impl Changes {
     /// Empties the list. It may name a slot twice, or a slot that another partition has taken since.
     #[inline]
-    pub fn take(&self) -> Vec<usize> {
+    pub fn take(&self) -> Few<usize> {
         std::mem::take(&mut self.lock())
     }
 
@@ -42,7 +43,7 @@ impl Changes {
         self.waiting.wake();
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<usize>> {
+    fn lock(&self) -> MutexGuard<'_, Few<usize>> {
         self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -104,7 +105,7 @@ mod tests {
         (0..3).for_each(|slot| watchers.add(&changes, slot));
         watchers.wake();
         watchers.wake();
-        assert_eq!(changes.take(), [2]);
+        assert_eq!(*changes.take(), [2]);
         watchers.add(&changes, 0);
         watchers.remove(&changes);
         watchers.wake();

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use thalweg_model::limits::FOLLOWER_READ_BYTES;
-use thalweg_protocol::NodeId;
+use thalweg_protocol::{Few, NodeId};
 use thalweg_raft::{
     GroupReady, Membership, MembershipChange, MultiRaft, ProposeError, ReadyNumber, RoleChange, node_id,
 };
@@ -73,8 +73,6 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
     }
     if ready.must_persist {
         store.await_durable(&partition.borrow().log, number.0);
-    } else {
-        replicas.raft.borrow_mut().persisted(group, number);
     }
     if !ready.committed.is_empty() {
         apply(host, &partition, &ready.committed);
@@ -99,7 +97,7 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
 fn persist_entries(
     store: &Store,
     partition: &PartitionRef,
-    entries: Vec<LogEntry>,
+    entries: Few<LogEntry>,
     urgency: Urgency,
 ) -> Result<(), AppendError> {
     let mut partition = partition.borrow_mut();

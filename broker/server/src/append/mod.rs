@@ -20,10 +20,11 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::future::Either;
 use thalweg_coordinator::Guard;
+use thalweg_protocol::Few;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::ProduceRejection;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::{spawn, within, yield_now};
+use thalweg_reactor::{before, spawn, yield_now};
 use thalweg_replica::partition::{
     ACKS_ALL, ACKS_LEADER, Admitted, Appended, Beginning, Checked, Completion, Produced, Sent,
 };
@@ -59,7 +60,7 @@ pub(crate) struct Outcome {
 /// The results of one owner.
 #[derive(Default)]
 pub(crate) struct Part {
-    pub(crate) outcomes: Vec<Outcome>,
+    pub(crate) outcomes: Few<Outcome>,
     /// The partition of the first item.
     pub(crate) group: Option<GroupId>,
     /// `None` if all batches were rejected.
@@ -77,7 +78,7 @@ impl Part {
 /// Appends, or queues, before returning. The future resolves once `acks` is satisfied for all batches.
 pub(crate) fn execute(
     core: Core,
-    items: Vec<Item>,
+    items: Few<Item>,
     acks: i16,
     timeout: Duration,
     admitted: Admitted,
@@ -122,7 +123,7 @@ pub(crate) fn execute(
 /// Appends at least one item, and further ones for up to [`SLICE_TIME_MAX`].
 fn append_slice(
     core: Core,
-    items: &mut std::vec::IntoIter<Item>,
+    items: &mut <Few<Item> as IntoIterator>::IntoIter,
     acks: i16,
     timeout: Duration,
     admitted: Admitted,
@@ -131,7 +132,7 @@ fn append_slice(
     let (now, durable) = (core.now(), Completion::default());
     let (group, commits) =
         (items.as_slice().first().map(|item| item.group), (acks != ACKS_LEADER).then(Completion::default));
-    let mut pending = Vec::with_capacity(items.len());
+    let mut pending = Few::with_capacity(items.len());
     for Item { slot, group, records, guard, checked, .. } in items {
         let produced = core.with_partition(group, |partition| {
             let produced = partition.produce(&core, Sent { records: &records, acks, guard, checked, admitted }, now);
@@ -156,7 +157,7 @@ fn append_slice(
         Stopwatch { appended, durable, committed: commits }
     });
     async move {
-        let mut outcomes = Vec::with_capacity(pending.len());
+        let mut outcomes = Few::with_capacity(pending.len());
         let deadline = appended + timeout;
         for (slot, produced) in pending {
             let result = match produced {
@@ -180,22 +181,14 @@ async fn append_own(
     timeout: Duration,
 ) -> Result<Appended, ProduceRejection> {
     let item = Item { slot: (0, 0), group, records, transactional: None, guard: None, checked: None };
-    let execute = move |core| execute(core, vec![item], ACKS_ALL, timeout, Admitted::FromBroker);
+    let execute = move |core| execute(core, Few::from_buf([item]), ACKS_ALL, timeout, Admitted::FromBroker);
     let outcome = core.on(core.owner(group), execute).await.ok().and_then(|mut part| part.outcomes.pop());
     outcome.map_or_else(|| Err(rejection(ErrorCode::NotLeaderOrFollower)), |outcome| outcome.result)
 }
 
 /// Waits for a commit until the request's timeout.
-async fn committed(mut commit: oneshot::Receiver<Result<(), ErrorCode>>, deadline: Instant) -> Result<(), ErrorCode> {
-    // The batches of a request usually share a write, so only the first needs a timer.
-    if let Ok(Some(result)) = commit.try_recv() {
-        return result;
-    }
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() {
-        return Err(ErrorCode::RequestTimedOut);
-    }
-    match within(left, commit).await {
+async fn committed(commit: oneshot::Receiver<Result<(), ErrorCode>>, deadline: Instant) -> Result<(), ErrorCode> {
+    match before(deadline, commit).await {
         Some(Ok(result)) => result,
         Some(Err(_)) => Err(ErrorCode::NotLeaderOrFollower),
         None => Err(ErrorCode::RequestTimedOut),

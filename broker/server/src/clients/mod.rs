@@ -57,6 +57,7 @@ pub struct Client {
     pub id: u64,
     pub name: ConnectionName,
     pub address: SocketAddr,
+    java_host: OnceCell<StrBytes>,
     /// Metadata returns the advertised addresses of the connection's listener.
     pub origin: Origin,
     opened: Instant,
@@ -140,6 +141,7 @@ impl Connections {
             sasl: carried_state.sasl.map(RefCell::new),
             software: RefCell::new(carried_state.software),
             share_session: RefCell::new(carried_state.share_session),
+            java_host: OnceCell::new(),
             frame_began: Cell::new(None),
             sending: Cell::new(None),
             grant: Grant::default(),
@@ -214,6 +216,11 @@ impl Connections {
 }
 
 impl Client {
+    /// The address in Java's form, which DescribeGroups shows.
+    pub(crate) fn java_host(&self) -> StrBytes {
+        self.java_host.get_or_init(|| StrBytes::from_string(format!("/{}", self.address.ip()))).clone()
+    }
+
     /// Records the cores that a request needs. A streak of requests for one other core moves the connection.
     pub fn asks(&self, owners: impl Iterator<Item = CoreId>) {
         self.placement.note(owners);

@@ -4,7 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::Waker;
 
+use slab::Slab;
 use thalweg_model::CoreId;
 
 use super::Shared;
@@ -23,6 +25,8 @@ pub(crate) struct Clients {
     pub(crate) share_sessions: RefCell<ShareSessions>,
     /// Fetches that wait here, so that their cores or a shutdown can cancel them.
     pub(crate) watches: RefCell<HashMap<(CoreId, u64), Rc<Watch>>>,
+    /// The tasks of fetches whose wait only a shutdown ends early.
+    pub(crate) sleepers: RefCell<Slab<Waker>>,
     pub(crate) next_watch: Cell<u64>,
 }
 
@@ -40,6 +44,7 @@ impl Clients {
             )),
             share_sessions: RefCell::new(ShareSessions::new(share_slots.clone(), Arc::clone(state_memory))),
             watches: RefCell::default(),
+            sleepers: RefCell::default(),
             next_watch: Cell::new(0),
         }
     }

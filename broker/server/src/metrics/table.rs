@@ -128,6 +128,7 @@ metrics! {
     }
     "Cores and memory" {
         core_busy_seconds_total: Counter[core], "CPU time of a core's thread, without idle polling";
+        core_allocations_total: Counter[core], "Allocations and reallocations of a core's thread";
         core_longest_turn_seconds: Gauge[core],
             "Longest time for which a core ran tasks without polling for I/O, in the last 30 to 60 seconds";
         core_stalls_total: Counter[task], "Steps in which a task held its core for more than 10 ms of CPU time";

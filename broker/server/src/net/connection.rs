@@ -8,20 +8,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
-use bytes::{Bytes, BytesMut};
-use futures::SinkExt as _;
-use futures::channel::{mpsc, oneshot};
-use futures::future::{self, Either, abortable};
+use bytes::{Buf as _, Bytes, BytesMut};
+use futures::future::{self, Either};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::limits::{CONNECTION_REQUESTS_IN_FLIGHT_MAX, FRAME_GROWTH_MAX_BYTES, IDLE_READ_BYTES};
 use thalweg_model::security::Principal;
 use thalweg_protocol::frame::{FrameLimits, frame_len};
-use thalweg_reactor::{Budget, Stream, within};
+use thalweg_reactor::{Stream, within};
 use thalweg_service::Caller;
-use thalweg_transport::{Secured, TlsSession, Transport};
+use thalweg_transport::{SPARE_MIN_BYTES, Secured, TlsSession, Transport, idle_room};
 
 use super::intake::Intake;
+use super::pipeline::{ReaderEnd, pipeline};
 use super::writer::{InFlight, write_answers};
 use crate::clients::placement::Placement;
 use crate::clients::{Client, ConnectionState, Origin, Software};
@@ -166,23 +165,19 @@ async fn run(core: Core, client: Rc<Client>, mut frames: Frames, is_new: bool) -
         core.audit_tls(&client, if let Err(Ended::Tls(why)) = &greeted { Some(why) } else { None });
         greeted?;
     }
-    let (queue, queued) = mpsc::channel(CONNECTION_REQUESTS_IN_FLIGHT_MAX);
+    let (queue, queued) = pipeline();
     // The writer is a separate task, so responses are sent while the reader waits for bytes.
-    let (writer, writer_abort) =
-        abortable(write_answers(core.clone(), Rc::clone(&client), frames.transport.clone(), queued));
-    let writer = thalweg_reactor::spawn(writer);
+    let writer =
+        thalweg_reactor::spawn(write_answers(core.clone(), Rc::clone(&client), frames.transport.clone(), queued));
     let to = match read_requests(&core, &client, &mut frames, queue).await {
         Ok(core) => Some(core),
         Err(Ended::ByClient) => None,
-        Err(ended) => {
-            writer_abort.abort();
-            return Err(ended);
-        }
+        Err(ended) => return Err(ended),
     };
     // Requests read before a half-close or a move still get their responses.
     match (writer.await, to) {
-        (Ok(Err(error)), _) => Err(Ended::Io(error)),
-        (Ok(Ok(())), Some(to)) => {
+        (Err(error), _) => Err(Ended::Io(error)),
+        (Ok(()), Some(to)) => {
             let (stream, session) = frames.transport.into_inner()?;
             Ok(Left::Moves { to, stream, session, received: frames.buffer })
         }
@@ -216,11 +211,10 @@ async fn read_requests(
     core: &Core,
     client: &Rc<Client>,
     frames: &mut Frames,
-    mut queue: mpsc::Sender<InFlight>,
+    queue: ReaderEnd<InFlight>,
 ) -> Result<CoreId, Ended> {
-    let places = Budget::new(CONNECTION_REQUESTS_IN_FLIGHT_MAX);
     loop {
-        let place = places.take(1).await;
+        queue.drain_to(CONNECTION_REQUESTS_IN_FLIGHT_MAX - 1).await?;
         let length = match frames.prefix(client).await? {
             // A raw message of GSSAPI can be empty.
             Some([0, 0, 0, 0]) if client.sasl().is_some_and(|session| session.borrow().takes_bare_messages()) => 0,
@@ -245,18 +239,10 @@ async fn read_requests(
             Starting::Ordered(answer) => answer,
             Starting::Ordering(ordering) => ordering.await,
         };
-        let (done, wait) = if in_order {
-            let (done, wait) = oneshot::channel();
-            (Some(done), Some(wait))
-        } else {
-            (None, None)
-        };
         client.requests_in_flight.set(client.requests_in_flight.get() + 1);
-        if queue.send(InFlight { answer, memory, timeline, done, place }).await.is_err() {
-            return Err(Ended::Io(std::io::ErrorKind::BrokenPipe.into()));
-        }
-        if let Some(done) = wait {
-            await_answer(client, &frames.transport, done).await?;
+        queue.push(InFlight { answer, memory, timeline });
+        if in_order {
+            await_answer(client, &frames.transport, &queue).await?;
         }
         client.wait_out_pause(&core.clients.quotas).await;
         if let Some(core) = client.placement.destination() {
@@ -266,13 +252,11 @@ async fn read_requests(
 }
 
 /// Waits until the response is sent. Abandons the request if the client disconnects, because the wait can be long.
-async fn await_answer(client: &Client, transport: &Transport, mut done: oneshot::Receiver<()>) -> Result<(), Ended> {
+async fn await_answer(client: &Client, transport: &Transport, queue: &ReaderEnd<InFlight>) -> Result<(), Ended> {
     let mut seen = client.looks.count();
     loop {
-        match future::select(&mut done, pin!(client.looks.wait(seen))).await {
-            Either::Left((answered, _)) => {
-                return answered.map_err(|_| Ended::Io(std::io::ErrorKind::BrokenPipe.into()));
-            }
+        match future::select(pin!(queue.drain_to(0)), pin!(client.looks.wait(seen))).await {
+            Either::Left((answered, _)) => return Ok(answered?),
             Either::Right((looks, _)) if !transport.is_hung_up() => seen = looks,
             Either::Right(_) => return Err(Ended::Io(std::io::ErrorKind::ConnectionAborted.into())),
         }
@@ -301,13 +285,12 @@ impl Frames {
             client.frame_began.set(Some(Instant::now()));
         }
         while self.buffer.len() < 4 {
-            if !self.receive(IDLE_READ_BYTES, false).await? {
+            if !self.receive(idle_room(&self.buffer), false).await? {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(Ended::InRequest) };
             }
             client.frame_began.set(Some(Instant::now()));
         }
-        let prefix = self.buffer.split_to(4);
-        Ok(prefix.as_ref().try_into().ok())
+        Ok(Some(self.buffer.get_u32().to_be_bytes()))
     }
 
     /// Reserves space up front, so a frame of typical size is not copied as the buffer grows.
@@ -317,7 +300,9 @@ impl Frames {
 
     fn take(&mut self, length: usize) -> Bytes {
         let frame = self.buffer.split_to(length).freeze();
-        if self.buffer.is_empty() {
+        // Small requests share a buffer while it has room for another of their size.
+        let is_reused = (SPARE_MIN_BYTES + length..IDLE_READ_BYTES).contains(&self.buffer.capacity());
+        if self.buffer.is_empty() && !is_reused {
             // Let go of the frame's allocation, so a waiting, throttled or idle connection holds little memory.
             self.buffer = BytesMut::new();
         }

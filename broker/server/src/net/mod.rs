@@ -3,6 +3,7 @@
 mod connection;
 mod intake;
 mod listener;
+mod pipeline;
 mod response;
 mod run;
 mod services;

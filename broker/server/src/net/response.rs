@@ -3,6 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
+use thalweg_protocol::Few;
 use thalweg_reactor::Outgoing;
 
 use super::run::Run;
@@ -38,7 +39,7 @@ pub(super) struct Response {
 }
 
 impl Response {
-    pub(super) fn new(pieces: Vec<Bytes>, loan: Option<Loan>) -> Self {
+    pub(super) fn new(pieces: Few<Bytes>, loan: Option<Loan>) -> Self {
         let size_bytes = size_of_all(&pieces);
         let records_bytes = loan.iter().flat_map(|loan| &loan.shares).map(|share| share.size_bytes).sum();
         let kept_bytes = size_bytes.saturating_sub(records_bytes);

@@ -7,12 +7,12 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Instant;
 
-use futures::channel::{mpsc, oneshot};
 use futures::future::{self, Either, LocalBoxFuture};
-use futures::{Stream, StreamExt as _};
-use thalweg_reactor::Permit;
+use futures::{Stream, StreamExt as _, stream};
+use thalweg_protocol::Few;
 use thalweg_transport::Transport;
 
+use super::pipeline::WriterEnd;
 use super::response::Response;
 use super::slow_reader::{SlowReader, Unsent};
 use crate::clients::Client;
@@ -25,10 +25,6 @@ pub(super) struct InFlight {
     pub(super) answer: LocalBoxFuture<'static, Answer>,
     pub(super) memory: Rc<RequestMemory>,
     pub(super) timeline: Rc<Timeline>,
-    /// The reader waits for this before it starts the next request (all but Produce).
-    pub(super) done: Option<oneshot::Sender<()>>,
-    /// One of the connection's requests in flight.
-    pub(super) place: Permit,
 }
 
 /// A request that only awaits the sending of its response.
@@ -36,8 +32,6 @@ struct Answered {
     response: Response,
     sequel: Sequel,
     timeline: Rc<Timeline>,
-    done: Option<oneshot::Sender<()>>,
-    _place: Permit,
 }
 
 /// The fate of the connection after a response.
@@ -49,16 +43,16 @@ enum Sequel {
 
 impl InFlight {
     async fn complete(self) -> Answered {
-        let Self { answer, memory, timeline, done, place } = self;
+        let Self { answer, memory, timeline } = self;
         let (pieces, sequel) = match answer.await {
             Answer::Send(pieces) => (pieces, Sequel::Continue),
-            Answer::Nothing => (Vec::new(), Sequel::Continue),
+            Answer::Nothing => (Few::new(), Sequel::Continue),
             Answer::Last(pieces, why) => (pieces, Sequel::Close(why)),
-            Answer::Close(why) => (Vec::new(), Sequel::Close(why)),
-            Answer::NotYet => (Vec::new(), Sequel::CloseSilently),
+            Answer::Close(why) => (Few::new(), Sequel::Close(why)),
+            Answer::NotYet => (Few::new(), Sequel::CloseSilently),
         };
         timeline.set_ready(Instant::now);
-        Answered { response: Response::new(pieces, memory.release()), sequel, timeline, done, _place: place }
+        Answered { response: Response::new(pieces, memory.release()), sequel, timeline }
     }
 }
 
@@ -66,13 +60,13 @@ pub(super) async fn write_answers(
     core: Core,
     client: Rc<Client>,
     transport: Transport,
-    queued: mpsc::Receiver<InFlight>,
+    queued: WriterEnd<InFlight>,
 ) -> io::Result<()> {
-    let mut answers = pin!(queued.then(InFlight::complete).fuse());
+    let mut answers = pin!(stream::unfold((), |()| async { Some((queued.next().await?.complete().await, ())) }).fuse());
     let mut ready = VecDeque::new();
     loop {
         let next = if ready.is_empty() { answers.next().await } else { ready.pop_front() };
-        let Some(Answered { mut response, sequel, timeline, done, _place }) = next else { return Ok(()) };
+        let Some(Answered { mut response, sequel, timeline }) = next else { return Ok(()) };
         if matches!(sequel, Sequel::CloseSilently) {
             client.abort.abort();
             return Ok(());
@@ -102,10 +96,7 @@ pub(super) async fn write_answers(
             return Ok(());
         }
         client.requests_in_flight.set(client.requests_in_flight.get() - 1);
-        if let Some(done) = done {
-            // The reader may have ended. The remaining responses are still sent.
-            let _ = done.send(());
-        }
+        queued.note_answered();
     }
 }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::{BatchHeader, without_fillers};
-use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_protocol::{Few, KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 use thalweg_replica::errors;
@@ -45,7 +45,7 @@ pub struct Item {
 /// One owner's part of a round.
 #[derive(Debug)]
 pub struct Order {
-    pub items: Vec<Item>,
+    pub items: Few<Item>,
     pub read_committed: bool,
     pub reader: Reader,
     pub changes: Arc<Changes>,
@@ -72,8 +72,9 @@ impl Source {
     }
 }
 
-pub(crate) async fn execute(core: Core, order: Order) -> (Vec<Look>, Spent) {
-    let (mut looks, mut sources) = (Vec::with_capacity(order.items.len()), Vec::new());
+pub(crate) async fn execute(core: Core, order: Order) -> (Few<Look>, Spent) {
+    let mut looks = Few::with_capacity(order.items.len());
+    let mut sources = Few::new();
     for item in &order.items {
         match look_at(&core, item, &order) {
             Ok(Found::Records(source)) => sources.push(source),
@@ -94,7 +95,11 @@ pub(crate) async fn execute(core: Core, order: Order) -> (Vec<Look>, Spent) {
             },
         }
     }
-    let spent = read_concurrently(&core, slow, order.read_committed, &mut looks).await;
+    if slow.is_empty() {
+        return (looks, Spent::default());
+    }
+    // Boxed, because the usual fetch would copy this future's bytes several times.
+    let spent = Box::pin(read_concurrently(&core, slow, order.read_committed, &mut looks)).await;
     (looks, spent)
 }
 
@@ -119,11 +124,8 @@ async fn read_concurrently(
     core: &Core,
     sources: Vec<(Source, Allotment)>,
     read_committed: bool,
-    looks: &mut Vec<Look>,
+    looks: &mut Few<Look>,
 ) -> Spent {
-    if sources.is_empty() {
-        return Spent::default();
-    }
     let reads = sources.into_iter().map(async |(source, allotment)| {
         let reading = read(core, &source, allotment, read_committed);
         let is_remote = source.log.borrow().remote_segment_for(source.from()).is_some();

@@ -1,13 +1,13 @@
 //! Waits of fetches that a shutdown, or the requesting core, can end early.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Instant;
 
 use futures::future::{Either, select};
 use thalweg_model::CoreId;
-use thalweg_reactor::within;
+use thalweg_reactor::before;
 
 use crate::clients::fetch::watch::Watch;
 use crate::cores::Core;
@@ -35,18 +35,40 @@ impl Drop for Registered {
 
 /// The future's output, or `None` at the deadline or at shutdown. The future is polled at least once.
 pub async fn until<T>(core: &Core, deadline: Instant, future: impl Future<Output = T>) -> Option<T> {
-    let mut future = pin!(future);
-    if let Poll::Ready(output) = futures::poll!(future.as_mut()) {
-        return Some(output);
-    }
-    let left = deadline.saturating_duration_since(Instant::now());
-    if left.is_zero() || core.shared.is_stopping() {
-        return None;
-    }
-    let registered = Registered::new(core, core.next_watch());
-    match within(left, select(future, pin!(registered.watch.signal.wait(0)))).await? {
+    match before(deadline, select(pin!(future), Shutdown { core, key: None })).await? {
         Either::Left((output, _)) => Some(output),
         Either::Right(_) => None,
+    }
+}
+
+/// Resolves when the node stops.
+struct Shutdown<'a> {
+    core: &'a Core,
+    /// Among the core's sleepers.
+    key: Option<usize>,
+}
+
+impl Future for Shutdown<'_> {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        if self.core.shared.is_stopping() {
+            return Poll::Ready(());
+        }
+        let mut sleepers = self.core.clients.sleepers.borrow_mut();
+        match self.key.and_then(|key| sleepers.get_mut(key)) {
+            Some(waker) => waker.clone_from(context.waker()),
+            None => self.key = Some(sleepers.insert(context.waker().clone())),
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for Shutdown<'_> {
+    fn drop(&mut self) {
+        if let Some(key) = self.key {
+            self.core.clients.sleepers.borrow_mut().remove(key);
+        }
     }
 }
 
@@ -78,6 +100,7 @@ impl Drop for Waits {
 /// Cancels all waits at shutdown.
 pub(crate) fn call_off_all(core: &Core) {
     core.clients.watches.borrow().values().for_each(|watch| watch.call_off());
+    core.clients.sleepers.borrow().iter().for_each(|(_, waker)| waker.wake_by_ref());
 }
 
 /// Notifies fetches of moved log starts. Retention moves them within the store, where no partition notices.

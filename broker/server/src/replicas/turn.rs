@@ -50,15 +50,12 @@ impl Core {
         let mut taken = 0;
         loop {
             let has_more_persisted = self.note_persisted();
-            let readies = self.replicas.raft.borrow_mut().take_ready();
-            if readies.is_empty() && !has_more_persisted {
+            let count = self.act_on_readies((readies_max - taken).min(SHORT_TURN_READIES));
+            if count == 0 && !has_more_persisted {
                 break;
             }
 
-            taken += readies.len();
-            for ready in readies {
-                ready::act(self, ready);
-            }
+            taken += count;
             if taken >= readies_max {
                 self.replicas.turn.raise();
                 break;
@@ -67,6 +64,15 @@ impl Core {
         self.store.wal().flush();
         // Send now, so that the followers write in parallel with the leader.
         self.peers.flush();
+    }
+
+    /// Returns their number. Each group's state is still in the CPU's cache when its Ready is processed.
+    fn act_on_readies(&self, count_max: usize) -> usize {
+        for count in 0..count_max {
+            let Some(ready) = self.replicas.raft.borrow_mut().next_ready() else { return count };
+            ready::act(self, ready);
+        }
+        count_max
     }
 
     /// Reports lost messages to Raft, which then sends those peers one message at a time until they respond.

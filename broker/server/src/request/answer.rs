@@ -4,16 +4,16 @@ use std::any::type_name;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use thalweg_protocol::{Encodable, EncodeError, HeaderVersion};
+use thalweg_protocol::{Encodable, EncodeError, Few, HeaderVersion};
 
 /// The outcome of a request.
 pub enum Answer {
     /// The response, in pieces to be sent back to back.
-    Send(Vec<Bytes>),
+    Send(Few<Bytes>),
     /// Produce with acks=0 has no response.
     Nothing,
     /// Sends the response, then closes the connection and logs the reason.
-    Last(Vec<Bytes>, String),
+    Last(Few<Bytes>, String),
     /// This node does not serve clients yet. The connection is closed as if it had never been accepted.
     NotYet,
     /// No valid response is possible. Closes the connection and logs the reason.
@@ -52,7 +52,7 @@ pub fn encode_small<Response: Encodable + HeaderVersion>(
 #[inline(never)]
 fn answer_with(type_path: &str, version: i16, encoded: Result<Bytes, EncodeError>) -> Answer {
     match encoded {
-        Ok(bytes) => Answer::Send(vec![bytes]),
+        Ok(bytes) => Answer::Send([bytes].into()),
         Err(error) => {
             let name = type_path.rsplit("::").next().unwrap_or_default();
             Answer::Close(format!("a {name} of version {version} could not be encoded: {error}"))

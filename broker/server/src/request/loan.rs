@@ -1,6 +1,7 @@
 //! The memory of a response's records, and their places in their logs.
 
 use bytes::Bytes;
+use thalweg_protocol::Few;
 use thalweg_raft_types::GroupId;
 
 use crate::clients::fetch::memory::Held;
@@ -8,7 +9,7 @@ use crate::clients::fetch::memory::Held;
 /// The reservation for a response's records, and their partitions.
 pub(crate) struct Loan {
     _held: Held,
-    pub(crate) shares: Vec<PartitionShare>,
+    pub(crate) shares: Few<PartitionShare>,
 }
 
 /// One partition's records: consecutive pieces of the response.
@@ -21,7 +22,7 @@ pub(crate) struct PartitionShare {
 
 impl Loan {
     pub(crate) const fn new(held: Held) -> Self {
-        Self { _held: held, shares: Vec::new() }
+        Self { _held: held, shares: Few::new_const() }
     }
 
     /// Notes one partition's chunks, each of whole batches.

@@ -55,6 +55,7 @@ impl Sample for Figures {
 fn report_load(series: &mut Series, core: &Core, id: &[Label]) {
     let load = thalweg_reactor::load();
     series.add(Metric::core_busy_seconds_total, id, load.busy);
+    series.add(Metric::core_allocations_total, id, load.allocations);
     series.add(Metric::core_longest_turn_seconds, id, load.longest_turn);
     for (task, stalls) in thalweg_reactor::stalls() {
         series.add(Metric::core_stalls_total, &[task.into()], stalls.count);

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 use thalweg_protocol::messages::TopicName;
-use thalweg_protocol::{KafkaOffset, LeaderEpoch};
+use thalweg_protocol::{Few, KafkaOffset, LeaderEpoch};
 use thalweg_replica::partition::Changes;
 use thalweg_storage::log::Extent;
 use uuid::Uuid;
@@ -159,7 +159,7 @@ impl PartitionSet {
     }
 
     /// The slots that need a look, in turn. They stay changed until [`Self::note`].
-    pub fn changed(&mut self) -> Vec<(usize, Option<Allotment>)> {
+    pub fn changed(&mut self) -> Few<(usize, Option<Allotment>)> {
         self.changes.take().into_iter().for_each(|slot| self.change(slot));
         self.changed.values().map(|slot| (*slot, None)).collect()
     }
@@ -175,8 +175,8 @@ impl PartitionSet {
     }
 
     /// The slots of the backlog that fit a response, in turn.
-    pub fn allot(&self, mut room: Room) -> Vec<(usize, Option<Allotment>)> {
-        let mut allotted = Vec::new();
+    pub fn allot(&self, mut room: Room) -> Few<(usize, Option<Allotment>)> {
+        let mut allotted = Few::new();
         for (slot, extent) in self.backlog.values() {
             match room.allot(extent, self.get(*slot).map_or(0, |(_, wanted)| wanted.size_max_bytes())) {
                 Ok(allotment) => allotted.push((*slot, Some(allotment))),
@@ -213,7 +213,7 @@ impl PartitionSet {
 
     /// Passes the partitions of the response to `tell`, and records their offsets as told.
     pub fn tell(&mut self, mut outcomes: Outcomes, mut tell: impl FnMut(&Key, Offsets, Outcome)) {
-        for slot in std::mem::take(&mut self.untold).into_values() {
+        while let Some((_, slot)) = self.untold.pop_first() {
             let Some((key, entry)) = self.entries.get_index_mut(slot) else { continue };
             let outcome = outcomes.remove(&slot).unwrap_or(Outcome::AtEnd);
             let is_ordinary = matches!(outcome, Outcome::AtEnd | Outcome::Records(_));
@@ -267,7 +267,7 @@ pub(super) mod tests {
             self.set.changes.push(self.set.entries.get_index_of(&key(partition)).unwrap());
         }
 
-        fn round(&mut self, slots: Vec<(usize, Option<Allotment>)>, outcomes: &mut Outcomes) {
+        fn round(&mut self, slots: Few<(usize, Option<Allotment>)>, outcomes: &mut Outcomes) {
             for (slot, allotment) in slots {
                 let (key, wanted) = self.set.get(slot).unwrap();
                 let end = *self.ends.get(key.partition as usize).unwrap();

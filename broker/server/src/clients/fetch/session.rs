@@ -5,12 +5,12 @@
 //! [`super::partition_set`] has a session's content.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use rustc_hash::FxHashMap;
 use thalweg_model::CoreId;
 use thalweg_model::lending::{Slot, Slots};
 use thalweg_model::security::Principal;
@@ -79,7 +79,7 @@ const SESSION_BYTES: usize = size_of::<Session>() + size_of::<PartitionSet>() + 
 
 /// The sessions of one core.
 pub struct FetchSessions {
-    sessions: HashMap<i32, Session>,
+    sessions: FxHashMap<i32, Session>,
     slots: Slots,
     next_id: i32,
     first_id: i32,
@@ -106,7 +106,7 @@ impl FetchSessions {
         // makes a collision with an id from before a restart unlikely.
         let first_id = first + step;
         let random = i32::try_from(Uuid::new_v4().as_u128() % (1 << 30)).unwrap_or(0);
-        Self { sessions: HashMap::new(), slots, next_id: first_id + random / step * step, first_id, step, memory }
+        Self { sessions: FxHashMap::default(), slots, next_id: first_id + random / step * step, first_id, step, memory }
     }
 
     pub fn count(&self) -> usize {

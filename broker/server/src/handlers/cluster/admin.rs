@@ -41,7 +41,7 @@ pub async fn answer(context: Context, body: Bytes) -> Answer {
         Err(error) => Refused::new(ErrorCode::InvalidRequest, format!("unreadable admin request: {error}")).into(),
     };
     match encode(context.correlation_id, &reply) {
-        Some(frame) => Answer::Send(vec![frame]),
+        Some(frame) => Answer::Send([frame].into()),
         None => Answer::Close("an admin response could not be encoded".to_owned()),
     }
 }

@@ -8,15 +8,15 @@
 //! holds no records and no reservation.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
 use thalweg_model::CoreId;
 use thalweg_model::metadata::Topic;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::{Few, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::join_all;
 
@@ -51,7 +51,7 @@ pub(super) struct Gathered {
     pub(super) size_bytes: usize,
     pub(super) held: Option<Held>,
     /// The cores that were asked.
-    pub(super) owners: BTreeSet<CoreId>,
+    pub(super) owners: Few<CoreId>,
 }
 
 struct Gathering<'a> {
@@ -62,7 +62,8 @@ struct Gathering<'a> {
     has_waited: bool,
 }
 
-type ByOwner = BTreeMap<CoreId, Vec<Item>>;
+/// In the order of the cores.
+type ByOwner = Few<(CoreId, Few<Item>)>;
 
 /// Returns when there is enough data or an error, or at the deadline.
 pub(super) async fn gather(context: &Context, limits: &Limits, partitions: &RefCell<PartitionSet>) -> Gathered {
@@ -86,6 +87,9 @@ pub(super) async fn gather(context: &Context, limits: &Limits, partitions: &RefC
 impl Gathering<'_> {
     async fn look(&mut self) {
         let changed = self.partitions.borrow_mut().changed();
+        if changed.is_empty() {
+            return;
+        }
         let by_owner = self.plan(changed);
         // The owner may read at once only if it sees all candidates for the response.
         let is_alone = by_owner.len() == 1 && !self.partitions.borrow().has_backlog(0);
@@ -114,15 +118,20 @@ impl Gathering<'_> {
 
     /// Sorts the slots by owner. Each round resolves and authorizes its partitions anew, so no records are read under
     /// an earlier image's ACLs, and a migrated replica is found on its new core.
-    fn plan(&mut self, slots: Vec<(usize, Option<Allotment>)>) -> ByOwner {
+    fn plan(&mut self, slots: Few<(usize, Option<Allotment>)>) -> ByOwner {
         let (mut partitions, mut by_owner) = (self.partitions.borrow_mut(), ByOwner::new());
         let mut resolver = Resolver::new(self.context, Some(&self.limits.reader));
         for (slot, allotment) in slots {
             let Some((key, wanted)) = partitions.get(slot) else { continue };
             match resolver.group(key) {
                 Ok(group) => {
-                    let items = by_owner.entry(self.context.core.owner(group)).or_default();
-                    items.push(Item { slot, group, wanted, allotment });
+                    let owner = self.context.core.owner(group);
+                    let item = Item { slot, group, wanted, allotment };
+                    let at = by_owner.partition_point(|(core, _)| *core < owner);
+                    match by_owner.get_mut(at) {
+                        Some((core, items)) if *core == owner => items.push(item),
+                        _ => by_owner.insert(at, (owner, Few::from_buf([item]))),
+                    }
                 }
                 // Kafka resolves an id only when the request arrives.
                 Err(ErrorCode::UnknownTopicId) if self.has_waited => {
@@ -137,11 +146,19 @@ impl Gathering<'_> {
 
     /// Asks the owners at the same time. `held` covers their reads.
     async fn round(&mut self, by_owner: ByOwner, spare: Option<Room>, held: Option<Held>) {
-        self.gathered.owners.extend(by_owner.keys());
+        for (owner, _) in &by_owner {
+            if let Err(at) = self.gathered.owners.binary_search(owner) {
+                self.gathered.owners.insert(at, *owner);
+            }
+        }
+
         let mut asked = by_owner.into_iter().map(|(owner, items)| self.ask(owner, items, spare));
         let Some(first) = asked.next() else { return };
-        let replies =
-            if asked.len() == 0 { vec![first.await] } else { join_all([first].into_iter().chain(asked)).await };
+        let replies = if asked.len() == 0 {
+            Few::from_buf([first.await])
+        } else {
+            join_all([first].into_iter().chain(asked)).await.into()
+        };
         let (mut partitions, mut longest, mut held_bytes) = (self.partitions.borrow_mut(), Spent::default(), 0);
         for (looks, spent) in replies {
             longest = std::cmp::max_by_key(longest, spent, Spent::total);
@@ -160,10 +177,10 @@ impl Gathering<'_> {
     fn ask(
         &self,
         owner: CoreId,
-        items: Vec<Item>,
+        items: Few<Item>,
         spare: Option<Room>,
-    ) -> impl Future<Output = (Vec<Look>, Spent)> + use<> {
-        let slots: Vec<usize> = items.iter().map(|item| item.slot).collect();
+    ) -> impl Future<Output = (Few<Look>, Spent)> + use<> {
+        let slots: Few<usize> = items.iter().map(|item| item.slot).collect();
         let (reader, changes) = (self.limits.reader.clone(), Arc::clone(self.partitions.borrow().changes()));
         let order = Order { items, read_committed: self.limits.read_committed, reader, changes, spare };
         let asked = self.context.core.on(owner, move |core| execute(core, order));

@@ -1,6 +1,7 @@
 //! Builds a fetch response. Records are sent from their existing buffers, without a copy.
 
-use indexmap::IndexMap;
+use std::collections::HashMap;
+
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::fetch_response::{FetchBody, FetchLayout, FetchPartition, FetchTopic};
 use thalweg_protocol::messages::fetch_response::{AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData};
@@ -35,21 +36,43 @@ pub(super) fn lay_out(
         Mode::Full => 0,
         Mode::Created(id) | Mode::Incremental(id) => id,
     };
-    let (mut moved, mut by_topic) = (false, IndexMap::<(TopicName, Uuid), Vec<FetchPartition>>::new());
+    let mut moved = false;
+    let mut by_topic = ByTopic::default();
     partitions.tell(outcomes, |key, offsets, outcome| {
         moved |= matches!(outcome, Outcome::Failed(ErrorCode::NotLeaderOrFollower));
-        let partition = describe(context, key, offsets, outcome, read_committed);
-        match by_topic.last_mut() {
-            Some(((name, id), partitions)) if *id == key.topic_id && *name == key.topic => partitions.push(partition),
-            _ => by_topic.entry((key.topic.clone(), key.topic_id)).or_default().push(partition),
-        }
+        by_topic.push(key, describe(context, key, offsets, outcome, read_committed));
     });
-    let topics = by_topic.into_iter().map(|((name, id), partitions)| FetchTopic::new(&name, id, partitions)).collect();
-    let mut body = FetchBody { session_id, topics, ..FetchBody::default() };
+    let mut body = FetchBody { session_id, topics: by_topic.topics, ..FetchBody::default() };
     if moved {
         body.node_endpoints = topics::endpoints(context).map(Into::into).collect();
     }
     send(context, &body)
+}
+
+/// The topics of a response, each listed once.
+#[derive(Default)]
+struct ByTopic {
+    topics: Vec<FetchTopic>,
+    /// Of all but the first, which is usually the only one.
+    positions: HashMap<(TopicName, Uuid), usize>,
+}
+
+impl ByTopic {
+    fn push(&mut self, key: &Key, partition: FetchPartition) {
+        let is_same = |topic: &FetchTopic| topic.id == key.topic_id && topic.name == key.topic.0;
+        let position = if self.topics.first().is_none_or(is_same) {
+            0
+        } else if self.topics.last().is_some_and(is_same) {
+            self.topics.len() - 1
+        } else {
+            *self.positions.entry((key.topic.clone(), key.topic_id)).or_insert(self.topics.len())
+        };
+
+        match self.topics.get_mut(position) {
+            Some(topic) => topic.partitions.push(partition),
+            None => self.topics.push(FetchTopic::new(&key.topic, key.topic_id, vec![partition])),
+        }
+    }
 }
 
 fn tell(aborted: &thalweg_storage::log::AbortedTransaction) -> AbortedTransaction {
@@ -60,7 +83,7 @@ fn tell(aborted: &thalweg_storage::log::AbortedTransaction) -> AbortedTransactio
 
 fn send(context: &Context, body: &FetchBody) -> Answer {
     match FetchLayout::new(context.correlation_id, context.version, body) {
-        Ok(layout) => Answer::Send(layout.into_pieces()),
+        Ok(layout) => Answer::Send(layout.into_pieces().into()),
         Err(error) => Answer::Close(format!("a fetch response could not be encoded: {error}")),
     }
 }

@@ -20,18 +20,19 @@ use crate::request::Context;
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 10 };
 
 pub(crate) async fn handle(context: Context, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
-    if context.version < TOPIC_IDS_VERSION {
-        return commit(&context, request).await;
+    let has_ids = context.version >= TOPIC_IDS_VERSION;
+    if has_ids {
+        topic_ids::name_committed(&context.core.image(), &mut request);
     }
-    topic_ids::name_committed(&context.core.image(), &mut request);
-    let asked = request.clone();
-    let mut response = commit(&context, request).await;
-    topic_ids::identify_committed(&asked, &mut response);
+    let mut response = commit(&context, &request).await;
+    if has_ids {
+        topic_ids::identify_committed(&request, &mut response);
+    }
     response
 }
 
-async fn commit(context: &Context, mut request: OffsetCommitRequest) -> OffsetCommitResponse {
-    let asked = request.clone();
+async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitResponse {
+    let mut request = asked.clone();
     let mut refused = Refusals::new();
     for topic in &mut request.topics {
         topic.partitions.retain(|partition| {
@@ -52,9 +53,9 @@ async fn commit(context: &Context, mut request: OffsetCommitRequest) -> OffsetCo
     let stored = match asking.await {
         Ok(Response::OffsetCommit(response)) => response,
         Ok(_) => unreachable!("the shard returned the wrong response type"),
-        Err(code) => return wire::commit_error(&asked, code),
+        Err(code) => return wire::commit_error(asked, code),
     };
-    merge(&asked, stored, &refused)
+    merge(asked, stored, &refused)
 }
 
 /// Merges the shard's results with the rejected partitions, which come first, as in Kafka.

@@ -123,8 +123,7 @@ where
 {
     let shard = shard_of(&context.core, group)?;
     let (version, client_id) = (context.version, context.client_id.clone().unwrap_or_default());
-    // Java's form of an address, which is what DescribeGroups shows.
-    let client_host = StrBytes::from_string(format!("/{}", context.client.address.ip()));
+    let client_host = context.client.java_host();
     let rights = context.rights();
     let owner = context.core.owner(shard);
     let asked = context.core.on(owner, move |core: Core| {

@@ -34,7 +34,7 @@ use thalweg_protocol::messages::produce_response::{
 use thalweg_protocol::messages::{BrokerId, ProduceResponse};
 use thalweg_protocol::records::{BatchHeader, ProduceRejection, check_produce_version, stamp};
 use thalweg_protocol::request::ProduceBody;
-use thalweg_protocol::{KafkaOffset, StrBytes, VersionRange};
+use thalweg_protocol::{Few, KafkaOffset, StrBytes, VersionRange};
 use thalweg_replica::partition::{Admitted, Appended};
 
 use super::recompress::{Recompression, rules_of};
@@ -47,11 +47,11 @@ use crate::timeline::find_parents;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 3, max: 13 };
 
-/// Items by owner. A `Vec` suffices, because a request has few owners, usually one.
-pub(crate) type Items = Vec<(CoreId, Vec<Item>)>;
+/// Items by owner. A list suffices, because a request has few owners, usually one.
+pub(crate) type Items = Few<(CoreId, Few<Item>)>;
 
 /// The items of one owner.
-pub(crate) fn items_of(items: &mut Items, owner: CoreId) -> Option<&mut Vec<Item>> {
+pub(crate) fn items_of(items: &mut Items, owner: CoreId) -> Option<&mut Few<Item>> {
     items.iter_mut().find(|(core, _)| *core == owner).map(|(_, items)| items)
 }
 
@@ -200,7 +200,7 @@ fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
                     let owner = context.core.owner(info.group);
                     match items_of(&mut items, owner) {
                         Some(items) => items.push(item),
-                        None => items.push((owner, vec![item])),
+                        None => items.push((owner, Few::from_buf([item]))),
                     }
                 }
                 (Ok(_), None) => result.error_code = ErrorCode::InvalidRecord.code(),
@@ -241,15 +241,19 @@ async fn finish(
     mut response: ProduceResponse,
     parts: Vec<impl Future<Output = Result<Part, Stopping>>>,
 ) -> Answer {
-    let done = future::join_all(parts).await;
-    if let Some(slowest) = done.iter().flatten().max_by_key(|part| part.timing.map(|timing| timing.done)) {
+    // The parts of other cores proceed without being polled, and this core's has its own deadline.
+    let mut done = Few::new();
+    for part in parts {
+        done.extend(part.await);
+    }
+    if let Some(slowest) = done.iter().max_by_key(|part| part.timing.map(|timing| timing.done)) {
         slowest.group.into_iter().for_each(|group| context.timeline.set_partition(group));
         if let Some(Timing { spent, done }) = slowest.timing {
             context.timeline.add(spent);
             context.timeline.set_ready(|| done);
         }
     }
-    for outcome in done.into_iter().flatten().flat_map(|part| part.outcomes) {
+    for outcome in done.iter_mut().flat_map(|part| part.outcomes.drain(..)) {
         let (topic, partition) = outcome.slot;
         let slot = response.responses.get_mut(topic).and_then(|topic| topic.partition_responses.get_mut(partition));
         if let Some(slot) = slot {

@@ -167,7 +167,7 @@ fn partition_of(context: &Context, response: &ProduceResponse, slot: (usize, usi
 /// Removes an item and puts its error into the response.
 fn refuse(response: &mut ProduceResponse, items: &mut Items, (owner, slot): (CoreId, (usize, usize)), code: ErrorCode) {
     if let Some(items) = items_of(items, owner) {
-        items.retain(|item: &Item| item.slot != slot);
+        items.retain(|item| item.slot != slot);
     }
     let place = response.responses.get_mut(slot.0).and_then(|topic| topic.partition_responses.get_mut(slot.1));
     let Some(place) = place else { return };

@@ -149,7 +149,7 @@ pub fn take_bare(core: Core, client: Rc<Client>, message: Bytes) -> LocalBoxFutu
                 let mut frame = BytesMut::with_capacity(4 + accepted.message.len());
                 frame.put_u32(u32::try_from(accepted.message.len()).unwrap_or(0));
                 frame.extend_from_slice(&accepted.message);
-                Answer::Send(vec![frame.freeze()])
+                Answer::Send([frame.freeze()].into())
             }
             Err(refused) => refuse(&core, Answer::Nothing, refused.explanation()).await,
         }

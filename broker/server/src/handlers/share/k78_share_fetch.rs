@@ -325,7 +325,7 @@ fn lay_out(context: &Context, lock_ms: i32, answers: Answers) -> Answer {
     }
     context.note_errors(&response);
     match share_fetch_pieces(context.correlation_id, &response, records) {
-        Ok(pieces) => Answer::Send(pieces),
+        Ok(pieces) => Answer::Send(pieces.into()),
         Err(error) => Answer::Close(format!("a share fetch response could not be encoded: {error}")),
     }
 }

@@ -82,7 +82,7 @@ pub(crate) async fn answer(context: &Context, request: MetadataRequest) -> Answe
 
     context.note_errors(&response);
     match encode_in_slices(context, response).await {
-        Ok(pieces) => Answer::Send(pieces),
+        Ok(pieces) => Answer::Send(pieces.into()),
         Err(error) => Answer::Close(format!("a MetadataResponse could not be encoded: {error}")),
     }
 }
