@@ -32,7 +32,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "transaction.state.log.segment.bytes": Int = Is("104857600"), AtLeast(1), High, ReadOnly, Used;
         "Segment size of `__transaction_state`."
     "add.partitions.to.txn.retry.backoff.ms": Int = Is("20"), AtLeast(1), High, ReadOnly, Used;
-        "Backoff before a leader retries adding a partition to a transaction."
+        "Longest pause before a leader retries adding a partition to a transaction."
     "add.partitions.to.txn.retry.backoff.max.ms": Int = Is("100"), AtLeast(0), High, ReadOnly, Used;
         "Total time for which a leader retries adding a partition to a transaction."
 };

@@ -1,6 +1,6 @@
 //! Requests to the transaction coordinator that verify or add partitions (KIP-890).
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{TopicName, TransactionalId};
@@ -43,12 +43,16 @@ pub async fn ask(
 /// Retries briefly while the previous transaction is completing. Each attempt needs fresh guards, because the previous
 /// transaction's marker invalidates the guards issued before it.
 pub struct Patience {
+    began: Instant,
     deadline: Instant,
 }
 
 impl Patience {
+    const PAUSE_MIN: Duration = Duration::from_micros(500);
+
     pub fn new(context: &Context) -> Self {
-        Self { deadline: Instant::now() + context.core.config().add_partitions_retry_backoff_max }
+        let began = Instant::now();
+        Self { began, deadline: began + context.core.config().add_partitions_retry_backoff_max }
     }
 
     /// Whether to retry after these results. Sleeps for the backoff before it returns true.
@@ -57,7 +61,10 @@ impl Patience {
         if !is_busy || Instant::now() >= self.deadline || context.core.shared.is_stopping() {
             return false;
         }
-        sleep(context.core.config().add_partitions_retry_backoff).await;
+        // The previous transaction's markers take about two writes. Kafka's fixed backoff allows a producer only 50
+        // transactions per second, so the pause starts small and grows with the wait.
+        let pause = (self.began.elapsed() / 2).max(Self::PAUSE_MIN);
+        sleep(pause.min(context.core.config().add_partitions_retry_backoff)).await;
         true
     }
 }
