@@ -207,11 +207,12 @@ impl DirectFile {
 
     async fn write_metered(&self, position: u64, buffer: DmaBuffer) -> io::Result<()> {
         let _in_flight = self.in_flight();
-        let _timed = self.meter.begin(self.write);
+        let mut timed = self.meter.begin(self.write);
         let content_bytes = buffer.content_bytes;
         let blank_bytes = buffer.len() - content_bytes;
         write(&self.file, self.sector_bytes, position, buffer).await?;
 
+        timed.written_bytes = Some(content_bytes + blank_bytes);
         self.meter.note_written(self.cause, content_bytes);
         self.meter.note_written(if content_bytes == 0 { Cause::Zeroing } else { Cause::Padding }, blank_bytes);
         Ok(())
@@ -221,6 +222,10 @@ impl DirectFile {
 impl DiskFile for DirectFile {
     fn sector_bytes(&self) -> usize {
         self.sector_bytes
+    }
+
+    fn break_even_bytes(&self) -> Option<usize> {
+        self.meter.costs.get().break_even_bytes()
     }
 
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>> {

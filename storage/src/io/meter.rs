@@ -1,12 +1,13 @@
 //! Counts and times one core's operations in a data directory.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use thalweg_reactor::Histogram;
 
 use super::Cause;
+use super::costs::WriteCosts;
 use super::queue::WriteQueue;
 
 /// A kind of file operation.
@@ -37,6 +38,7 @@ pub struct DriveMeter {
     dir: PathBuf,
     usage: RefCell<DriveUsage>,
     pub(super) queue: WriteQueue,
+    pub(super) costs: Cell<WriteCosts>,
 }
 
 impl DriveMeter {
@@ -45,7 +47,7 @@ impl DriveMeter {
         let [durable_writes, writes, reads, syncs] = [Histogram::SECONDS; _];
         let usage =
             DriveUsage { durable_writes, writes, reads, syncs, in_flight: 0, written_bytes: [0; _], read_bytes: 0 };
-        Self { dir, usage: RefCell::new(usage), queue: WriteQueue::new(cores) }
+        Self { dir, usage: RefCell::new(usage), queue: WriteQueue::new(cores), costs: Cell::default() }
     }
 
     pub fn dir(&self) -> &Path {
@@ -59,7 +61,7 @@ impl DriveMeter {
     /// Starts to time an operation. It ends when the result is dropped.
     pub(super) fn begin(&self, operation: Operation) -> Timed<'_> {
         self.usage.borrow_mut().in_flight += 1;
-        Timed { meter: self, operation, began: Instant::now() }
+        Timed { meter: self, operation, began: Instant::now(), written_bytes: None }
     }
 
     pub(super) fn note_written(&self, cause: Cause, bytes: usize) {
@@ -78,6 +80,8 @@ pub(super) struct Timed<'a> {
     meter: &'a DriveMeter,
     operation: Operation,
     began: Instant,
+    /// Set after a successful write.
+    pub(super) written_bytes: Option<usize>,
 }
 
 impl Drop for Timed<'_> {
@@ -90,6 +94,10 @@ impl Drop for Timed<'_> {
             Operation::Read => &mut usage.reads,
             Operation::Sync => &mut usage.syncs,
         };
-        latencies.record_time(self.began.elapsed());
+        let time = self.began.elapsed();
+        latencies.record_time(time);
+        if let (Operation::DurableWrite, Some(bytes)) = (self.operation, self.written_bytes) {
+            self.meter.costs.update(|costs| costs.after_write(bytes, time));
+        }
     }
 }

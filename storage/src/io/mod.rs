@@ -21,6 +21,7 @@ mod backlog;
 mod blocking;
 mod canary;
 mod cause;
+mod costs;
 pub mod descriptors;
 mod direct;
 mod links;
@@ -129,6 +130,10 @@ pub trait DiskFile {
     /// The drive's unit of writing, in whole blocks. A write of a part of it has to read the rest first.
     fn sector_bytes(&self) -> usize {
         BLOCK_SIZE_BYTES
+    }
+    /// The bytes that cost its drive as much as one more durable write, once that is measured.
+    fn break_even_bytes(&self) -> Option<usize> {
+        None
     }
     /// Writes the whole buffer at an aligned position. Writes in flight may reach the drive in any order.
     fn write_at(&self, position: u64, buffer: DmaBuffer) -> LocalBoxFuture<'_, io::Result<()>>;

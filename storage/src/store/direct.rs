@@ -7,9 +7,8 @@ use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::log::{DirectAppends, LogRef, PartitionLog, Shipment, pack, write_direct};
 
-/// Entries gather once their log has this many times the minimum of a direct append in flight. With less, the wait for
-/// the previous write would not fill a run.
-const GATHER_FACTOR: usize = 2;
+/// On any drive, entries gather once their log has this many times the minimum of a direct append in flight.
+const GATHER_FACTOR_MAX: usize = 2;
 
 /// The bytes of all referenced batches, and the part that the last checkpoint covers.
 #[derive(Default)]
@@ -37,7 +36,10 @@ impl Inner {
     pub(super) fn gathers(&self, log: &mut PartitionLog, bytes: usize) -> bool {
         let Some(min_bytes) = self.config.direct_min_bytes else { return false };
         let pending_bytes = log.unlogged.bytes_in_wal(self.wal.durable()) + bytes;
-        let is_busy = log.config().has_bulk_appends || pending_bytes >= GATHER_FACTOR * min_bytes;
+        // A run saves its bytes and costs a sync. The bytes in flight grow with the drive's load.
+        let break_even_bytes = || self.wal.break_even_bytes().unwrap_or(usize::MAX).min(GATHER_FACTOR_MAX * min_bytes);
+        let is_busy =
+            log.config().has_bulk_appends || pending_bytes >= min_bytes && pending_bytes >= break_even_bytes();
         (bytes >= min_bytes || is_busy) && self.takes_run(log)
     }
 

@@ -6,8 +6,8 @@
 //! | large, one of many bytes in flight, or a mirror's | its log's unlogged entries, which are written when the previous write has finished |
 //! | deferred by write caching | the unlogged entries too, until they fill a run or reach their deadline |
 //!
-//! Enough unlogged bytes become a direct append (`direct.rs`), and fewer go to the write-ahead log. Either way they hold
-//! up only their own log.
+//! Enough unlogged bytes become a direct append (`direct.rs`), and fewer go to the write-ahead log. They start in
+//! [rounds], and otherwise hold up only their own log.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};
@@ -19,6 +19,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use thalweg_raft_types::Limit;
 
+use self::rounds::{Rounds, Ticket};
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::event::Signal;
@@ -27,6 +28,10 @@ use crate::time::after;
 use crate::types::{GroupId, LogEntry, WalSequence};
 use crate::wal::WalRecord;
 
+mod rounds;
+
+/// A run of this size does not wait for a round.
+const LARGE_RUN_BYTES: usize = 256 << 10;
 /// The maximum number of logs with a write in flight.
 const IN_FLIGHT_MAX: usize = 32;
 /// The longest wait of a confirmation for another record's write. Until it is durable, corruption looks like a torn write.
@@ -40,7 +45,7 @@ pub(super) struct Writer {
     /// Entries stay unlogged only while the writer's loop runs.
     runs: Cell<bool>,
     /// Logs whose unlogged entries are due.
-    due: RefCell<VecDeque<LogRef>>,
+    due: RefCell<Rounds<LogRef>>,
     /// The deadlines of deferred entries. Some are outdated.
     deadlines: RefCell<BTreeSet<(Instant, GroupId)>>,
     /// The time at which the confirmations of direct appends get a write of their own.
@@ -157,11 +162,15 @@ impl Inner {
     async fn write_until_closed(&self) -> Result<(), StorageError> {
         let mut writes = FuturesUnordered::new();
         while !self.closing.get() || !writes.is_empty() {
-            let next_deadline = [self.schedule_overdue(), self.confirm_if_overdue()].into_iter().flatten().min();
-            let due = std::iter::from_fn(|| self.writer.due.borrow_mut().pop_front());
+            let deadlines = [self.schedule_overdue(), self.confirm_if_overdue()];
+            let now = self.shared.disk.instant();
             let room = Limit::DirectWrites.of(IN_FLIGHT_MAX) - writes.len();
-            writes.extend(due.take(room).map(|log| self.write_unlogged(log)));
-            Limit::DirectWrites.count_if(|| !self.writer.due.borrow().is_empty());
+            let begun = self.writer.due.borrow_mut().begin(now, room);
+            Limit::DirectWrites.count_if(|| begun.len() == room);
+            writes.extend(begun.into_iter().map(|(log, ticket)| self.write_unlogged(log, ticket)));
+
+            let release = self.writer.due.borrow().next_release().map(|release| release - now);
+            let next_deadline = deadlines.into_iter().flatten().chain(release).min();
             let timer = next_deadline.map_or_else(|| pending().boxed_local(), |time| self.shared.disk.sleep(time));
             let wanted = pin!(self.writer.wanted.wait());
             let woken = select(wanted, timer);
@@ -174,7 +183,7 @@ impl Inner {
         Ok(())
     }
 
-    async fn write_unlogged(&self, log: LogRef) -> Result<(), StorageError> {
+    async fn write_unlogged(&self, log: LogRef, ticket: Ticket) -> Result<(), StorageError> {
         let earlier = log.borrow().unlogged.last_in_wal();
         if let Some(sequence) = earlier.filter(|_| !self.goes_direct(&log.borrow())) {
             // More entries gather meanwhile. The write-ahead log's own task reports its failure.
@@ -186,6 +195,7 @@ impl Inner {
         } else {
             self.log_in_full(&mut log.borrow_mut());
         }
+        self.writer.due.borrow_mut().end(ticket);
         let mut borrowed = log.borrow_mut();
         borrowed.unlogged.is_scheduled = false;
         self.schedule(&log, &mut borrowed);
@@ -209,7 +219,10 @@ impl Inner {
         let is_due =
             waiting.is_urgent || waiting.bytes >= limits.flush_bytes || uncommitted_bytes > limits.unflushed_bytes / 2;
         if waiting.bytes > 0 && is_due && !std::mem::replace(&mut log.unlogged.is_scheduled, true) {
-            self.writer.due.borrow_mut().push_back(LogRef::clone(handle));
+            let log_dir = log.descriptor.dir.parent();
+            let drive = self.config.log_dirs.iter().position(|dir| Some(dir.as_path()) == log_dir).unwrap_or(0);
+            let is_large = log.unlogged.waiting.bytes >= LARGE_RUN_BYTES;
+            self.writer.due.borrow_mut().push(drive, LogRef::clone(handle), is_large);
             self.writer.wanted.raise();
         }
     }

@@ -246,6 +246,11 @@ impl Wal {
         self.shared.filler.ring();
     }
 
+    /// The bytes that cost its drive as much as one more durable write, once that is measured.
+    pub(crate) fn break_even_bytes(&self) -> Option<usize> {
+        self.shared.state.borrow().current.file.handle.break_even_bytes()
+    }
+
     /// The bytes that are gathered or in flight.
     pub fn gathered_bytes(&self) -> usize {
         self.shared.state.borrow().gathered_bytes()
