@@ -135,6 +135,9 @@ struct ProduceFlags {
     /// all (-1): all in-sync replicas; 1: the leader; 0: no response
     #[arg(long, value_parser = Acks::parse, allow_hyphen_values = true)]
     acks: Option<Acks>,
+    /// Fill the buffer once and send its batches again and again, which takes far less CPU time
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    replay: Option<bool>,
     /// Use idempotent producers, which retry failed batches in order
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     idempotent: Option<bool>,
@@ -251,6 +254,7 @@ impl ProduceFlags {
         set(&mut to.in_flight, self.in_flight.as_ref());
         set(&mut to.buffer_mib, self.buffer_mib.as_ref());
         set(&mut to.acks, self.acks.as_ref());
+        set(&mut to.replay, self.replay.as_ref());
         set(&mut to.idempotent, self.idempotent.as_ref());
         set(&mut to.transactional, self.transactional.as_ref());
         set(&mut to.transaction_records, self.transaction_records.as_ref());

@@ -45,7 +45,7 @@ impl Producer {
         while let Some(request) = self.lanes.get_mut(lane).and_then(Lane::next_written) {
             for batch in request.batches {
                 self.backlog.done(&batch);
-                self.acknowledged(&batch, request.sent_ns, now_ns)?;
+                self.acknowledged(batch, request.sent_ns, now_ns)?;
             }
         }
         Ok(())
@@ -72,7 +72,7 @@ impl Producer {
         }
         for batch in batches.into_iter().filter_map(|(_, batch)| batch) {
             self.finish(&batch, now_ns);
-            self.refused(&batch, "no answer for the partition", now_ns)?;
+            self.refused(batch, "no answer for the partition", now_ns)?;
         }
         Ok(())
     }
@@ -107,7 +107,7 @@ impl Producer {
             _ => {
                 let name = error_name(code).unwrap_or_default();
                 self.finish(&batch, now_ns);
-                self.refused(&batch, &name, now_ns)?;
+                self.refused(batch, &name, now_ns)?;
                 if idempotent {
                     bail!("the broker returned {name}, which is fatal for an idempotent producer");
                 }
@@ -115,7 +115,7 @@ impl Producer {
             }
         }
         self.finish(&batch, now_ns);
-        self.acknowledged(&batch, sent_ns, now_ns)
+        self.acknowledged(batch, sent_ns, now_ns)
     }
 
     /// Whether a retry can help: the error is transient, or follows from an earlier batch's.
@@ -130,21 +130,33 @@ impl Producer {
         }
     }
 
-    fn acknowledged(&self, batch: &Batch, sent_ns: u64, now_ns: u64) -> Result<()> {
+    fn acknowledged(&mut self, batch: Batch, sent_ns: u64, now_ns: u64) -> Result<()> {
         self.shared.arrivals.acknowledge(batch.records.len() as u64);
         let open_loop = self.records.is_open_loop();
         self.meter.note(|tally| {
-            for pending in &batch.records {
-                tally.at(now_ns, if open_loop { pending.due_ns } else { now_ns })?;
-                tally.records(1, u64::from(pending.bytes));
-                tally.latency(0, now_ns.saturating_sub(pending.due_ns), 1);
-                tally.latency(1, now_ns.saturating_sub(sent_ns), 1);
+            let mut count = |due_ns: u64, records: usize, bytes: u64| {
+                tally.at(now_ns, if open_loop { due_ns } else { now_ns })?;
+                tally.records(records as u64, bytes);
+                tally.latency(0, now_ns.saturating_sub(due_ns), records as u64);
+                tally.latency(1, now_ns.saturating_sub(sent_ns), records as u64);
+                Ok(())
+            };
+            match batch.queued_ns {
+                Some(due_ns) => count(due_ns, batch.records.len(), batch.value_bytes as u64),
+                None => batch.records.iter().try_for_each(|record| count(record.due_ns, 1, record.bytes.into())),
             }
-            Ok(())
-        })
+        })?;
+        self.release(batch, now_ns);
+        Ok(())
     }
 
-    fn refused(&self, batch: &Batch, error: &str, now_ns: u64) -> Result<()> {
+    fn release(&mut self, batch: Batch, now_ns: u64) {
+        if self.produce.replay && now_ns < self.shared.plan.ends_ns() {
+            self.backlog.replay(batch, now_ns);
+        }
+    }
+
+    fn refused(&mut self, batch: Batch, error: &str, now_ns: u64) -> Result<()> {
         let open_loop = self.records.is_open_loop();
         self.meter.note(|tally| {
             for pending in &batch.records {
@@ -152,7 +164,9 @@ impl Producer {
                 tally.refused(error, 1);
             }
             Ok(())
-        })
+        })?;
+        self.release(batch, now_ns);
+        Ok(())
     }
 
     /// Handles a lost connection. An idempotent producer retries its batches in flight. With acks=0, a broker closes
@@ -168,7 +182,7 @@ impl Producer {
             let partition = batch.partition;
             if self.session.is_none() {
                 self.finish(&batch, now_ns);
-                self.refused(&batch, "the broker closed the connection", now_ns)?;
+                self.refused(batch, "the broker closed the connection", now_ns)?;
             } else if self.backlog.failed(batch) {
                 self.retries.push_back((now_ns + BACKOFF_NS, partition));
             }

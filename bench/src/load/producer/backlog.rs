@@ -28,6 +28,8 @@ pub(super) struct Batch {
     pub(super) value_bytes: usize,
     /// Increases with each batch of the producer. Retries follow this order.
     pub(super) number: u64,
+    /// For a replayed batch, the due time of all its records.
+    pub(super) queued_ns: Option<u64>,
 }
 
 struct Open {
@@ -62,6 +64,17 @@ struct Partition {
     failed: Vec<Batch>,
     /// The partition is in its lane's ready list.
     listed: bool,
+    /// One of this producer's batches is complete.
+    is_known: bool,
+}
+
+impl Partition {
+    /// Kafka takes any sequence from an unknown producer. If it refused the first batch and took the second, the first
+    /// one's retry would be out of order. So the first batch goes alone.
+    fn may_send(&self) -> bool {
+        let awaits_first = self.identity.is_some() && !self.is_known && self.in_flight > 0;
+        self.failed.is_empty() && !awaits_first
+    }
 }
 
 /// All partitions of one producer.
@@ -76,6 +89,9 @@ pub(super) struct Backlog {
     /// For each lane, the partitions with something to send.
     ready: Vec<VecDeque<usize>>,
     batches: u64,
+    /// Of the last batch. The next one gets as much room.
+    last_bytes: usize,
+    last_records: usize,
     /// The value bytes of all unacknowledged records.
     pub(super) held_bytes: usize,
 }
@@ -91,6 +107,8 @@ impl Backlog {
             lingering: VecDeque::new(),
             ready: Vec::new(),
             batches: 0,
+            last_bytes: 0,
+            last_records: 0,
             held_bytes: 0,
         }
     }
@@ -107,8 +125,8 @@ impl Backlog {
             self.batches += 1;
             self.lingering.push_back((now_ns + self.linger_ns, due.partition, self.batches));
             Open {
-                builder: BatchBuilder::new().with_compression(compression),
-                records: Vec::new(),
+                builder: BatchBuilder::new().with_compression(compression).with_capacity(self.last_bytes),
+                records: Vec::with_capacity(self.last_records),
                 value_bytes: 0,
                 number: self.batches,
             }
@@ -169,8 +187,10 @@ impl Backlog {
                 builder = builder.transactional();
             }
         }
+        self.last_bytes = builder.size_bytes();
+        self.last_records = records.len();
         let bytes = builder.build()?.freeze();
-        partition.closed.push_back(Batch { partition: index, bytes, records, value_bytes, number });
+        partition.closed.push_back(Batch { partition: index, bytes, records, value_bytes, number, queued_ns: None });
         self.list(index);
         Ok(())
     }
@@ -200,7 +220,7 @@ impl Backlog {
     fn list(&mut self, index: usize) {
         let Some(partition) = self.partitions.get_mut(index) else { return };
         let has_some = partition.due || !partition.closed.is_empty();
-        if partition.listed || !has_some || !partition.failed.is_empty() {
+        if partition.listed || !has_some || !partition.may_send() {
             return;
         }
         if let Some(ready) = self.ready.get_mut(partition.lane) {
@@ -222,7 +242,7 @@ impl Backlog {
         for _ in 0..listed {
             let Some(index) = self.ready.get(lane).and_then(|ready| ready.front().copied()) else { break };
             let Some(partition) = self.partitions.get(index) else { break };
-            let may_be_sent = partition.lane == lane && partition.failed.is_empty();
+            let may_be_sent = partition.lane == lane && partition.may_send();
             if may_be_sent && partition.due && partition.closed.is_empty() {
                 self.close(index)?;
             }
@@ -248,7 +268,29 @@ impl Backlog {
     /// Completes a batch, acknowledged or refused. Returns whether the partition's failed batches can now be retried.
     pub(super) fn done(&mut self, batch: &Batch) -> bool {
         self.held_bytes = self.held_bytes.saturating_sub(batch.value_bytes);
+        if let Some(partition) = self.partitions.get_mut(batch.partition) {
+            partition.is_known = true;
+        }
+        self.list(batch.partition);
         self.leave_flight(batch.partition)
+    }
+
+    /// Makes the batches so far the only ones. A partition keeps its open batch only if it has no full one.
+    pub(super) fn stock_for_replay(&mut self) -> Result<()> {
+        for partition in self.partitions.iter_mut().filter(|partition| !partition.closed.is_empty()) {
+            self.held_bytes -= partition.open.take().map_or(0, |open| open.value_bytes);
+        }
+        (0..self.partitions.len()).try_for_each(|index| self.close(index))
+    }
+
+    /// Queues a complete batch again.
+    pub(super) fn replay(&mut self, batch: Batch, now_ns: u64) {
+        let index = batch.partition;
+        if let Some(partition) = self.partitions.get_mut(index) {
+            self.held_bytes += batch.value_bytes;
+            partition.closed.push_back(Batch { queued_ns: Some(now_ns), ..batch });
+        }
+        self.list(index);
     }
 
     /// Marks a batch for a retry. Returns whether it can be retried now, because its partition has nothing in flight.
@@ -381,9 +423,11 @@ mod tests {
         let mut backlog = backlog(1, 200, 0);
         backlog.identity = Some(Identity { id: 9, epoch: 1, transactional: false });
         (0..8).for_each(|now_ns| push(&mut backlog, 0, now_ns));
-        let mut sent: Vec<Batch> = (0..3).flat_map(|_| backlog.gather(0, usize::MAX).unwrap()).collect();
-        assert_eq!(sequences(&sent), [0, 2, 4]);
-        assert!(!backlog.done(&sent.remove(0)));
+        let first: Vec<Batch> = (0..3).flat_map(|_| backlog.gather(0, usize::MAX).unwrap()).collect();
+        assert_eq!(sequences(&first), [0], "the first goes alone");
+        assert!(!backlog.is_ready(0) && !backlog.done(&first[0]));
+        let mut sent: Vec<Batch> = (0..2).flat_map(|_| backlog.gather(0, usize::MAX).unwrap()).collect();
+        assert_eq!(sequences(&sent), [2, 4]);
         assert!(!backlog.failed(sent.remove(0)), "the third is still under way");
         assert_eq!(backlog.gather(0, usize::MAX).unwrap().len(), 0, "the fourth does not pass the second");
         assert!(backlog.has_failed(0) && backlog.failed(sent.remove(0)));
@@ -404,6 +448,7 @@ mod tests {
             let header = BatchHeader::parse(&batches[0].bytes).unwrap();
             assert!(header.attributes.is_transactional());
             seen.push((header.producer_epoch.0, header.base_sequence));
+            backlog.done(&batches[0]);
         }
         assert_eq!(seen, [(1, 0), (1, 2), (2, 0)]);
     }

@@ -99,6 +99,12 @@ impl Producer {
 
     pub(super) fn run(mut self) -> Result<()> {
         self.shared.await_beginning();
+        if self.produce.replay {
+            while !self.is_full() {
+                self.take_due(self.shared.now_ns())?;
+            }
+            self.backlog.stock_for_replay()?;
+        }
         loop {
             let now_ns = self.shared.now_ns();
             if self.shared.has_failed() {
@@ -118,7 +124,8 @@ impl Producer {
             let over = over || self.records.is_exhausted();
             let ending =
                 self.session.as_ref().is_some_and(|session| session.is_due(now_ns) || over && session.is_open());
-            if !ending && (!over || self.records.is_open_loop()) {
+            let takes_none = ending || self.produce.replay || over && !self.records.is_open_loop();
+            if !takes_none {
                 self.take_due(now_ns)?;
             }
             self.backlog.note_due(now_ns, over || ending);
@@ -133,7 +140,7 @@ impl Producer {
                     return Ok(());
                 }
             }
-            self.sleep_until_next_event(now_ns, ending || over && !self.records.is_open_loop())?;
+            self.sleep_until_next_event(now_ns, takes_none)?;
         }
     }
 

@@ -31,6 +31,9 @@ impl Scenario {
         }
         if let Some(produce) = &mut self.produce {
             check_produce(produce)?;
+            if produce.replay && (self.tail.is_some() || !produce.may_replay()) {
+                bail!("produce.replay repeats times and sequences: remove [tail], rate, steps, records and idempotent");
+            }
         }
         if self.ramp_s > 0 && self.rates().contains(&None) {
             bail!("ramp_s needs a rate: set produce.rate or produce.steps");

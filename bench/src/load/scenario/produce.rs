@@ -37,12 +37,22 @@ pub(crate) struct Produce {
     pub(crate) linger_ms: u64,
     pub(crate) in_flight: u32,
     pub(crate) buffer_mib: u32,
+    /// A closed loop fills its buffer once, and then sends those batches again and again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) replay: bool,
     pub(crate) acks: Acks,
     pub(crate) idempotent: bool,
     pub(crate) transactional: bool,
     pub(crate) transaction_records: u64,
     pub(crate) transaction_ms: u64,
     pub(crate) abort_percent: u8,
+}
+
+impl Produce {
+    pub(crate) fn may_replay(&self) -> bool {
+        let is_closed_loop = self.rate.is_none() && self.steps.is_empty();
+        is_closed_loop && self.records.is_none() && !self.idempotent && !self.transactional
+    }
 }
 
 impl Default for Produce {
@@ -65,6 +75,7 @@ impl Default for Produce {
             linger_ms: 0,
             in_flight: 5,
             buffer_mib: 32,
+            replay: false,
             acks: Acks::All,
             idempotent: false,
             transactional: false,

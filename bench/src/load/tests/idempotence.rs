@@ -111,3 +111,15 @@ fn a_broker_that_stays_down_ends_the_run() {
     assert!(failure.unwrap().contains("Kafka's protocol"));
     assert!(flow(&result).records > 100);
 }
+
+#[test]
+fn replayed_batches_count_as_often_as_they_arrive() {
+    let broker = FakeBroker::with(Transactions::V1, |_| Reaction::Hang(Duration::from_millis(1)));
+    let (result, failure) = broker.run(&["--replay", "--buffer-mib", "1", "--warmup", "0", "--duration", "2"]);
+    let counted: u64 = flow(&result).seconds.iter().map(|second| second.records).sum();
+    let arrived = u64::try_from(records(&broker)).unwrap();
+
+    assert_eq!(failure, None);
+    assert!(counted > 1024, "the buffer holds 1024 records, and {counted} were sent");
+    assert!((counted..=counted + 1024).contains(&arrived), "{counted} of {arrived}");
+}
