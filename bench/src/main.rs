@@ -13,6 +13,7 @@ mod probe;
 mod ready;
 mod report;
 mod result;
+mod shares;
 mod stalls;
 mod summary;
 mod topic;
@@ -24,6 +25,9 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[derive(Parser)]
 #[command(name = "thalweg-bench", version = thalweg_version::WITH_COMMIT, about = "Measures a device, a host, and any Kafka-protocol broker")]
@@ -42,6 +46,8 @@ enum Command {
     Run(Box<load::Args>),
     /// Measure simultaneous group rebalances, and offset commits at a given rate
     Groups(groups::Args),
+    /// Measure a share group that reads a topic from its start
+    Shares(shares::Args),
     /// Turn saved results into text, an HTML page and plots
     Report(report::Args),
     /// Merge the results of several processes or hosts
@@ -70,6 +76,7 @@ fn main() -> ExitCode {
         Command::Latency(args) => latency::run(&args),
         Command::Run(args) => load::run(&args),
         Command::Groups(args) => groups::run(&args),
+        Command::Shares(args) => shares::run(&args),
         Command::Report(args) => report::run(&args),
         Command::Merge(args) => merge::run(&args),
         Command::Verify(args) => verify::run(&args),

@@ -46,6 +46,10 @@ impl Timings {
         self.0.saturating_record(nanoseconds.max(1));
     }
 
+    pub(crate) fn add(&mut self, other: &Self) -> Result<()> {
+        Ok(self.0.add(&other.0)?)
+    }
+
     pub(crate) fn summary(&self, what: impl Into<String>) -> Summary {
         let at = |quantile| micros(self.0.value_at_quantile(quantile));
         Summary {
@@ -56,6 +60,7 @@ impl Timings {
             p99_us: at(0.99),
             p999_us: at(0.999),
             max_us: micros(self.0.max()),
+            throughput: None,
         }
     }
 }
@@ -70,6 +75,22 @@ pub(crate) struct Summary {
     pub(crate) p99_us: f64,
     pub(crate) p999_us: f64,
     pub(crate) max_us: f64,
+    /// For requests that carry several records.
+    #[serde(flatten)]
+    throughput: Option<Throughput>,
+}
+
+#[derive(Clone, Copy, PartialEq, Debug, Serialize)]
+struct Throughput {
+    records: u64,
+    records_s: f64,
+}
+
+impl Summary {
+    pub(crate) fn with_records(self, records: u64, time: Duration) -> Self {
+        let records_s = (records as f64 / time.as_secs_f64()).round();
+        Self { throughput: Some(Throughput { records, records_s }), ..self }
+    }
 }
 
 pub(crate) fn print(output: Output, summaries: &[Summary]) -> Result<()> {
@@ -83,14 +104,21 @@ pub(crate) fn print(output: Output, summaries: &[Summary]) -> Result<()> {
         println!("{:<44} {:>8} {:>9} {:>9} {:>9} {:>9} {:>9}", "µs", "count", "p50", "p90", "p99", "p99.9", "max");
     }
     for s in summaries {
+        let rest = match s.throughput {
+            Some(Throughput { records, records_s }) if output.tsv => {
+                format!("\trecords={records}\trecords_s={records_s}")
+            }
+            Some(Throughput { records, records_s }) => format!("\n{records} records, {records_s} per second"),
+            None => String::new(),
+        };
         if output.tsv {
             println!(
-                "what={}\tcount={}\tp50_us={}\tp90_us={}\tp99_us={}\tp999_us={}\tmax_us={}",
+                "what={}\tcount={}\tp50_us={}\tp90_us={}\tp99_us={}\tp999_us={}\tmax_us={}{rest}",
                 s.what, s.count, s.p50_us, s.p90_us, s.p99_us, s.p999_us, s.max_us
             );
         } else {
             println!(
-                "{:<44} {:>8} {:>9.1} {:>9.1} {:>9.1} {:>9.1} {:>9.1}",
+                "{:<44} {:>8} {:>9.1} {:>9.1} {:>9.1} {:>9.1} {:>9.1}{rest}",
                 s.what, s.count, s.p50_us, s.p90_us, s.p99_us, s.p999_us, s.max_us
             );
         }

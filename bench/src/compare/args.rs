@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 
 use super::goals::Goal;
+use super::headline::Load;
 use super::meter::parse_cores;
 use super::phases::Phase;
 use super::phases::scale::Dimension;
@@ -20,6 +21,12 @@ pub(crate) struct Args {
     /// Measure the performance goals instead of phases: all of them, or those named
     #[arg(long, value_enum, value_name = "GOAL", value_delimiter = ',', num_args = 0.., conflicts_with = "phases")]
     goals: Option<Vec<Goal>>,
+    /// Measure the loads of bench/RESULTS.md instead of phases, and write that page: all loads, or those named
+    #[arg(long, value_enum, value_name = "LOAD", value_delimiter = ',', num_args = 0.., conflicts_with_all = ["phases", "goals"])]
+    headline: Option<Vec<Load>>,
+    /// Keep the brokers' data on a loop device that reports no volatile cache, of --image-mib or 16 GiB; needs root
+    #[arg(long)]
+    write_through: bool,
     /// The systems to start; by default all, and with --goals all but kafka-durable
     #[arg(long, value_enum, value_delimiter = ',')]
     systems: Vec<Kind>,
@@ -95,7 +102,7 @@ pub(crate) struct Args {
     /// Data that `first-read` and `tls` write and read, in MB
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     first_read_mb: Option<u64>,
-    /// The broker's memory limit in `sustained`, with its page cache, in MiB; 0 is no limit
+    /// The broker's memory limit in `sustained` and --headline, with its page cache, in MiB; 0 is no limit
     #[arg(long, value_parser = clap::value_parser!(u64).range(0..=16_777_216))]
     memory_mib: Option<u64>,
     /// Seconds to measure each load of `sustained`
@@ -127,6 +134,10 @@ impl Args {
         self.goals.as_deref().map(chosen_or_all)
     }
 
+    pub(super) fn headline(&self) -> Option<Vec<Load>> {
+        self.headline.as_deref().map(chosen_or_all)
+    }
+
     pub(super) fn systems(&self) -> Vec<Kind> {
         if self.no_systems {
             return Vec::new();
@@ -137,12 +148,17 @@ impl Args {
         chosen_or_all(&self.systems)
     }
 
+    pub(super) fn write_through_mib(&self) -> Option<u64> {
+        self.write_through.then(|| self.image_mib.unwrap_or(16 << 10))
+    }
+
     pub(super) fn cores(&self) -> Result<Vec<usize>> {
         self.cores.as_deref().map_or_else(allowed_cores, parse_cores)
     }
 
     pub(super) fn sizes(&self) -> Sizes {
-        let mut sizes = if self.goals.is_some() { Sizes::of_goals(self.scale) } else { Sizes::of(self.scale) };
+        let takes_turns = self.goals.is_some() || self.headline.is_some();
+        let mut sizes = if takes_turns { Sizes::of_goals(self.scale) } else { Sizes::of(self.scale) };
         let set = |size: &mut u64, given: Option<u64>| *size = given.unwrap_or(*size);
         sizes.reps = self.reps.unwrap_or(sizes.reps);
         set(&mut sizes.measure_s, self.measure);

@@ -18,8 +18,12 @@ pub(super) struct Written {
 impl Written {
     /// Syncs the file system, and reads its device's counters. `None` if it has no single device.
     pub(super) fn below(dir: &Path) -> Option<Self> {
-        let dir = std::fs::File::open(dir).ok()?;
-        rustix::fs::syncfs(&dir).ok()?;
+        rustix::fs::syncfs(std::fs::File::open(dir).ok()?).ok()?;
+        Self::so_far(dir)
+    }
+
+    /// Without the sync.
+    pub(super) fn so_far(dir: &Path) -> Option<Self> {
         let device = dir.metadata().ok()?.dev();
         Self::parse(&std::fs::read_to_string(format!("/sys/dev/block/{}:{}/stat", major(device), minor(device))).ok()?)
     }

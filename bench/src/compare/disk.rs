@@ -20,22 +20,39 @@ const NO_LAZY_INIT: &str = "lazy_itable_init=0,lazy_journal_init=0";
 /// for the outer file system's page cache.
 pub(super) struct Disk {
     pub(super) mounted: PathBuf,
+    /// The loop device's setting for its cache, if it was changed. The device keeps that for its next user.
+    cache_setting: Option<PathBuf>,
     _scratch: Scratch,
 }
 
 impl Disk {
     pub(super) fn mount(bench: &Bench) -> Result<Self> {
+        Self::of_size(bench, bench.sizes.image_mib)
+    }
+
+    /// Stands for a drive with power-loss protection, to which the kernel sends no flushes. The image is not durable.
+    pub(super) fn write_through(bench: &Bench, mib: u64) -> Result<Self> {
+        let mut disk = Self::of_size(bench, mib)?;
+        let device = device_of(&disk.mounted)?;
+        let name =
+            device.strip_prefix("/dev/").filter(|name| name.starts_with("loop")).context("it is no loop device")?;
+        let setting = disk.cache_setting.insert(format!("/sys/block/{name}/queue/write_cache").into());
+        std::fs::write(&setting, "write through").with_context(|| format!("cannot write {}", setting.display()))?;
+        Ok(disk)
+    }
+
+    fn of_size(bench: &Bench, mib: u64) -> Result<Self> {
         ensure!(rustix::process::geteuid().is_root(), "mounting one needs root");
         let dir = bench.work.join("disk");
         let scratch = Scratch(dir.clone());
         let (image, mounted) = (dir.join("image"), dir.join("mounted"));
         std::fs::create_dir_all(&mounted)?;
-        write_zeros(&image, bench.sizes.image_mib)?;
+        write_zeros(&image, mib)?;
         let run = |command: &mut Command, what: &str| output(command, what, &dir, LIMIT, &bench.interrupt);
         // No blocks are reserved for root.
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0", "-E", NO_LAZY_INIT]).arg(&image), "mkfs.ext4")?;
         run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&mounted), "mount")?;
-        let disk = Self { mounted, _scratch: scratch };
+        let disk = Self { mounted, cache_setting: None, _scratch: scratch };
         run(Command::new("losetup").arg("--direct-io=on").arg(device_of(&disk.mounted)?), "losetup")?;
         Ok(disk)
     }
@@ -66,6 +83,11 @@ fn device_of(mounted: &Path) -> Result<String> {
 
 impl Drop for Disk {
     fn drop(&mut self) {
+        if let Some(setting) = &self.cache_setting
+            && let Err(error) = std::fs::write(setting, "write back")
+        {
+            eprintln!("thalweg-bench: cannot set {} to `write back`: {error}", setting.display());
+        }
         if let Err(error) = unmount(&self.mounted) {
             eprintln!("thalweg-bench: cannot unmount {}: {error:#}", self.mounted.display());
         }

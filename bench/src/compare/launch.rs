@@ -303,6 +303,10 @@ share.coordinator.state.topic.min.isr=1
 ",
             self.dir.join("data").display()
         );
+        if self.kind == Kind::KafkaDurable {
+            // For the topics of its coordinators.
+            text.push_str("log.flush.interval.messages=1\n");
+        }
         for (key, value) in &self.settings {
             let _ = writeln!(text, "{key}={value}");
         }

@@ -141,10 +141,13 @@ pub(super) fn cost(usage: &Usage, records: f64, bytes: f64) -> Metrics {
     let mut metrics = Vec::new();
     if records > 0.0 {
         metrics.push(("broker_cpu_s_per_million".to_owned(), broker.cpu_s * 1e6 / records));
+        metrics.push(("machine_cpu_s_per_million".to_owned(), broker.machine_cpu_s * 1e6 / records));
     }
     if bytes > 0.0 {
         metrics.push(("broker_cpu_s_per_gb".to_owned(), broker.cpu_s * 1e9 / bytes));
+        metrics.push(("machine_cpu_s_per_gb".to_owned(), broker.machine_cpu_s * 1e9 / bytes));
     }
+    metrics.push(("generator_cpu_pct".to_owned(), broker.generator_pct));
     metrics.push(("rss_mib".to_owned(), broker.rss_mib));
     metrics.push(("others_pct".to_owned(), broker.others_pct));
     if let Some(stalled) = usage.stalled {

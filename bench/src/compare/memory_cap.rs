@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context, Result, ensure};
 
@@ -28,7 +29,9 @@ impl MemoryCap {
     }
 
     fn directory(parent: &Path, mib: u64) -> Result<Self> {
-        let dir = parent.join(format!("thalweg-bench-{}", std::process::id()));
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        let dir =
+            parent.join(format!("thalweg-bench-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed)));
         std::fs::create_dir(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let limit = dir.join("memory.limit_in_bytes");
         let cap = Self::Directory(dir);

@@ -50,12 +50,21 @@ pub(super) struct Cores(pub(super) Vec<usize>);
 impl Cores {
     /// The busy seconds of these cores: all but idle time and I/O wait.
     fn busy_s(&self) -> Option<f64> {
+        // user, nice, system, irq, softirq, steal
+        self.sum_s(&[0, 1, 2, 5, 6, 7])
+    }
+
+    /// Idle time, I/O wait and stolen time. The kernel measures these, whereas it only samples the busy states.
+    fn unused_s(&self) -> Option<f64> {
+        self.sum_s(&[3, 4, 7])
+    }
+
+    fn sum_s(&self, columns: &[usize]) -> Option<f64> {
         let stat = std::fs::read_to_string("/proc/stat").ok()?;
         let of = |core: &usize| {
             let line = stat.lines().find(|line| line.split(' ').next() == Some(&format!("cpu{core}")))?;
             let ticks: Vec<u64> = line.split(' ').skip(1).map(|field| field.parse().unwrap_or(0)).collect();
-            // user, nice, system, irq, softirq, steal
-            Some([0, 1, 2, 5, 6, 7].iter().filter_map(|at| ticks.get(*at)).sum::<u64>())
+            Some(columns.iter().filter_map(|at| ticks.get(*at)).sum::<u64>())
         };
         self.0.iter().map(of).sum::<Option<u64>>().map(seconds)
     }
@@ -82,9 +91,10 @@ impl Cores {
 struct Sample {
     at_s: f64,
     broker_s: f64,
-    /// The CPU seconds of the load and of this process.
+    /// The CPU seconds of the load, of this process and of the stall sampler.
     load_s: f64,
     busy_s: f64,
+    unused_s: f64,
     rss_mib: f64,
 }
 
@@ -100,6 +110,9 @@ pub(super) struct Usage {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BrokerUsage {
     pub(super) cpu_s: f64,
+    /// The whole machine's CPU time less the load's, so that the kernel's workers count.
+    pub(super) machine_cpu_s: f64,
+    pub(super) generator_pct: f64,
     /// The highest sample.
     pub(super) rss_mib: f64,
     /// The CPU share of everything but broker and load.
@@ -120,11 +133,12 @@ impl Meter {
         let ends = Arc::new(AtomicBool::new(false));
         let (flag, of) = (Arc::clone(&ends), cores.clone());
         let broker_known = !brokers.is_empty();
+        let observers: Vec<u32> = stalls.iter().map(Watch::pid).chain([std::process::id()]).collect();
         let thread = std::thread::spawn(move || {
             let mut samples = Vec::new();
             let mut last = Sample::default();
             loop {
-                last = take(&brokers, load, &of, last);
+                last = take(&brokers, load, &observers, &of, last);
                 samples.push(last);
                 if flag.load(Ordering::Relaxed) {
                     return samples;
@@ -144,13 +158,14 @@ impl Meter {
 }
 
 /// The counters of an exited process keep their last values.
-fn take(brokers: &[u32], load: u32, cores: &Cores, last: Sample) -> Sample {
-    let own = cpu_s(std::process::id()).unwrap_or(0.0);
+fn take(brokers: &[u32], load: u32, observers: &[u32], cores: &Cores, last: Sample) -> Sample {
+    let own = sum(observers, cpu_s).unwrap_or(0.0);
     Sample {
         at_s: now_s(),
         broker_s: sum(brokers, cpu_s).unwrap_or(last.broker_s),
         load_s: cpu_s(load).map_or(last.load_s, |load| load + own),
         busy_s: cores.busy_s().unwrap_or(last.busy_s),
+        unused_s: cores.unused_s().unwrap_or(last.unused_s),
         rss_mib: sum(brokers, rss_mib).unwrap_or(0.0),
     }
 }
@@ -176,10 +191,14 @@ impl Samples {
     pub(super) fn between(&self, from_s: f64, to_s: f64) -> Usage {
         let (Some(from), Some(to)) = (self.at(from_s), self.at(to_s)) else { return Usage::default() };
         let (cpu_s, time_s) = (to.broker_s - from.broker_s, to.at_s - from.at_s);
-        let others_s = (to.busy_s - from.busy_s) - cpu_s - (to.load_s - from.load_s);
+        let load_s = to.load_s - from.load_s;
+        let others_s = (to.busy_s - from.busy_s) - cpu_s - load_s;
         let inside = self.samples.iter().filter(|sample| (from.at_s..=to.at_s).contains(&sample.at_s));
         let broker = BrokerUsage {
             cpu_s,
+            // A hypervisor's time can count both as stolen and as idle.
+            machine_cpu_s: (time_s * self.cores - (to.unused_s - from.unused_s) - load_s).max(cpu_s),
+            generator_pct: 100.0 * load_s / time_s.max(0.001) / self.cores,
             rss_mib: inside.map(|sample| sample.rss_mib).fold(from.rss_mib, f64::max),
             others_pct: 100.0 * others_s / time_s.max(0.001) / self.cores,
         };
@@ -199,6 +218,7 @@ impl Samples {
             broker_s: mix(left.broker_s, right.broker_s),
             load_s: mix(left.load_s, right.load_s),
             busy_s: mix(left.busy_s, right.busy_s),
+            unused_s: mix(left.unused_s, right.unused_s),
             rss_mib: right.rss_mib,
         })
     }
@@ -252,7 +272,14 @@ mod tests {
 
     #[test]
     fn usage_is_interpolated_between_samples() {
-        let sample = |at_s, broker_s, load_s, busy_s| Sample { at_s, broker_s, load_s, busy_s, rss_mib: at_s };
+        let sample = |at_s, broker_s, load_s, busy_s| Sample {
+            at_s,
+            broker_s,
+            load_s,
+            busy_s,
+            unused_s: 2.0 * at_s - busy_s,
+            rss_mib: at_s,
+        };
         let samples = vec![sample(10.0, 1.0, 0.0, 5.0), sample(12.0, 2.0, 1.0, 8.0), sample(14.0, 2.0, 1.0, 8.0)];
         let samples = Samples { samples, cores: 2.0, broker_known: true, stalls: None };
         let used = samples.between(11.0, 12.0).broker.unwrap();

@@ -8,6 +8,7 @@ mod device;
 mod disk;
 mod distance;
 mod goals;
+mod headline;
 mod interrupt;
 mod launch;
 mod load;
@@ -33,6 +34,7 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 
 pub(crate) use self::args::Args;
+use self::disk::Disk;
 use self::interrupt::Interrupt;
 use self::meter::Cores;
 use self::phases::Phase;
@@ -46,8 +48,9 @@ const FILES_MAX: u64 = 200_000;
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     if let Some(file) = &args.from {
-        print!("{}", tables::markdown(&results::read(file)?));
-        return Ok(());
+        let lines = results::read(file)?;
+        print!("{}", tables::markdown(&lines));
+        return headline::write_page(&lines, file.parent().unwrap_or(Path::new(".")));
     }
     let phases = args.phases();
     let mut systems = systems(&args.systems(), &args.address, &args.pid, &args.variant)?;
@@ -80,13 +83,22 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         failures: 0,
         plots: plots::Plots::default(),
     };
-    for text in about::lines(&bench) {
+    let disk = args.write_through_mib().map(|mib| Disk::write_through(&bench, mib)).transpose();
+    let disk = disk.context("--write-through needs a file system of its own")?;
+    if let Some(disk) = &disk {
+        bench.work.clone_from(&disk.mounted);
+    }
+    let device = disk.as_ref().map(|_| "- the drive is a loop device that is set to write through".to_owned());
+    for text in about::lines(&bench).into_iter().chain(device) {
         bench.results.add(Line::About { text })?;
     }
-    let ended = match args.goals() {
-        Some(goals) => goals::run(&mut bench, &goals),
-        None => repetitions(&mut bench, &phases),
+
+    let ended = match (args.goals(), args.headline()) {
+        (Some(goals), _) => goals::run(&mut bench, &goals),
+        (None, Some(loads)) => headline::run(&mut bench, &loads),
+        (None, None) => repetitions(&mut bench, &phases),
     };
+    headline::write_page(&bench.results.lines, &bench.out)?;
     let tables = tables::markdown(&bench.results.lines);
     std::fs::write(bench.out.join("tables.md"), &tables).context("cannot write the tables")?;
     print!("{tables}");

@@ -22,6 +22,10 @@ impl Watch {
         Some(Self { child: command.spawn().ok()?, file })
     }
 
+    pub(super) fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
     pub(super) fn finish(mut self) -> Stalls {
         self.end();
         Stalls::parse(&std::fs::read_to_string(&self.file).unwrap_or_default())

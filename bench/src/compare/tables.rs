@@ -7,7 +7,9 @@ use thalweg_protocol::lean::LeanSort as _;
 use super::results::{Line, Row, Side};
 
 /// These figures describe a run's conditions, so they get no ratio.
-const NO_RATIO: [&str; 9] = [
+const NO_RATIO: [&str; 11] = [
+    "generator_cpu_pct",
+    "unwritten_pct",
     "produced_mib",
     "count",
     "records",
@@ -59,7 +61,7 @@ pub(super) fn markdown(lines: &[Line]) -> String {
     out
 }
 
-fn missing(line: &Line) -> Option<String> {
+pub(super) fn missing(line: &Line) -> Option<String> {
     let Line::Missing { phase, system, rep, why } = line else { return None };
     let why = why.lines().next().unwrap_or_default();
     Some(format!("- {phase}, {system}, repetition {rep}: {why}\n"))
@@ -143,7 +145,7 @@ pub(super) fn median(values: &[f64]) -> Option<f64> {
     Some(f64::midpoint(*sorted.get(sorted.len() / 2 - 1)?, upper))
 }
 
-fn cell(values: &[f64]) -> String {
+pub(super) fn cell(values: &[f64]) -> String {
     let Some(middle) = median(values) else { return "–".to_owned() };
     let least = values.iter().copied().fold(f64::INFINITY, f64::min);
     let most = values.iter().copied().fold(f64::NEG_INFINITY, f64::max);
@@ -154,7 +156,7 @@ fn cell(values: &[f64]) -> String {
     }
 }
 
-fn ratio(ours: &[f64], theirs: &[f64]) -> String {
+pub(super) fn ratio(ours: &[f64], theirs: &[f64]) -> String {
     match (median(ours), median(theirs)) {
         (Some(ours), Some(theirs)) if theirs != 0.0 => format!("{:.2}×", ours / theirs),
         _ => "–".to_owned(),

@@ -64,8 +64,9 @@ impl Session<'_> {
 
     /// The topics lack the system's setting: with `flush.messages=1`, the same code would run far less often.
     fn create_warm_up_topics(&mut self) -> Result<()> {
-        self.create_with("warm", 6, Vec::new())?;
-        self.create_with("warm-small", 100, Vec::new()).map(drop)
+        let config = Vec::from_iter(self.is_durable().then(|| format!("flush.messages={}", i64::MAX)));
+        self.create_with("warm", 6, config.clone())?;
+        self.create_with("warm-small", 100, config).map(drop)
     }
 
     /// Exercises full batches, requests for many partitions, and single records with a consumer.

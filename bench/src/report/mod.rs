@@ -12,6 +12,7 @@ mod plot;
 pub(crate) mod sample;
 pub(crate) mod text;
 mod units;
-mod xml;
+pub(crate) mod xml;
 
 pub(crate) use self::command::{Args, run, write_page};
+pub(crate) use self::plot::svg::STYLE as PLOT_STYLE;

@@ -1,4 +1,4 @@
-//! `thalweg-bench groups` with a real broker.
+//! `thalweg-bench groups` and `shares` with a real broker.
 
 use thalweg_testkit::Broker;
 
@@ -56,4 +56,17 @@ fn an_unreachable_broker_is_named() {
     let outcome = start(&["groups", "--bootstrap", "127.0.0.1:1", "--groups", "1"]).wait();
     assert_eq!(outcome.code, Some(1), "{outcome}");
     assert!(outcome.stderr.contains("127.0.0.1:1"), "{outcome}");
+}
+
+#[test]
+fn a_share_group_accepts_each_record_once() {
+    let broker = Broker::start(small_files());
+    let run = |command: &str| {
+        let line = format!("{command} --bootstrap {} --topic queue --records 5000 --json", broker.bootstrap());
+        let outcome = start(&line.split(' ').collect::<Vec<_>>()).wait();
+        assert_eq!(outcome.code, Some(0), "{outcome}");
+        outcome.json()
+    };
+    run("run --size 100 --warmup 0 --duration 120");
+    assert_eq!(run("shares")["records"], 5000);
 }

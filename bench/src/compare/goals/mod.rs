@@ -1,12 +1,12 @@
 //! `compare --goals`: the loads of the project's performance goals, in the shortest run that measures them.
-//!
-//! All systems' brokers run for a whole stage and take turns under each load, so Kafka is warmed once per stage.
 
 mod summary;
+pub(super) mod turns;
 
 use anyhow::{Context, Result};
 
 pub(super) use self::summary::summary;
+use self::turns::{Turn, take_turns};
 use super::phases::{Stage, dedicated, first_read, rates, sessions, small, throughput, writes};
 use super::results::{Case, values};
 use super::session::{Bench, Session};
@@ -43,14 +43,13 @@ pub(crate) enum Goal {
     Cluster,
 }
 
-impl Goal {
-    /// The phase name of its rows.
+impl Turn for Goal {
     fn phase(self) -> String {
         let value = clap::ValueEnum::to_possible_value(&self);
         value.map_or_else(String::new, |value| format!("goal {}", value.get_name()))
     }
 
-    const fn stage(self) -> Stage {
+    fn stage(self) -> Stage {
         match self {
             Self::Dedicated => Stage::Dedicated,
             Self::Cluster => Stage::Cluster,
@@ -66,6 +65,19 @@ impl Goal {
         }
     }
 
+    fn take(self, session: &mut Session<'_>) -> Result<()> {
+        session.deployment.broker.check()?;
+        let recorded = self.measure(session).and_then(|case| session.record(&self.phase(), case));
+        // `sessions` writes little and is the last goal of its stage, so it keeps its thousands of partitions.
+        if self == Self::Sessions {
+            return recorded;
+        }
+        session.bench.interrupt.check()?;
+        recorded.and(session.delete_topics())
+    }
+}
+
+impl Goal {
     fn measure(self, session: &mut Session<'_>) -> Result<Case> {
         match self {
             Self::Large | Self::Cluster => throughput::measure(session, 1024),
@@ -96,45 +108,5 @@ fn reference_maximum(bench: &Bench) -> Result<(String, f64)> {
 pub(super) fn run(bench: &mut Bench, goals: &[Goal]) -> Result<()> {
     let implied = (goals.contains(&Goal::P99) && !goals.contains(&Goal::Large)).then_some(Goal::Large);
     let goals: Vec<Goal> = implied.into_iter().chain(goals.iter().copied()).collect();
-    goals.chunk_by(|one, next| one.stage() == next.stage()).try_for_each(|goals| run_stage(bench, goals))
-}
-
-fn run_stage(bench: &mut Bench, goals: &[Goal]) -> Result<()> {
-    let Some(first) = goals.first() else { return Ok(()) };
-    let mut deployments = Vec::new();
-    for system in bench.systems.clone() {
-        if goals.iter().any(|goal| goal.applies_to(&system)) {
-            deployments.extend(first.stage().deploy(bench, &system, &first.phase(), 1)?);
-        }
-    }
-    // All warm-ups come first, so that none separates the systems' first measurements.
-    for deployment in &mut deployments {
-        let outcome = Session::new(bench, deployment, 1).warm_up();
-        bench.note("warm-up", &deployment.system.name, 1, outcome)?;
-    }
-    for goal in goals {
-        for rep in 1..=bench.sizes.reps {
-            for deployment in deployments.iter_mut().filter(|deployment| goal.applies_to(&deployment.system)) {
-                let outcome = repetition(&mut Session::new(bench, deployment, rep), *goal);
-                bench.note(&goal.phase(), &deployment.system.name, rep, outcome)?;
-            }
-        }
-    }
-    for deployment in deployments {
-        let name = deployment.system.name.clone();
-        let outcome = deployment.end();
-        bench.note(&first.phase(), &name, bench.sizes.reps, outcome)?;
-    }
-    Ok(())
-}
-
-fn repetition(session: &mut Session<'_>, goal: Goal) -> Result<()> {
-    session.deployment.broker.check()?;
-    let recorded = goal.measure(session).and_then(|case| session.record(&goal.phase(), case));
-    // `sessions` writes little and is the last goal of its stage, so it keeps its thousands of partitions.
-    if goal == Goal::Sessions {
-        return recorded;
-    }
-    session.bench.interrupt.check()?;
-    recorded.and(session.delete_topics())
+    take_turns(bench, &goals)
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::Goal;
+use super::turns::Turn as _;
 use crate::compare::results::{Line, values};
 use crate::compare::systems::Kind;
 use crate::compare::tables::{median, number};
@@ -27,7 +28,7 @@ const fn absolute(label: &'static str, goal: Goal, metric: &'static str, targets
 }
 
 const CPU: &str = "broker_cpu_s_per_gb";
-const FIGURES: [Figure; 14] = [
+const FIGURES: [Figure; 15] = [
     ratio("throughput, 1 KiB", Goal::Large, "records_s", ["≥ 1.0", "≥ 1.25"]),
     ratio("throughput, 100 B", Goal::Small, "records_s", ["≥ 1.0", "≥ 1.25"]),
     ratio("throughput, 100 B with keys, 1 000 partitions", Goal::Keyed, "records_s", ["≥ 1.0", "≥ 1.25"]),
@@ -37,6 +38,7 @@ const FIGURES: [Figure; 14] = [
     ratio("broker CPU per GB, 100 B with keys", Goal::Keyed, CPU, ["≤ 0.6", "≤ 0.45"]),
     ratio("p50 at 5 000 records/s", Goal::P50, "p50_us", ["", "≤ 1.1"]),
     absolute("p50 at 5 000 records/s, in µs", Goal::P50, "p50_us", ["≤ 600", ""]),
+    absolute("p99 at 5 000 records/s, in µs", Goal::P50, "p99_us", ["", ""]),
     ratio("p99 at 70 % of Kafka's maximum", Goal::P99, "p99_us", ["≤ 1.0", "≤ 0.5"]),
     ratio("throughput, three nodes, three replicas", Goal::Cluster, "records_s", ["≥ 2.5", "≥ 3"]),
     ratio("first read of 100 partitions", Goal::FirstRead, "read_mb_s", ["≥ 1.3", "≥ 1.3"]),

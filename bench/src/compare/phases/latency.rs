@@ -14,7 +14,7 @@ const CASE: &str = "100 B, one at a time, acks=all";
 const LIMIT: Duration = Duration::from_secs(200);
 
 /// Parses a line of `latency --tsv` into its subject and figures. Durations are in microseconds.
-fn figures(line: &str) -> Option<(String, Metrics)> {
+pub(in crate::compare) fn figures(line: &str) -> Option<(String, Metrics)> {
     let mut fields = line.split('\t').map(|field| field.split_once('='));
     let ("what", what) = fields.next()?? else { return None };
     let figure =

@@ -3,6 +3,7 @@
 //! A memory limit shrinks the page cache, which keeps the run short.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 
@@ -23,16 +24,30 @@ pub(super) fn setup(bench: &Bench) -> Result<Setup> {
     let mib = bench.sizes.memory_mib;
     let cap = (mib > 0).then(|| MemoryCap::create(mib)).transpose();
     let memory_cap = cap.context("cannot limit the broker's memory; --memory-mib 0 runs without a limit")?.map(Rc::new);
-    Ok(Setup { settings: vec![CHECK_INTERVAL], memory_cap, ..Setup::single("one broker, for sustained") })
+    Ok(Setup {
+        settings: vec![CHECK_INTERVAL, ("group.initial.rebalance.delay.ms", "0")],
+        memory_cap,
+        ..Setup::single("one broker, for sustained")
+    })
+}
+
+/// Of each broker.
+pub(in crate::compare) fn memory_mib(session: &Session<'_>) -> u64 {
+    let limit_mib = session.bench.sizes.memory_mib;
+    if limit_mib == 0 { host().memory_mib } else { limit_mib }
+}
+
+pub(in crate::compare) fn create_retaining(session: &mut Session<'_>, topic: &str, mib: u64) -> Result<Duration> {
+    let retention_bytes = ((mib << 20) / PARTITIONS).to_string();
+    let config = [("segment.bytes", &SEGMENT_BYTES.to_string()[..]), ("retention.bytes", &retention_bytes)];
+    session.create(topic, PARTITIONS, &config)
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let sizes = session.bench.sizes.clone();
-    let memory_mib = if sizes.memory_mib == 0 { host().memory_mib } else { sizes.memory_mib };
+    let memory_mib = memory_mib(session);
     // The topic retains as much as the broker has memory, so no record is deleted while it is only in the page cache.
-    let retention_bytes = ((memory_mib << 20) / PARTITIONS).to_string();
-    let config = [("segment.bytes", &SEGMENT_BYTES.to_string()[..]), ("retention.bytes", &retention_bytes)];
-    session.create(TOPIC, PARTITIONS, &config)?;
+    create_retaining(session, TOPIC, memory_mib)?;
     // After this, the page cache is full and retention is active.
     session.fill(TOPIC, memory_mib * 1024, &large(None))?;
     let load = format!("1 KiB, {PARTITIONS} partitions, acks=all, {memory_mib} MiB of memory and of retention");

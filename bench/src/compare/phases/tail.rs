@@ -17,7 +17,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.row("tail", &format!("1 KiB, 6 partitions, acks=all, {rate} records/s"), metrics(&done))
 }
 
-pub(super) fn metrics(done: &Measured) -> Metrics {
+pub(in crate::compare) fn metrics(done: &Measured) -> Metrics {
     let mut metrics = done.latency(Role::Tail, "end_to_end", "tail_");
     metrics.extend(done.latency(Role::Produce, "latency", "produce_"));
     metrics.extend(done.throughput(Role::Tail, "tail_"));

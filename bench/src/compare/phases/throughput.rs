@@ -57,7 +57,7 @@ pub(super) fn closed_loop(session: &mut Session<'_>, size: u32) -> Result<Measur
 }
 
 /// Latency is omitted, because a closed loop mostly measures the wait in the client.
-pub(super) fn metrics(done: &Measured) -> Metrics {
+pub(in crate::compare) fn metrics(done: &Measured) -> Metrics {
     let mut metrics = done.throughput(Role::Produce, "");
     metrics.extend(done.refused());
     metrics.extend(done.cost());

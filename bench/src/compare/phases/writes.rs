@@ -50,10 +50,14 @@ fn measure(session: &mut Session<'_>, name: &str, title: &str, produce: Produce)
 
 /// Runs a load, and returns the device's writes over all of it, including its warm-up.
 #[expect(clippy::cast_precision_loss, reason = "approximate figures")]
-pub(super) fn load_with_device_counters(session: &mut Session<'_>, scenario: &Scenario) -> Result<(Measured, Metrics)> {
+pub(in crate::compare) fn load_with_device_counters(
+    session: &mut Session<'_>,
+    scenario: &Scenario,
+) -> Result<(Measured, Metrics)> {
     // The device of an `--address` broker is unknown.
     let before = session.deployment.system.kind().and_then(|_| Written::below(&session.bench.work));
     let done = session.load(scenario)?;
+    let unsynced = Written::so_far(&session.bench.work);
     let (Some(before), Some(after), Some(flow)) =
         (before, Written::below(&session.bench.work), done.flow(Role::Produce))
     else {
@@ -61,9 +65,11 @@ pub(super) fn load_with_device_counters(session: &mut Session<'_>, scenario: &Sc
     };
     let (written, produced) = (after.since(before), flow.seconds.iter().map(|second| second.bytes).sum::<u64>());
     let seconds = scenario.warmup_s + scenario.duration_s;
+    let left_bytes = unsynced.map_or(0, |unsynced| after.since(unsynced).bytes);
     let metrics = vec![
         ("device_bytes_per_byte".to_owned(), written.bytes as f64 / produced.max(1) as f64),
         ("device_requests_s".to_owned(), written.requests as f64 / seconds as f64),
+        ("unwritten_pct".to_owned(), 100.0 * left_bytes as f64 / written.bytes.max(1) as f64),
     ];
     Ok((done, metrics))
 }

@@ -1,0 +1,221 @@
+//! The headline loads, and the figures that each reports.
+
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use thalweg_protocol::records::Compression;
+
+use super::drive_limit_mb_s;
+use crate::compare::goals::turns::Turn;
+use crate::compare::load::{GRACE, cost};
+use crate::compare::phases::{Stage, latency, sustained, tail, throughput, writes};
+use crate::compare::results::Metrics;
+use crate::compare::scenario::{keyed, large, plain};
+use crate::compare::session::Session;
+use crate::compare::systems::System;
+use crate::load::scenario::{Consume, Produce};
+use crate::result::Role;
+
+const TOPIC: &str = "headline";
+const PARTITIONS: u64 = 6;
+/// A closed loop's warm-up lasts this many times as long as that of other loads, to fill the page cache.
+const FILL_FACTOR: u64 = 3;
+const TRANSACTION_RECORDS: u64 = 10;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+pub(crate) enum Load {
+    /// Two producers of 1 KiB in batches of 16 KiB, 6 partitions with retention, closed loop
+    #[value(name = "1k")]
+    Plain,
+    /// 60 MB/s of 1 KiB to a consumer, while retention deletes the records of a burst
+    Retention,
+    /// Two producers of 1 KiB with keys in batches of 128 KiB, 6 partitions, closed loop
+    Batches,
+    /// Two producers of 1 KiB with keys in batches of 128 KiB, 6 compacted partitions, closed loop
+    Compacted,
+    /// Two producers of 100 B with keys, 1 000 partitions, closed loop
+    Keyed,
+    /// Two producers of 1 KiB in batches of 64 KiB that LZ4 halves, 6 partitions, closed loop
+    Lz4,
+    /// Two producers of 1 KiB in batches of 64 KiB that zstd halves, 6 partitions, closed loop
+    Zstd,
+    /// 200 idempotent producers, 10 000 records/s of 100 B with keys, 48 partitions, four consumers
+    Clients,
+    /// 16 producers, transactions of ten records of 100 B, 6 partitions, closed loop
+    Transactions,
+    /// 10 000 offset commits/s from 100 groups
+    Commits,
+    /// Four members of a share group accept a backlog of 100 B records, up to 500 at a time, 6 partitions
+    Shares,
+}
+
+impl Load {
+    pub(super) const fn title(self) -> &'static str {
+        match self {
+            Self::Plain => "Records of 1 KiB",
+            Self::Retention => "60 MB/s beside retention",
+            Self::Batches => "Batches of 128 KiB",
+            Self::Compacted => "A compacted topic",
+            Self::Keyed => "1 000 partitions",
+            Self::Lz4 => "LZ4",
+            Self::Zstd => "zstd",
+            Self::Clients => "200 producers",
+            Self::Transactions => "Transactions",
+            Self::Commits => "Offset commits",
+            Self::Shares => "A share group",
+        }
+    }
+
+    pub(super) fn description(self) -> String {
+        let value = clap::ValueEnum::to_possible_value(&self);
+        value.and_then(|value| value.get_help().map(ToString::to_string)).unwrap_or_default()
+    }
+
+    fn name(self) -> String {
+        clap::ValueEnum::to_possible_value(&self).map_or_else(String::new, |value| value.get_name().to_owned())
+    }
+
+    fn create_topic(self, session: &mut Session<'_>) -> Result<Duration> {
+        match self {
+            Self::Plain | Self::Retention => {
+                // Kafka's heap takes the other half, so no record is deleted while it is only in the page cache.
+                let retained_mib = sustained::memory_mib(session) / 2;
+                sustained::create_retaining(session, TOPIC, retained_mib)
+            }
+            Self::Compacted => session.create(TOPIC, PARTITIONS, &[("cleanup.policy", "compact")]),
+            Self::Keyed => session.create(TOPIC, 1000, &[]),
+            Self::Clients => session.create(TOPIC, 48, &[]),
+            _ => session.create(TOPIC, PARTITIONS, &[]),
+        }
+    }
+
+    fn measure(self, session: &mut Session<'_>) -> Result<Metrics> {
+        self.create_topic(session)?;
+        let compressed =
+            |compression| Produce { compression, compressible: 50, batch_bytes: 64 << 10, ..plain(1024, None) };
+        match self {
+            Self::Plain => self.closed_loop(session, plain(1024, None)),
+            Self::Batches | Self::Compacted => {
+                self.closed_loop(session, Produce { batch_bytes: 128 << 10, ..keyed(1024, None) })
+            }
+            Self::Keyed => self.closed_loop(session, keyed(100, None)),
+            Self::Lz4 => self.closed_loop(session, compressed(Compression::Lz4)),
+            Self::Zstd => self.closed_loop(session, compressed(Compression::Zstd)),
+            Self::Retention => {
+                session.fill(TOPIC, sustained::memory_mib(session) * 1024, &large(None))?;
+                self.with_consumers(session, plain(1024, Some(60_000)), 1)
+            }
+            Self::Clients => self.with_consumers(
+                session,
+                Produce { producers: 200, idempotent: true, ..keyed(100, Some(10_000)) },
+                4,
+            ),
+            Self::Transactions => transactions(session),
+            Self::Commits => commits(session),
+            Self::Shares => shares(session),
+        }
+    }
+
+    fn closed_loop(self, session: &mut Session<'_>, produce: Produce) -> Result<Metrics> {
+        let mut scenario = session.scenario(&self.name(), TOPIC, Produce { replay: true, ..produce });
+        scenario.warmup_s *= FILL_FACTOR;
+        let (done, device) = writes::load_with_device_counters(session, &scenario)?;
+
+        let mut metrics = throughput::metrics(&done);
+        metrics.extend(device);
+        let device_mb_s =
+            figure(&metrics, "mb_s").zip(figure(&metrics, "device_bytes_per_byte")).map(|(mb_s, factor)| mb_s * factor);
+        let share = device_mb_s.zip(drive_limit_mb_s(&session.bench.results.lines));
+        metrics.extend(share.map(|(mb_s, limit)| ("drive_limit_pct".to_owned(), 100.0 * mb_s / limit)));
+        Ok(metrics)
+    }
+
+    fn with_consumers(self, session: &mut Session<'_>, produce: Produce, consumers: u32) -> Result<Metrics> {
+        let mut scenario = session.scenario(&self.name(), TOPIC, produce);
+        scenario.tail = Some(Consume { consumers, ..Consume::default() });
+        // A wait for a quiet host would let the burst's deletions pass unmeasured.
+        let done = if self == Self::Retention {
+            crate::compare::load::run(session, &scenario)
+        } else {
+            session.load(&scenario)
+        };
+        Ok(tail::metrics(&done?))
+    }
+}
+
+impl Turn for Load {
+    fn phase(self) -> String {
+        format!("headline {}", self.name())
+    }
+
+    fn stage(self) -> Stage {
+        Stage::Sustained
+    }
+
+    fn applies_to(self, _: &System) -> bool {
+        true
+    }
+
+    fn take(self, session: &mut Session<'_>) -> Result<()> {
+        session.deployment.broker.check()?;
+        // The warm-up has run none of the JVM's code for these requests.
+        let is_cold = session.rep == 1 && !session.deployment.system.is_thalweg();
+        if is_cold && matches!(self, Self::Clients | Self::Transactions | Self::Commits | Self::Shares) {
+            self.measure(session).and(session.delete_topics())?;
+        }
+
+        let recorded =
+            self.measure(session).and_then(|metrics| session.row(&self.phase(), &self.description(), metrics));
+        session.bench.interrupt.check()?;
+        recorded.and(session.delete_topics())
+    }
+}
+
+fn figure(metrics: &Metrics, name: &str) -> Option<f64> {
+    metrics.iter().find(|(known, _)| known == name).map(|(_, value)| *value)
+}
+
+fn transactions(session: &mut Session<'_>) -> Result<Metrics> {
+    let produce =
+        Produce { producers: 16, transactional: true, transaction_records: TRANSACTION_RECORDS, ..plain(100, None) };
+    let scenario = session.scenario("transactions", TOPIC, produce);
+    let done = session.load(&scenario)?;
+    let commits = done.flow(Role::Produce).and_then(|flow| flow.latencies.get("commit"));
+    let count = commits.context("no transaction has ended")?.count as f64;
+
+    let mut metrics = vec![("transactions_s".to_owned(), count / done.seconds)];
+    metrics.extend(done.latency(Role::Produce, "commit", ""));
+    metrics.extend(done.refused());
+    metrics.extend(cost(&done.usage, count, 0.0));
+    Ok(metrics)
+}
+
+fn commits(session: &mut Session<'_>) -> Result<Metrics> {
+    let seconds = session.bench.sizes.measure_s;
+    run_command(
+        session,
+        &format!("groups --groups 100 --members 1 --rounds 0 --commits 10000 --duration {seconds}"),
+        "count",
+    )
+}
+
+fn shares(session: &mut Session<'_>) -> Result<Metrics> {
+    let records = 500_000 * session.bench.sizes.measure_s;
+    session.fill(TOPIC, records, &plain(100, None))?;
+    run_command(session, &format!("shares --members 4 --records {records}"), "records")
+}
+
+/// Runs another command of this program, and returns its last line. The cost is per unit of the figure `counted`.
+fn run_command(session: &mut Session<'_>, line: &str, counted: &str) -> Result<Metrics> {
+    let mut command = Command::new(&session.bench.programs.bench);
+    command.args(line.split(' ')).arg("--tsv");
+    command.args(["--bootstrap", &session.deployment.broker.bootstrap, "--topic", &session.topic(TOPIC)]);
+    session.settle()?;
+    let limit = 2 * GRACE + Duration::from_secs(session.bench.sizes.measure_s);
+    let (text, samples) = session.run_monitored(&mut command, "the load", limit)?.successful()?;
+
+    let (_, mut metrics) = text.lines().last().and_then(latency::figures).context("the load printed no figures")?;
+    metrics.extend(cost(&samples.whole(), figure(&metrics, counted).unwrap_or_default(), 0.0));
+    Ok(metrics)
+}

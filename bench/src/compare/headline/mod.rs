@@ -1,0 +1,119 @@
+//! `compare --headline`: the loads of bench/RESULTS.md, and that page with its plot.
+//!
+//! Each broker's memory is limited together with its page cache. A closed loop fills that before it is measured.
+
+mod loads;
+mod page;
+mod plot;
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+pub(super) use self::loads::Load;
+use super::goals::turns::{Turn as _, take_turns};
+use super::load::GRACE;
+use super::process::output;
+use super::results::{Line, Row, Side, metrics, values};
+use super::session::Bench;
+use super::tables::median;
+use crate::probe::Limits;
+
+const DRIVE: &str = "drive";
+const DRIVE_LIMIT: &str = "durable_mb_s";
+const PLOT_FILE: &str = "results.svg";
+
+pub(super) fn run(bench: &mut Bench, loads: &[Load]) -> Result<()> {
+    // The drive of an `--address` broker is unknown.
+    if bench.systems.iter().any(|system| system.kind().is_some()) {
+        let memory = match bench.sizes.memory_mib {
+            0 => "unlimited".to_owned(),
+            mib => format!("{mib} MiB"),
+        };
+        bench.results.add(Line::About { text: format!("- each broker's memory, with its page cache: {memory}") })?;
+        let outcome = probe_drive(bench);
+        bench.note(DRIVE, DRIVE, 1, outcome)?;
+    }
+    take_turns(bench, loads)
+}
+
+fn probe_drive(bench: &mut Bench) -> Result<()> {
+    let file = bench.out.join("probe.json");
+    let mut probe = Command::new(&bench.programs.bench);
+    probe.args(["probe", "--quick", "--out"]).arg(&file).arg(&bench.work);
+    output(&mut probe, "probe", &bench.out, GRACE, &bench.interrupt)?;
+
+    let limits = Limits::load(&file)?;
+    bench.results.add(Line::Row(Row {
+        phase: DRIVE.to_owned(),
+        case: "large durable writes".to_owned(),
+        system: DRIVE.to_owned(),
+        side: Side::Theirs,
+        rep: 1,
+        metrics: metrics(&[(DRIVE_LIMIT, limits.durable_bytes_s / 1e6)]),
+    }))
+}
+
+fn drive_limit_mb_s(lines: &[Line]) -> Option<f64> {
+    median(&values(lines, DRIVE, DRIVE, DRIVE_LIMIT))
+}
+
+/// The loads with at least one row.
+fn measured(lines: &[Line]) -> impl Iterator<Item = Load> {
+    let has_row = |load: &Load| lines.iter().any(|line| matches!(line, Line::Row(row) if row.phase == load.phase()));
+    <Load as clap::ValueEnum>::value_variants().iter().copied().filter(has_row)
+}
+
+/// Does nothing for the results of other comparisons.
+pub(super) fn write_page(lines: &[Line], dir: &Path) -> Result<()> {
+    if measured(lines).next().is_none() {
+        return Ok(());
+    }
+    let plot = plot::svg(lines);
+    let write =
+        |name: &str, text: &str| std::fs::write(dir.join(name), text).with_context(|| format!("cannot write {name}"));
+    write("RESULTS.md", &page::markdown(lines, plot.is_some()))?;
+    plot.map_or(Ok(()), |plot| write(PLOT_FILE, &plot))
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use super::*;
+    use crate::report::xml::malformed;
+
+    #[test]
+    fn the_page_and_the_plot_show_losses_and_failures() {
+        let row = |system: &str, figures: &[(&str, f64)]| {
+            let system = system.to_owned();
+            Line::Row(Row {
+                phase: Load::Keyed.phase(),
+                case: String::new(),
+                system,
+                side: Side::Ours,
+                rep: 1,
+                metrics: metrics(figures),
+            })
+        };
+        let lines = [
+            row("kafka", &[("mb_s", 200.0), ("machine_cpu_s_per_gb", 6.0)]),
+            row("thalweg", &[("mb_s", 100.0), ("machine_cpu_s_per_gb", 2.0), ("refused", 7.0)]),
+            Line::Missing {
+                phase: Load::Shares.phase(),
+                system: "thalweg".to_owned(),
+                rep: 2,
+                why: "it died".to_owned(),
+            },
+        ];
+
+        let page = page::markdown(&lines, true);
+        for text in ["| MB/s | 100 | 200 | 0.50× |", "| refused records | 7", "repetition 2: it died"] {
+            assert!(page.contains(text), "{text} in {page}");
+        }
+        let plot = plot::svg(&lines).unwrap();
+        assert_eq!(malformed(&plot), None);
+        assert!(plot.contains(">0.50<") && plot.contains(">3.00<"), "{plot}");
+    }
+}
