@@ -25,7 +25,7 @@ impl Group {
     /// For a leader without a transfer. Returns false if the library has dropped the entry.
     pub(crate) fn propose(&mut self, entry: eraftpb::Entry) -> bool {
         let raft = &mut self.node.raft;
-        // A message would only add the checks of a membership change.
+        // A message would only add the checks of a membership change, and that of a removed leader, which has stepped down.
         if entry.get_entry_type() == eraftpb::EntryType::EntryNormal {
             let is_appended = raft.append_entry(&mut [entry]);
             if is_appended {

@@ -1,31 +1,35 @@
-//! A drive's cost for a durable write and for its bytes, from the writes that it gets anyway. Only the quickest count,
-//! because the others have waited in a queue. Sans-IO.
+//! A drive's costs of the two paths of a batch, from the writes that it gets anyway: bytes in the write-ahead log, or a
+//! direct append's sync. Only the quickest operations count, because the others have waited in a queue. Sans-IO.
 
 use std::time::Duration;
 
-const SMALL_MAX_BYTES: usize = 8 << 10;
+/// A smaller write's time says little about its bytes.
 const LARGE_MIN_BYTES: usize = 128 << 10;
+/// The syncs of a round overlap and share their flushes, so each adds about this part of its own time.
+const SYNC_SHARE: f64 = 0.5;
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct WriteCosts {
-    small_time: Option<Duration>,
-    large_bytes_per_s: Option<f64>,
+    sync_time: Option<Duration>,
+    log_bytes_per_s: Option<f64>,
 }
 
 impl WriteCosts {
-    pub(super) fn after_write(mut self, bytes: usize, time: Duration) -> Self {
-        if bytes <= SMALL_MAX_BYTES {
-            self.small_time = Some(self.small_time.map_or(time, |least| least.min(time)));
-        } else if bytes >= LARGE_MIN_BYTES {
+    pub(super) fn after_durable_write(mut self, bytes: usize, time: Duration) -> Self {
+        if bytes >= LARGE_MIN_BYTES {
             let rate = bytes as f64 / time.as_secs_f64();
-            self.large_bytes_per_s = Some(self.large_bytes_per_s.map_or(rate, |most| most.max(rate)));
+            self.log_bytes_per_s = Some(self.log_bytes_per_s.map_or(rate, |most| most.max(rate)));
         }
         self
     }
 
-    /// The bytes that cost as much as one more durable write.
+    pub(super) fn after_sync(self, time: Duration) -> Self {
+        Self { sync_time: Some(self.sync_time.map_or(time, |least| least.min(time))), ..self }
+    }
+
+    /// The bytes for which both paths cost the same.
     pub(super) fn break_even_bytes(self) -> Option<usize> {
-        Some((self.small_time?.as_secs_f64() * self.large_bytes_per_s?).round() as usize)
+        Some((SYNC_SHARE * self.sync_time?.as_secs_f64() * self.log_bytes_per_s?).round() as usize)
     }
 }
 
@@ -34,17 +38,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_that_have_waited_change_nothing() {
+    fn operations_that_have_waited_change_nothing() {
+        let micros = Duration::from_micros;
         let mut costs = WriteCosts::default();
-        for (bytes, time_us, expected) in [
-            (4096, 100, None),
-            (500_000, 1000, Some(50_000)),
-            (4096, 9000, Some(50_000)),
-            (500_000, 9000, Some(50_000)),
-            (500_000, 250, Some(200_000)),
-        ] {
-            costs = costs.after_write(bytes, Duration::from_micros(time_us));
-            assert_eq!(costs.break_even_bytes(), expected);
+        assert_eq!(costs.break_even_bytes(), None);
+        for (write_us, sync_us, bytes) in
+            [(1000, 200, 50_000), (9000, 9000, 50_000), (250, 200, 200_000), (250, 20, 20_000)]
+        {
+            costs = costs.after_durable_write(500_000, micros(write_us)).after_sync(micros(sync_us));
+            assert_eq!(costs.break_even_bytes(), Some(bytes));
         }
     }
 }

@@ -3,6 +3,7 @@
 //! Where the file system has no O_DIRECT, files are opened through the page cache instead, with one warning per
 //! process: slower, equally durable (O_DSYNC and fdatasync do the same work there).
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::fs;
 use std::io;
@@ -64,7 +65,10 @@ impl Disk for DirectDisk {
             // Durable writes delay acknowledgements, so they are submitted at once.
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
             let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
-            Ok(in_blocks(Rc::new(DirectFile { file, sector_bytes, meter, backlog, write, cause }), mode))
+            Ok(in_blocks(
+                Rc::new(DirectFile { file, sector_bytes, meter, backlog, write, cause, urgent_bytes: Cell::new(0) }),
+                mode,
+            ))
         }
         .boxed_local()
     }
@@ -190,6 +194,8 @@ struct DirectFile {
     /// The kind of this file's writes.
     write: Operation,
     cause: Cause,
+    /// Of the direct append that awaits its sync.
+    urgent_bytes: Cell<usize>,
 }
 
 impl DirectFile {
@@ -202,6 +208,9 @@ impl DirectFile {
         let _turn = self.meter.queue.admit(len, priority, Instant::now()).await;
         let buffer = aligned(len).filled_with(&parts);
         drop(parts);
+        if priority == Priority::Urgent {
+            self.urgent_bytes.update(|bytes| bytes + len);
+        }
         self.write_metered(position, buffer).await
     }
 
@@ -212,7 +221,7 @@ impl DirectFile {
         let blank_bytes = buffer.len() - content_bytes;
         write(&self.file, self.sector_bytes, position, buffer).await?;
 
-        timed.written_bytes = Some(content_bytes + blank_bytes);
+        timed.durable_bytes = content_bytes;
         self.meter.note_written(self.cause, content_bytes);
         self.meter.note_written(if content_bytes == 0 { Cause::Zeroing } else { Cause::Padding }, blank_bytes);
         Ok(())
@@ -300,8 +309,8 @@ impl DiskFile for DirectFile {
     fn fdatasync(&self) -> LocalBoxFuture<'_, io::Result<()>> {
         async {
             let _in_flight = self.in_flight();
-            let _timed = self.meter.begin(Operation::Sync);
-            self.file.fdatasync().await
+            let mut timed = self.meter.begin(Operation::Sync);
+            self.file.fdatasync().await.inspect(|()| timed.durable_bytes = self.urgent_bytes.take())
         }
         .boxed_local()
     }

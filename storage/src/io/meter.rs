@@ -61,7 +61,7 @@ impl DriveMeter {
     /// Starts to time an operation. It ends when the result is dropped.
     pub(super) fn begin(&self, operation: Operation) -> Timed<'_> {
         self.usage.borrow_mut().in_flight += 1;
-        Timed { meter: self, operation, began: Instant::now(), written_bytes: None }
+        Timed { meter: self, operation, began: Instant::now(), durable_bytes: 0 }
     }
 
     pub(super) fn note_written(&self, cause: Cause, bytes: usize) {
@@ -80,8 +80,8 @@ pub(super) struct Timed<'a> {
     meter: &'a DriveMeter,
     operation: Operation,
     began: Instant,
-    /// Set after a successful write.
-    pub(super) written_bytes: Option<usize>,
+    /// The bytes of records that the operation has made durable for a producer.
+    pub(super) durable_bytes: usize,
 }
 
 impl Drop for Timed<'_> {
@@ -96,8 +96,10 @@ impl Drop for Timed<'_> {
         };
         let time = self.began.elapsed();
         latencies.record_time(time);
-        if let (Operation::DurableWrite, Some(bytes)) = (self.operation, self.written_bytes) {
-            self.meter.costs.update(|costs| costs.after_write(bytes, time));
-        }
+        self.meter.costs.update(|costs| match self.operation {
+            Operation::DurableWrite => costs.after_durable_write(self.durable_bytes, time),
+            Operation::Sync if self.durable_bytes > 0 => costs.after_sync(time),
+            Operation::Sync | Operation::Write | Operation::Read => costs,
+        });
     }
 }

@@ -131,7 +131,7 @@ pub trait DiskFile {
     fn sector_bytes(&self) -> usize {
         BLOCK_SIZE_BYTES
     }
-    /// The bytes that cost its drive as much as one more durable write, once that is measured.
+    /// The bytes that cost its drive as much as a direct append's sync, once that is measured.
     fn break_even_bytes(&self) -> Option<usize> {
         None
     }

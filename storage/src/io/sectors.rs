@@ -26,6 +26,8 @@ pub(super) fn in_blocks(file: Rc<dyn DiskFile>, mode: OpenMode) -> Rc<dyn DiskFi
     Rc::new(LargeSectorFile { inner: file, priority, lock: Budget::new(usize::MAX) })
 }
 
+type Read = for<'a> fn(&'a (dyn DiskFile + 'static), u64, usize) -> LocalBoxFuture<'a, io::Result<Bytes>>;
+
 struct LargeSectorFile {
     inner: Rc<dyn DiskFile>,
     /// The class of a write that names none.
@@ -75,6 +77,22 @@ impl LargeSectorFile {
             self.inner.truncate(exact_len).await?;
         }
         Ok(())
+    }
+
+    async fn read_with(&self, read: Read, position: u64, len: usize) -> io::Result<Bytes> {
+        if len == 0 {
+            return Ok(Bytes::new());
+        }
+        if self.is_whole_sectors(position, len) {
+            return read(&*self.inner, position, len).await;
+        }
+        let sectors = self.sectors_around(position, len);
+        let read = read(&*self.inner, sectors.start, (sectors.end - sectors.start) as usize).await?;
+
+        // A slice would keep whole sectors in memory, and budgets count only its length.
+        let skip = (position - sectors.start) as usize;
+        let wanted = read.get(skip..read.len().min(skip + len)).unwrap_or_default();
+        Ok(Bytes::copy_from_slice(wanted))
     }
 
     /// The bytes that share a sector with a write. Those past the end of the file are zeros.
@@ -127,22 +145,15 @@ impl DiskFile for LargeSectorFile {
     }
 
     fn read_at(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {
-        if self.is_whole_sectors(position, len) && len > 0 {
-            return self.inner.read_at(position, len);
-        }
-        async move {
-            if len == 0 {
-                return Ok(Bytes::new());
-            }
-            let sectors = self.sectors_around(position, len);
-            let read = self.inner.read_at(sectors.start, (sectors.end - sectors.start) as usize).await?;
+        self.read_with(DiskFile::read_at, position, len).boxed_local()
+    }
 
-            // A slice would keep whole sectors in memory, and budgets count only its length.
-            let skip = (position - sectors.start) as usize;
-            let wanted = read.get(skip..read.len().min(skip + len)).unwrap_or_default();
-            Ok(Bytes::copy_from_slice(wanted))
-        }
-        .boxed_local()
+    fn read_in_background(&self, position: u64, len: usize) -> LocalBoxFuture<'_, io::Result<Bytes>> {
+        self.read_with(DiskFile::read_in_background, position, len).boxed_local()
+    }
+
+    fn break_even_bytes(&self) -> Option<usize> {
+        self.inner.break_even_bytes()
     }
 
     fn fdatasync(&self) -> LocalBoxFuture<'_, io::Result<()>> {

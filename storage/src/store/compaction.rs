@@ -179,6 +179,9 @@ impl Inner {
         let (group, begun) = (log.borrow().group(), Instant::now());
         // If this log replaced another, that record must be durable before the pass removes the old log's files.
         self.wait_durable(self.wal.last_appended()).await?;
+        // The checkpoint that makes the pass final must cover that record, too. Replay would otherwise replace the log
+        // again, and look for its direct appends in the compacted files.
+        drop(self.checkpointing.pass().await);
         let result = compact(log, now, &self.compactor.budget.get(), &self.closing).await;
         match result {
             Ok(Some(done)) => {

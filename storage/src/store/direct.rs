@@ -76,11 +76,15 @@ impl Inner {
         }
 
         let shipment = pack(log).await?;
-        if shipment.is_some() || !log.borrow().direct.awaits_checkpoint() || log.borrow().may_seal() {
+        let is_blocked =
+            |log: &PartitionLog| !log.disk_state.removed && log.direct.awaits_checkpoint() && !log.may_seal();
+        if shipment.is_some() || !is_blocked(&log.borrow()) {
             return Ok(shipment);
         }
         // The caller takes an error for one of this log, but a failed checkpoint concerns the whole store.
-        self.try_checkpoint().await.inspect_err(|error| self.shared.fail(error))?;
+        let note =
+            |error: &StorageError| if error.is_disk_full() { self.note_error(error) } else { self.shared.fail(error) };
+        self.checkpoint().await.inspect_err(note)?;
         pack(log).await
     }
 

@@ -13,8 +13,9 @@ pub const RECORD_LEN_MAX: usize = 256 << 20;
 
 pub(crate) struct Gather {
     queue: VecDeque<Waiting>,
-    /// The heads of the queue's records, back to back.
+    /// The heads of the queue's records, back to back from `heads_start` on.
     heads: Vec<u8>,
+    heads_start: usize,
     /// The bytes of the first record that earlier blocks have taken.
     front_taken: usize,
     /// The payload size of the whole queue, including frame headers.
@@ -55,7 +56,7 @@ pub(crate) struct Taken {
 
 impl Gather {
     pub(crate) fn new(last_sequence: WalSequence) -> Self {
-        Self { queue: VecDeque::new(), heads: Vec::new(), front_taken: 0, bytes: 0, last_sequence }
+        Self { queue: VecDeque::new(), heads: Vec::new(), heads_start: 0, front_taken: 0, bytes: 0, last_sequence }
     }
 
     pub(crate) fn push(&mut self, record: &WalRecord) {
@@ -97,7 +98,7 @@ impl Gather {
             last_sequence: first_sequence,
             complete: first_sequence.previous(),
         };
-        let mut heads = self.heads.as_slice();
+        let mut heads = self.heads.split_at(self.heads_start).1;
         while let Some(front) = self.queue.front() {
             if room.len() <= FRAME_HEADER_LEN {
                 break;
@@ -121,7 +122,10 @@ impl Gather {
                 self.bytes -= len; // Its next frame needs a header too.
             }
         }
-        self.heads.drain(..self.heads.len() - heads.len());
+        self.heads_start = self.heads.len() - heads.len();
+        if self.heads_start > heads.len() {
+            self.heads.drain(..std::mem::take(&mut self.heads_start));
+        }
         taken.payload_len = capacity - room.len();
         assert!(taken.frames > 0, "a block of {capacity} bytes has no space for a frame");
         taken

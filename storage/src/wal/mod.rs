@@ -246,7 +246,7 @@ impl Wal {
         self.shared.filler.ring();
     }
 
-    /// The bytes that cost its drive as much as one more durable write, once that is measured.
+    /// The bytes that cost its drive as much as a direct append's sync, once that is measured.
     pub(crate) fn break_even_bytes(&self) -> Option<usize> {
         self.shared.state.borrow().current.file.handle.break_even_bytes()
     }

@@ -10,7 +10,7 @@ use thalweg_protocol::KafkaOffset;
 
 use super::LogCopy;
 use crate::error::StorageError;
-use crate::io::{BLOCK_SIZE_BYTES, DiskFile, DmaBuffer, OpenMode, yield_now};
+use crate::io::{BLOCK_SIZE_BYTES, DiskFile, OpenMode, Priority, yield_now};
 use crate::log::segment::FilePlace;
 use crate::log::{FileKind, file_path};
 
@@ -86,7 +86,9 @@ impl LogCopy {
             if bytes.len() < len {
                 return Ok(FileCopy::Changed);
             }
-            file.write_at(at, self.padded(&bytes)).await.map_err(StorageError::io("write", to))?;
+            file.write_parts(at, vec![bytes.clone()], Priority::Background)
+                .await
+                .map_err(StorageError::io("write", to))?;
             inspect(at, bytes);
             at += len as u64;
             self.pause(len).await;
@@ -120,14 +122,6 @@ impl LogCopy {
             opened => opened,
         };
         opened.map_err(StorageError::io("open", path))
-    }
-
-    fn padded(&self, bytes: &Bytes) -> DmaBuffer {
-        let mut buffer = self.disk.allocate(bytes.len().next_multiple_of(BLOCK_SIZE_BYTES));
-        let (head, tail) = buffer.as_mut_slice().split_at_mut(bytes.len());
-        head.copy_from_slice(bytes);
-        tail.fill(0);
-        buffer
     }
 
     pub(super) async fn sync(&self, base: KafkaOffset) -> Result<(), StorageError> {

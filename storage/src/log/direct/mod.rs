@@ -195,9 +195,8 @@ impl PartitionLog {
     }
 
     /// Gives up the places of unflushed entries in the files, if a checkpoint holds those entries. The caller holds the
-    /// log's gate.
+    /// log's gate, so no run is in flight.
     pub(super) fn release_covered_places(&mut self) {
-        assert!(self.direct.pause.strong_count() > 0, "group {}: a run may be in flight", self.group);
         if !self.direct.awaits_checkpoint() && self.direct.unread.is_empty() {
             self.direct.forget_ahead();
         }

@@ -364,11 +364,12 @@ impl Splice {
     }
 }
 
-/// Seals the active segment. Returns false while direct appends lie after its end.
+/// Seals the active segment. Returns false while recovery needs direct appends after its end.
 async fn seal(log: &LogRef) -> Result<bool, StorageError> {
     extend_active_file(log).await?;
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
+    log.borrow_mut().release_covered_places();
     let (may_seal, is_active) = {
         let log = log.borrow();
         (log.may_seal() && !log.disk_state.removed, log.segments.back().is_some_and(|it| it.active.is_some()))

@@ -143,7 +143,7 @@ async fn try_pack(log: &LogRef) -> Result<Option<Shipment>, StorageError> {
     let _guard = gate.pass().await;
     write_committed(log).await?;
     log.borrow_mut().release_covered_places();
-    if !log.borrow().may_seal() {
+    if log.borrow().disk_state.removed || !log.borrow().may_seal() {
         return Ok(None);
     }
     // Capture the producers before the next await, while all committed entries are in segments.
