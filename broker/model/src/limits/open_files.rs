@@ -6,6 +6,8 @@ use super::{PEER_HANDSHAKES_MAX, PEER_STRANGERS_MAX, QUOTA_CONNECTIONS_HELD_MAX,
 const PROCESS_FILES: usize = 48;
 /// A core's eventfd, and either its ring with a duplicate for messages, or its epoll instance and timerfd.
 const REACTOR_FILES: usize = 3;
+/// Each further thread on which links copy, one for every two cores: its epoll instance, a duplicate and an eventfd.
+const RUNTIME_FILES: usize = 3;
 /// A core's records of its reach, on up to two drives.
 const REACH_FILES: usize = 2;
 /// A service's connection is a socket pair, and may be relayed to a peer.
@@ -36,7 +38,11 @@ pub struct FileNeeds {
 impl FileNeeds {
     /// The descriptors that stay open whatever the load.
     pub const fn fixed(&self) -> usize {
-        PROCESS_FILES + self.listeners_and_locks + self.cores * (REACTOR_FILES + REACH_FILES + self.wal_files_per_core)
+        let copying_files = (self.cores / 2).saturating_sub(1) * RUNTIME_FILES;
+        PROCESS_FILES
+            + copying_files
+            + self.listeners_and_locks
+            + self.cores * (REACTOR_FILES + REACH_FILES + self.wal_files_per_core)
     }
 }
 
