@@ -3,7 +3,7 @@
 #
 #   bench/counts.sh THALWEGD THALWEG_BENCH [PROFILES]    the directory PROFILES keeps the profiles
 #
-# The requests are so far apart that none shares a turn or a write. The counts of the idle broker are subtracted. Each node
+# Use an idle host: requests that queue up share their work. The counts of the idle broker are subtracted. Each node
 # has one core, and the kernel's instructions are not counted. The system calls are those of the ring, of futexes and of the
 # thread's CPU clock. Needs curl, Valgrind (tried with 3.27), and a broker with its symbols.
 set -euo pipefail
@@ -29,7 +29,7 @@ start() {
       --override listeners="PLAINTEXT://127.0.0.1:$(port "$node" 0)" --override thalweg.rpc.listener="127.0.0.1:$(port "$node" 1)" \
       --override thalweg.admin.listener="127.0.0.1:$(port "$node" 2)" --override controller.quorum.bootstrap.servers="$servers" \
       --override group.initial.rebalance.delay.ms=0 --override offsets.topic.num.partitions=1 \
-      2> "$work/log.$node" &
+      --override thalweg.io.backend=io_uring 2> "$work/log.$node" &
     pids+=($!)
   done
   for node in "$@"; do

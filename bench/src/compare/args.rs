@@ -24,7 +24,7 @@ pub(crate) struct Args {
     /// Measure the loads of bench/RESULTS.md instead of phases, and write that page: all loads, or those named
     #[arg(long, value_enum, value_name = "LOAD", value_delimiter = ',', num_args = 0.., conflicts_with_all = ["phases", "goals"])]
     headline: Option<Vec<Load>>,
-    /// Keep the brokers' data on a loop device that reports no volatile cache, of --image-mib or 16 GiB; needs root
+    /// Keep the brokers' data on a loop device that reports no volatile cache, of --image-mib or 32 GiB; needs root
     #[arg(long)]
     write_through: bool,
     /// The systems to start; by default all, and with --goals all but kafka-durable
@@ -149,7 +149,7 @@ impl Args {
     }
 
     pub(super) fn write_through_mib(&self) -> Option<u64> {
-        self.write_through.then(|| self.image_mib.unwrap_or(16 << 10))
+        self.write_through.then(|| self.image_mib.unwrap_or(32 << 10))
     }
 
     pub(super) fn cores(&self) -> Result<Vec<usize>> {
@@ -157,8 +157,11 @@ impl Args {
     }
 
     pub(super) fn sizes(&self) -> Sizes {
-        let takes_turns = self.goals.is_some() || self.headline.is_some();
-        let mut sizes = if takes_turns { Sizes::of_goals(self.scale) } else { Sizes::of(self.scale) };
+        let mut sizes = match (&self.goals, &self.headline) {
+            (Some(_), _) => Sizes::of_goals(self.scale),
+            (None, Some(_)) => Sizes::of_headline(self.scale),
+            (None, None) => Sizes::of(self.scale),
+        };
         let set = |size: &mut u64, given: Option<u64>| *size = given.unwrap_or(*size);
         sizes.reps = self.reps.unwrap_or(sizes.reps);
         set(&mut sizes.measure_s, self.measure);

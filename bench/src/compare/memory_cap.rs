@@ -3,10 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
 const V1_ROOT: &str = "/sys/fs/cgroup/memory";
+/// `vm.dirty_background_ratio` is a tenth of the memory for the page cache, and Kafka's heap leaves that half.
+const DIRTY_SHARE: u64 = 20;
+const DIRTY_LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) enum MemoryCap {
     /// A cgroup v1 directory below this process's own, so that outer limits still apply. Removed on drop.
@@ -16,10 +20,10 @@ pub(super) enum MemoryCap {
 }
 
 impl MemoryCap {
-    pub(super) fn create(mib: u64) -> Result<Self> {
+    pub(super) fn create(mib: u64, data: &Path) -> Result<Self> {
         let cgroups = std::fs::read_to_string("/proc/self/cgroup").context("cannot read this process's cgroups")?;
         let cap = match v1_memory_cgroup(&cgroups) {
-            Some(own) => Self::directory(&Path::new(V1_ROOT).join(own), mib)?,
+            Some(own) => Self::directory(&Path::new(V1_ROOT).join(own), mib, data)?,
             None => Self::Scope { mib },
         };
         let mut trial = cap.wrap(&Command::new("true"));
@@ -28,14 +32,17 @@ impl MemoryCap {
         Ok(cap)
     }
 
-    fn directory(parent: &Path, mib: u64) -> Result<Self> {
+    fn directory(parent: &Path, mib: u64, data: &Path) -> Result<Self> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let dir =
             parent.join(format!("thalweg-bench-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed)));
         std::fs::create_dir(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let limit = dir.join("memory.limit_in_bytes");
+        let statistics = dir.join("memory.stat");
         let cap = Self::Directory(dir);
         std::fs::write(&limit, (mib << 20).to_string()).with_context(|| format!("cannot write {}", limit.display()))?;
+        let data = data.to_owned();
+        std::thread::spawn(move || write_back(&statistics, (mib << 20) / DIRTY_SHARE, &data));
         Ok(cap)
     }
 
@@ -68,6 +75,19 @@ impl Drop for MemoryCap {
         {
             eprintln!("thalweg-bench: cannot remove {}: {error}", dir.display());
         }
+    }
+}
+
+/// Cgroup v1 has no threshold of its own for writeback, so Kafka would write only when it stalls for memory. This stands
+/// in for the kernel of a host of that size, until the cgroup is removed.
+fn write_back(statistics: &Path, threshold_bytes: u64, data: &Path) -> std::io::Result<()> {
+    loop {
+        let text = std::fs::read_to_string(statistics)?;
+        let dirty_bytes = text.lines().find_map(|line| line.strip_prefix("dirty ")?.parse::<u64>().ok());
+        if dirty_bytes > Some(threshold_bytes) {
+            rustix::fs::syncfs(std::fs::File::open(data)?)?;
+        }
+        std::thread::sleep(DIRTY_LOOK_INTERVAL);
     }
 }
 

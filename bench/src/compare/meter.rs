@@ -95,6 +95,8 @@ struct Sample {
     load_s: f64,
     busy_s: f64,
     unused_s: f64,
+    /// The CPU seconds of the other systems' idle brokers.
+    bystanders_s: f64,
     rss_mib: f64,
 }
 
@@ -129,16 +131,24 @@ pub(super) struct Meter {
 }
 
 impl Meter {
-    pub(super) fn start(brokers: Vec<u32>, load: u32, cores: &Cores, stalls: Option<Watch>) -> Self {
+    pub(super) fn start(
+        brokers: Vec<u32>,
+        load: u32,
+        bystanders: &[u32],
+        cores: &Cores,
+        stalls: Option<Watch>,
+    ) -> Self {
         let ends = Arc::new(AtomicBool::new(false));
         let (flag, of) = (Arc::clone(&ends), cores.clone());
         let broker_known = !brokers.is_empty();
         let observers: Vec<u32> = stalls.iter().map(Watch::pid).chain([std::process::id()]).collect();
+        let idle: Vec<u32> = bystanders.iter().copied().filter(|pid| !brokers.contains(pid)).collect();
         let thread = std::thread::spawn(move || {
             let mut samples = Vec::new();
             let mut last = Sample::default();
             loop {
                 last = take(&brokers, load, &observers, &of, last);
+                last.bystanders_s = sum(&idle, cpu_s).unwrap_or(last.bystanders_s);
                 samples.push(last);
                 if flag.load(Ordering::Relaxed) {
                     return samples;
@@ -166,6 +176,7 @@ fn take(brokers: &[u32], load: u32, observers: &[u32], cores: &Cores, last: Samp
         load_s: cpu_s(load).map_or(last.load_s, |load| load + own),
         busy_s: cores.busy_s().unwrap_or(last.busy_s),
         unused_s: cores.unused_s().unwrap_or(last.unused_s),
+        bystanders_s: last.bystanders_s,
         rss_mib: sum(brokers, rss_mib).unwrap_or(0.0),
     }
 }
@@ -192,12 +203,13 @@ impl Samples {
         let (Some(from), Some(to)) = (self.at(from_s), self.at(to_s)) else { return Usage::default() };
         let (cpu_s, time_s) = (to.broker_s - from.broker_s, to.at_s - from.at_s);
         let load_s = to.load_s - from.load_s;
+        let used_s = time_s * self.cores - (to.unused_s - from.unused_s);
         let others_s = (to.busy_s - from.busy_s) - cpu_s - load_s;
         let inside = self.samples.iter().filter(|sample| (from.at_s..=to.at_s).contains(&sample.at_s));
         let broker = BrokerUsage {
             cpu_s,
             // A hypervisor's time can count both as stolen and as idle.
-            machine_cpu_s: (time_s * self.cores - (to.unused_s - from.unused_s) - load_s).max(cpu_s),
+            machine_cpu_s: (used_s - load_s - (to.bystanders_s - from.bystanders_s)).max(cpu_s),
             generator_pct: 100.0 * load_s / time_s.max(0.001) / self.cores,
             rss_mib: inside.map(|sample| sample.rss_mib).fold(from.rss_mib, f64::max),
             others_pct: 100.0 * others_s / time_s.max(0.001) / self.cores,
@@ -219,6 +231,7 @@ impl Samples {
             load_s: mix(left.load_s, right.load_s),
             busy_s: mix(left.busy_s, right.busy_s),
             unused_s: mix(left.unused_s, right.unused_s),
+            bystanders_s: mix(left.bystanders_s, right.bystanders_s),
             rss_mib: right.rss_mib,
         })
     }
@@ -278,6 +291,7 @@ mod tests {
             load_s,
             busy_s,
             unused_s: 2.0 * at_s - busy_s,
+            bystanders_s: 0.0,
             rss_mib: at_s,
         };
         let samples = vec![sample(10.0, 1.0, 0.0, 5.0), sample(12.0, 2.0, 1.0, 8.0), sample(14.0, 2.0, 1.0, 8.0)];

@@ -81,6 +81,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         systems,
         rates: args.rates.clone(),
         failures: 0,
+        bystanders: Vec::new(),
         plots: plots::Plots::default(),
     };
     let disk = args.write_through_mib().map(|mib| Disk::write_through(&bench, mib)).transpose();
@@ -88,7 +89,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if let Some(disk) = &disk {
         bench.work.clone_from(&disk.mounted);
     }
-    let device = disk.as_ref().map(|_| "- the drive is a loop device that is set to write through".to_owned());
+    let device = disk.as_ref().map(|_| "- the drive is a loop device that is set to write through: power-loss protection is simulated, and nothing is durable".to_owned());
     for text in about::lines(&bench).into_iter().chain(device) {
         bench.results.add(Line::About { text })?;
     }

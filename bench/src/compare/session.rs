@@ -45,6 +45,8 @@ pub(super) struct Bench {
     pub(super) rates: Vec<u64>,
     /// The number of failed measurements.
     pub(super) failures: u32,
+    /// The process ids of all systems that take turns.
+    pub(super) bystanders: Vec<u32>,
     pub(super) plots: Plots,
 }
 
@@ -218,7 +220,7 @@ impl<'a> Session<'a> {
         let stalls = Watch::start(&programs.bench, out);
         let began = Instant::now();
         let tool = spawn_on(self.deployment.setup.load_cores.as_deref(), || Tool::start(command, what, out))?;
-        let meter = Meter::start(self.pids(), tool.pid(), cores, stalls);
+        let meter = Meter::start(self.pids(), tool.pid(), &self.bench.bystanders, cores, stalls);
         let broker = &mut self.deployment.broker;
         let done = tool.finish(limit, || interrupt.check().and_then(|()| broker.check()));
         let elapsed = began.elapsed();

@@ -70,6 +70,14 @@ impl Sizes {
         }
     }
 
+    /// A closed loop writes several times the broker's memory.
+    pub(super) fn of_headline(scale: Scale) -> Self {
+        match scale {
+            Scale::Full => Self { measure_s: 15, ..Self::of_goals(scale) },
+            Scale::Quick => Self::of(scale),
+        }
+    }
+
     pub(super) fn of(scale: Scale) -> Self {
         match scale {
             Scale::Full => Self {

@@ -28,6 +28,8 @@ fn run_stage(bench: &mut Bench, loads: &[impl Turn]) -> Result<()> {
             deployments.extend(first.stage().deploy(bench, &system, &first.phase(), 1)?);
         }
     }
+    bench.bystanders =
+        deployments.iter_mut().flat_map(|deployment| Session::new(bench, deployment, 1).pids()).collect();
     // All warm-ups come first, so that none separates the systems' first measurements.
     for deployment in &mut deployments {
         let outcome = Session::new(bench, deployment, 1).warm_up();

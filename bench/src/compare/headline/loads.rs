@@ -8,7 +8,7 @@ use thalweg_protocol::records::Compression;
 
 use super::drive_limit_mb_s;
 use crate::compare::goals::turns::Turn;
-use crate::compare::load::{GRACE, cost};
+use crate::compare::load::{self, GRACE, cost};
 use crate::compare::phases::{Stage, latency, sustained, tail, throughput, writes};
 use crate::compare::results::Metrics;
 use crate::compare::scenario::{keyed, large, plain};
@@ -21,6 +21,7 @@ const TOPIC: &str = "headline";
 const PARTITIONS: u64 = 6;
 /// A closed loop's warm-up lasts this many times as long as that of other loads, to fill the page cache.
 const FILL_FACTOR: u64 = 3;
+const REHEARSALS: u32 = 2;
 const TRANSACTION_RECORDS: u64 = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -32,21 +33,23 @@ pub(crate) enum Load {
     Retention,
     /// Two producers of 1 KiB with keys in batches of 128 KiB, 6 partitions, closed loop
     Batches,
-    /// Two producers of 1 KiB with keys in batches of 128 KiB, 6 compacted partitions, closed loop
+    /// Two producers of 1 KiB with keys in batches of 128 KiB, 6 compacted partitions, closed loop; the cleaner starts only after 1 GiB in each
     Compacted,
-    /// Two producers of 100 B with keys, 1 000 partitions, closed loop
+    /// Two producers of 100 B with keys in batches of 16 KiB, 1 000 partitions, closed loop
     Keyed,
+    /// Two producers of 100 B with keys in batches of 1 KiB, 1 000 partitions, closed loop
+    Scattered,
     /// Two producers of 1 KiB in batches of 64 KiB that LZ4 halves, 6 partitions, closed loop
     Lz4,
     /// Two producers of 1 KiB in batches of 64 KiB that zstd halves, 6 partitions, closed loop
     Zstd,
     /// 200 idempotent producers, 10 000 records/s of 100 B with keys, 48 partitions, four consumers
     Clients,
-    /// 16 producers, transactions of ten records of 100 B, 6 partitions, closed loop
+    /// 16 producers, transactions of ten records of 100 B to one of 6 partitions, closed loop
     Transactions,
     /// 10 000 offset commits/s from 100 groups
     Commits,
-    /// Four members of a share group accept a backlog of 100 B records, up to 500 at a time, 6 partitions
+    /// Four sessions of a share group accept a backlog of 100 B records, up to 500 at a time, 6 partitions
     Shares,
 }
 
@@ -56,8 +59,9 @@ impl Load {
             Self::Plain => "Records of 1 KiB",
             Self::Retention => "60 MB/s beside retention",
             Self::Batches => "Batches of 128 KiB",
-            Self::Compacted => "A compacted topic",
+            Self::Compacted => "Appends to a compacted topic",
             Self::Keyed => "1 000 partitions",
+            Self::Scattered => "Batches of 1 KiB",
             Self::Lz4 => "LZ4",
             Self::Zstd => "zstd",
             Self::Clients => "200 producers",
@@ -84,7 +88,7 @@ impl Load {
                 sustained::create_retaining(session, TOPIC, retained_mib)
             }
             Self::Compacted => session.create(TOPIC, PARTITIONS, &[("cleanup.policy", "compact")]),
-            Self::Keyed => session.create(TOPIC, 1000, &[]),
+            Self::Keyed | Self::Scattered => session.create(TOPIC, 1000, &[]),
             Self::Clients => session.create(TOPIC, 48, &[]),
             _ => session.create(TOPIC, PARTITIONS, &[]),
         }
@@ -100,6 +104,7 @@ impl Load {
                 self.closed_loop(session, Produce { batch_bytes: 128 << 10, ..keyed(1024, None) })
             }
             Self::Keyed => self.closed_loop(session, keyed(100, None)),
+            Self::Scattered => self.closed_loop(session, Produce { batch_bytes: 1024, ..keyed(100, None) }),
             Self::Lz4 => self.closed_loop(session, compressed(Compression::Lz4)),
             Self::Zstd => self.closed_loop(session, compressed(Compression::Zstd)),
             Self::Retention => {
@@ -124,9 +129,7 @@ impl Load {
 
         let mut metrics = throughput::metrics(&done);
         metrics.extend(device);
-        let device_mb_s =
-            figure(&metrics, "mb_s").zip(figure(&metrics, "device_bytes_per_byte")).map(|(mb_s, factor)| mb_s * factor);
-        let share = device_mb_s.zip(drive_limit_mb_s(&session.bench.results.lines));
+        let share = figure(&metrics, "device_mb_s").zip(drive_limit_mb_s(&session.bench.results.lines));
         metrics.extend(share.map(|(mb_s, limit)| ("drive_limit_pct".to_owned(), 100.0 * mb_s / limit)));
         Ok(metrics)
     }
@@ -134,13 +137,13 @@ impl Load {
     fn with_consumers(self, session: &mut Session<'_>, produce: Produce, consumers: u32) -> Result<Metrics> {
         let mut scenario = session.scenario(&self.name(), TOPIC, produce);
         scenario.tail = Some(Consume { consumers, ..Consume::default() });
-        // A wait for a quiet host would let the burst's deletions pass unmeasured.
-        let done = if self == Self::Retention {
-            crate::compare::load::run(session, &scenario)
+        if self == Self::Retention {
+            // A warm-up, or a wait for a quiet host, would let the burst's deletions pass unmeasured.
+            scenario.warmup_s = 0;
         } else {
-            session.load(&scenario)
-        };
-        Ok(tail::metrics(&done?))
+            session.settle()?;
+        }
+        Ok(tail::metrics(&load::run(session, &scenario)?))
     }
 }
 
@@ -150,7 +153,7 @@ impl Turn for Load {
     }
 
     fn stage(self) -> Stage {
-        Stage::Sustained
+        Stage::Headline
     }
 
     fn applies_to(self, _: &System) -> bool {
@@ -159,10 +162,12 @@ impl Turn for Load {
 
     fn take(self, session: &mut Session<'_>) -> Result<()> {
         session.deployment.broker.check()?;
-        // The warm-up has run none of the JVM's code for these requests.
-        let is_cold = session.rep == 1 && !session.deployment.system.is_thalweg();
-        if is_cold && matches!(self, Self::Clients | Self::Transactions | Self::Commits | Self::Shares) {
-            self.measure(session).and(session.delete_topics())?;
+        // The warm-up has run none of the JVM's code for these loads, and has created no coordinator's topic.
+        let is_cold =
+            matches!(self, Self::Lz4 | Self::Zstd | Self::Clients | Self::Transactions | Self::Commits | Self::Shares);
+        if is_cold && session.rep == 1 {
+            let rehearsals = if session.deployment.system.is_thalweg() { 1 } else { REHEARSALS };
+            (0..rehearsals).try_for_each(|_| self.measure(session).and(session.delete_topics()))?;
         }
 
         let recorded =

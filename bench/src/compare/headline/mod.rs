@@ -1,6 +1,6 @@
 //! `compare --headline`: the loads of bench/RESULTS.md, and that page with its plot.
 //!
-//! Each broker's memory is limited together with its page cache. A closed loop fills that before it is measured.
+//! Each broker's memory is limited together with its page cache. So Kafka too writes to the drive while it is measured.
 
 mod loads;
 mod page;

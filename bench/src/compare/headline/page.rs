@@ -10,7 +10,8 @@ use crate::compare::tables::{cell, missing, ratio};
 
 const INTRODUCTION: &str = "\
 One run of `thalweg-bench compare --headline`, which wrote this page. Each cell is the median of alternating repetitions, with their range.
-CPU time is the whole machine's less the generator's. The [method](README.md#headline-loads) has the details, and [FEATURES.md](FEATURES.md) has other measurements.
+One broker with one replica shares its CPUs with the generator, over loopback. CPU time is that of those CPUs, less the generator's and the idle brokers'.
+MB/s are uncompressed values, in prepared batches that are sent repeatedly, without idempotence. The [method](README.md#headline-loads) has the details, and [FEATURES.md](FEATURES.md) has other measurements.
 ";
 
 /// A metric, and its label.
@@ -25,15 +26,16 @@ const CLOSED_LOOP: &[Figure] = &[
     ("unwritten_pct", "% left in the page cache"),
 ];
 const WITH_CONSUMERS: &[Figure] = &[
+    ("tail_records_s", "delivered records/s"),
     ("tail_p50_us", "p50 from end to end, µs"),
     ("tail_p99_us", "p99 from end to end, µs"),
-    ("tail_max_us", "the longest, µs"),
+    ("tail_max_us", "a run's longest, µs"),
     (CPU, "CPU µs per record"),
 ];
 const TRANSACTIONS: &[Figure] = &[
     ("transactions_s", "transactions/s"),
-    ("p50_us", "p50 of a commit, µs"),
-    ("p99_us", "p99 of a commit, µs"),
+    ("p50_us", "p50 of EndTxn, µs"),
+    ("p99_us", "p99 of EndTxn, µs"),
     (CPU, "CPU µs per transaction"),
 ];
 const COMMITS: &[Figure] = &[("p50_us", "p50, µs"), ("p99_us", "p99, µs"), (CPU, "CPU µs per commit")];
@@ -43,11 +45,17 @@ const SHARES: &[Figure] = &[
     ("p99_us", "p99 of a fetch, µs"),
     (CPU, "CPU µs per record"),
 ];
-const OF_ALL: &[Figure] = &[("generator_cpu_pct", "the generator, % of the CPUs"), ("refused", "refused records")];
+const OF_ALL: &[Figure] = &[
+    ("generator_cpu_pct", "the generator, % of the CPUs"),
+    ("stalled_pct", "the host stalled, % of the time"),
+    ("refused", "refused records"),
+];
 
 pub(super) const fn figures(load: Load) -> &'static [Figure] {
     match load {
-        Load::Plain | Load::Batches | Load::Compacted | Load::Keyed | Load::Lz4 | Load::Zstd => CLOSED_LOOP,
+        Load::Plain | Load::Batches | Load::Compacted | Load::Keyed | Load::Scattered | Load::Lz4 | Load::Zstd => {
+            CLOSED_LOOP
+        }
         Load::Retention | Load::Clients => WITH_CONSUMERS,
         Load::Transactions => TRANSACTIONS,
         Load::Commits => COMMITS,

@@ -56,8 +56,11 @@ pub(super) fn svg(lines: &[Line]) -> Option<String> {
         let middle = TOP + (number as f64 + 0.5) * ROW_HEIGHT;
         text(&mut out, LABEL_END, middle, "end", &row.label);
         for (mode, factor) in row.factors.iter().enumerate() {
-            let Some(factor) = *factor else { continue };
             let y = middle - 6.0 + 12.0 * mode as f64;
+            let Some(factor) = *factor else {
+                text(&mut out, PAR + 4.0, y, "start", "no result");
+                continue;
+            };
             let end = PAR + DOUBLING * factor.log2().clamp((*DOUBLINGS.start()).into(), (*DOUBLINGS.end()).into());
             let (x, anchor) = if factor < 1.0 { (end - 4.0, "end") } else { (end + 4.0, "start") };
             bar(&mut out, mode, PAR, end, y);

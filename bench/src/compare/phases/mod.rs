@@ -197,6 +197,7 @@ pub(super) enum Stage {
     Dedicated,
     Tls,
     Sustained,
+    Headline,
     Partitions,
     Retention,
     Recovery,
@@ -215,6 +216,7 @@ impl Stage {
             Self::Dedicated => dedicated::setup(bench),
             Self::Tls => tls::setup(bench),
             Self::Sustained => sustained::setup(bench),
+            Self::Headline => headline_setup(bench),
             Self::Partitions => Ok(Setup::single("one broker, for partitions")),
             Self::Retention => retention::setup(bench),
             Self::Recovery => Ok(Setup::single("one broker, for recovery")),
@@ -271,4 +273,16 @@ fn run_stage(bench: &mut Bench, system: &System, rep: u32, phases: &[Phase]) -> 
         }
     }
     bench.note(&last.name(), &system.name, rep, deployment.end())
+}
+
+fn headline_setup(bench: &Bench) -> Result<Setup> {
+    let mut setup = sustained::setup(bench)?;
+    // With Kafka's defaults, the loads would measure these waits and buffers.
+    setup.settings.extend([
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("add.partitions.to.txn.retry.backoff.ms", "1"),
+        ("socket.receive.buffer.bytes", "-1"),
+        ("socket.send.buffer.bytes", "-1"),
+    ]);
+    Ok(Setup { description: "one broker, for the headline loads", ..setup })
 }

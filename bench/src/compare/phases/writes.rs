@@ -69,6 +69,7 @@ pub(in crate::compare) fn load_with_device_counters(
     let metrics = vec![
         ("device_bytes_per_byte".to_owned(), written.bytes as f64 / produced.max(1) as f64),
         ("device_requests_s".to_owned(), written.requests as f64 / seconds as f64),
+        ("device_mb_s".to_owned(), written.bytes.saturating_sub(left_bytes) as f64 / 1e6 / seconds as f64),
         ("unwritten_pct".to_owned(), 100.0 * left_bytes as f64 / written.bytes.max(1) as f64),
     ];
     Ok((done, metrics))
