@@ -35,7 +35,8 @@ fn records_gather_while_all_slots_are_taken() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(3));
     let (wal, _) = start(&mut pool, &disk, WalConfig { file_size_bytes: 1 << 20, ..config() }, 0).unwrap();
     pool.run_until_stalled();
-    disk.set_faults(SimFaults { write_delay_polls_max: 20, ..SimFaults::default() });
+    // The writer polls each write at least twice for each record.
+    disk.set_faults(SimFaults { write_delay_polls_max: 40, ..SimFaults::default() });
     let before = disk.writes().0;
     pool.run_until(async {
         for number in 1..=100 {
