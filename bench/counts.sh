@@ -39,7 +39,7 @@ start() {
 }
 
 stop() {
-  [ "${#pids[@]}" = 0 ] || { kill -9 "${pids[@]}" && wait "${pids[@]}" || true; } 2> /dev/null
+  [ "${#pids[@]}" = 0 ] || { kill -9 "${pids[@]}"; wait "${pids[@]}"; } 2> /dev/null || true
   pids=()
 }
 

@@ -13,9 +13,9 @@ pub(super) fn lines(bench: &Bench) -> Vec<String> {
     let mut lines = vec![
         format!("- {}, {}", output_of("date", &["-u", "+%FT%TZ"]), output_of("uname", &["-srm"])),
         format!("- {cpu}, {} MiB; cores {}", host.memory_mib, cores.join(",")),
-        format!("- data on {}", file_system(bench)),
         format!("- repetitions: {}; each load measured for {} s", bench.sizes.reps, bench.sizes.measure_s),
     ];
+    lines.extend(bench.starts_brokers().then(|| format!("- data on {}", file_system(bench))));
     let programs = &bench.programs;
     for system in &bench.systems {
         let version = match &system.source {
@@ -30,7 +30,7 @@ pub(super) fn lines(bench: &Bench) -> Vec<String> {
                 programs.kafka_version().unwrap_or_default(),
                 programs.java_version().unwrap_or_default(),
             ),
-            Source::Address { bootstrap, .. } => format!("at {bootstrap}"),
+            Source::Address { bootstrap, .. } => format!("at {bootstrap}, replication factor {}", bench.replication),
         };
         let settings = system.settings.iter().map(|(key, value)| format!(", {key}={value}"));
         let topics = system.topic_config().map_or_else(String::new, |config| format!(", topics with {config}"));

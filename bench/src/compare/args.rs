@@ -36,6 +36,9 @@ pub(crate) struct Args {
     /// NAME=HOST:PORT of a running broker, which is left running; may be repeated
     #[arg(long)]
     pub(super) address: Vec<String>,
+    /// The replication factor of an --address broker's topics
+    #[arg(long, requires = "address", default_value_t = 1, value_parser = clap::value_parser!(i16).range(1..))]
+    pub(super) replication: i16,
     /// NAME=PID of an --address broker on this host, to measure its memory and CPU time
     #[arg(long, requires = "address")]
     pub(super) pid: Vec<String>,

@@ -80,6 +80,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         cluster_maxima: Vec::new(),
         systems,
         rates: args.rates.clone(),
+        replication: args.replication,
         failures: 0,
         bystanders: Vec::new(),
         plots: plots::Plots::default(),

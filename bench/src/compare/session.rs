@@ -43,6 +43,8 @@ pub(super) struct Bench {
     pub(super) systems: Vec<System>,
     /// The rates of `--rates`, which replace the percentages of a maximum.
     pub(super) rates: Vec<u64>,
+    /// The replication factor of an `--address` broker's topics.
+    pub(super) replication: i16,
     /// The number of failed measurements.
     pub(super) failures: u32,
     /// The process ids of all systems that take turns.
@@ -51,6 +53,10 @@ pub(super) struct Bench {
 }
 
 impl Bench {
+    pub(super) fn starts_brokers(&self) -> bool {
+        self.systems.iter().any(|system| system.kind().is_some())
+    }
+
     /// Records that a measurement could not be taken on this host. It does not count as a failure.
     pub(super) fn skip(&mut self, phase: &str, system: &str, rep: u32, why: &str) -> Result<()> {
         let why = format!("left out: {why}");

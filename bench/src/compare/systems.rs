@@ -29,6 +29,10 @@ impl Kind {
         }
     }
 
+    fn named(name: &str) -> Option<Self> {
+        <Self as clap::ValueEnum>::value_variants().iter().copied().find(|kind| kind.name() == name)
+    }
+
     pub(super) const fn is_thalweg(self) -> bool {
         matches!(self, Self::Thalweg | Self::ThalwegCached)
     }
@@ -70,13 +74,18 @@ impl System {
         self.kind().is_some_and(Kind::is_thalweg)
     }
 
+    /// An `--address` broker plays the part of the system whose name it has.
+    fn part(&self) -> Option<Kind> {
+        self.kind().or_else(|| Kind::named(&self.name))
+    }
+
     pub(super) fn side(&self) -> Side {
-        if self.is_thalweg() && self.program.is_none() { Side::Ours } else { Side::Theirs }
+        if self.part().is_some_and(Kind::is_thalweg) && self.program.is_none() { Side::Ours } else { Side::Theirs }
     }
 
     /// The `key=value` setting of every measured topic.
     pub(super) fn topic_config(&self) -> Option<&'static str> {
-        match self.kind()? {
+        match self.part()? {
             Kind::ThalwegCached => Some("thalweg.write.caching=true"),
             Kind::KafkaDurable => Some("flush.messages=1"),
             Kind::Thalweg | Kind::Kafka => None,
@@ -102,7 +111,11 @@ pub(super) fn systems(
         if !well_formed {
             bail!("--address {address}: `{bootstrap}` is not HOST:PORT");
         }
-        check_name(name, &systems).with_context(|| format!("--address {address}"))?;
+        let is_unused = systems.iter().all(|system| system.name != name);
+        let stands_in = is_unused && Kind::named(name).is_some_and(|kind| !kinds.contains(&kind));
+        if !stands_in {
+            check_name(name, &systems).with_context(|| format!("--address {address}"))?;
+        }
         let source = Source::Address { bootstrap: bootstrap.to_owned(), pid: None };
         systems.push(System { name: name.to_owned(), source, settings: Vec::new(), program: None });
     }
@@ -164,8 +177,7 @@ fn check_name(name: &str, systems: &[System]) -> Result<()> {
     if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
         bail!("a name may contain only letters, digits, `-`, `_` and `.`");
     }
-    let is_reserved = <Kind as clap::ValueEnum>::value_variants().iter().any(|kind| kind.name() == name);
-    if is_reserved || systems.iter().any(|system| system.name == name) {
+    if Kind::named(name).is_some() || systems.iter().any(|system| system.name == name) {
         bail!("there is a system of that name already");
     }
     Ok(())
@@ -205,6 +217,14 @@ mod tests {
             systems.iter().map(|system| (system.name.as_str(), system.side(), system.topic_config())).collect();
         let cached = ("thalweg-cached", Side::Ours, Some("thalweg.write.caching=true"));
         assert_eq!(seen, [("kafka", Side::Theirs, None), ("thalweg", Side::Ours, None), cached]);
+    }
+
+    #[test]
+    fn an_address_stands_in_for_a_system_that_is_not_started() {
+        let address = ["thalweg-cached=127.0.0.1:9092".to_owned()];
+        let system = systems(&[], &address, &[], &[]).unwrap().remove(0);
+        assert_eq!((system.side(), system.topic_config()), (Side::Ours, Some("thalweg.write.caching=true")));
+        assert!(systems(&[Kind::ThalwegCached], &address, &[], &[]).is_err());
     }
 
     #[test]

@@ -18,9 +18,10 @@ impl Session<'_> {
     /// The topic's name on the broker. An `--address` broker may have other users, so its topics get a prefix.
     pub(super) fn topic(&self, name: &str) -> String {
         let generation = self.deployment.generation;
+        let system = &self.deployment.system.name;
         match self.deployment.system.kind() {
             Some(_) => format!("{name}-g{generation}"),
-            None => format!("thalweg-bench-{}-{}-{name}-g{generation}", std::process::id(), self.rep),
+            None => format!("thalweg-bench-{}-{system}-{}-{name}-g{generation}", std::process::id(), self.rep),
         }
     }
 
@@ -39,15 +40,19 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Creates a topic with only these `key=value` settings, and a replica on every broker.
+    /// Creates a topic with only these `key=value` settings, and a replica on every started broker.
     pub(super) fn create_with(&mut self, name: &str, partitions: u64, config: Vec<String>) -> Result<Duration> {
         let topic = self.topic(name);
         let bootstrap = self.deployment.broker.bootstrap.clone();
+        let replication = match self.deployment.system.kind() {
+            Some(_) => i16::try_from(1 + self.deployment.others.len())?,
+            None => self.bench.replication,
+        };
         let began = Instant::now();
         let created = topic::create(&topic::Args {
             target: Target { bootstrap: bootstrap.clone(), topic: topic.clone(), access: Access::default() },
             partitions: i32::try_from(partitions)?,
-            replication: i16::try_from(1 + self.deployment.others.len())?,
+            replication,
             config,
             seconds: LIMIT.as_secs(),
         });

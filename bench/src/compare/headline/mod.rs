@@ -22,16 +22,19 @@ use crate::probe::Limits;
 
 const DRIVE: &str = "drive";
 const DRIVE_LIMIT: &str = "durable_mb_s";
+const LAYOUT: &str = "- each started system is one broker, which shares its CPUs with the generator over loopback; \
+    CPU time is that of those CPUs, less the generator's and the idle brokers'";
 const PLOT_FILE: &str = "results.svg";
 
 pub(super) fn run(bench: &mut Bench, loads: &[Load]) -> Result<()> {
     // The drive of an `--address` broker is unknown.
-    if bench.systems.iter().any(|system| system.kind().is_some()) {
+    if bench.starts_brokers() {
         let memory = match bench.sizes.memory_mib {
             0 => "unlimited".to_owned(),
             mib => format!("{mib} MiB"),
         };
         bench.results.add(Line::About { text: format!("- each broker's memory, with its page cache: {memory}") })?;
+        bench.results.add(Line::About { text: LAYOUT.to_owned() })?;
         let outcome = probe_drive(bench);
         bench.note(DRIVE, DRIVE, 1, outcome)?;
     }

@@ -10,7 +10,6 @@ use crate::compare::tables::{cell, missing, ratio};
 
 const INTRODUCTION: &str = "\
 One run of `thalweg-bench compare --headline`, which wrote this page. Each cell is the median of alternating repetitions, with their range.
-One broker with one replica shares its CPUs with the generator, over loopback. CPU time is that of those CPUs, less the generator's and the idle brokers'.
 MB/s are uncompressed values, in prepared batches that are sent repeatedly, without idempotence. The [method](README.md#headline-loads) has the details, and [FEATURES.md](FEATURES.md) has other measurements.
 ";
 

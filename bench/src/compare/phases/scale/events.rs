@@ -77,8 +77,6 @@ fn idle(session: &Session<'_>) -> Result<()> {
 }
 
 fn steady_costs(session: &Session<'_>) -> Result<Metrics> {
-    let mut leader = leader_of(session, PROBE)?;
-    let mut first = connect(session)?;
     idle(session)?;
 
     let mut clock = Clock { pids: session.pids(), idle_cores: 0.0 };
@@ -92,6 +90,9 @@ fn steady_costs(session: &Session<'_>) -> Result<Metrics> {
     let mean_idle_cores = idle_cores.iter().sum::<f64>() / idle_cores.len() as f64;
     clock.idle_cores = idle_cores.into_iter().fold(mean_idle_cores, f64::min);
     let memory_mib = sum(&clock.pids, rss_mib).context("a broker's memory cannot be read")?;
+
+    let mut leader = leader_of(session, PROBE)?;
+    let mut first = connect(session)?;
 
     let request_s = clock.cost(REQUESTS, &mut |_| admin::write_to(&mut leader, PROBE, 0))?;
     let topic = new_topics(session, 1);
