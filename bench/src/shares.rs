@@ -1,11 +1,13 @@
-//! A share group (KIP-932) reads a topic from its start, and accepts every record. Each member is a thread that
-//! acknowledges its records with its next fetch, as Kafka's consumer does.
+//! A share group (KIP-932) reads a topic from its start, and accepts every record. Each member has a thread for each
+//! leader, and acknowledges its records with its next fetch, as Kafka's consumer does.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use thalweg_client::coordinator::{self, Key};
+use thalweg_client::metadata::address;
 use thalweg_client::{Connection, check, topic_name};
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::share_fetch_request::{AcknowledgementBatch, FetchPartition, FetchTopic};
@@ -16,7 +18,7 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::{StrBytes, uuid_text};
 use uuid::Uuid;
 
-use crate::client::{Target, metadata, single_leader};
+use crate::client::{Target, metadata};
 use crate::summary::{Output, Timings, print};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -33,7 +35,7 @@ const GROUP_RESOURCE: i8 = 32;
 pub(crate) struct Args {
     #[command(flatten)]
     target: Target,
-    /// Members of the group; each reads all partitions, which one broker must lead
+    /// Members of the group; each reads all partitions
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=200))]
     members: u32,
     /// End after this many accepted records, which the topic must have
@@ -47,23 +49,23 @@ struct Group<'a> {
     args: &'a Args,
     id: GroupId,
     topic: Uuid,
-    partitions: i32,
-    leader: String,
     accepted: AtomicU64,
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     let mut connection = args.target.access.open(&args.target.bootstrap, TIMEOUT)?;
-    let (partitions, leader) = single_leader(&metadata(&mut connection, Some(&args.target.topic))?)?;
+    let leaders = partitions_by_leader(&mut connection, &args.target.topic)?;
     let id = GroupId(format!("bench-{}", Uuid::new_v4()).into());
     start_at_earliest(&mut connection, &id)?;
     let topic = subscribe(&mut connection, &args.target, &id)?;
-    let group = Group { args, id, topic, partitions, leader, accepted: AtomicU64::new(0) };
+    let group = Group { args, id, topic, accepted: AtomicU64::new(0) };
 
     let began = Instant::now();
     let mut timings = Timings::new()?;
     std::thread::scope(|scope| {
-        let members: Vec<_> = (0..args.members).map(|_| scope.spawn(|| group.consume())).collect();
+        let sessions = (0..args.members).flat_map(|_| &leaders);
+        let members: Vec<_> =
+            sessions.map(|(leader, partitions)| scope.spawn(|| group.consume(leader, partitions))).collect();
         members
             .into_iter()
             .try_for_each(|member| timings.add(&member.join().map_err(|_| anyhow!("a member has panicked"))??))
@@ -71,6 +73,20 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 
     let summary = timings.summary(format!("share fetches of {} members", args.members));
     print(args.output, &[summary.with_records(group.accepted.into_inner(), began.elapsed())])
+}
+
+fn partitions_by_leader(connection: &mut Connection, topic: &str) -> Result<BTreeMap<String, Vec<i32>>> {
+    let answer = metadata(connection, Some(topic))?;
+    let topic = answer.topics.first().context("the broker's response omits the topic")?;
+    check("the topic", topic.error_code)?;
+
+    let mut leaders: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for partition in &topic.partitions {
+        let leader = answer.brokers.iter().find(|broker| broker.node_id == partition.leader_id);
+        let leader = leader.with_context(|| format!("partition {} has no leader", partition.partition_index))?;
+        leaders.entry(address(leader)).or_default().push(partition.partition_index);
+    }
+    Ok(leaders)
 }
 
 fn start_at_earliest(connection: &mut Connection, group: &GroupId) -> Result<()> {
@@ -113,8 +129,8 @@ fn subscribe(connection: &mut Connection, target: &Target, group: &GroupId) -> R
 
 impl Group<'_> {
     /// Returns the times of the fetches that delivered records.
-    fn consume(&self) -> Result<Timings> {
-        let mut leader = self.args.target.access.open(&self.leader, TIMEOUT)?;
+    fn consume(&self, leader: &str, partitions: &[i32]) -> Result<Timings> {
+        let mut leader = self.args.target.access.open(leader, TIMEOUT)?;
         let mut timings = Timings::new()?;
         let mut request = ShareFetchRequest::default()
             .with_group_id(Some(self.id.clone()))
@@ -125,8 +141,8 @@ impl Group<'_> {
             .with_max_records(FETCH_RECORDS)
             .with_batch_size(FETCH_RECORDS);
         let mut named: Vec<_> =
-            (0..self.partitions).map(|index| FetchPartition::default().with_partition_index(index)).collect();
-        let mut delivered_at = Instant::now();
+            partitions.iter().map(|&index| FetchPartition::default().with_partition_index(index)).collect();
+        let (mut known, mut grown_at) = (0, Instant::now());
 
         while self.accepted.load(Ordering::Relaxed) < self.args.records {
             let acknowledged = record_count(&named);
@@ -137,13 +153,15 @@ impl Group<'_> {
             request.share_session_epoch += 1;
 
             named = answer.responses.iter().flat_map(|topic| &topic.partitions).map(accept).collect::<Result<_>>()?;
-            self.accepted.fetch_add(acknowledged, Ordering::Relaxed);
             if record_count(&named) > 0 {
-                delivered_at = Instant::now();
-                timings.record(delivered_at - began);
+                timings.record(began.elapsed());
+            }
+            let accepted = self.accepted.fetch_add(acknowledged, Ordering::Relaxed);
+            if accepted > known {
+                (known, grown_at) = (accepted, Instant::now());
             }
             ensure!(
-                delivered_at.elapsed() < TIMEOUT,
+                grown_at.elapsed() < TIMEOUT,
                 "no record came for {TIMEOUT:?}: the topic needs as many as --records"
             );
         }

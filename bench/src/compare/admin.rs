@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result, bail, ensure};
 use thalweg_client::coordinator::retry_while_moving;
 use thalweg_client::fetch::FetchedTopic;
+use thalweg_client::metadata::address;
 use thalweg_client::offsets::{Moment, list_offsets};
 use thalweg_client::{Connection, check, text, topic_name};
 use thalweg_protocol::TimestampMs;
@@ -17,7 +18,7 @@ use thalweg_protocol::messages::{
 use thalweg_protocol::records::BatchBuilder;
 
 use super::interrupt::Interrupt;
-use crate::client::{Access, produce_version};
+use crate::client::{Access, metadata, produce_version};
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Kafka's config resource type for topics.
@@ -31,6 +32,11 @@ pub(super) fn delete_topics(bootstrap: &str, topics: &[String]) -> Result<()> {
     // Later versions have another field for the names.
     let answer = Access::default().open(bootstrap, LIMIT)?.call_within(&request, 1..=5)?;
     Ok(answer.responses.iter().try_for_each(|topic| check("deleting a topic", topic.error_code))?)
+}
+
+pub(super) fn brokers(bootstrap: &str) -> Result<Vec<String>> {
+    let answer = metadata(&mut Access::default().open(bootstrap, LIMIT)?, None)?;
+    Ok(answer.brokers.iter().map(address).collect())
 }
 
 pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &str) -> Result<()> {

@@ -58,11 +58,9 @@ impl Session<'_> {
         });
         self.explain(created)?;
         self.deployment.topics.push(topic.clone());
-        if self.deployment.system.kind().is_some() {
-            let brokers: Vec<String> = self.brokers().map(|broker| broker.bootstrap.clone()).collect();
-            let led = admin::await_led(&brokers, &topic, partitions, LIMIT, &self.bench.interrupt);
-            self.explain(led)?;
-        }
+        let led = admin::brokers(&bootstrap)
+            .and_then(|brokers| admin::await_led(&brokers, &topic, partitions, LIMIT, &self.bench.interrupt));
+        self.explain(led)?;
         Ok(began.elapsed())
     }
 
