@@ -53,7 +53,7 @@ await_query() {
 }
 
 step 'hosts, and the linters beside them'
-(cd "$here/.." && yamllint --strict . && ansible-lint -q --strict && shellcheck --external-sources --source-path=tests roles/thalweg/files/thalweg-unlock tests/{luks,plays}.sh) > "$work/lint.log" 2>&1 &
+(cd "$here/.." && yamllint --strict . && ansible-lint -q --strict && shellcheck --external-sources --source-path=tests roles/thalweg/files/thalweg-unlock tests/{bench,luks,plays}.sh) > "$work/lint.log" 2>&1 &
 lint=$!
 make_network
 if [ -z "$SHORT" ]; then
