@@ -56,7 +56,7 @@ install_shared() {
 # install_docs DIR. Pages keep their paths, because messages, alerts and other pages name them.
 install_docs() {
   (cd "$here/.." && cp --recursive --parents --no-preserve=mode {README,ARCHITECTURE,CHANGELOG,CONTRIBUTING,SECURITY}.md LICENSE NOTICE docs \
-    {ansible,bench,packaging}/*.md monitoring/{*.md,grafana,prometheus,pictures/*.png} packaging/helm "$1")
+    {ansible,bench,packaging}/*.md bench/results.svg monitoring/{*.md,grafana,prometheus,pictures/*.png} packaging/helm "$1")
   cp "$here/debian/copyright" "$1"
   "$here/licenses.sh" > "$1/THIRD-PARTY-LICENSES.txt"
 }
