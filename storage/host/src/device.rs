@@ -48,6 +48,11 @@ impl Device {
         Ok(Self { number, file_system, mount_options, ..of_disk })
     }
 
+    /// Whether a durable write must flush the drive's whole cache, as on most virtual disks.
+    pub fn flushes_for_each_write(&self) -> bool {
+        self.write_cache.as_deref() == Some("write back") && self.fua != Some(true)
+    }
+
     /// Compares model and size if both models are known, because device numbers can change at a reboot.
     pub fn is_same(&self, other: &Self) -> bool {
         match (&self.model, &other.model) {

@@ -66,7 +66,15 @@ impl Disk for DirectDisk {
             let file = if mode.durable_writes { file.writing_at_once() } else { file };
             let write = if mode.durable_writes { Operation::DurableWrite } else { Operation::Write };
             Ok(in_blocks(
-                Rc::new(DirectFile { file, sector_bytes, meter, backlog, write, cause, urgent_bytes: Cell::new(0) }),
+                Rc::new(DirectFile {
+                    file,
+                    sector_bytes,
+                    meter,
+                    backlog,
+                    write,
+                    cause,
+                    has_urgent_write: Cell::new(false),
+                }),
                 mode,
             ))
         }
@@ -194,8 +202,8 @@ struct DirectFile {
     /// The kind of this file's writes.
     write: Operation,
     cause: Cause,
-    /// Of the direct append that awaits its sync.
-    urgent_bytes: Cell<usize>,
+    /// A direct append awaits its sync.
+    has_urgent_write: Cell<bool>,
 }
 
 impl DirectFile {
@@ -206,11 +214,14 @@ impl DirectFile {
     async fn write_piece(&self, position: u64, parts: Vec<Bytes>, priority: Priority) -> io::Result<()> {
         let len = padded_len(&parts);
         let _turn = self.meter.queue.admit(len, priority, Instant::now()).await;
+        if priority == Priority::Urgent {
+            self.has_urgent_write.set(true);
+        } else if let Some(pause) = self.meter.queue.pause_before_write(len, Instant::now()) {
+            sleep(pause).await;
+        }
+
         let buffer = aligned(len).filled_with(&parts);
         drop(parts);
-        if priority == Priority::Urgent {
-            self.urgent_bytes.update(|bytes| bytes + len);
-        }
         self.write_metered(position, buffer).await
     }
 
@@ -221,7 +232,7 @@ impl DirectFile {
         let blank_bytes = buffer.len() - content_bytes;
         write(&self.file, self.sector_bytes, position, buffer).await?;
 
-        timed.durable_bytes = content_bytes;
+        timed.written_bytes = content_bytes;
         self.meter.note_written(self.cause, content_bytes);
         self.meter.note_written(if content_bytes == 0 { Cause::Zeroing } else { Cause::Padding }, blank_bytes);
         Ok(())
@@ -310,7 +321,7 @@ impl DiskFile for DirectFile {
         async {
             let _in_flight = self.in_flight();
             let mut timed = self.meter.begin(Operation::Sync);
-            self.file.fdatasync().await.inspect(|()| timed.durable_bytes = self.urgent_bytes.take())
+            self.file.fdatasync().await.inspect(|()| timed.ends_direct_append = self.has_urgent_write.take())
         }
         .boxed_local()
     }

@@ -54,6 +54,11 @@ impl DriveMeter {
         &self.dir
     }
 
+    /// Spaces background writes out beside producers. For a drive on which each durable write flushes the whole cache.
+    pub fn pace_background_writes(&self) {
+        self.queue.is_paced.set(true);
+    }
+
     pub fn usage(&self) -> DriveUsage {
         self.usage.borrow().clone()
     }
@@ -61,7 +66,7 @@ impl DriveMeter {
     /// Starts to time an operation. It ends when the result is dropped.
     pub(super) fn begin(&self, operation: Operation) -> Timed<'_> {
         self.usage.borrow_mut().in_flight += 1;
-        Timed { meter: self, operation, began: Instant::now(), durable_bytes: 0 }
+        Timed { meter: self, operation, began: Instant::now(), written_bytes: 0, ends_direct_append: false }
     }
 
     pub(super) fn note_written(&self, cause: Cause, bytes: usize) {
@@ -80,8 +85,9 @@ pub(super) struct Timed<'a> {
     meter: &'a DriveMeter,
     operation: Operation,
     began: Instant,
-    /// The bytes of records that the operation has made durable for a producer.
-    pub(super) durable_bytes: usize,
+    /// Without padding.
+    pub(super) written_bytes: usize,
+    pub(super) ends_direct_append: bool,
 }
 
 impl Drop for Timed<'_> {
@@ -97,8 +103,8 @@ impl Drop for Timed<'_> {
         let time = self.began.elapsed();
         latencies.record_time(time);
         self.meter.costs.update(|costs| match self.operation {
-            Operation::DurableWrite => costs.after_durable_write(self.durable_bytes, time),
-            Operation::Sync if self.durable_bytes > 0 => costs.after_sync(time),
+            Operation::DurableWrite => costs.after_durable_write(self.written_bytes, time),
+            Operation::Sync if self.ends_direct_append => costs.after_sync(time),
             Operation::Sync | Operation::Write | Operation::Read => costs,
         });
     }

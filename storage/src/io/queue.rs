@@ -20,8 +20,12 @@ const WINDOW_IN_URGENT_WRITES: usize = 16;
 const WINDOW_UNIT_BYTES: usize = 128 << 10;
 /// Without an urgent write for this long, the drive has no producers.
 const URGENT_RECENT: Duration = Duration::from_millis(20);
-/// The number of urgent writes over which their size is averaged.
+/// The number of urgent writes over which their size and their distance are averaged.
 const MEAN_WRITES: usize = 16;
+/// The unit on a paced drive.
+const PACED_UNIT_BYTES: usize = 64 << 10;
+/// A paced drive writes at least one window in this time.
+const WINDOW_TIME_MAX: Duration = Duration::from_micros(500);
 /// One core's direct appends in flight. This bounds their copies in memory, and is enough to keep a drive busy.
 const CORE_URGENT_BYTES: usize = 4 << 20;
 
@@ -31,6 +35,11 @@ pub(super) struct WriteQueue {
     urgent_count: Cell<usize>,
     urgent_mean_bytes: Cell<usize>,
     urgent_began: Cell<Option<Instant>>,
+    pub(super) is_paced: Cell<bool>,
+    /// The mean time between urgent writes, up to [`WINDOW_TIME_MAX`].
+    window_time: Cell<Duration>,
+    /// The earliest start of the next background write.
+    paced_until: Cell<Option<Instant>>,
 }
 
 /// A write in flight.
@@ -49,6 +58,9 @@ impl WriteQueue {
             urgent_count: Cell::new(0),
             urgent_mean_bytes: Cell::new(0),
             urgent_began: Cell::new(None),
+            is_paced: Cell::new(false),
+            window_time: Cell::new(WINDOW_TIME_MAX),
+            paced_until: Cell::new(None),
         }
     }
 
@@ -56,17 +68,39 @@ impl WriteQueue {
     pub(super) fn begin_urgent(&self, bytes: usize, now: Instant) -> Turn<'_> {
         self.urgent_count.update(|count| count + 1);
         self.urgent_mean_bytes.update(|mean| mean - mean / MEAN_WRITES + bytes / MEAN_WRITES);
-        self.urgent_began.set(Some(now));
+        if let Some(previous) = self.urgent_began.replace(Some(now))
+            && self.is_paced.get()
+        {
+            let distance = (now - previous).min(WINDOW_TIME_MAX);
+            self.window_time.update(|mean| mean - mean / MEAN_WRITES as u32 + distance / MEAN_WRITES as u32);
+        }
         Turn { counted_in: Some(&self.urgent_count), permit: None }
+    }
+
+    fn has_producers(&self, now: Instant) -> bool {
+        self.urgent_began.get().is_some_and(|began| now < began + URGENT_RECENT)
+    }
+
+    /// For an admitted background write. A flush also waits for the writes that the drive's cache has already
+    /// acknowledged, so a paced drive gets one window between two urgent writes.
+    pub(super) fn pause_before_write(&self, bytes: usize, now: Instant) -> Option<Duration> {
+        if !self.is_paced.get() || !self.has_producers(now) {
+            return None;
+        }
+        let start = self.paced_until.get().map_or(now, |until| until.max(now));
+        let windows = bytes as f64 / self.piece_bytes(now) as f64;
+        self.paced_until.set(Some(start + self.window_time.get().mul_f64(windows)));
+        (start > now).then(|| start - now)
     }
 
     /// The largest background operation. A larger one takes several turns.
     pub(super) fn piece_bytes(&self, now: Instant) -> usize {
-        if self.urgent_began.get().is_none_or(|began| now >= began + URGENT_RECENT) {
+        if !self.has_producers(now) {
             return self.background.total_bytes().next_multiple_of(WINDOW_UNIT_BYTES);
         }
         let window_bytes = self.urgent_mean_bytes.get() * WINDOW_IN_URGENT_WRITES;
-        window_bytes.clamp(1, self.background.total_bytes()).next_multiple_of(WINDOW_UNIT_BYTES)
+        let unit_bytes = if self.is_paced.get() { PACED_UNIT_BYTES } else { WINDOW_UNIT_BYTES };
+        window_bytes.clamp(1, self.background.total_bytes()).next_multiple_of(unit_bytes)
     }
 
     pub(super) async fn admit(&self, bytes: usize, priority: Priority, now: Instant) -> Turn<'_> {
@@ -121,6 +155,23 @@ mod tests {
             assert_eq!(turns.len() * WINDOW_UNIT_BYTES, window_kib << 10);
             assert_eq!(queue.piece_bytes(now), window_kib << 10);
             assert_eq!(queue.piece_bytes(now + URGENT_RECENT), 2 << 20);
+        }
+    }
+
+    #[test]
+    fn a_paced_drive_gets_a_window_for_each_urgent_write_and_has_a_least_rate() {
+        for (is_paced, distance_us, pause_us) in [(true, 200, Some(200)), (true, 5000, Some(500)), (false, 200, None)] {
+            let queue = WriteQueue::new(2);
+            queue.is_paced.set(is_paced);
+            let mut now = Instant::now();
+            for _ in 0..500 {
+                now += Duration::from_micros(distance_us);
+                drop(queue.begin_urgent(100, now));
+            }
+
+            let pause_at = |time| queue.pause_before_write(PACED_UNIT_BYTES, time).map(|pause| pause.as_micros());
+            assert_eq!([now; 2].map(pause_at), [None, pause_us]);
+            assert_eq!([now + URGENT_RECENT; 2].map(pause_at), [None; 2]);
         }
     }
 
