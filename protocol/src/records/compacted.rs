@@ -23,7 +23,7 @@ pub fn retained_batch(
     let first = records.first().ok_or(RecordError::RecordCount { announced: 0, found: 0 })?;
     // The horizon replaces the base timestamp, so the records' timestamps become relative to it.
     let base_timestamp = delete_horizon.unwrap_or(first.timestamp);
-    let mut body = Vec::new();
+    let mut body = Vec::with_capacity(header.size_bytes());
     for record in records {
         let headers: Vec<HeaderRef<'_>> =
             record.headers.iter().map(|(key, value)| (key.as_ref(), value.as_deref())).collect();

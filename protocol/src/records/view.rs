@@ -55,6 +55,19 @@ impl<'a> BatchView<'a> {
         Ok(Records::new(self.header, Bytes::from(body.into_owned())))
     }
 
+    /// Like [`Self::records`], for the first batch in `bytes`. Uncompressed records share those bytes, and keep them in memory.
+    ///
+    /// # Errors
+    /// As [`Self::first`] and [`Self::decompressed`].
+    pub fn shared_records(bytes: &'a Bytes, limit_bytes: usize) -> Result<Records, RecordError> {
+        let view = Self::first(bytes)?;
+        let body = match view.decompressed(limit_bytes)? {
+            Cow::Borrowed(body) => bytes.slice_ref(body),
+            Cow::Owned(body) => body.into(),
+        };
+        Ok(Records::new(view.header, body))
+    }
+
     /// The body, decompressed to at most `limit_bytes`. An uncompressed body is borrowed.
     ///
     /// # Errors

@@ -8,8 +8,10 @@ use thalweg_protocol::records::{
 };
 use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 
+use super::RECORDS_PER_TURN;
 use super::key_map::KeyMap;
 use super::transactions::{Decisions, MarkerWalk};
+use crate::Stride;
 use crate::log::ProducerState;
 use crate::log::transactions::Control;
 
@@ -60,7 +62,7 @@ pub(super) struct Filter<'a> {
 
 impl Filter<'_> {
     /// `Cleaner.cleanInto` and `MemoryRecords.filterTo` for one batch.
-    pub(super) fn apply(&mut self, header: &BatchHeader, batch: &Bytes) -> Result<Kept, RecordError> {
+    pub(super) async fn apply(&mut self, header: &BatchHeader, batch: &Bytes) -> Result<Kept, RecordError> {
         let (is_control, mut ends_nothing) = (header.attributes.is_control(), false);
         let discarded = if is_control {
             ends_nothing = self.markers.ends_nothing(header, Control::parse(batch)?);
@@ -73,7 +75,7 @@ impl Filter<'_> {
             // The transaction's records may have been replaced by any record that the key map covers.
             self.purged_up_to = self.purged_up_to.max(self.keys.up_to());
         }
-        let records = if discarded { Vec::new() } else { self.records(header, batch, is_control)? };
+        let records = if discarded { Vec::new() } else { self.records(header, batch, is_control).await? };
         if records.is_empty() {
             return self.empty(header);
         }
@@ -88,9 +90,16 @@ impl Filter<'_> {
         retained_batch(header, &records, horizon).map(Kept::Changed)
     }
 
-    fn records(&mut self, header: &BatchHeader, batch: &Bytes, is_control: bool) -> Result<Vec<Record>, RecordError> {
+    async fn records(
+        &mut self,
+        header: &BatchHeader,
+        batch: &Bytes,
+        is_control: bool,
+    ) -> Result<Vec<Record>, RecordError> {
         let mut kept = Vec::new();
-        for record in BatchView::first(batch)?.records(DECOMPRESSED_SIZE_MAX_BYTES)? {
+        let mut stride = Stride::of(RECORDS_PER_TURN);
+        for record in BatchView::shared_records(batch, DECOMPRESSED_SIZE_MAX_BYTES)? {
+            stride.advance().await;
             let record = record?;
             if is_control || self.stays(header, &record) {
                 kept.push(record);

@@ -45,6 +45,8 @@ pub(crate) use self::swap::{CompactionState, Swaps, settle_swaps};
 const SCAN_CHUNK_BYTES: usize = 512 << 10;
 /// Bytes after which the core's other tasks get a turn.
 const BYTES_PER_TURN: usize = 64 << 10;
+/// The same within a batch.
+const RECORDS_PER_TURN: usize = 128;
 
 /// The resources of compaction on one core.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -359,7 +361,7 @@ async fn try_rewrite(
         while let Some((header, position, batch)) = scan.next().await? {
             pace.spend(batch.len()).await?;
             let damaged = |error: thalweg_protocol::records::RecordError| view.damaged(position, error.to_string());
-            let (header, batch) = match filter.apply(&header, &batch).map_err(damaged)? {
+            let (header, batch) = match filter.apply(&header, &batch).await.map_err(damaged)? {
                 Kept::Nothing => continue,
                 // A slice would keep the whole chunk in memory.
                 Kept::Whole => (header, bytes::Bytes::copy_from_slice(&batch)),

@@ -6,7 +6,8 @@ use thalweg_protocol::records::{BatchView, DECOMPRESSED_SIZE_MAX_BYTES};
 
 use super::key_map::{Full, KeyMap};
 use super::transactions::Decisions;
-use super::{Pace, Parts, SCAN_CHUNK_BYTES};
+use super::{Pace, Parts, RECORDS_PER_TURN, SCAN_CHUNK_BYTES};
+use crate::Stride;
 use crate::error::StorageError;
 use crate::log::read::piece::{Scan, SegmentView};
 use crate::log::transactions::Control;
@@ -69,7 +70,8 @@ pub(super) async fn map_keys(
             pace.spend(batch.len()).await?;
             let counts = header.next_offset() > from && !header.attributes.is_control();
             if counts && !decisions.is_aborted(&header) {
-                let mapped = map_batch(map, &batch, from).map_err(|error| view.damaged(position, error.to_string()))?;
+                let mapped =
+                    map_batch(map, &batch, from).await.map_err(|error| view.damaged(position, error.to_string()))?;
                 if mapped == Err(Full) {
                     return Ok(());
                 }
@@ -81,12 +83,14 @@ pub(super) async fn map_keys(
     Ok(())
 }
 
-fn map_batch(
+async fn map_batch(
     map: &mut KeyMap,
     batch: &Bytes,
     from: KafkaOffset,
 ) -> Result<Result<(), Full>, thalweg_protocol::records::RecordError> {
-    for record in BatchView::first(batch)?.records(DECOMPRESSED_SIZE_MAX_BYTES)? {
+    let mut stride = Stride::of(RECORDS_PER_TURN);
+    for record in BatchView::shared_records(batch, DECOMPRESSED_SIZE_MAX_BYTES)? {
+        stride.advance().await;
         let record = record?;
         let Some(key) = record.key.filter(|_| record.offset >= from) else { continue };
         if map.put(&key, record.offset).is_err() {

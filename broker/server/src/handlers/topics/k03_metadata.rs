@@ -92,7 +92,12 @@ async fn encode_in_slices(context: &Context, mut response: MetadataResponse) -> 
     let mut encoder = MetadataEncoder::new(context.version);
     for topic in std::mem::take(&mut response.topics) {
         yield_if_due().await;
-        encoder.add(&topic)?;
+        for (partition, count) in encoder.begin_topic(topic)?.into_iter().zip(1_usize..) {
+            encoder.add_partition(&partition)?;
+            if count.is_multiple_of(PARTITIONS_PER_STEP) {
+                yield_if_due().await;
+            }
+        }
     }
     encoder.finish(context.correlation_id, &response)
 }
