@@ -17,6 +17,7 @@ use crate::backend::choose_backend;
 use crate::classes::{Class, ReadyTasks};
 use crate::driver::{Driver, Wait};
 use crate::load::{LoadMeter, thread_cpu_time};
+use crate::ring::Ring;
 use crate::stalls::StallMeter;
 use crate::timer::Timers;
 use crate::wake::Inbox;
@@ -30,7 +31,7 @@ const TIME_SLICE: Duration = Duration::from_micros(100);
 
 /// Beside records, background work sleeps after this time. The kernel's workers that complete a write, and clients on
 /// this host, would otherwise wait milliseconds for the CPU.
-const BACKGROUND_STREAK_MAX: Duration = Duration::from_micros(200);
+const BACKGROUND_STREAK_MAX: Duration = TIME_SLICE;
 /// Any event ends that sleep.
 const BACKGROUND_PAUSE: Duration = Duration::from_micros(30);
 /// Without a step of [`Class::Records`] for this long, background work runs at full speed.
@@ -62,9 +63,11 @@ impl Label {
         Local::current().running.get()
     }
 
-    /// Like [`spawn_in`].
-    pub fn spawn(self, future: impl Future<Output = ()> + 'static) -> Task<()> {
-        spawn_boxed(self, Box::pin(future))
+    /// Like [`spawn_in`], but the first step too waits for its class's turn.
+    pub fn schedule(self, future: impl Future<Output = ()> + 'static) -> Task<()> {
+        let (task, handle) = new_task(self, Box::pin(future));
+        task.schedule();
+        handle
     }
 }
 
@@ -140,11 +143,11 @@ impl Local {
         let mut now = began;
         let mut has_run_urgent = false;
 
-        for _ in 0..TASKS_PER_ROUND {
+        for step in 0..TASKS_PER_ROUND {
             let Some(class) = self.ready.borrow().due() else { break };
             let is_over = match class {
                 // The urgent tasks' operations reach the kernel first.
-                Class::Background => has_run_urgent || now >= began + TIME_SLICE,
+                Class::Background => has_run_urgent || now >= began + TIME_SLICE || step > 0 && self.has_events(),
                 Class::Raft | Class::Records => now >= began + ROUND_TIME_MAX,
             };
             if is_over || done.get() {
@@ -154,6 +157,17 @@ impl Local {
             now = self.run_step(class, now);
         }
         now
+    }
+
+    /// Whether a poll would find work, as far as is visible without a system call.
+    fn has_events(&self) -> bool {
+        !self.inbox.is_empty() || self.driver.ring().is_some_and(Ring::has_completions)
+    }
+
+    /// Any event ends a background task's slice, because it may be a record's.
+    fn is_slice_over(&self) -> bool {
+        self.step_began.get().elapsed() >= TIME_SLICE
+            || self.running.get().class == Class::Background && self.has_events()
     }
 
     /// Resumes the class's next task. Returns the time afterwards.
@@ -363,7 +377,7 @@ pub fn poll_before_sleep(time_max: Duration) {
 /// Yields if the task has used up its time slice. A long loop calls this every few microseconds. Other executors
 /// have no slices.
 pub async fn yield_if_due() {
-    if Local::try_current().is_some_and(|local| local.step_began.get().elapsed() >= TIME_SLICE) {
+    if Local::try_current().is_some_and(|local| local.is_slice_over()) {
         yield_now().await;
     }
 }
@@ -491,7 +505,7 @@ mod tests {
 
     use super::*;
     use crate::file::File;
-    use crate::ring::{CompletionMode, Ring};
+    use crate::ring::CompletionMode;
     use crate::{Backend, sleep, unblock};
 
     #[test]

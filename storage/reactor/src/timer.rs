@@ -47,7 +47,11 @@ const SLEEP_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Resolves after `time`.
 pub fn sleep(time: Duration) -> impl Future<Output = ()> {
-    Sleep { due: Instant::now() + time.min(SLEEP_MAX), registered: None }
+    Sleep { due: deadline_in(time), registered: None }
+}
+
+fn deadline_in(time: Duration) -> Instant {
+    Instant::now() + time.min(SLEEP_MAX)
 }
 
 /// Like [`within`], without its reading of the clock and its extra poll.
@@ -64,10 +68,7 @@ pub async fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Opti
     if let Poll::Ready(result) = futures::poll!(future.as_mut()) {
         return Some(result);
     }
-    match select(future, pin!(sleep(limit))).await {
-        Either::Left((result, _)) => Some(result),
-        Either::Right(((), _)) => None,
-    }
+    before(deadline_in(limit), future).await
 }
 
 struct Sleep {

@@ -12,6 +12,7 @@ use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use futures::FutureExt as _;
 use futures::channel::oneshot;
 use futures::future::{Either, LocalBoxFuture, try_join_all};
 use rustc_hash::FxHashMap;
@@ -249,14 +250,18 @@ impl Core {
             Envelope::Reply { id, value } => self.mesh.answered(id, value),
             Envelope::Notice(notice) => notice(self.clone()),
             Envelope::Job { id, job, label } => {
-                let running = job(self.clone());
+                // Most jobs end in their first step, and need no task.
+                let mut running = job(self.clone());
+                if let Some(value) = running.as_mut().now_or_never() {
+                    return self.mesh.post(from, Envelope::Reply { id, value });
+                }
+
                 let core = self.clone();
-                label
-                    .spawn(async move {
-                        let value = running.await;
-                        core.mesh.post(from, Envelope::Reply { id, value });
-                    })
-                    .detach();
+                let rest = async move {
+                    let value = running.await;
+                    core.mesh.post(from, Envelope::Reply { id, value });
+                };
+                label.schedule(rest).detach();
             }
         }
     }
