@@ -9,6 +9,8 @@ use lz4::liblz4::{BlockChecksum, ContentChecksum};
 use lz4::{BlockMode as HighBlockMode, BlockSize as HighBlockSize, EncoderBuilder};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
+use super::lz4_blocks::BlockReader;
+
 const MAGIC: [u8; 4] = 0x184D_2204_u32.to_le_bytes();
 /// The flag byte after the magic has the version (two bits, 01) and block independence.
 const VERSION_MASK: u8 = 0xc0;
@@ -16,6 +18,10 @@ const VERSION_1: u8 = 0x40;
 const BLOCKS_INDEPENDENT: u8 = 0x20;
 
 pub(super) fn reader<'a>(compressed: &'a [u8]) -> io::Result<Box<dyn BufRead + 'a>> {
+    if let Some(blocks) = BlockReader::of_usual_frame(compressed) {
+        return Ok(Box::new(blocks));
+    }
+
     let flags = match compressed.strip_prefix(&MAGIC).and_then(|rest| rest.first()) {
         Some(flags) => *flags,
         None => return Err(io::Error::other("it does not begin with an LZ4 frame")),

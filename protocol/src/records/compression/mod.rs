@@ -4,6 +4,7 @@
 //! decompression bomb takes.
 
 mod lz4;
+mod lz4_blocks;
 mod snappy;
 mod zstd_reader;
 
