@@ -206,9 +206,9 @@ impl Group {
     /// Restores this crate's invariants after any call into the library.
     pub(crate) fn restore_invariants(&mut self, timeouts: ElectionTimeouts) {
         let raft = &mut self.node.raft;
-        let ticks = timeouts.ticks(self.id, raft.term, self.election_attempts);
-        if raft.randomized_election_timeout() != ticks {
-            raft.set_randomized_election_timeout(ticks);
+        // A leader has no election timeout.
+        if raft.state != StateRole::Leader {
+            raft.set_randomized_election_timeout(timeouts.ticks(self.id, raft.term, self.election_attempts));
         }
         self.apply_failover_delay();
         let raft = &mut self.node.raft;

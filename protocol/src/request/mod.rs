@@ -1,5 +1,6 @@
-//! Decodes request bodies, after a check of their shape. [`ProduceBody`] does both in one pass.
+//! Decodes request bodies, after a check of their shape. [`ProduceBody`] and [`read_usual_fetch`] do both in one pass.
 
+mod fetch;
 mod produce;
 
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use kafka_protocol::protocol::Request;
 use thiserror::Error;
 
 pub use crate::shape::guard::{ELEMENTS_MAX, GuardError, check_body, count_elements};
+pub use fetch::read_usual_fetch;
 pub use produce::{ProduceBody, ProducePartition, ProduceTopic};
 
 /// The reason why a body is undecodable. The connection closes without a response, as in Kafka.

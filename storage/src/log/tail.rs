@@ -9,6 +9,9 @@ use super::producers::ProducerUndo;
 use super::transactions::Part;
 use crate::types::{EntryKind, LogEntry, RaftIndex};
 
+/// Most readers are within so many entries of the log's end. Each step of a binary search would miss the CPU's cache.
+const NEWEST_ENTRIES: usize = 4;
+
 /// One entry and the offsets it covers: `base_offset..next_offset`, empty for Raft-only entries.
 pub(super) struct TailEntry {
     pub(super) entry: LogEntry,
@@ -130,10 +133,19 @@ impl Tail {
             && self.back().is_some_and(|back| offset < back.next_offset)
     }
 
+    /// The number of entries that end at or before `offset`.
+    fn count_before(&self, offset: KafkaOffset) -> usize {
+        let is_before = |entry: &TailEntry| entry.next_offset <= offset;
+        match self.entries.iter().rev().take(NEWEST_ENTRIES).position(is_before) {
+            Some(later) => self.entries.len() - later,
+            None => self.entries.partition_point(is_before),
+        }
+    }
+
     /// The size of the first batch that [`Self::read`] returns, and of all that it returns without a size limit.
     pub(super) fn measure(&self, from: KafkaOffset, up_to: KafkaOffset) -> Option<(usize, usize)> {
-        let first = self.entries.partition_point(|entry| entry.next_offset <= from);
-        let last = self.entries.partition_point(|entry| entry.next_offset <= up_to).checked_sub(1)?;
+        let first = self.count_before(from);
+        let last = self.count_before(up_to).checked_sub(1)?;
         let first_bytes = self.entries.get(first).filter(|_| first <= last)?.batch_bytes();
         Some((first_bytes, first_bytes + (self.totals.get(last)? - self.totals.get(first)?) as usize))
     }
@@ -141,7 +153,7 @@ impl Tail {
     /// Returns whole batches, from the one that contains `from` until `up_to`. The first batch may exceed
     /// `size_max_bytes`.
     pub(super) fn read(&self, from: KafkaOffset, up_to: KafkaOffset, size_max_bytes: usize) -> Vec<Bytes> {
-        let start = self.entries.partition_point(|entry| entry.next_offset <= from);
+        let start = self.count_before(from);
         let mut batches = Vec::new();
         let mut size_bytes = 0;
         for entry in self.entries.range(start..).filter(|entry| entry.is_batch()) {

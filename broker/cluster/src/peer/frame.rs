@@ -215,8 +215,10 @@ fn put_head(out: &mut BytesMut, kind: Kind, id: u64, body: usize, rest: usize, s
 }
 
 fn checksum(kind: Kind, id: u64, body: &[u8]) -> u32 {
-    let sum = crc32c::crc32c(&[kind as u8]);
-    crc32c::crc32c_append(crc32c::crc32c_append(sum, &id.to_le_bytes()), body)
+    let mut head = [kind as u8; 1 + size_of::<u64>()];
+    let [_, id_bytes @ ..] = &mut head;
+    *id_bytes = id.to_le_bytes();
+    crc32c::crc32c_append(crc32c::crc32c(&head), body)
 }
 
 /// Adds an entry to the checksum: the unchecked prefix of a record batch, or all bytes of anything else.

@@ -36,12 +36,13 @@ mod traffic;
 mod wire;
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::AbortHandle;
+use rustc_hash::FxHashMap;
 use thalweg_model::CoreId;
 use thalweg_model::limits::{PEER_LANES_MAX, PEER_RECEIVE_MEMORY_BYTES, PEER_STRANGERS_MAX};
 use thalweg_model::metadata::{ClusterLevel, Generation, KnownLevels};
@@ -80,11 +81,11 @@ struct Inner {
     /// The lanes with messages of the current turn.
     filled: RefCell<Vec<Rc<Lane>>>,
     /// Each peer's core count, once reported.
-    cores: RefCell<HashMap<NodeId, usize>>,
+    cores: RefCell<FxHashMap<NodeId, usize>>,
     /// Replicas of this core's groups that have migrated on their nodes, with the cores that their messages came from.
     migrated: RefCell<BTreeMap<(GroupId, NodeId), usize>>,
     /// The peers reported up to this core.
-    up: RefCell<HashMap<NodeId, Life>>,
+    up: RefCell<FxHashMap<NodeId, Life>>,
     /// The peers reported down.
     down: RefCell<HashSet<NodeId>>,
     /// The groups and Raft ids with dropped messages, until `take_unreachable` collects them.
@@ -102,7 +103,7 @@ struct Inner {
     /// On the first core.
     liveness: RefCell<Liveness>,
     /// On the first core: each peer's incarnation and supported cluster levels.
-    levels: RefCell<HashMap<NodeId, (u64, KnownLevels)>>,
+    levels: RefCell<FxHashMap<NodeId, (u64, KnownLevels)>>,
     /// Limits concurrent TLS handshakes.
     turns: secure::Turns,
     stopped: Cell<bool>,

@@ -25,12 +25,14 @@ impl Core {
         Ok(proposed)
     }
 
-    /// Runs a turn whenever one is requested. Yields first, so that other runnable tasks can add their batches.
+    /// Runs a turn whenever one is requested. The other runnable tasks come first, and can add their batches.
     pub(crate) async fn run_turns(self) {
         let mut seen = 0;
         loop {
+            if self.replicas.turn.count() > seen {
+                thalweg_reactor::yield_now().await;
+            }
             seen = self.replicas.turn.wait(seen).await;
-            thalweg_reactor::yield_now().await;
             self.take_short_turn();
         }
     }

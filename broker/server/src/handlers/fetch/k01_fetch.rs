@@ -22,6 +22,7 @@ use thalweg_coordinator::own;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::FetchRequest;
+use thalweg_protocol::request::read_usual_fetch;
 
 use super::gather::{Gathered, Limits, gather, unwatch};
 use super::response;
@@ -35,7 +36,7 @@ use crate::request::{Answer, Context, Loan, decode};
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 4, max: 18 };
 
 pub(crate) fn start(context: Context, mut body: Bytes) -> LocalBoxFuture<'static, Answer> {
-    match decode::<FetchRequest>(&context, &mut body) {
+    match read_usual_fetch(&body, context.version).map_or_else(|| decode(&context, &mut body), Ok) {
         Ok(request) => fetch(context, request).boxed_local(),
         Err(close) => future::ready(close).boxed_local(),
     }
