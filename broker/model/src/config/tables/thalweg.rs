@@ -95,7 +95,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.segment.flush.bytes": Int = Is("1048576"), Between(4_096, 67_108_864), Medium, ReadOnly, Used;
         "Bytes that a partition buffers in memory before it writes them to its segment. They are already in the \
          write-ahead log, unless their topic has write caching."
-    "thalweg.segment.direct.min.bytes": Int = Is("60000"), AtLeast(0), Medium, ReadOnly, Used;
+    "thalweg.segment.direct.min.bytes": Int = Is("30000"), AtLeast(0), Medium, ReadOnly, Used;
         "A partition's pending batches are written once, directly to their segment, if they have this size \
          together. The write-ahead log gets references. 0 sends every batch through the write-ahead log."
     "thalweg.read.cache.bytes": Long = Unset, AtLeast(0), High, ReadOnly, Used;
