@@ -166,7 +166,7 @@ impl Inner {
             let now = self.shared.disk.instant();
             let room = Limit::DirectWrites.of(IN_FLIGHT_MAX) - writes.len();
             let begun = self.writer.due.borrow_mut().begin(now, room);
-            Limit::DirectWrites.count_if(|| begun.len() == room);
+            Limit::DirectWrites.count_if(|| begun.len() == room && self.writer.due.borrow().has_waiting());
             writes.extend(begun.into_iter().map(|(log, ticket)| self.write_unlogged(log, ticket)));
 
             let release = self.writer.due.borrow().next_release().map(|release| release - now);

@@ -11,6 +11,9 @@ use crate::types::WalSequence;
 /// The limit on a record's size. The limits on requests are far lower.
 pub const RECORD_LEN_MAX: usize = 256 << 20;
 
+/// The capacity for heads that stays after a burst.
+const HEADS_KEPT_BYTES: usize = 256 << 10;
+
 pub(crate) struct Gather {
     queue: VecDeque<Waiting>,
     /// The heads of the queue's records, back to back from `heads_start` on.
@@ -125,6 +128,7 @@ impl Gather {
         self.heads_start = self.heads.len() - heads.len();
         if self.heads_start > heads.len() {
             self.heads.drain(..std::mem::take(&mut self.heads_start));
+            self.heads.shrink_to(HEADS_KEPT_BYTES.max(4 * self.heads.len()));
         }
         taken.payload_len = capacity - room.len();
         assert!(taken.frames > 0, "a block of {capacity} bytes has no space for a frame");

@@ -54,8 +54,11 @@ fn has_time(inner: &Inner) -> bool {
 
 /// Takes at most half of the drive's time. The file's removal reports any error.
 async fn shrink(inner: &Inner, path: &Path, due: Instant) {
+    if parse_log_path(path).is_none() {
+        return;
+    }
     let disk = inner.shared.disk.as_ref();
-    while parse_log_path(path).is_some() && has_time(inner) {
+    while has_time(inner) {
         let began = disk.instant();
         assert!(due <= began, "{} is freed before its time", path.display());
         if !matches!(disk.shrink_unused(path, step_bytes(began - due)).await, Ok(true)) {

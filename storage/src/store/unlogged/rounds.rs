@@ -77,6 +77,10 @@ impl<T> Rounds<T> {
         }
     }
 
+    pub(super) fn has_waiting(&self) -> bool {
+        self.drives.iter().any(|drive| !drive.due.is_empty())
+    }
+
     /// The time at which a write may begin even if none ends.
     pub(super) fn next_release(&self) -> Option<Instant> {
         self.drives.iter().filter(|drive| !drive.due.is_empty()).filter_map(|drive| drive.held_until).min()
