@@ -1,5 +1,5 @@
 ---
-# Compares the cluster with a running Kafka, from a host of the group `load`:
+# Compares the cluster with a running Kafka, from the hosts of the group `load`:
 # ansible-playbook bench.yml --extra-vars 'bench_program=../target/dist/thalweg-bench bench_kafka=HOST:PORT'
 
 - name: Check the inventory
@@ -8,14 +8,17 @@
   tasks:
     - name: Check that a host generates the load
       ansible.builtin.assert:
-        that: groups.load | default([]) | length == 1
-        fail_msg: Put exactly one host into the inventory's group `load`.
+        that: groups.load | default([]) | length > 0
+        fail_msg: Put at least one host into the inventory's group `load`.
         quiet: true
 
 - name: Run the headline loads
   hosts: load
   gather_facts: false
+  any_errors_fatal: true
   vars:
+    __first: "{{ ansible_play_hosts_all[0] }}"
+    __others: "{{ ansible_play_hosts_all[1:] }}"
     __broker: "{{ hostvars[groups.thalweg[0]] }}"
     __address: "{{ __broker.thalweg_address | default(__broker.ansible_host) | default(groups.thalweg[0]) }}"
     __thalweg: "{{ bench_thalweg | default(__address ~ ':9092') }}"
@@ -50,7 +53,12 @@
             dest: "{{ __work.path }}/bench"
             mode: "0755"
 
+        - name: Let the first host start the others' generators
+          ansible.builtin.import_tasks: tasks/bench_logins.yml
+          when: __others | length > 0
+
         - name: Run the loads
+          when: inventory_hostname == __first
           ansible.builtin.command:
             chdir: "{{ __work.path }}"
             cmd: >-
@@ -58,6 +66,7 @@
               --replication {{ bench_replication | default([groups.thalweg | length, 3] | min) }}
               {% if bench_kafka is defined %}--address kafka={{ bench_kafka }} --address kafka-durable={{ bench_kafka }}{% endif %}
               --address thalweg={{ __thalweg }} --address thalweg-cached={{ __thalweg }}
+              {% for host in __others %}--generator 'ssh -F ssh_config {{ host }}' {% endfor %}
               {{ bench_flags | default('') }}
           async: 86400
           poll: 5
@@ -65,18 +74,26 @@
 
       # A run with failed loads has a report too.
       always:
+        - name: Withdraw the first host's key
+          ansible.builtin.lineinfile:
+            path: ~/.ssh/authorized_keys
+            search_string: "{{ __work.path }}/bench"
+            state: absent
+          when: inventory_hostname in __others
+
         - name: List the report's files
           ansible.builtin.find:
             paths: ["{{ __work.path }}/report", "{{ __work.path }}/report/plots"]
             excludes: [tool.*]
           register: __files
+          when: inventory_hostname == __first
 
         - name: Fetch them
           ansible.builtin.fetch:
             src: "{{ item }}"
             dest: "{{ __report }}/{{ item | relpath(__work.path ~ '/report') }}"
             flat: true
-          loop: "{{ __files.files | map(attribute='path') }}"
+          loop: "{{ __files.files | default([]) | map(attribute='path') }}"
 
         - name: Remove the directory
           ansible.builtin.file:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Steps for run.sh: bench.yml on host 4, against three hosts and an Apache Kafka at their bridge. KAFKA_LIBS has its jars.
+# Steps for run.sh: bench.yml on hosts 4 and 5, against three hosts and an Apache Kafka at their bridge. KAFKA_LIBS has its jars.
 set -euo pipefail
 here=$(dirname "$0")
 suite=rack
@@ -10,7 +10,7 @@ kafka() { java -Xmx512m -cp "${KAFKA_LIBS:?}/*" "$@" >> "$work/kafka.log" 2>&1; 
 
 step 'three hosts, and Kafka'
 make_network
-for host in 1 2 3 4; do make_host "$host"; done
+for host in 1 2 3 4 5; do make_host "$host"; done
 cat > "$work/kafka.properties" <<END
 process.roles=broker,controller
 node.id=1
@@ -23,7 +23,7 @@ kafka kafka.tools.StorageTool format --cluster-id MkU3OEVBNTcwNTJENDM2Qg --confi
 kafka kafka.Kafka "$work/kafka.properties" &
 strip_programs
 package=$("$here/../../packaging/build.sh" deb "$work/release" "$work")
-for host in 1 2 3 4; do await_host "$host"; done
+for host in 1 2 3 4 5; do await_host "$host"; done
 cat > "$work/hosts.yml" <<END
 all:
   vars:
@@ -33,6 +33,7 @@ all:
 load:
   hosts:
     load-1: {ansible_host: $(address 4)}
+    load-2: {ansible_host: $(address 5)}
   vars:
     bench_program: $work/release/thalweg-bench
     bench_flags: --scale quick --measure 1 --warm-records 3000
@@ -51,6 +52,7 @@ play both bench.yml --extra-vars "bench_report=$work/both bench_loads=1k bench_k
 cat "$work/both/RESULTS.md"
 grep --quiet --extended-regexp '^[|] MB/s( [|] [0-9][0-9. ]*){4} [|] [0-9.]+× [|]$' "$work/both/RESULTS.md" || fail 'the page lacks a figure'
 grep --quiet 'Records of 1 KiB: throughput' "$work/both/results.svg" || fail 'the plot lacks the load'
+grep --quiet 'each of 2 hosts' "$work/both/RESULTS.md" || fail 'the page lacks the second host'
 refused again 'has a report' bench.yml --extra-vars "bench_report=$work/both"
 pass
 
@@ -61,6 +63,7 @@ cat "$work/replicas/RESULTS.md"
 grep --quiet '^## Missing' "$work/replicas/RESULTS.md" || fail 'the page hides the failure'
 topics=$(on 1 thalweg topic list)
 [[ $topics != *thalweg-bench* ]] || fail "topics are left: $topics"
-[[ $(on 4 ls /home/deploy) != *thalweg-bench* ]] || fail 'files are left'
+[[ $(on 4 ls /home/deploy; on 5 ls /home/deploy) != *thalweg-bench* ]] || fail 'files are left'
+[ "$(on 5 cat /home/deploy/.ssh/authorized_keys)" = "$(< "$work/key.pub")" ] || fail 'the authorized keys have changed'
 pass
 summary

@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
 }
 
 /// Each result comes with its name for error messages.
-fn merge(parts: &[(String, RunResult)]) -> Result<RunResult> {
+pub(crate) fn merge(parts: &[(String, RunResult)]) -> Result<RunResult> {
     let (name, first) = parts.first().context("nothing to merge")?;
     for (other_name, other) in parts.iter().skip(1) {
         let mut differences = Vec::new();

@@ -39,6 +39,9 @@ pub(crate) struct Args {
     /// The replication factor of an --address broker's topics
     #[arg(long, requires = "address", default_value_t = 1, value_parser = clap::value_parser!(i16).range(1..))]
     pub(super) replication: i16,
+    /// A command that adds a host's load, such as `ssh HOST thalweg-bench run /dev/stdin --json`; may be repeated
+    #[arg(long, value_name = "COMMAND", requires_all = ["no_systems", "headline"])]
+    pub(super) generator: Vec<String>,
     /// NAME=PID of an --address broker on this host, to measure its memory and CPU time
     #[arg(long, requires = "address")]
     pub(super) pid: Vec<String>,

@@ -81,6 +81,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         systems,
         rates: args.rates.clone(),
         replication: args.replication,
+        generators: args.generator.clone(),
         failures: 0,
         bystanders: Vec::new(),
         plots: plots::Plots::default(),

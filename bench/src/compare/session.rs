@@ -45,6 +45,8 @@ pub(super) struct Bench {
     pub(super) rates: Vec<u64>,
     /// The replication factor of an `--address` broker's topics.
     pub(super) replication: i16,
+    /// The commands of `--generator`.
+    pub(super) generators: Vec<String>,
     /// The number of failed measurements.
     pub(super) failures: u32,
     /// The process ids of all systems that take turns.
@@ -143,6 +145,10 @@ impl Deployment {
         })
     }
 
+    pub(super) fn brokers(&self) -> impl Iterator<Item = &Broker> {
+        std::iter::once(&self.broker).chain(&self.others)
+    }
+
     /// Stops the brokers. An `--address` broker keeps running, and loses the benchmark's topics.
     pub(super) fn end(mut self) -> Result<()> {
         if self.system.kind().is_none() && !self.topics.is_empty() {
@@ -174,7 +180,7 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn brokers(&self) -> impl Iterator<Item = &Broker> {
-        std::iter::once(&self.deployment.broker).chain(&self.deployment.others)
+        self.deployment.brokers()
     }
 
     pub(super) fn is_durable(&self) -> bool {

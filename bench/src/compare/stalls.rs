@@ -79,6 +79,11 @@ impl Stalls {
         Self(text.lines().filter_map(stall).collect())
     }
 
+    /// Whether a core stalled at any time between two Unix times.
+    pub(super) fn overlap(&self, from_s: f64, to_s: f64) -> bool {
+        self.0.iter().any(|(end_s, ms)| from_s < *end_s && end_s - ms / 1e3 < to_s)
+    }
+
     pub(super) fn between(&self, from_s: f64, to_s: f64, cores: f64) -> Stalled {
         let inside = self.0.iter().filter(|(at_s, _)| (from_s..=to_s).contains(at_s)).map(|(_, ms)| *ms);
         let max_ms = inside.clone().fold(0.0, f64::max);
@@ -96,6 +101,7 @@ mod tests {
         let stalled = stalls.between(10.0, 12.0, 2.0);
         // 50 ms in two seconds of two cores.
         assert!((stalled.max_ms - 30.0).abs() < 1e-9 && (stalled.pct - 1.25).abs() < 1e-9, "{stalled:?}");
+        assert_eq!([8.3, 8.45, 8.95, 9.01].map(|at_s| stalls.overlap(at_s, at_s + 0.1)), [false, true, true, false]);
         assert!(Stalls::parse("").between(0.0, 1.0, 1.0).max_ms == 0.0);
     }
 }

@@ -45,8 +45,7 @@ pub(crate) enum Goal {
 
 impl Turn for Goal {
     fn phase(self) -> String {
-        let value = clap::ValueEnum::to_possible_value(&self);
-        value.map_or_else(String::new, |value| format!("goal {}", value.get_name()))
+        format!("goal {}", turns::flag_value(&self))
     }
 
     fn stage(self) -> Stage {

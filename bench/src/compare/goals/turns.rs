@@ -2,8 +2,9 @@
 
 use anyhow::Result;
 
+use crate::compare::broker::Broker;
 use crate::compare::phases::Stage;
-use crate::compare::session::{Bench, Session};
+use crate::compare::session::{Bench, Deployment, Session};
 use crate::compare::systems::System;
 
 /// A load under which the systems take turns.
@@ -14,6 +15,11 @@ pub(in crate::compare) trait Turn: Copy {
     fn applies_to(self, system: &System) -> bool;
     /// Measures and records one repetition.
     fn take(self, session: &mut Session<'_>) -> Result<()>;
+}
+
+/// A load's name on the command line.
+pub(in crate::compare) fn flag_value(load: &impl clap::ValueEnum) -> String {
+    load.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
 }
 
 pub(in crate::compare) fn take_turns(bench: &mut Bench, loads: &[impl Turn]) -> Result<()> {
@@ -28,8 +34,7 @@ fn run_stage(bench: &mut Bench, loads: &[impl Turn]) -> Result<()> {
             deployments.extend(first.stage().deploy(bench, &system, &first.phase(), 1)?);
         }
     }
-    bench.bystanders =
-        deployments.iter_mut().flat_map(|deployment| Session::new(bench, deployment, 1).pids()).collect();
+    bench.bystanders = deployments.iter().flat_map(Deployment::brokers).filter_map(Broker::pid).collect();
     // All warm-ups come first, so that none separates the systems' first measurements.
     for deployment in &mut deployments {
         let outcome = Session::new(bench, deployment, 1).warm_up();

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 use thalweg_protocol::records::Compression;
 
 use super::drive_limit_mb_s;
-use crate::compare::goals::turns::Turn;
+use crate::compare::goals::turns::{Turn, flag_value};
 use crate::compare::load::{self, GRACE, cost};
 use crate::compare::phases::{Stage, latency, sustained, tail, throughput, writes};
 use crate::compare::results::Metrics;
@@ -21,7 +21,6 @@ const TOPIC: &str = "headline";
 const PARTITIONS: u64 = 6;
 /// A closed loop's warm-up lasts this many times as long as that of other loads, to fill the page cache.
 const FILL_FACTOR: u64 = 3;
-const REHEARSALS: u32 = 2;
 const TRANSACTION_RECORDS: u64 = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -76,8 +75,13 @@ impl Load {
         value.and_then(|value| value.get_help().map(ToString::to_string)).unwrap_or_default()
     }
 
-    fn name(self) -> String {
-        clap::ValueEnum::to_possible_value(&self).map_or_else(String::new, |value| value.get_name().to_owned())
+    /// The warm-up has run none of the JVM's code for some loads, and has created no coordinator's topic.
+    const fn rehearsals(self) -> u32 {
+        match self {
+            Self::Plain | Self::Retention | Self::Batches | Self::Compacted | Self::Keyed | Self::Scattered => 0,
+            Self::Lz4 | Self::Zstd | Self::Clients | Self::Commits | Self::Shares => 2,
+            Self::Transactions => 6,
+        }
     }
 
     fn create_topic(self, session: &mut Session<'_>) -> Result<Duration> {
@@ -123,7 +127,7 @@ impl Load {
     }
 
     fn closed_loop(self, session: &mut Session<'_>, produce: Produce) -> Result<Metrics> {
-        let mut scenario = session.scenario(&self.name(), TOPIC, Produce { replay: true, ..produce });
+        let mut scenario = session.scenario(&flag_value(&self), TOPIC, Produce { replay: true, ..produce });
         scenario.warmup_s *= FILL_FACTOR;
         let (done, device) = writes::load_with_device_counters(session, &scenario)?;
 
@@ -135,7 +139,7 @@ impl Load {
     }
 
     fn with_consumers(self, session: &mut Session<'_>, produce: Produce, consumers: u32) -> Result<Metrics> {
-        let mut scenario = session.scenario(&self.name(), TOPIC, produce);
+        let mut scenario = session.scenario(&flag_value(&self), TOPIC, produce);
         scenario.tail = Some(Consume { consumers, ..Consume::default() });
         if self == Self::Retention {
             // A warm-up, or a wait for a quiet host, would let the burst's deletions pass unmeasured.
@@ -149,7 +153,7 @@ impl Load {
 
 impl Turn for Load {
     fn phase(self) -> String {
-        format!("headline {}", self.name())
+        format!("headline {}", flag_value(&self))
     }
 
     fn stage(self) -> Stage {
@@ -162,11 +166,9 @@ impl Turn for Load {
 
     fn take(self, session: &mut Session<'_>) -> Result<()> {
         session.deployment.broker.check()?;
-        // The warm-up has run none of the JVM's code for these loads, and has created no coordinator's topic.
-        let is_cold =
-            matches!(self, Self::Lz4 | Self::Zstd | Self::Clients | Self::Transactions | Self::Commits | Self::Shares);
-        if is_cold && session.rep == 1 {
-            let rehearsals = if session.deployment.system.is_thalweg() { 1 } else { REHEARSALS };
+        if session.rep == 1 {
+            let rehearsals =
+                if session.deployment.system.is_thalweg() { self.rehearsals().min(1) } else { self.rehearsals() };
             (0..rehearsals).try_for_each(|_| self.measure(session).and(session.delete_topics()))?;
         }
 

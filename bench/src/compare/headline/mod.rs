@@ -38,6 +38,12 @@ pub(super) fn run(bench: &mut Bench, loads: &[Load]) -> Result<()> {
         let outcome = probe_drive(bench);
         bench.note(DRIVE, DRIVE, 1, outcome)?;
     }
+    if !bench.generators.is_empty() {
+        let hosts = 1 + bench.generators.len();
+        let text =
+            format!("- each of {hosts} hosts generates the whole load, except for offset commits and the share group");
+        bench.results.add(Line::About { text })?;
+    }
     take_turns(bench, loads)
 }
 
@@ -118,5 +124,6 @@ mod tests {
         let plot = plot::svg(&lines).unwrap();
         assert_eq!(malformed(&plot), None);
         assert!(plot.contains(">0.50<") && plot.contains(">3.00<"), "{plot}");
+        assert!(plot.contains("throughput *<") && plot.contains("* a system refused records"), "{plot}");
     }
 }

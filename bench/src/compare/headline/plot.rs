@@ -40,7 +40,25 @@ fn compare(lines: &[Line], load: Load, metric: &str) -> Option<Comparison> {
     let of = |kind: Kind| median(&values(lines, &load.phase(), kind.name(), metric)).filter(|value| *value > 0.0);
     let kafka = of(Kind::Kafka)?;
     let factors = MODES.map(|(kind, _)| of(kind).map(|ours| if is_cost { kafka / ours } else { ours / kafka }));
-    Some(Comparison { label: format!("{}: {name}", load.title()), factors })
+    let mark = if has_refusals(lines, load) { " *" } else { "" };
+    Some(Comparison { label: format!("{}: {name}{mark}", load.title()), factors })
+}
+
+fn has_refusals(lines: &[Line], load: Load) -> bool {
+    let plotted = [Kind::Thalweg, Kind::ThalwegCached, Kind::Kafka];
+    plotted.iter().any(|kind| !values(lines, &load.phase(), kind.name(), "refused").is_empty())
+}
+
+/// The reasons to doubt the plot.
+fn caveats(lines: &[Line]) -> String {
+    let mut caveats = Vec::new();
+    if values(lines, "warm-up", Kind::Kafka.name(), "settled").contains(&0.0) {
+        caveats.push("Kafka had not settled");
+    }
+    if measured(lines).any(|load| has_refusals(lines, load)) {
+        caveats.push("* a system refused records");
+    }
+    caveats.join("; ")
 }
 
 /// `None` without Kafka.
@@ -52,6 +70,7 @@ pub(super) fn svg(lines: &[Line]) -> Option<String> {
     }
 
     let mut out = frame(TOP + rows.len() as f64 * ROW_HEIGHT);
+    text(&mut out, WIDTH - 16.0, 22.0, "end", &caveats(lines));
     for (number, row) in rows.iter().enumerate() {
         let middle = TOP + (number as f64 + 0.5) * ROW_HEIGHT;
         text(&mut out, LABEL_END, middle, "end", &row.label);

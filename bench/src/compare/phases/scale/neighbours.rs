@@ -20,8 +20,13 @@ use crate::client::metadata;
 use crate::compare::admin;
 use crate::compare::results::{Side, metrics};
 use crate::compare::session::Session;
+use crate::compare::stalls::Watch;
+use crate::host::now_s;
 
+const ALONE: &str = "alone";
 const BULK: &str = "bulk";
+/// On the second node.
+const RECEIVERS_PROBE: &str = "receivers-probe";
 const FLOODING_CLIENTS: usize = 50;
 const RECORDS_PER_BATCH: u32 = 500;
 const RECORD_PAUSE: Duration = Duration::from_millis(1);
@@ -29,18 +34,25 @@ const RECORD_PAUSE: Duration = Duration::from_millis(1);
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     prepare(session)?;
     let time = Duration::from_secs(session.bench.sizes.measure_s);
-    record(session, "alone", Side::Theirs, &|session| session.bench.interrupt.sleep(time))?;
-    record(session, "Metadata requests", Side::Ours, &|session| flood(session, time))?;
-    record(session, "compaction", Side::Ours, &compact)?;
-    record(session, "a rebuild", Side::Ours, &|session| reassign(session, BULK, &[1, 2]))
+    let idle = |session: &Session<'_>| session.bench.interrupt.sleep(time);
+    record(session, &[PROBE], ALONE, &idle)?;
+    record(session, &[PROBE], "Metadata requests", &|session| flood(session, time))?;
+    record(session, &[PROBE], "compaction", &compact)?;
+
+    // A rebuild loads its sender and its receiver.
+    let both = [PROBE, RECEIVERS_PROBE];
+    idle(session)?;
+    record(session, &both, ALONE, &idle)?;
+    record(session, &both, "a rebuild", &|session| reassign(session, BULK, &[1, 2]))
 }
 
-/// Both topics are on the first node.
 fn prepare(session: &Session<'_>) -> Result<()> {
     let config = vec![("segment.bytes", "4194304"), ("min.cleanable.dirty.ratio", "0.01")];
     NewTopics { config, ..new_topics(session, 1) }.create(&mut connect(session)?, &[BULK], false)?;
     reassign(session, BULK, &[1])?;
     reassign(session, PROBE, &[1])?;
+    new_topics(session, 1).create(&mut connect(session)?, &[RECEIVERS_PROBE], false)?;
+    reassign(session, RECEIVERS_PROBE, &[2])?;
 
     write_all(session, BULK, 2 * session.bench.sizes.scale_unit, &|number| {
         let mut batch = BatchBuilder::new();
@@ -53,37 +65,90 @@ fn prepare(session: &Session<'_>) -> Result<()> {
     session.settle()
 }
 
-/// The producer sends one record at a time, for as long as the work lasts.
-fn record(session: &mut Session<'_>, name: &str, side: Side, work: &dyn Fn(&Session<'_>) -> Result<()>) -> Result<()> {
-    let leader = leader_of(session, PROBE)?;
-    let is_done = AtomicBool::new(false);
-    let latencies_us = std::thread::scope(|scope| {
-        let producer = scope.spawn(|| produce(leader, &is_done));
-        let outcome = work(session);
-        is_done.store(true, Ordering::Relaxed);
-        outcome.and(producer.join().map_err(|_| anyhow!("the producer has panicked"))?)
-    })?;
-
-    let figures = metrics(&[
-        ("records", latencies_us.len() as f64),
-        ("p50_us", latencies_us.value_at_quantile(0.5) as f64),
-        ("p99_us", latencies_us.value_at_quantile(0.99) as f64),
-        ("longest_task_ms", longest_task_ms(session.brokers())?),
-    ]);
-    let case = format!("a producer beside other work, {}", session.deployment.system.name);
-    session.row_of(PHASE, &case, name, side, figures)
+/// One record's way to the broker and back.
+struct RoundTrip {
+    /// In Unix seconds.
+    began_s: f64,
+    time: Duration,
 }
 
-fn produce(mut leader: Connection, is_done: &AtomicBool) -> Result<Histogram<u64>> {
+/// Each topic's producer sends one record at a time, for as long as the work lasts.
+fn record(
+    session: &mut Session<'_>,
+    topics: &[&str],
+    name: &str,
+    work: &dyn Fn(&Session<'_>) -> Result<()>,
+) -> Result<()> {
+    let watch = Watch::start(&session.bench.programs.bench, &session.bench.out);
+    let began = Instant::now();
+    let mut trips = produce_beside(session, topics, work)?;
+    let seconds = began.elapsed().as_secs_f64();
+
+    let all = latencies_us(&trips)?;
+    let mut figures = metrics(&[
+        ("seconds", seconds),
+        ("records", all.len() as f64),
+        ("p50_us", all.value_at_quantile(0.5) as f64),
+        ("p99_us", all.value_at_quantile(0.99) as f64),
+        ("longest_task_ms", longest_task_ms(session.brokers())?),
+    ]);
+    if let Some(stalls) = watch.map(Watch::finish) {
+        let count = trips.len();
+        trips.retain(|trip| !stalls.overlap(trip.began_s, trip.began_s + trip.time.as_secs_f64()));
+        figures.extend(metrics(&[
+            ("records_in_stalls", (count - trips.len()) as f64),
+            ("p99_outside_stalls_us", latencies_us(&trips)?.value_at_quantile(0.99) as f64),
+        ]));
+    }
+
+    let producers = if topics.len() == 1 { "a producer" } else { "each node's producer" };
+    let case = format!("{producers} beside other work, {}", session.deployment.system.name);
+    session.row_of(PHASE, &case, name, if name == ALONE { Side::Theirs } else { Side::Ours }, figures)
+}
+
+fn latencies_us(trips: &[RoundTrip]) -> Result<Histogram<u64>> {
     let mut latencies_us = Histogram::new(3)?;
-    while latencies_us.is_empty() || !is_done.load(Ordering::Relaxed) {
-        let began = Instant::now();
-        admin::write_to(&mut leader, PROBE, 0)?;
+    for trip in trips {
         // A slow record also stands for those that a steady producer would have sent meanwhile.
-        latencies_us.record_correct(began.elapsed().as_micros().try_into()?, 2 * RECORD_PAUSE.as_micros() as u64)?;
-        std::thread::sleep(RECORD_PAUSE);
+        latencies_us.record_correct(trip.time.as_micros().try_into()?, 2 * RECORD_PAUSE.as_micros() as u64)?;
     }
     Ok(latencies_us)
+}
+
+fn produce_beside(
+    session: &Session<'_>,
+    topics: &[&str],
+    work: &dyn Fn(&Session<'_>) -> Result<()>,
+) -> Result<Vec<RoundTrip>> {
+    let leaders: Vec<Connection> = topics.iter().map(|topic| leader_of(session, topic)).collect::<Result<_>>()?;
+    let is_done = &AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let mut producers = Vec::new();
+        for (leader, topic) in leaders.into_iter().zip(topics) {
+            producers.push(scope.spawn(move || produce(leader, topic, is_done)));
+        }
+        let outcome = work(session);
+        is_done.store(true, Ordering::Relaxed);
+        outcome?;
+
+        let mut trips = Vec::new();
+        for producer in producers {
+            trips.extend(producer.join().map_err(|_| anyhow!("a producer has panicked"))??);
+        }
+        Ok(trips)
+    })
+}
+
+fn produce(mut leader: Connection, topic: &str, is_done: &AtomicBool) -> Result<Vec<RoundTrip>> {
+    let mut trips = Vec::new();
+    while trips.is_empty() || !is_done.load(Ordering::Relaxed) {
+        let began_s = now_s();
+        let began = Instant::now();
+        admin::write_to(&mut leader, topic, 0)?;
+        trips.push(RoundTrip { began_s, time: began.elapsed() });
+        std::thread::sleep(RECORD_PAUSE);
+    }
+    Ok(trips)
 }
 
 /// All clients ask for all topics at once, again and again. Decoding the responses would take the broker's CPUs.

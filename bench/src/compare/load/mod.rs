@@ -1,11 +1,14 @@
 //! One run of the load generator and its results. Every broker gets the same generator.
 
+mod generators;
+
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
+use self::generators::Generators;
 use super::meter::Usage;
 use super::plots;
 use super::results::Metrics;
@@ -30,9 +33,14 @@ pub(super) struct Measured {
 
 /// Runs a scenario, and saves its full result.
 pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Measured> {
+    let is_spread = !session.bench.generators.is_empty() && scenario.name != FILL;
+    let start_at_ms = if is_spread { Generators::next_start_ms() } else { scenario.start_at_ms };
+    let scenario = &Scenario { start_at_ms, ..scenario.clone() };
+
     let keep = session.run_file(&scenario.name);
     let (file, result) = (keep.with_extension("toml"), keep.with_extension("json"));
     let mut command = command(session, scenario, &file)?;
+    let others = if is_spread { Generators::start(session.bench, &file)? } else { Generators::default() };
     let limit = Duration::from_secs(scenario.warmup_s + scenario.duration_s) + GRACE;
     let monitored = session.run_monitored(&mut command, &scenario.name, limit)?;
     // A load that failed still has a partial result.
@@ -41,6 +49,7 @@ pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Meas
     }
     let (text, samples) = monitored.successful()?;
     let result: RunResult = serde_json::from_str(&text).context("cannot parse the load generator's output")?;
+    let result = others.add_to(result, session.bench)?;
     if let Some(failure) = result.failure {
         bail!("{}: {failure}", scenario.name);
     }
