@@ -6,6 +6,7 @@
 #
 # Two more arguments pack programs that are already built: packaging/build.sh KIND PROGRAMS OUT
 # PACKAGE_REVISION is the Debian revision, 1 by default. CA_BUNDLE names other root certificates for the archive.
+# THALWEG_PGO=off skips the build and the loads that guide the compiler (train.sh), and halves the time.
 set -euo pipefail
 
 die() { echo "$*" >&2; exit 1; }
@@ -21,15 +22,19 @@ need strip binutils
 [ "$kind" != deb ] || need dpkg-shlibdeps dpkg-dev
 
 build() {
-  local options=(--manifest-path "$here/../Cargo.toml" --target-dir "$target" --locked --profile dist) triple=
+  local triple profile=$work/loads.profdata
+  triple=$(rustc --print host-tuple)
   if [ "$kind" = archive ]; then
     # A static glibc loads the host's own name-service modules, and can crash in them.
     need musl-gcc musl-tools
     triple=$(uname -m)-unknown-linux-musl
     rustup target add "$triple"
-    options+=(--target "$triple")
   fi
-  cargo build "${options[@]}"
+  if [ "${THALWEG_PGO:-on}" != off ]; then
+    "$here/train.sh" "$profile" "$target" "$triple"
+    export RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-use=$profile"
+  fi
+  cargo build --manifest-path "$here/../Cargo.toml" --locked --profile dist --target-dir "$target" --target "$triple"
   programs=$target/$triple/dist
 }
 
@@ -106,11 +111,11 @@ pack_archive() {
   tar --directory "$root" --sort=name --owner=0 --group=0 --numeric-owner --create --gzip --file "$package" "${names[@]}" etc share
 }
 
+work=$(mktemp --directory)
+trap 'rm -rf "$work"' EXIT
 [ -n "$programs" ] || build
 version=$("$programs/thalwegd" --version | cut --delimiter=' ' --fields=2)
 umask 022
-work=$(mktemp --directory)
-trap 'rm -rf "$work"' EXIT
 root=$work/root
 mkdir -p "$out"
 "pack_$kind"
