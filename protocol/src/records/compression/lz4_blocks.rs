@@ -114,7 +114,7 @@ mod tests {
     use lz4_flex::frame::FrameDecoder;
 
     use super::*;
-    use crate::records::compression::{Compression, compress};
+    use crate::records::compression::{Compression, Decompressor, compress};
 
     fn read_all(mut reader: impl Read) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
@@ -135,6 +135,17 @@ mod tests {
 
         for unusual in [&frame[..frame.len() - 4], &frame[..999], &frame.repeat(2)] {
             assert!(BlockReader::of_usual_frame(unusual).is_none());
+        }
+    }
+
+    #[test]
+    fn validation_reads_no_further_than_compaction() {
+        let frame = compress(Compression::Lz4.into(), b"records").unwrap();
+        let after_empty_block = [&HEADER[..], &[1, 0, 0, 0, 0], &frame[HEADER.len()..]].concat();
+        let after_empty_frame = [&HEADER[..], &END_MARK, &frame].concat();
+        for input in [after_empty_block, after_empty_frame] {
+            let mut reader = Decompressor::new(Compression::Lz4, &input, 99).unwrap();
+            assert_eq!([(); 2].map(|()| reader.fill_buf().unwrap().len()), [0, 0]);
         }
     }
 

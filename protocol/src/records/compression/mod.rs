@@ -101,6 +101,8 @@ pub(super) struct Decompressor<'a> {
     codec: Compression,
     limit_bytes: usize,
     left_bytes: usize,
+    /// LZ4's decoders also report an end at an empty block, and between frames. All readers must stop at the same one.
+    has_ended: bool,
 }
 
 /// Marks an [`io::Error`] as "more output than allowed".
@@ -125,7 +127,7 @@ impl<'a> Decompressor<'a> {
             Compression::Zstd => zstd_reader::ZstdReader::new(compressed).map(windowed),
         };
         let inner = inner.map_err(|error| decompress_error(codec, limit_bytes, &error))?;
-        Ok(Self { inner, codec, limit_bytes, left_bytes: limit_bytes })
+        Ok(Self { inner, codec, limit_bytes, left_bytes: limit_bytes, has_ended: false })
     }
 
     /// Converts a read error.
@@ -148,7 +150,8 @@ fn decompress_error(codec: Compression, limit_bytes: usize, error: &io::Error) -
 
 impl BufRead for Decompressor<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        let available = self.inner.fill_buf()?;
+        let available = if self.has_ended { &[] } else { self.inner.fill_buf()? };
+        self.has_ended = available.is_empty();
         if self.left_bytes == 0 && !available.is_empty() {
             return Err(io::Error::other(LimitReached));
         }
