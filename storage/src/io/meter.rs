@@ -102,6 +102,9 @@ impl Drop for Timed<'_> {
         };
         let time = self.began.elapsed();
         latencies.record_time(time);
+        if self.ends_direct_append || self.operation == Operation::DurableWrite && self.written_bytes > 0 {
+            self.meter.queue.note_urgent_time(time);
+        }
         self.meter.costs.update(|costs| match self.operation {
             Operation::DurableWrite => costs.after_durable_write(self.written_bytes, time),
             Operation::Sync if self.ends_direct_append => costs.after_sync(time),

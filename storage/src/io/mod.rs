@@ -62,7 +62,7 @@ pub trait Disk {
     fn read_dir<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<Vec<PathBuf>>>;
     fn remove_file<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
     fn remove_dir_all<'a>(&'a self, path: &'a Path) -> LocalBoxFuture<'a, io::Result<()>>;
-    /// Frees the last bytes of a file that awaits its removal, unless it is that short or still in use. Returns whether
+    /// Frees the last bytes of a file that awaits its removal, unless it is small or still in use. Returns whether
     /// it did.
     fn shrink_unused<'a>(&'a self, _path: &'a Path, _step_bytes: u64) -> LocalBoxFuture<'a, io::Result<bool>> {
         Box::pin(async { Ok(false) })

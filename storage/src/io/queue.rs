@@ -22,6 +22,8 @@ const WINDOW_UNIT_BYTES: usize = 128 << 10;
 const URGENT_RECENT: Duration = Duration::from_millis(20);
 /// The number of urgent writes over which their size and their distance are averaged.
 const MEAN_WRITES: usize = 16;
+/// The window also holds this rate's bytes for the time of one urgent write. A distant drive would otherwise idle.
+const WINDOW_BYTES_PER_US: usize = 256;
 /// The unit on a paced drive.
 const PACED_UNIT_BYTES: usize = 64 << 10;
 /// A paced drive writes at least one window in this time.
@@ -35,6 +37,7 @@ pub(super) struct WriteQueue {
     urgent_count: Cell<usize>,
     urgent_mean_bytes: Cell<usize>,
     urgent_began: Cell<Option<Instant>>,
+    urgent_time_min: Cell<Option<Duration>>,
     pub(super) is_paced: Cell<bool>,
     /// The mean time between urgent writes, up to [`WINDOW_TIME_MAX`].
     window_time: Cell<Duration>,
@@ -58,6 +61,7 @@ impl WriteQueue {
             urgent_count: Cell::new(0),
             urgent_mean_bytes: Cell::new(0),
             urgent_began: Cell::new(None),
+            urgent_time_min: Cell::new(None),
             is_paced: Cell::new(false),
             window_time: Cell::new(WINDOW_TIME_MAX),
             paced_until: Cell::new(None),
@@ -75,6 +79,11 @@ impl WriteQueue {
             self.window_time.update(|mean| mean - mean / MEAN_WRITES as u32 + distance / MEAN_WRITES as u32);
         }
         Turn { counted_in: Some(&self.urgent_count), permit: None }
+    }
+
+    /// For a successful urgent write.
+    pub(super) fn note_urgent_time(&self, time: Duration) {
+        self.urgent_time_min.update(|least| Some(least.map_or(time, |least| least.min(time))));
     }
 
     fn has_producers(&self, now: Instant) -> bool {
@@ -98,7 +107,8 @@ impl WriteQueue {
         if !self.has_producers(now) {
             return self.background.total_bytes().next_multiple_of(WINDOW_UNIT_BYTES);
         }
-        let window_bytes = self.urgent_mean_bytes.get() * WINDOW_IN_URGENT_WRITES;
+        let least_bytes = self.urgent_time_min.get().unwrap_or_default().as_micros() as usize * WINDOW_BYTES_PER_US;
+        let window_bytes = (self.urgent_mean_bytes.get() * WINDOW_IN_URGENT_WRITES).max(least_bytes);
         let unit_bytes = if self.is_paced.get() { PACED_UNIT_BYTES } else { WINDOW_UNIT_BYTES };
         window_bytes.clamp(1, self.background.total_bytes()).next_multiple_of(unit_bytes)
     }
@@ -155,6 +165,17 @@ mod tests {
             assert_eq!(turns.len() * WINDOW_UNIT_BYTES, window_kib << 10);
             assert_eq!(queue.piece_bytes(now), window_kib << 10);
             assert_eq!(queue.piece_bytes(now + URGENT_RECENT), 2 << 20);
+        }
+    }
+
+    #[test]
+    fn the_least_window_follows_the_drives_quickest_write() {
+        let now = Instant::now();
+        let queue = WriteQueue::new(2);
+        drop(queue.begin_urgent(100, now));
+        for (time_us, window_kib) in [(2000, 512), (9000, 512), (100, 128)] {
+            queue.note_urgent_time(Duration::from_micros(time_us));
+            assert_eq!(queue.piece_bytes(now), window_kib << 10);
         }
     }
 

@@ -10,10 +10,13 @@ use thalweg_reactor::try_lease;
 
 use super::blocking::parent;
 
-/// Cuts `step_bytes` off a longer file, and returns whether it did. It destroys only what the name's removal would:
+/// A file of this size is freed by its removal.
+const REST_BYTES: u64 = 64 << 10;
+
+/// Cuts up to `step_bytes` off a file, and returns whether it did. It destroys only what the name's removal would:
 /// a file stays whole if it is open anywhere, has another name, or lies behind a symbolic link.
 pub(super) fn shrink_unused(path: &Path, step_bytes: u64) -> io::Result<bool> {
-    if !is_longer(path, step_bytes)? || fs::symlink_metadata(parent(path))?.is_symlink() {
+    if !is_longer(path, step_bytes.min(REST_BYTES))? || fs::symlink_metadata(parent(path))?.is_symlink() {
         return Ok(false);
     }
 
@@ -69,5 +72,8 @@ mod tests {
 
         let has_leases = try_lease(&File::open(&path).unwrap());
         assert_eq!([&path; 3].map(|name| len_after(name)), if has_leases { [150, 50, 50] } else { [250; 3] });
+
+        fs::write(&path, vec![7; 1 << 20]).unwrap();
+        assert_eq!(shrink_unused(&path, 32 << 20).unwrap(), has_leases, "a file below the step is a step too");
     }
 }

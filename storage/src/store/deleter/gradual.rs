@@ -52,7 +52,7 @@ fn has_time(inner: &Inner) -> bool {
     !inner.closing.get() && !inner.is_low_on_space.get()
 }
 
-/// Takes at most half of the drive's time. The file's removal reports any error.
+/// Pauses for as long as each step has taken. The file's removal reports any error.
 async fn shrink(inner: &Inner, path: &Path, due: Instant) {
     if parse_log_path(path).is_none() {
         return;
