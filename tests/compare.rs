@@ -272,3 +272,30 @@ fn invalid_arguments_are_refused_before_anything_starts() {
     refused(&["--address", "x"], "NAME=HOST:PORT");
     refused(&["--from", "/nowhere/results.jsonl"], "/nowhere/results.jsonl");
 }
+
+#[test]
+#[ignore = "long form: .ci/full slow"]
+fn generators_add_up_only_if_they_begin_together() {
+    let broker = thalweg_testkit::Broker::start(thalweg_testkit::Options::default());
+    let compare = |generator_flags: &str| {
+        let run = Run::new();
+        let mut command = Command::new(Program::Bench.path());
+        command
+            .args("compare --headline transactions --no-systems --scale quick --quiet 0 --warm-records 9".split(' '));
+        command.arg(format!("--address=thalweg={}", broker.bootstrap()));
+        command
+            .arg(format!("--generator='{}' run /dev/stdin --json {generator_flags}", Program::Bench.path().display()));
+        command.arg("--out").arg(run.path("out")).arg("--work").arg(run.dir.path());
+        let done = wait(command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap());
+        (run, done)
+    };
+
+    let (run, done) = compare("");
+    assert!(done.status.success(), "{}", text(&done.stderr));
+    let saved = std::fs::read(run.path("out/runs/1-thalweg-transactions-1.json")).unwrap();
+    let result: serde_json::Value = serde_json::from_slice(&saved).unwrap();
+    assert_eq!(result["hosts"].as_array().unwrap().len(), 2);
+
+    let (_, done) = compare("--start-at-ms 1");
+    assert!(!done.status.success() && text(&done.stderr).contains("did not begin with"), "{}", text(&done.stderr));
+}

@@ -72,7 +72,7 @@ pub(crate) struct Args {
     /// The broker binary; by default, the one next to this program
     #[arg(long)]
     pub(super) thalwegd: Option<PathBuf>,
-    /// Rebuild the tables from a results.jsonl without measuring
+    /// Rebuild the tables from a results.jsonl without measuring; headline loads replace the RESULTS.md beside it
     #[arg(long, exclusive = true)]
     pub(super) from: Option<PathBuf>,
     /// Seconds to measure each load

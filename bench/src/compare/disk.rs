@@ -10,6 +10,9 @@ use anyhow::{Context, Result, ensure};
 use super::process::output;
 use super::session::{Bench, Scratch};
 
+/// For the results' conditions.
+pub(super) const WRITE_THROUGH_NOTE: &str = "- the drive is a loop device that is set to write through: power-loss protection is simulated, and nothing is durable";
+
 const LIMIT: Duration = Duration::from_secs(60);
 /// Options of mkfs.ext4 that prevent background writes after the mount.
 const NO_LAZY_INIT: &str = "lazy_itable_init=0,lazy_journal_init=0";

@@ -91,7 +91,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     if let Some(disk) = &disk {
         bench.work.clone_from(&disk.mounted);
     }
-    let device = disk.as_ref().map(|_| "- the drive is a loop device that is set to write through: power-loss protection is simulated, and nothing is durable".to_owned());
+    let device = disk.as_ref().map(|_| disk::WRITE_THROUGH_NOTE.to_owned());
     for text in about::lines(&bench).into_iter().chain(device) {
         bench.results.add(Line::About { text })?;
     }

@@ -134,6 +134,11 @@ impl Tool {
         self.process.pid()
     }
 
+    /// The file with its stderr.
+    pub(super) fn log(&self) -> &Path {
+        &self.process.log
+    }
+
     /// Returns the output, and the error if the program failed. A failed load has still printed its partial result.
     pub(super) fn finish(
         mut self,

@@ -67,7 +67,10 @@ impl Bench {
 
     /// Records a failed measurement. Only an interrupt ends the comparison.
     pub(super) fn note(&mut self, phase: &str, system: &str, rep: u32, outcome: Result<()>) -> Result<()> {
-        self.interrupt.check()?;
+        if let Err(error) = self.interrupt.check() {
+            self.skip(phase, system, rep, "the run was interrupted here, and nothing later was measured")?;
+            return Err(error);
+        }
         let Err(error) = outcome else { return Ok(()) };
         self.failures += 1;
         let why = format!("{error:#}");
@@ -152,7 +155,8 @@ impl Deployment {
     /// Stops the brokers. An `--address` broker keeps running, and loses the benchmark's topics.
     pub(super) fn end(mut self) -> Result<()> {
         if self.system.kind().is_none() && !self.topics.is_empty() {
-            return super::admin::delete_topics(&self.broker.bootstrap, &self.topics);
+            let deleted = super::admin::delete_topics(&self.broker.bootstrap, &self.topics);
+            return deleted.with_context(|| format!("cannot delete the topics {}", self.topics.join(", ")));
         }
         // The data is discarded, and a cluster's last Kafka broker would wait for its stopped controllers.
         self.others.iter_mut().try_for_each(Broker::kill)?;

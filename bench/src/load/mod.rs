@@ -35,6 +35,9 @@ use crate::report;
 use crate::report::hlog::{HlogFile, HlogWriter};
 use crate::result::{FORMAT, Role, RunResult};
 
+/// The line of progress at `start_at_ms`.
+pub(crate) const HAS_BEGUN: &str = "the run has begun";
+
 pub(crate) fn run(args: &Args) -> Result<()> {
     let hlog = args.hlog.as_deref().map(report::hlog::create).transpose()?;
     let (result, failure) = measure(args.scenario()?, hlog, |line| eprintln!("{line}"))?;
@@ -68,6 +71,9 @@ fn measure(
     let consumers = consume::start(&shared, &cluster)?;
     let producers = start_producers(&shared, &cluster)?;
     await_start(&shared);
+    if shared.scenario.start_at_ms > 0 {
+        progress(HAS_BEGUN.to_owned());
+    }
     let began_ms = i64::try_from(SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_millis())?;
     if let Some(file) = hlog {
         shared.recorder.log_to(HlogWriter::new(file, &shared.scenario.name, began_ms)?);

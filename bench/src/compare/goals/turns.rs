@@ -35,8 +35,23 @@ fn run_stage(bench: &mut Bench, loads: &[impl Turn]) -> Result<()> {
         }
     }
     bench.bystanders = deployments.iter().flat_map(Deployment::brokers).filter_map(Broker::pid).collect();
+    let measured = measure(bench, &mut deployments, loads);
+
+    // Also after an interrupt, because an `--address` broker would keep the topics.
+    for deployment in deployments {
+        let name = deployment.system.name.clone();
+        match deployment.end() {
+            Err(error) if measured.is_err() => eprintln!("thalweg-bench: {name}: {error:#}"),
+            Err(error) => bench.note(&first.phase(), &name, bench.sizes.reps, Err(error))?,
+            Ok(()) => {}
+        }
+    }
+    measured
+}
+
+fn measure(bench: &mut Bench, deployments: &mut [Deployment], loads: &[impl Turn]) -> Result<()> {
     // All warm-ups come first, so that none separates the systems' first measurements.
-    for deployment in &mut deployments {
+    for deployment in &mut *deployments {
         let outcome = Session::new(bench, deployment, 1).warm_up();
         bench.note("warm-up", &deployment.system.name, 1, outcome)?;
     }
@@ -47,11 +62,6 @@ fn run_stage(bench: &mut Bench, loads: &[impl Turn]) -> Result<()> {
                 bench.note(&load.phase(), &deployment.system.name, rep, outcome)?;
             }
         }
-    }
-    for deployment in deployments {
-        let name = deployment.system.name.clone();
-        let outcome = deployment.end();
-        bench.note(&first.phase(), &name, bench.sizes.reps, outcome)?;
     }
     Ok(())
 }

@@ -21,6 +21,8 @@ const TOPIC: &str = "headline";
 const PARTITIONS: u64 = 6;
 /// A closed loop's warm-up lasts this many times as long as that of other loads, to fill the page cache.
 const FILL_FACTOR: u64 = 3;
+/// A system with a higher median latency does not keep up with its rate.
+const BEHIND_US: f64 = 100_000.0;
 const TRANSACTION_RECORDS: u64 = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
@@ -32,7 +34,7 @@ pub(crate) enum Load {
     Retention,
     /// Two producers of 1 KiB with keys in batches of 128 KiB, 6 partitions, closed loop
     Batches,
-    /// Two producers of 1 KiB with keys in batches of 128 KiB, 6 compacted partitions, closed loop; the cleaner starts only after 1 GiB in each
+    /// Two producers of 1 KiB with keys in batches of 128 KiB, 6 compacted partitions, closed loop; no segment is old enough for the cleaner
     Compacted,
     /// Two producers of 100 B with keys in batches of 16 KiB, 1 000 partitions, closed loop
     Keyed,
@@ -91,7 +93,11 @@ impl Load {
                 let retained_mib = sustained::memory_mib(session) / 2;
                 sustained::create_retaining(session, TOPIC, retained_mib)
             }
-            Self::Compacted => session.create(TOPIC, PARTITIONS, &[("cleanup.policy", "compact")]),
+            Self::Compacted => session.create(
+                TOPIC,
+                PARTITIONS,
+                &[("cleanup.policy", "compact"), ("min.compaction.lag.ms", "86400000")],
+            ),
             Self::Keyed | Self::Scattered => session.create(TOPIC, 1000, &[]),
             Self::Clients => session.create(TOPIC, 48, &[]),
             _ => session.create(TOPIC, PARTITIONS, &[]),
@@ -147,7 +153,13 @@ impl Load {
         } else {
             session.settle()?;
         }
-        Ok(tail::metrics(&load::run(session, &scenario)?))
+
+        let mut metrics = tail::metrics(&load::run(session, &scenario)?);
+        // Records count at their due times, so a system that falls behind would seem fast and cheap.
+        if figure(&metrics, "tail_p50_us") > Some(BEHIND_US) {
+            metrics.retain(|(name, _)| name.ends_with("_us") || name.ends_with("_pct") || name == "refused");
+        }
+        Ok(metrics)
     }
 }
 

@@ -9,7 +9,7 @@ mod plot;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 pub(super) use self::loads::Load;
 use super::goals::turns::{Turn as _, take_turns};
@@ -24,6 +24,8 @@ const DRIVE: &str = "drive";
 const DRIVE_LIMIT: &str = "durable_mb_s";
 const LAYOUT: &str = "- each started system is one broker, which shares its CPUs with the generator over loopback; \
     CPU time is that of those CPUs, less the generator's and the idle brokers'";
+const OTHER_HOSTS: &str = "- the hardware above is the generator's; the brokers keep their own settings, \
+    so kafka-durable syncs only the loads' topics, and not those of its coordinators";
 const PLOT_FILE: &str = "results.svg";
 
 pub(super) fn run(bench: &mut Bench, loads: &[Load]) -> Result<()> {
@@ -37,6 +39,8 @@ pub(super) fn run(bench: &mut Bench, loads: &[Load]) -> Result<()> {
         bench.results.add(Line::About { text: LAYOUT.to_owned() })?;
         let outcome = probe_drive(bench);
         bench.note(DRIVE, DRIVE, 1, outcome)?;
+    } else {
+        bench.results.add(Line::About { text: OTHER_HOSTS.to_owned() })?;
     }
     if !bench.generators.is_empty() {
         let hosts = 1 + bench.generators.len();
@@ -44,7 +48,9 @@ pub(super) fn run(bench: &mut Bench, loads: &[Load]) -> Result<()> {
             format!("- each of {hosts} hosts generates the whole load, except for offset commits and the share group");
         bench.results.add(Line::About { text })?;
     }
-    take_turns(bench, loads)
+    take_turns(bench, loads)?;
+    ensure!(measured(&bench.results.lines).next().is_some(), "no load was measured, see above");
+    Ok(())
 }
 
 fn probe_drive(bench: &mut Bench) -> Result<()> {
@@ -124,6 +130,9 @@ mod tests {
         let plot = plot::svg(&lines).unwrap();
         assert_eq!(malformed(&plot), None);
         assert!(plot.contains(">0.50<") && plot.contains(">3.00<"), "{plot}");
-        assert!(plot.contains("throughput *<") && plot.contains("* a system refused records"), "{plot}");
+        assert!(
+            plot.contains("throughput *<") && plot.contains("runs are missing; * a system refused records"),
+            "{plot}"
+        );
     }
 }

@@ -10,7 +10,8 @@ use crate::compare::tables::{cell, missing, ratio};
 
 const INTRODUCTION: &str = "\
 One run of `thalweg-bench compare --headline`, which wrote this page. Each cell is the median of alternating repetitions, with their range.
-MB/s are uncompressed values, in prepared batches that are sent repeatedly, without idempotence. The [method](README.md#headline-loads) has the details, and [FEATURES.md](FEATURES.md) has other measurements.
+MB/s are uncompressed values, in prepared batches that are sent repeatedly, without idempotence. A system that falls behind an offered rate has only latencies.
+The [method](README.md#headline-loads) has the details, and [FEATURES.md](FEATURES.md) has other measurements.
 ";
 
 /// A metric, and its label.
@@ -46,6 +47,7 @@ const SHARES: &[Figure] = &[
 ];
 const OF_ALL: &[Figure] = &[
     ("generator_cpu_pct", "the generator, % of the CPUs"),
+    ("others_pct", "kernel threads and other processes, % of the CPUs"),
     ("stalled_pct", "the host stalled, % of the time"),
     ("refused", "refused records"),
 ];

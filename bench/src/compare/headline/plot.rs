@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use super::page::figures;
 use super::{Load, measured};
+use crate::compare::disk::WRITE_THROUGH_NOTE;
 use crate::compare::goals::turns::Turn as _;
 use crate::compare::results::{Line, values};
 use crate::compare::systems::Kind;
@@ -20,6 +21,9 @@ const DOUBLING: f64 = 66.0;
 /// A bar ends at these powers of two. Its label has the true factor.
 const DOUBLINGS: std::ops::RangeInclusive<i32> = -3..=4;
 const MODES: [(Kind, &str); 2] = [(Kind::Thalweg, "durable, the default"), (Kind::ThalwegCached, "write caching")];
+const PLOTTED: [Kind; 3] = [Kind::Thalweg, Kind::ThalwegCached, Kind::Kafka];
+/// The kernel's threads that serve a broker stay below this share of the CPUs.
+const OTHERS_PCT_MAX: f64 = 25.0;
 
 struct Comparison {
     label: String,
@@ -29,12 +33,11 @@ struct Comparison {
 
 /// `None` for a figure that the plot omits, or that Kafka lacks.
 fn compare(lines: &[Line], load: Load, metric: &str) -> Option<Comparison> {
-    let is_open_loop = matches!(load, Load::Retention | Load::Clients | Load::Commits);
     let (name, is_cost) = match metric {
         "mb_s" | "records_s" | "transactions_s" => ("throughput", false),
         "machine_cpu_s_per_gb" | "machine_cpu_s_per_million" => ("CPU time", true),
-        "tail_p50_us" | "p50_us" if is_open_loop => ("p50", true),
-        "tail_p99_us" | "p99_us" if is_open_loop => ("p99", true),
+        "tail_p50_us" | "p50_us" => ("p50", true),
+        "tail_p99_us" | "p99_us" => ("p99", true),
         _ => return None,
     };
     let of = |kind: Kind| median(&values(lines, &load.phase(), kind.name(), metric)).filter(|value| *value > 0.0);
@@ -45,8 +48,11 @@ fn compare(lines: &[Line], load: Load, metric: &str) -> Option<Comparison> {
 }
 
 fn has_refusals(lines: &[Line], load: Load) -> bool {
-    let plotted = [Kind::Thalweg, Kind::ThalwegCached, Kind::Kafka];
-    plotted.iter().any(|kind| !values(lines, &load.phase(), kind.name(), "refused").is_empty())
+    PLOTTED.iter().any(|kind| !values(lines, &load.phase(), kind.name(), "refused").is_empty())
+}
+
+fn is_disturbed(lines: &[Line], load: Load) -> bool {
+    PLOTTED.iter().any(|kind| median(&values(lines, &load.phase(), kind.name(), "others_pct")) > Some(OTHERS_PCT_MAX))
 }
 
 /// The reasons to doubt the plot.
@@ -54,6 +60,15 @@ fn caveats(lines: &[Line]) -> String {
     let mut caveats = Vec::new();
     if values(lines, "warm-up", Kind::Kafka.name(), "settled").contains(&0.0) {
         caveats.push("Kafka had not settled");
+    }
+    if lines.iter().any(|line| matches!(line, Line::About { text } if text == WRITE_THROUGH_NOTE)) {
+        caveats.push("the drive is simulated, and not durable");
+    }
+    if measured(lines).any(|load| is_disturbed(lines, load)) {
+        caveats.push("other processes were busy");
+    }
+    if lines.iter().any(|line| matches!(line, Line::Missing { .. })) {
+        caveats.push("runs are missing");
     }
     if measured(lines).any(|load| has_refusals(lines, load)) {
         caveats.push("* a system refused records");
@@ -69,8 +84,9 @@ pub(super) fn svg(lines: &[Line]) -> Option<String> {
         return None;
     }
 
-    let mut out = frame(TOP + rows.len() as f64 * ROW_HEIGHT);
-    text(&mut out, WIDTH - 16.0, 22.0, "end", &caveats(lines));
+    let bottom = TOP + rows.len() as f64 * ROW_HEIGHT;
+    let mut out = frame(bottom);
+    text(&mut out, 16.0, bottom + 14.0, "start", &caveats(lines));
     for (number, row) in rows.iter().enumerate() {
         let middle = TOP + (number as f64 + 0.5) * ROW_HEIGHT;
         text(&mut out, LABEL_END, middle, "end", &row.label);
@@ -91,7 +107,7 @@ pub(super) fn svg(lines: &[Line]) -> Option<String> {
 
 /// The title, the legend and the grid.
 fn frame(bottom: f64) -> String {
-    let height = bottom + 12.0;
+    let height = bottom + 30.0;
     let mut out = format!(
         r#"<svg class="plot" xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" role="img">
 <style>{PLOT_STYLE}</style><rect class="paper" width="{WIDTH}" height="{height}"/>

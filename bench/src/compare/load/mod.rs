@@ -50,6 +50,10 @@ pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Meas
     let (text, samples) = monitored.successful()?;
     let result: RunResult = serde_json::from_str(&text).context("cannot parse the load generator's output")?;
     let result = others.add_to(result, session.bench)?;
+    if is_spread {
+        std::fs::write(keep.with_extension("json"), serde_json::to_vec(&result)?)
+            .context("cannot write the merged result")?;
+    }
     if let Some(failure) = result.failure {
         bail!("{}: {failure}", scenario.name);
     }

@@ -32,7 +32,9 @@ impl Scenario {
         if let Some(produce) = &mut self.produce {
             check_produce(produce)?;
             if produce.replay && (self.tail.is_some() || !produce.may_replay()) {
-                bail!("produce.replay repeats times and sequences: remove [tail], rate, steps, records and idempotent");
+                bail!(
+                    "produce.replay repeats times and sequences: remove [tail], rate, steps, records, idempotent and transactional"
+                );
             }
         }
         if self.ramp_s > 0 && self.rates().contains(&None) {
