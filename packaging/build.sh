@@ -6,7 +6,7 @@
 #
 # Two more arguments pack programs that are already built: packaging/build.sh KIND PROGRAMS OUT
 # PACKAGE_REVISION is the Debian revision, 1 by default. CA_BUNDLE names other root certificates for the archive.
-# THALWEG_PGO=off skips the build and the loads that guide the compiler (train.sh), and halves the time.
+# THALWEG_PGO=on fails if train.sh yields no profile for the compiler, and auto, the default, goes on without one. off halves the time.
 set -euo pipefail
 
 die() { echo "$*" >&2; exit 1; }
@@ -18,11 +18,23 @@ here=$(realpath "$(dirname "$0")")
 target=${CARGO_TARGET_DIR:-$here/../target}
 programs=${2:-} out=${3:-$target/packages}
 names=(thalwegd thalweg thalweg-bench)
+pgo=${THALWEG_PGO:-auto}
+[[ $pgo =~ ^(auto|on|off)$ ]] || die "THALWEG_PGO is $pgo: choose auto, on or off"
 need strip binutils
 [ "$kind" != deb ] || need dpkg-shlibdeps dpkg-dev
 
+# use_profile TRIPLE
+use_profile() {
+  if [[ $work != *' '* ]] && "$here/train.sh" "$work/loads.profdata" "$target" "$1"; then
+    export RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-use=$work/loads.profdata"
+    return
+  fi
+  echo "warning: the build has no profile, because the training has failed or TMPDIR has a space" >&2
+  [ "$pgo" != on ] || die "THALWEG_PGO=on demands a profile"
+}
+
 build() {
-  local triple profile=$work/loads.profdata
+  local triple
   triple=$(rustc --print host-tuple)
   if [ "$kind" = archive ]; then
     # A static glibc loads the host's own name-service modules, and can crash in them.
@@ -30,12 +42,10 @@ build() {
     triple=$(uname -m)-unknown-linux-musl
     rustup target add "$triple"
   fi
-  if [ "${THALWEG_PGO:-on}" != off ]; then
-    "$here/train.sh" "$profile" "$target" "$triple"
-    export RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-use=$profile"
-  fi
+  [ "$pgo" = off ] || use_profile "$triple"
   cargo build --manifest-path "$here/../Cargo.toml" --locked --profile dist --target-dir "$target" --target "$triple"
   programs=$target/$triple/dist
+  [ "$kind" != deb ] || install -D --target-directory "$target/dist" "${names[@]/#/$programs/}"
 }
 
 # install_programs DIR. Symbols stay, for backtraces and the CPU profile of a debug bundle.

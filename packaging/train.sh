@@ -9,8 +9,8 @@ set -euo pipefail
 profile=$1 target=$2 triple=$3
 
 profdata=${LLVM_PROFDATA:-$(rustc --print target-libdir)/../bin/llvm-profdata}
-command -v "$profdata" > /dev/null || { [ -z "${LLVM_PROFDATA:-}" ] && rustup component add llvm-tools; } ||
-  { echo "$profdata is missing: set LLVM_PROFDATA, or build without a profile: THALWEG_PGO=off" >&2; exit 1; }
+[ -n "${LLVM_PROFDATA:-}" ] || [ -x "$profdata" ] || rustup component add llvm-tools || true
+command -v "$profdata" > /dev/null || { echo "$profdata is missing: name it in LLVM_PROFDATA" >&2; exit 1; }
 
 # The counters live in a mapped file, because `compare` kills its brokers. Such a file has no room for profiles of values.
 # Symbols depend on Cargo's profile and on the features of all programs, so only flags may differ from the final build.
