@@ -148,9 +148,15 @@ impl Tool {
         let status = self.process.wait(limit, while_waiting)?;
         let mut text = String::new();
         File::open(&self.out)?.read_to_string(&mut text).context("a tool's output is not UTF-8")?;
-        let failure = (!status.success())
-            .then(|| format!("{} failed ({status}): {}", self.process.what, log_end(&self.process.log)));
-        Ok((text, failure))
+        if status.success() {
+            return Ok((text, None));
+        }
+
+        // Reports show only a failure's first line, and a program's error is its last one.
+        let log = log_end(&self.process.log);
+        let (earlier, last) = log.rsplit_once('\n').unwrap_or(("", &log));
+        let failure = format!("{} failed ({status}): {last}\n{earlier}", self.process.what);
+        Ok((text, Some(failure.trim_end().to_owned())))
     }
 }
 

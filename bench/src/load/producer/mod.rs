@@ -116,7 +116,10 @@ impl Producer {
                     return self.give_up(now_ns);
                 }
             } else if over {
-                self.backlog.abandon(); // A closed loop does not count unsent records.
+                // A closed loop does not count unsent records. But a transaction without any cannot be committed.
+                if !self.session.as_ref().is_some_and(Session::is_open) {
+                    self.backlog.abandon();
+                }
                 if now_ns >= self.shared.plan.ends_ns() + DRAIN_NS {
                     return Ok(());
                 }

@@ -81,6 +81,19 @@ fn transactions_end_by_count_and_by_time_and_some_are_aborted() {
 }
 
 #[test]
+fn a_closed_loop_completes_its_last_transaction() {
+    let requests = AtomicUsize::new(0);
+    let broker = FakeBroker::with(Transactions::V2, move |_| match requests.fetch_add(1, Ordering::Relaxed) {
+        0 => Reaction::Hang(Duration::from_millis(2200)),
+        _ => Reaction::Acknowledge,
+    });
+    let flags =
+        "--transactional --transaction-records 50 --size 1000 --batch-bytes 1100 --in-flight 1 --warmup 0 --duration 2";
+    let (_, failure) = broker.run(&flags.split(' ').collect::<Vec<_>>());
+    assert_eq!((failure, records(&broker)), (None, 50));
+}
+
+#[test]
 fn a_transaction_outlives_a_lost_connection() {
     let requests = AtomicUsize::new(0);
     let broker = FakeBroker::with(Transactions::V2, move |_| match requests.fetch_add(1, Ordering::Relaxed) {
