@@ -26,7 +26,8 @@ need strip binutils
 # use_profile TRIPLE
 use_profile() {
   if [[ $work != *' '* ]] && "$here/train.sh" "$work/loads.profdata" "$target" "$1"; then
-    export RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-use=$work/loads.profdata"
+    # Without the last flag, each function would get a warning that its profile has no values.
+    export RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-use=$work/loads.profdata -Cllvm-args=-disable-vp"
     return
   fi
   echo "warning: the build has no profile, because the training has failed or TMPDIR has a space" >&2
