@@ -24,6 +24,7 @@ kafka kafka.Kafka "$work/kafka.properties" &
 strip_programs
 package=$("$here/../../packaging/build.sh" deb "$work/release" "$work")
 for host in 1 2 3 4 5; do await_host "$host"; done
+on 5 chown --recursive deploy: /home/deploy/.ssh
 cat > "$work/hosts.yml" <<END
 all:
   vars:
