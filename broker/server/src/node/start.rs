@@ -123,14 +123,12 @@ pub fn count_on_full_drive(config: &Config) -> Option<usize> {
     count.ok()?.filter(|count| *count != config.cores)
 }
 
-/// A task of its own, because a drive may hang.
-async fn pace_flushing_drives(drives: Vec<Rc<DriveMeter>>) {
-    for drive in drives {
-        let dir = drive.dir().to_owned();
-        let flushes = move || thalweg_host::Device::of(&dir).is_ok_and(|device| device.flushes_for_each_write());
-        if thalweg_reactor::unblock(flushes).await {
-            drive.pace_background_writes();
-        }
+/// Each drive has a task of its own for this, because a drive may hang.
+async fn pace_if_it_flushes(drive: Rc<DriveMeter>) {
+    let dir = drive.dir().to_owned();
+    let flushes = move || thalweg_host::Device::of(&dir).is_ok_and(|device| device.flushes_for_each_write());
+    if thalweg_reactor::unblock(flushes).await {
+        drive.pace_background_writes();
     }
 }
 
@@ -145,7 +143,9 @@ async fn run(
 ) {
     let drives: Vec<_> =
         shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone(), shared.cores))).collect();
-    spawn(pace_flushing_drives(drives.clone())).detach();
+    for drive in &drives {
+        spawn(pace_if_it_flushes(Rc::clone(drive))).detach();
+    }
     let backlogs = WatchedDrives::backlogs(&shared.config, id);
     let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone(), backlogs.clone()), listings).await;
     store.join_pools(shared.pools.clone());

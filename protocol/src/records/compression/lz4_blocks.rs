@@ -1,4 +1,4 @@
-//! Reads the LZ4 frame that Java's producer and librdkafka write, without a copy of its input or a buffer of its own.
+//! Reads the LZ4 frame that Java's producer and librdkafka write, without a copy of its input.
 //! The blocks go to the C library, as in Kafka. It is two to three times as fast as `lz4_flex`, which reads all other frames.
 
 use std::cell::Cell;
