@@ -8,6 +8,7 @@ use mimalloc::MiMalloc;
 use thalweg_model::config::Config;
 use thalweg_reactor::count_allocation;
 use thalweg_replica::settings;
+use thalweg_service::Broker;
 use thalweg_storage::log::CacheShare;
 
 /// mimalloc, with a count for each thread.
@@ -79,19 +80,15 @@ const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// By this time after the node is ready, its idle replicas have shrunk.
 const AFTER_START: Duration = Duration::from_secs(3);
 
-/// Starts a thread that acts while the process is larger than its budgets. It returns freed memory to the kernel at
-/// once, because freed pages that do not fit the sizes in demand would double the process. If that is not enough, it
-/// shrinks the caches. It also returns the memory that only the start has needed.
-pub(crate) fn keep_within(
-    config: &Config,
-    cache_share: CacheShare,
-    is_ready: impl Fn() -> bool + Send + 'static,
-) -> std::io::Result<()> {
+/// Starts a thread that acts while the process and its decoders are larger than the budgets. It returns freed memory to
+/// the kernel at once, because freed pages that do not fit the sizes in demand would double the process. If that is not
+/// enough, it shrinks the caches. It also returns the memory that only the start has needed.
+pub(crate) fn keep_within(config: &Config, cache_share: CacheShare, broker: Broker) -> std::io::Result<()> {
     let budgets_bytes = config.budgets_bytes();
     let mut caches = Caches { budget_bytes: settings::caches_bytes(config), withheld_bytes: 0 };
     let watch = move || {
         // The read fails while the process has no descriptor left.
-        let size_bytes = || anonymous_bytes().unwrap_or_default();
+        let size_bytes = || anonymous_bytes().unwrap_or_default() + broker.host().decoders().resident_bytes();
         let mut start_ends_in = Some(AFTER_START);
         loop {
             let room_bytes = budgets_bytes.saturating_sub(size_bytes());
@@ -106,7 +103,7 @@ pub(crate) fn keep_within(
             caches.regain(time);
 
             if let Some(left) = start_ends_in
-                && is_ready()
+                && broker.host().is_ready()
             {
                 start_ends_in = left.checked_sub(time);
                 if start_ends_in.is_none() {

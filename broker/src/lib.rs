@@ -13,3 +13,6 @@ pub const SERVICES: &[thalweg_service::Prepare] = &[
     |_| Ok(Box::new(thalweg_remote::start)),
     thalweg_console::prepare,
 ];
+
+/// The jobs that the services give to decoders.
+const DECODER_JOBS: &[&[thalweg_decoder::child::Handler]] = &[thalweg_registry::JOBS, thalweg_console::JOBS];

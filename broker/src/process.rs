@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use thalweg_cluster::peer::NodeSecrets;
+use thalweg_decoder::child;
 use thalweg_model::config::{Config, HostPort, Loaded, manual};
 use thalweg_server::cores::Shared;
 use thalweg_server::node::{self, Listeners};
@@ -30,6 +31,10 @@ The keys are Kafka's; --manual prints a man page with all of them. `thalweg clus
 
 /// Runs a node with these services until it stops.
 pub fn main(services: &[Prepare]) -> ExitCode {
+    if std::env::args_os().skip(1).eq([child::FLAG]) {
+        return child::main(crate::DECODER_JOBS);
+    }
+
     let began = Instant::now();
     drives::note_start();
     let arguments = match Arguments::parse(std::env::args().skip(1)) {
@@ -148,8 +153,7 @@ fn run(arguments: &Arguments, services: &[Prepare], began: Instant) -> Result<()
     signals.start(Arc::clone(&shared)).map_err(|error| format!("cannot listen for signals: {error}"))?;
     service_manager::report_start(Arc::clone(&shared.node), Arc::clone(&shared.status))
         .map_err(|error| format!("cannot start a thread: {error}"))?;
-    let local = Arc::clone(&shared.node);
-    allocator::keep_within(&shared.config, shared.cache_share.clone(), move || local.ready.load(Ordering::Acquire))
+    allocator::keep_within(&shared.config, shared.cache_share.clone(), thalweg_server::services::broker(&shared))
         .map_err(|error| format!("cannot start a thread: {error}"))?;
     announce(&shared);
     identity.wal_dirs = drives::wal_dir::prepare(&shared.config, shared.lost_cores.clone(), identity.wal_dirs)?;

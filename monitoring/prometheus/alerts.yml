@@ -250,6 +250,30 @@ groups:
           summary: Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on topic {{ $labels.topic }}.
           runbook: monitoring/runbooks.md#thalweggrouplagging
 
+      - alert: ThalwegGroupNotCommitting
+        expr: max by (cluster, group, topic) (thalweg_group_uncommitted_records) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Group {{ $labels.group }} has committed nothing in partitions of {{ $labels.topic }} that have {{ $value }} records.
+          runbook: monitoring/runbooks.md#thalweggroupnotcommitting
+
+      - alert: ThalwegGroupMissedRecords
+        expr: max by (cluster, group, topic) (thalweg_group_deleted_unread_records) > 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Topic {{ $labels.topic }} has deleted {{ $value }} records that group {{ $labels.group }} had not read.
+          runbook: monitoring/runbooks.md#thalweggroupmissedrecords
+
+      - alert: ThalwegGroupAwaitsTransaction
+        expr: max by (cluster, group, topic) (thalweg_group_awaited_transactions and thalweg_group_lag_seconds > 2 * 60)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Group {{ $labels.group }} waits at an open transaction in {{ $value }} partitions of {{ $labels.topic }}.
+          runbook: monitoring/runbooks.md#thalweggroupawaitstransaction
+
       - alert: ThalwegGroupRebalancing
         expr: sum by (cluster, group) (increase(thalweg_group_rebalances_total[5m])) > 2
         for: 10m
@@ -275,6 +299,14 @@ groups:
         annotations:
           summary: The schema registry on {{ $labels.instance }} keeps responding with server errors.
           runbook: monitoring/runbooks.md#thalwegregistryfailing
+
+      - alert: ThalwegDecodersFailing
+        expr: sum without (cause) (rate(thalweg_decoder_failures_total[3m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The decoders for the {{ $labels.purpose }} on {{ $labels.instance }} keep failing.
+          runbook: monitoring/runbooks.md#thalwegdecodersfailing
 
       - alert: ThalwegRegistryStale
         expr: rate(thalweg_registry_stale_reads_total[3m]) > 0

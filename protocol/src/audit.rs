@@ -28,6 +28,7 @@ pub const CATEGORIES: &[&str] = &[
     "schema",
     "link",
     "backup",
+    "connector",
 ];
 
 /// All actions.
@@ -49,6 +50,7 @@ pub const ACTIONS: &[&str] = &[
     "backup.claim_folder", "backup.cancel_job",
     "schema.register", "schema.delete", "schema.set_config", "schema.delete_config", "schema.set_mode",
     "schema.delete_mode", "schema.delete_context", "schema.associate", "schema.dissociate",
+    "connector.pause", "connector.resume", "connector.restart",
     LOST,
 ];
 

@@ -4,14 +4,17 @@
 #     tests/fuzz/run.sh [--unoptimised] SECONDS [TARGET...]
 #     tests/fuzz/run.sh [--unoptimised] --prepare    only builds the targets
 #
-# --unoptimised builds in a third of the time and tries fewer inputs, which suits a run of seconds.
+# --unoptimised builds in a third of the time and tries fewer inputs, which suits a run of seconds. It leaves out
+# the console's targets, `masks` and `forms`.
 # Needs the stable toolchain and a C++ compiler (for libFuzzer), nothing else: the instrumentation is asked of the
 # compiler directly. Address space is limited, so that an allocation of what the input claims is a finding too.
 set -euo pipefail
 cd "$(dirname "$0")"
 
+features=console
 if [ "${1:-}" = --unoptimised ]; then
     export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=false
+    features=
     shift
 fi
 seconds=${1:?usage: run.sh [--unoptimised] SECONDS [TARGET...]}
@@ -19,6 +22,7 @@ shift
 targets=("$@")
 if [ ${#targets[@]} -eq 0 ]; then
     targets=(frame_header request_body record_batch compression schema_text schema_payload kerberos)
+    [ -z "$features" ] || targets+=(masks forms)
 fi
 command -v c++ >/dev/null || { echo "run.sh: a C++ compiler is needed (Debian: apt install g++)" >&2; exit 1; }
 
@@ -28,7 +32,7 @@ export RUSTFLAGS="--cfg fuzzing -Cpasses=sancov-module \
 host=$(rustc -vV | sed -n 's/^host: //p')
 target_dir=${CARGO_TARGET_DIR:-target}
 # With --target the flags stay away from build scripts.
-cargo build --release --quiet --target "$host" --target-dir "$target_dir"
+cargo build --release --quiet --features "$features" --target "$host" --target-dir "$target_dir"
 [ "$seconds" != --prepare ] || exit 0
 
 ulimit -v $((2 * 1024 * 1024))

@@ -24,9 +24,9 @@ pub struct Hooks {
 }
 
 pub trait RegistryHook: Schemas {
-    /// Whether a batch is valid by what the node has in memory. It is fast enough for a core.
+    /// Whether a batch has valid ids by what the node has in memory, and needs no other check. A core can call it.
     fn accepts(&self, topic: &str, rules: SchemaRules, records: &[u8]) -> bool;
-    /// Decides on the registry's threads. `bytes_max` limits the decompressed batch.
+    /// Decides on the registry's threads and decoders. `bytes_max` limits the decompressed batch.
     fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), ProduceRejection>>;
     fn figures(&self) -> RegistryFigures;
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
+use thalweg_decoder::Decoders;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::Principal;
@@ -12,6 +13,7 @@ use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::ErrorCode;
 
 use crate::hooks::Hooks;
+use crate::http::Brake;
 use crate::schemas::Schemas;
 use crate::{Caller, Sockets};
 
@@ -25,6 +27,11 @@ pub trait Host: Send + Sync {
     fn sockets(&self) -> &Sockets;
 
     fn hooks(&self) -> &Hooks;
+
+    fn decoders(&self) -> &Decoders;
+
+    /// For the passwords of all HTTP listeners.
+    fn brake(&self) -> &Brake;
 
     fn cluster_id(&self) -> &str;
 

@@ -5,7 +5,7 @@
 //!
 //! **Invariant:** a service and the server know each other only through this crate. Calls to a service are [`hooks`].
 
-mod body_memory;
+mod bind;
 pub mod cluster;
 pub mod cut;
 pub mod figures;
@@ -14,7 +14,6 @@ mod host;
 pub mod http;
 mod jobs;
 pub mod jwt;
-mod listener;
 mod places;
 pub mod schemas;
 pub mod tasks;
@@ -38,10 +37,9 @@ use tokio::sync::{mpsc, oneshot};
 
 pub use thalweg_client::http as http_client;
 
-pub use self::body_memory::{BodyMemory, Transfer};
+pub use self::bind::bind;
 pub use self::host::{Credentials, Denial, Event, Host, Login};
 pub use self::jobs::{Job, Reply};
-pub use self::listener::{Accepted, Connected, Listener, bind};
 pub use self::places::{Occupant, Patience, Place, Placed, Places, Sockets};
 
 /// The limit on opening a connection, and on each response.

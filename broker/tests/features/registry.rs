@@ -1,6 +1,7 @@
 //! The schema registry of real processes. Its rules have tests in `broker/services/registry/`.
 
 mod cluster;
+mod decoders;
 mod http;
 mod topic;
 mod validation;

@@ -92,10 +92,16 @@ pub const fn is_under_replicated(in_sync: usize, expected: usize) -> bool {
 
 impl Health {
     pub async fn gather(brokers: &mut impl Brokers) -> Result<Self> {
+        let controller = nodes::controller(brokers).await?;
+        Self::with_controller(brokers, controller).await
+    }
+
+    /// For a caller that has asked for the controller's leader itself. Without one, that takes seconds.
+    pub async fn with_controller(brokers: &mut impl Brokers, controller: Option<i32>) -> Result<Self> {
         let (_, all) = nodes::all(brokers).await?;
         let ids = |is_down: bool| all.iter().filter(|it| it.is_fenced == is_down).map(|it| it.broker_id.0).collect();
         let (nodes_down, up): (Vec<i32>, Vec<i32>) = (ids(true), ids(false));
-        let (controller, duties) = (nodes::controller(brokers).await?, nodes::duties(brokers).await?);
+        let duties = nodes::duties(brokers).await?;
         let (moving, topics) = (reassign::ongoing(brokers).await?, brokers.topics().await?);
         let (mut own, mut refusing_writes, mut nodes_open_to_strangers) = (Vec::new(), BTreeSet::new(), Vec::new());
         for node in up {

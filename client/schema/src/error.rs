@@ -1,6 +1,8 @@
+use serde::{Deserialize, Serialize};
+
 pub type Result<T> = std::result::Result<T, Error>;
 
-#[derive(thiserror::Error, Clone, PartialEq, Eq, Debug)]
+#[derive(thiserror::Error, Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Error {
     /// The schema is wrong.
     #[error("{0}")]
@@ -14,6 +16,9 @@ pub enum Error {
     TooComplex(usize),
     #[error("it is too large to be decoded")]
     TooLarge,
+    /// The payload may be valid or not.
+    #[error("a rule of the schema cannot be checked: {0}")]
+    Unchecked(String),
 }
 
 impl Error {

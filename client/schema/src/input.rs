@@ -1,7 +1,99 @@
-//! Values as people give them: typed text, and rows of a table.
+//! Values as people give them: typed text, rows of a table, and the lines of decoded records.
 
+use crate::error::misfit;
 use crate::json::Json;
-use crate::{Error, Format, Parsed, Schema};
+use crate::wire::{Framed, SchemaKey, Side};
+use crate::{Error, Format, Origin, Parsed, Result, Schema};
+
+/// The way in which a key or value is written down.
+#[derive(Clone, Copy)]
+pub enum Notation<'a> {
+    /// JSON, or plain text for a schema without fields.
+    Text,
+    /// A row as an object of strings, or one cell as a string.
+    Cells { may_group_digits: bool },
+    /// The JSON of a decoded record. `origin` is the text of its [`Origin`].
+    Decoded { origin: &'a str },
+}
+
+/// Encodes the keys or the values of records.
+#[derive(Clone, Copy)]
+pub struct Encoder<'a> {
+    pub schema: &'a Schema,
+    pub side: Side,
+    /// An id goes before the payload, and a GUID into a header.
+    pub key: SchemaKey,
+    /// Picks a Protobuf message.
+    pub message: Option<&'a str>,
+}
+
+type Header = (Vec<u8>, Option<Vec<u8>>);
+
+impl Encoder<'_> {
+    /// Returns the bytes of the key or value, and replaces the header that names its schema.
+    pub fn encode(&self, text: &[u8], notation: Notation<'_>, headers: &mut Vec<Header>) -> Result<Vec<u8>> {
+        let body = self.body(text, notation)?;
+        let mut name = Vec::new();
+        self.key.put(&mut name);
+        headers.retain(|(other, _)| other != self.side.header().as_bytes());
+        if matches!(self.key, SchemaKey::Id(_)) {
+            return Ok([name, body].concat());
+        }
+
+        // Protobuf's path to the message goes into the header too.
+        let payload = match self.schema.format() {
+            Format::Protobuf => Framed::from_body(self.key, &body).message()?.1,
+            Format::Avro | Format::Json => &body,
+        };
+        name.extend_from_slice(body.split_at(body.len() - payload.len()).0);
+        headers.push((self.side.header().into(), Some(name)));
+        Ok(payload.to_vec())
+    }
+
+    fn body(&self, text: &[u8], notation: Notation<'_>) -> Result<Vec<u8>> {
+        let Self { schema, message, .. } = *self;
+        let text = str::from_utf8(text).map_err(|_| misfit!("it is not UTF-8"))?;
+        let value = match notation {
+            Notation::Text => schema.read(text, message)?,
+            Notation::Cells { may_group_digits } => self.typed_cells(text, may_group_digits)?,
+            Notation::Decoded { origin } => {
+                let origin: Origin = origin.parse()?;
+                let exact = text.parse().and_then(|value| schema.encode_again(&value, &origin, message));
+                return exact.or_else(|_| schema.encode_again(&schema.read(text, message)?, &origin, message));
+            }
+        };
+
+        let mut body = Vec::new();
+        schema.encode(&value, message, &mut body).map_err(|error| schema.locate(&value, message, &error))?;
+        Ok(body)
+    }
+
+    fn typed_cells(&self, text: &str, may_group_digits: bool) -> Result<Json> {
+        let typed = match text.parse()? {
+            row @ Json::Object(_) => self.schema.row(&row, self.message),
+            _ => self.schema.read(text, self.message)?,
+        };
+        if may_group_digits {
+            refuse_grouped_digits(&typed)?;
+            for (name, cell) in typed.as_object().into_iter().flatten() {
+                refuse_grouped_digits(cell).map_err(|error| error.within(name))?;
+            }
+        }
+        Ok(typed)
+    }
+}
+
+/// Spreadsheets use semicolons where the comma is the decimal mark, and a point then groups thousands.
+fn refuse_grouped_digits(cell: &Json) -> Result<()> {
+    let Some((whole, rest)) = cell.as_number().and_then(|number| number.as_str().split_once('.')) else {
+        return Ok(());
+    };
+    let first_group = whole.trim_start_matches('-');
+    if first_group == "0" || first_group.len() > 3 || rest.len() != 3 || rest.contains(['e', 'E']) {
+        return Ok(());
+    }
+    Err(misfit!("{cell} is ambiguous in a file with semicolons: write {whole}{rest}, or {cell}0 for the fraction"))
+}
 
 /// How a cell of a CSV file becomes a field's value.
 #[derive(Clone, Copy)]
@@ -17,17 +109,16 @@ impl Schema {
     }
 
     /// The input as JSON. A schema without fields also takes plain text, and any schema takes JSON in a string.
-    pub fn read(&self, bytes: &[u8], message: Option<&str>) -> Result<Json, String> {
-        let text = str::from_utf8(bytes).map_err(|_| "it is not UTF-8".to_owned())?;
+    fn read(&self, text: &str, message: Option<&str>) -> Result<Json> {
         let parsed = text.parse::<Json>();
         let inner = parsed.as_ref().ok().and_then(Json::as_str).and_then(|inner| inner.parse::<Json>().ok());
         if self.has_fields() {
-            return inner.map_or(parsed, Ok).map_err(|error| format!("it is not JSON: {error}"));
+            return inner.map_or(parsed, Ok).map_err(|error| misfit!("it is not JSON: {error}"));
         }
         let plain = (!text.trim_start().starts_with(['{', '[', '"'])).then(|| Json::from(text));
         let mut readings = [parsed.clone().ok(), inner, plain.clone()].into_iter().flatten();
         let fitting = readings.find(|value| self.encode(value, message, &mut Vec::new()).is_ok());
-        fitting.map_or(parsed.or_else(|error| plain.ok_or(format!("it is not JSON: {error}"))), Ok)
+        fitting.map_or(parsed.or_else(|error| plain.ok_or(misfit!("it is not JSON: {error}"))), Ok)
     }
 
     /// Gives the cells of a row, an object of strings, the types of their fields. An empty cell is null where the field
@@ -50,12 +141,12 @@ impl Schema {
 
     /// An error of [`Self::encode`], with its place. Protobuf's JSON mapping names no field in its errors, so the value
     /// is cut down to one that fails alike.
-    pub fn locate(&self, value: &Json, message: Option<&str>, error: &Error) -> String {
+    pub(crate) fn locate(&self, value: &Json, message: Option<&str>, error: &Error) -> Error {
         let reason =
             |error: &Error| error.to_string().split(" at line 1 column ").next().unwrap_or_default().to_owned();
         let problem = reason(error);
         if problem == error.to_string() {
-            return problem;
+            return error.clone();
         }
         let mut path: Vec<&String> = Vec::new();
         let mut place = value;
@@ -68,7 +159,7 @@ impl Schema {
             place = member;
         }
         let path: String = path.iter().map(|name| format!("/{name}")).collect();
-        if path.is_empty() { problem } else { format!("{path}: {problem}") }
+        if path.is_empty() { Error::Payload(problem) } else { misfit!("{path}: {problem}") }
     }
 
     fn column(&self, name: &str, message: Option<&str>) -> Option<Column> {

@@ -3,7 +3,8 @@
 //!
 //! **Invariant:** nothing here does I/O. An import or a `$ref` resolves to an [`Import`] or to a built-in file.
 //!
-//! **Invariant:** every recursion passes a budget or a limit on nesting, so no input overflows a stack.
+//! **Invariant:** every recursion of this crate passes a budget or a limit on nesting. Its libraries promise less, so
+//! the broker parses and decodes only in a decoder (ADR 0067).
 
 mod avro;
 mod decimal;
@@ -12,24 +13,35 @@ mod input;
 pub mod json;
 mod json_schema;
 pub mod limits;
+mod origin;
 mod protobuf;
 mod reason;
+mod record_names;
+mod sample;
 pub mod wire;
 
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::limits::Room;
+use serde::{Deserialize, Serialize};
+
+use crate::limits::{Room, Steps};
 pub use error::{Error, Result};
 use input::Column;
+pub use input::{Encoder, Notation};
 use json::Json;
-pub use protobuf::{imports_of, is_built_in};
+pub use origin::Origin;
+pub use protobuf::{decode_without_schema, imports_of, is_built_in};
 use reason::Reasons;
 pub use reason::{Reason, Roles};
-use wire::{Framed, MessagePath};
+pub use record_names::RecordNames;
+use wire::Framed;
 
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
+/// The member that has the content of an `Any` of an unknown type, in base64.
+pub const OPAQUE_MEMBER: &str = "@bytes";
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub enum Format {
     #[default]
     Avro,
@@ -72,14 +84,14 @@ pub struct Import<'a> {
 }
 
 /// Older registries stored schemas that today's refuse, such as Avro with invalid defaults. Those still serve.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Rigor {
     New,
     Stored,
 }
 
 /// The API's `compatibilityPolicy`, which only JSON Schema heeds.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum Policy {
     #[default]
     Strict,
@@ -165,18 +177,6 @@ impl Schema {
         Ok(reasons.into_list())
     }
 
-    /// The name that the subject strategies use: Avro's and Protobuf's full name, or JSON Schema's title.
-    pub fn record_name(&self, framed: Option<&Framed<'_>>) -> Result<Option<Cow<'_, str>>> {
-        Ok(match &self.parsed {
-            Parsed::Avro(avro) => avro.record_name().map(Cow::from),
-            Parsed::Protobuf(protobuf) => {
-                let path = framed.map(Framed::message).transpose()?.map_or(MessagePath::FIRST, |(path, _)| path);
-                Some(protobuf.message_name(path.indexes())?.into())
-            }
-            Parsed::Json(schema) => schema.title().map(Cow::from),
-        })
-    }
-
     /// The names of the top-level fields, which must not be among the metadata's reserved names.
     pub fn field_names(&self) -> Vec<&str> {
         match &self.parsed {
@@ -186,21 +186,17 @@ impl Schema {
         }
     }
 
-    /// Does now what the first payload would wait for, such as compiling patterns.
-    pub fn prepare(&self) {
-        match &self.parsed {
-            Parsed::Avro(_) => {}
-            Parsed::Protobuf(protobuf) => protobuf.prepare(),
-            Parsed::Json(schema) => schema.prepare(),
-        }
+    /// Checks that a payload decodes. A JSON document must also be valid.
+    pub fn check(&self, framed: &Framed<'_>) -> Result<()> {
+        self.check_within(framed, &mut Steps::default())
     }
 
-    /// Checks that a payload decodes, in a time that is linear in its size.
-    pub fn check(&self, framed: &Framed<'_>) -> Result<()> {
+    /// For one of a request's payloads.
+    pub fn check_within(&self, framed: &Framed<'_>, steps: &mut Steps) -> Result<()> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::check(avro, framed.payload()),
-            Parsed::Protobuf(protobuf) => framed.message().and_then(|(path, bytes)| protobuf.check(path, bytes)),
-            Parsed::Json(schema) => json_schema::validate(schema, &json_payload(framed)?, framed.payload().len()),
+            Parsed::Avro(avro) => avro::check(avro, framed.payload(), steps),
+            Parsed::Protobuf(protobuf) => protobuf.check(framed.message()?, steps),
+            Parsed::Json(schema) => schema.check(framed.payload()),
         }
     }
 
@@ -215,7 +211,7 @@ impl Schema {
             Parsed::Avro(avro) => avro::decode(avro, framed.payload(), room),
             Parsed::Protobuf(protobuf) => protobuf.decode(framed.message()?, room),
             Parsed::Json(_) => {
-                room.take(framed.payload().len() * Room::TEXT_FACTOR).and_then(|()| json_payload(framed))
+                room.take(framed.payload().len() * Room::TEXT_FACTOR).and_then(|()| json_payload(framed.payload()))
             }
         }
     }
@@ -242,11 +238,11 @@ impl Schema {
     /// Appends what follows the id in a key or value. `message` picks a Protobuf message other than the first.
     pub fn encode(&self, value: &Json, message: Option<&str>, out: &mut Vec<u8>) -> Result<()> {
         match &self.parsed {
-            Parsed::Avro(avro) => avro::encode(avro, value, out),
+            Parsed::Avro(avro) => avro::encode(avro, value, None, out),
             Parsed::Protobuf(protobuf) => protobuf.encode(value, message, out),
             Parsed::Json(schema) => {
                 let text = value.to_string();
-                json_schema::validate(schema, value, text.len())?;
+                schema.check(text.as_bytes())?;
                 out.extend_from_slice(text.as_bytes());
                 Ok(())
             }
@@ -254,7 +250,7 @@ impl Schema {
     }
 }
 
-fn json_payload(framed: &Framed<'_>) -> Result<Json> {
-    let text = std::str::from_utf8(framed.payload()).map_err(|_| Error::Payload("it is not UTF-8".to_owned()))?;
+fn json_payload(payload: &[u8]) -> Result<Json> {
+    let text = std::str::from_utf8(payload).map_err(|_| Error::Payload("it is not UTF-8".to_owned()))?;
     json::parse(text, json::Dialect::PAYLOAD).map_err(|error| Error::Payload(error.to_string()))
 }

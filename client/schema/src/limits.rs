@@ -10,7 +10,7 @@ pub const PROTOBUF_DEPTH_MAX: usize = 48;
 pub const SCHEMA_DEPTH_MAX: usize = 500;
 /// The steps of one comparison or printing.
 pub const SCHEMA_STEPS_MAX: usize = 10_000_000;
-/// Payloads are checked on a reactor's stack.
+/// The nesting of a payload.
 pub const PAYLOAD_DEPTH_MAX: usize = 200;
 /// The length of a name, with its namespace or package. Printing repeats names, so this bounds its output.
 pub const NAME_BYTES_MAX: usize = 512;
@@ -18,9 +18,33 @@ pub const NAME_BYTES_MAX: usize = 512;
 pub const DIGITS_MAX: usize = 1000;
 /// The reasons that one comparison gives.
 pub const REASONS_MAX: usize = 100;
-/// The patterns of a JSON schema that are compiled. Further ones match everything.
-pub const PATTERNS_MAX: usize = 256;
-pub const PATTERN_COMPILED_BYTES_MAX: usize = 256 << 10;
+/// One pattern of a JSON schema. A class such as `\p{L}` takes 50 kB for each repetition.
+pub const PATTERN_COMPILED_BYTES_MAX: usize = 64 << 20;
+
+/// The steps that the Avro and Protobuf payloads of one request have left.
+///
+/// Each payload adds steps by its size and its schema. The initial ones are for items that take no bytes.
+pub struct Steps(usize);
+
+impl Default for Steps {
+    fn default() -> Self {
+        Self(1 << 20)
+    }
+}
+
+impl Steps {
+    const PER_BYTE: usize = 64;
+
+    /// `width` is the number of the schema's fields that one byte can stand for.
+    pub(crate) fn grant(&mut self, bytes: usize, width: usize) -> Walk {
+        self.0 = self.0.saturating_add((bytes + 1).saturating_mul(Self::PER_BYTE + width));
+        Walk { depth: 0, depth_max: PAYLOAD_DEPTH_MAX, steps: 0, steps_max: self.0 }
+    }
+
+    pub(crate) const fn charge(&mut self, walk: &Walk) {
+        self.0 = self.0.saturating_sub(walk.steps);
+    }
+}
 
 /// The budget of a recursion.
 pub(crate) struct Walk {
@@ -33,15 +57,6 @@ pub(crate) struct Walk {
 impl Walk {
     pub(crate) const fn of_schema() -> Self {
         Self { depth: 0, depth_max: SCHEMA_DEPTH_MAX, steps: 0, steps_max: SCHEMA_STEPS_MAX }
-    }
-
-    /// Some values take no bytes, and JSON Schema tries alternatives, so a byte may take several steps.
-    pub(crate) const fn of_payload(bytes: usize) -> Self {
-        Self { depth: 0, depth_max: PAYLOAD_DEPTH_MAX, steps: 0, steps_max: 4096 + 64 * bytes }
-    }
-
-    pub(crate) const fn allow(&mut self, steps: usize) {
-        self.steps_max += steps;
     }
 
     pub(crate) const fn spend(&mut self, steps: usize) -> Result<()> {

@@ -3,11 +3,12 @@
 use std::fmt;
 
 use prost::encoding::{decode_varint, encode_varint};
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::Result;
 use crate::error::misfit;
 use crate::limits::PROTOBUF_DEPTH_MAX;
+use crate::{Format, Result};
 
 pub const KEY_HEADER: &str = "__key_schema_id";
 pub const VALUE_HEADER: &str = "__value_schema_id";
@@ -15,7 +16,45 @@ pub const VALUE_HEADER: &str = "__value_schema_id";
 const MAGIC_ID: u8 = 0;
 const MAGIC_GUID: u8 = 1;
 
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub enum Side {
+    Key,
+    Value,
+}
+
+impl Side {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Key => "key",
+            Self::Value => "value",
+        }
+    }
+
+    /// The header that can name its schema.
+    pub const fn header(self) -> &'static str {
+        match self {
+            Self::Key => KEY_HEADER,
+            Self::Value => VALUE_HEADER,
+        }
+    }
+}
+
+impl fmt::Display for Side {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
+
+/// Whether the schemas of a subject can be those of a topic's keys, under any strategy for the names of subjects.
+pub fn is_key_subject(subject: &str, topic: &str) -> bool {
+    let without_context = subject.rsplit(':').next().unwrap_or(subject);
+    match without_context.strip_suffix("-key") {
+        Some(owner) => owner == topic,
+        None => !subject.ends_with("-value"),
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum SchemaKey {
     Id(i32),
     Guid(Uuid),
@@ -64,6 +103,30 @@ impl<'a> Framed<'a> {
     pub fn of(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Self> {
         let (key, rest) = SchemaKey::split(header.unwrap_or(bytes))?;
         Some(Self { key, rest, apart: header.map(|_| bytes) })
+    }
+
+    /// `body` is what follows an id.
+    pub const fn from_body(key: SchemaKey, body: &'a [u8]) -> Self {
+        Self { key, rest: body, apart: None }
+    }
+
+    /// The inverse of [`Self::from_body`], also for a record whose header has the id.
+    pub fn put_body(&self, format: Format, out: &mut Vec<u8>) {
+        if format == Format::Protobuf && self.apart.is_some() {
+            let mut rest = self.rest;
+            match MessagePath::read(&mut rest) {
+                Ok(_) => out.extend_from_slice(self.rest.split_at(self.rest.len() - rest.len()).0),
+                Err(_) if self.rest.is_empty() => MessagePath::put(&[0], out),
+                // An empty body is as broken as this path.
+                Err(_) => return,
+            }
+        }
+        out.extend_from_slice(self.payload());
+    }
+
+    /// Kafka's `LongSerializer` writes eight bytes, of which the first is nearly always that of an id.
+    pub const fn may_be_integer(&self) -> bool {
+        matches!(self.key, SchemaKey::Id(_)) && self.apart.is_none() && self.rest.len() == 3
     }
 
     pub(crate) fn payload(&self) -> &'a [u8] {

@@ -36,6 +36,11 @@ impl Fetched {
         fetch::view(&self.frame, self.version, self.correlation_id)
     }
 
+    /// The bytes of [`Self::view`].
+    pub fn frame(&self) -> &[u8] {
+        &self.frame
+    }
+
     /// A part of [`Self::view`], without a copy.
     pub fn share(&self, part: &[u8]) -> Bytes {
         self.frame.slice_ref(part)

@@ -1,8 +1,8 @@
-//! A record as one line of JSON, which `consume --json` writes and `produce --json-lines` reads.
+//! A record as one line of JSON, which `consume --json` and the console's downloads write, and `produce --json-lines` reads.
 
 use serde::ser::{Error as _, Serialize, SerializeMap, Serializer};
-use serde_json::Value;
 use serde_json::value::RawValue;
+use thalweg_schema::Origin;
 
 use crate::encoding::{base64, hex};
 
@@ -23,7 +23,7 @@ pub struct Side<'a> {
 }
 
 pub struct Decoding<'a> {
-    pub schema: Option<Value>,
+    pub schema: Option<&'a Origin>,
     /// The reason why the payload stays as bytes.
     pub error: Option<&'a str>,
 }
@@ -41,6 +41,8 @@ pub enum Payload<'a> {
     Hex(&'a [u8]),
     /// Written as it is, so that numbers keep their digits.
     Json(String),
+    /// The console hides it.
+    Masked,
 }
 
 impl Record<'_> {
@@ -82,7 +84,8 @@ impl Side<'_> {
     fn put<M: SerializeMap>(&self, name: &str, map: &mut M) -> Result<(), M::Error> {
         self.payload.put(name, map)?;
         if let Some(Decoding { schema, error }) = &self.decoding {
-            map.serialize_entry(&format!("{name}_schema"), schema)?;
+            let schema = schema.map_or(Payload::Null, |origin| Payload::Json(origin.to_string()));
+            schema.put(&format!("{name}_schema"), map)?;
             map.serialize_entry(&format!("{name}_error"), error)?;
         }
         Ok(())
@@ -99,6 +102,7 @@ impl Payload<'_> {
             },
             Self::Base64(bytes) => map.serialize_entry(&format!("{name}_base64"), &base64(bytes)),
             Self::Hex(bytes) => map.serialize_entry(&format!("{name}_hex"), &hex(bytes)),
+            Self::Masked => map.serialize_entry(&format!("{name}_masked"), &true),
             Self::Json(json) => {
                 let raw: &RawValue = serde_json::from_str(json).map_err(M::Error::custom)?;
                 map.serialize_entry(name, raw)

@@ -1,12 +1,16 @@
-"""A schema registry that is full, or shares its topic with another."""
+"""A schema registry that is full, loses its decoders, or shares its topic with another."""
 
+import os
+import signal
+from contextlib import suppress
 from itertools import count
+from pathlib import Path
 
 from confluent_kafka import Producer
 
 from ..applications import ask_registry, joined, properties, register
 from ..site import Site
-from ..support import PATIENCE_SECONDS
+from ..support import PATIENCE_SECONDS, repeating
 
 
 def full_registry(site: Site) -> None:
@@ -22,6 +26,22 @@ def full_registry(site: Site) -> None:
     for path in ("subjects/runs-value", "subjects/runs-value?permanent=true"):
         assert ask_registry(node, "DELETE", path)[0] == 200
     low.ends()
+
+
+def killed_decoders(site: Site) -> None:
+    node = site.nodes[2]
+    failing = site.alert("DecodersFailing", instance=node.instance)
+
+    def parse_and_kill() -> None:
+        ask_registry(node, "POST", "compatibility/subjects/none/versions", {"schema": '"int"'})
+        for stat in Path("/proc").glob("[0-9]*/stat"):
+            with suppress(FileNotFoundError, ProcessLookupError):
+                if int(stat.read_text().rsplit(")", 1)[1].split()[1]) == node.process.pid:
+                    os.kill(int(stat.parent.name), signal.SIGKILL)
+
+    with repeating(parse_and_kill, 0.5):
+        failing.fires()
+    failing.ends()
 
 
 def second_registry(site: Site) -> None:

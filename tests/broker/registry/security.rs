@@ -118,6 +118,11 @@ fn users_have_the_rights_of_their_topics() {
         (reader, "POST /subjects/orders-value", order, 0),
         (reader, "GET /schemas/ids/3", Value::Null, 0),
         (reader, "GET /subjects/common/versions/1", Value::Null, 0),
+        (writer, "POST /subjects/common", record("Common", ""), 0),
+        (writer, "POST /subjects/common/versions", record("Common", ""), 0),
+        (writer, "POST /subjects/common", record("Common", "mine"), 40301),
+        (writer, "POST /subjects/common/versions", record("Common", "mine"), 40301),
+        (writer, "POST /subjects/salaries-value", record("Salary", ""), 40301),
         (reader, "GET /config", Value::Null, 0),
         (reader, "GET /schemas/ids/2", Value::Null, 40301),
         (reader, "GET /subjects/salaries-value/versions/1", Value::Null, 40301),
@@ -175,4 +180,20 @@ fn a_bearer_token_or_a_certificate_names_the_user() {
     };
     assert_eq!([with_certificate("admin"), with_certificate("alice")], [0, 40301]);
     assert_eq!(it.ask(&[], "GET /subjects", Value::Null), Value::Null);
+}
+
+#[test]
+fn guesses_are_braked_and_an_outdated_password_locks_nobody_out() {
+    if !have("registry", &[CURL]) {
+        return;
+    }
+    let jaas = format!("listener.name.outside.plain.sasl.jaas.config={USERS}");
+    let it = Secured::start("SASL_SSL", &["sasl.enabled.mechanisms=PLAIN", &jaas]);
+    let code = |password: &str| it.code(&["-u", &format!("admin:{password}")], "GET /subjects", Value::Null);
+    assert!((0..30).any(|_| code("outdated") == 429));
+    assert_eq!(code("a:b"), 0);
+
+    assert!((0..30).any(|guess| code(&guess.to_string()) == 429));
+    it.operate("topic create ends-the-cache-of-logins");
+    assert_eq!(code("a:b"), 0);
 }

@@ -6,8 +6,8 @@ mod schema_input;
 use libfuzzer_sys::fuzz_target;
 use thalweg_schema::json::Json;
 use thalweg_schema::limits::Room;
-use thalweg_schema::wire::{Framed, SchemaKey};
-use thalweg_schema::{Error, Rigor, Schema};
+use thalweg_schema::wire::{Framed, SchemaKey, Side};
+use thalweg_schema::{Encoder, Error, Notation, Rigor, Schema};
 
 fuzz_target!(|data: &[u8]| {
     let Some((&choice, data)) = data.split_first() else { return };
@@ -21,7 +21,7 @@ fuzz_target!(|data: &[u8]| {
     write(&schema, &value.parse().unwrap_or_else(|_| schema.row(&row, None)));
 
     let Some(framed) = Framed::of(payload, (!header.is_empty()).then_some(header)) else { return };
-    let _ = (schema.record_name(Some(&framed)), schema.check(&framed));
+    let _ = (schema.record_names().of(&framed).is_ok(), schema.type_name(&framed), schema.check(&framed));
     let _ = schema.each_word(&framed, Room(1 << 20), &mut |_| ());
     if let Ok(decoded) = schema.decode(&framed) {
         let mut heard = std::collections::HashSet::new();
@@ -35,6 +35,9 @@ fuzz_target!(|data: &[u8]| {
         let again = decoded.to_string().parse::<Json>();
         assert!(matches!(again, Ok(_) | Err(Error::TooDeep(_))), "{decoded} is no JSON: {again:?}");
         write(&schema, &decoded);
+        if again.is_ok() && schema.check(&framed).is_ok() {
+            copy(&schema, &framed, &decoded);
+        }
     }
 });
 
@@ -48,4 +51,16 @@ fn write(schema: &Schema, value: &Json) {
         assert!(matches!(checked, Ok(()) | Err(Error::TooDeep(_) | Error::TooComplex(_))), "{value}: {checked:?}");
         let _ = schema.decode(&framed);
     }
+}
+
+/// A valid payload keeps its bytes through `consume --decode --json` and `produce --schema`.
+fn copy(schema: &Schema, framed: &Framed<'_>, decoded: &Json) {
+    let Ok(origin) = schema.origin(framed, decoded, Room(1 << 24)).map(|origin| origin.to_string()) else { return };
+    let mut expected = Vec::new();
+    SchemaKey::Id(1).put(&mut expected);
+    framed.put_body(schema.format(), &mut expected);
+
+    let encoder = Encoder { schema, side: Side::Value, key: SchemaKey::Id(1), message: None };
+    let copied = encoder.encode(decoded.to_string().as_bytes(), Notation::Decoded { origin: &origin }, &mut Vec::new());
+    assert_eq!(copied, Ok(expected), "{decoded} with {origin}");
 }

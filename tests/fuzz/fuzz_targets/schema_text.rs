@@ -29,8 +29,7 @@ fuzz_target!(|data: &[u8]| {
     }
 
     let Ok(schema) = stored else { return };
-    schema.prepare();
-    let _ = (schema.normalized(), schema.field_names(), schema.record_name(None));
+    let _ = (schema.normalized(), schema.field_names(), schema.record_names(), schema.sample(None));
     for form in ["resolved", "serialized", "ignore_extensions"] {
         let _ = schema.formatted(form).map(|text| (text != schema.text()).then(|| parse(&text, Rigor::Stored)));
     }

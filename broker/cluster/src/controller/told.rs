@@ -58,6 +58,7 @@ fn of_security(change: &SecurityChange) -> String {
         SecurityChange::SetToken { token } => format!("delegation token of {}", token.owner),
         SecurityChange::RenewToken { .. } => "delegation token renewed".to_owned(),
         SecurityChange::DeleteToken { .. } => "delegation token deleted".to_owned(),
+        SecurityChange::LogOut { logout, .. } => format!("logout of user {}", logout.user),
     }
 }
 

@@ -10,10 +10,21 @@ pub struct Position {
     pub offset: i64,
 }
 
+impl Position {
+    /// The offset of a partition in which the group has committed nothing.
+    pub const UNCOMMITTED: i64 = -1;
+}
+
 /// The committed records from a [`Position`] on, without those that retention has deleted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Backlog {
     pub records: u64,
     /// The age of the first batch by its timestamp. 0 if there is none, or if it was not read.
     pub age_ms: u64,
+    /// The offsets between the position and the log's start. Release 0.3.0 sends neither this field nor the next.
+    #[serde(default)]
+    pub deleted: u64,
+    /// An open transaction begins at the position.
+    #[serde(default)]
+    pub awaits_transaction: bool,
 }

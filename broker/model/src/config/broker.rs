@@ -22,7 +22,7 @@ use super::listeners::{HostPort, Listener};
 use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::MonitoringSettings;
-use super::services::{ConsoleSettings, RegistrySettings, RemoteSettings};
+use super::services::{ConsoleSettings, DecoderSettings, RegistrySettings, RemoteSettings};
 use super::transactions::TransactionSettings;
 use crate::limits::{FileNeeds, FileShares, PEER_FRAME_EXTRA_BYTES};
 use crate::security::acl::Authorizer;
@@ -181,6 +181,8 @@ pub struct Config {
     pub registry: RegistrySettings,
     pub remote: RemoteSettings,
     pub console: ConsoleSettings,
+    pub decoders: DecoderSettings,
+    pub http_host_names: Vec<String>,
     pub balance: BalanceSettings,
     pub transactions: TransactionSettings,
     pub share: ShareSettings,

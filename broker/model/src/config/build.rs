@@ -43,6 +43,8 @@ impl Config {
             registry: from.registry(&bound)?,
             remote: from.remote()?,
             console: from.console(&bound)?,
+            decoders: from.decoders(&machine)?,
+            http_host_names: from.list("thalweg.http.host.names")?,
             listeners: bound,
             advertised_listeners,
             bootstrap_servers: from.host_ports("controller.quorum.bootstrap.servers")?,

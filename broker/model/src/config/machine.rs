@@ -24,6 +24,9 @@ const MEMORY_SHARE: usize = 4;
 const STATE_MEMORY_SHARE: usize = 8;
 const READ_CACHE_SHARE: usize = 8;
 const DEDUPE_BUFFER_SHARE: usize = 16;
+/// The caches give way to the decoders, so this share is no part of that sum.
+const DECODER_SHARE: usize = 4;
+const DECODERS_BYTES_MIN: usize = 128 << 20;
 
 impl Machine {
     /// Reads this host's properties. The name falls back to `localhost`.
@@ -44,6 +47,10 @@ impl Machine {
 
     pub(super) fn default_read_cache_bytes(&self) -> usize {
         self.share(READ_CACHE_SHARE)
+    }
+
+    pub(super) fn default_decoder_memory_bytes(&self) -> usize {
+        self.share(DECODER_SHARE).max(DECODERS_BYTES_MIN)
     }
 
     /// The cap on Kafka's default of `log.cleaner.dedupe.buffer.size`.

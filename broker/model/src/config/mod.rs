@@ -42,8 +42,8 @@ pub use load::{ConfigError, Ignored, Loaded, Mistake, ShellSyntax, Warning, igno
 pub use machine::Machine;
 pub use scope::is_sensitive;
 pub use services::{
-    ConsoleSettings, Mask, OidcSettings, PublicUrl, RegistrySettings, RemoteSettings, SchemaRule, SchemaRules,
-    StoreUrl, SubjectStrategy,
+    Color, ConnectCluster, ConsoleSettings, DecoderSettings, Mask, OidcSettings, PublicUrl, RegistrySettings,
+    RemoteSettings, SchemaRule, SchemaRules, StoreUrl, SubjectStrategy,
 };
 pub use tables::TopicConfig;
 pub use topic::CompressionType;

@@ -2,7 +2,8 @@
 
 use super::{PEER_HANDSHAKES_MAX, PEER_STRANGERS_MAX, QUOTA_CONNECTIONS_HELD_MAX, SERVICE_CONNECTIONS_MAX};
 
-/// Standard streams, the services' runtimes and listeners, the audit log, and short reads such as of certificates.
+/// Standard streams, the services' runtimes and listeners, six decoders, the audit log, and short reads such as of
+/// certificates.
 const PROCESS_FILES: usize = 48;
 /// A core's eventfd, and either its ring with a duplicate for messages, or its epoll instance and timerfd.
 const REACTOR_FILES: usize = 3;
@@ -39,7 +40,9 @@ impl FileNeeds {
     /// The descriptors that stay open whatever the load.
     pub const fn fixed(&self) -> usize {
         let copying_files = (self.cores / 2).saturating_sub(1) * RUNTIME_FILES;
+        let further_decoders = self.cores.saturating_sub(2);
         PROCESS_FILES
+            + further_decoders
             + copying_files
             + self.listeners_and_locks
             + self.cores * (REACTOR_FILES + REACH_FILES + self.wal_files_per_core)

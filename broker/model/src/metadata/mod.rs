@@ -12,6 +12,7 @@ pub mod json;
 mod leadership;
 mod level;
 mod links;
+mod logouts;
 mod partition;
 mod records;
 mod remote;
@@ -31,6 +32,7 @@ pub use links::{
     Fence, Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, Reservations, SealedLogin,
     Succession, is_local_setting, is_mirrorable,
 };
+pub use logouts::{Logout, Logouts};
 pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
 pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};

@@ -1,4 +1,4 @@
-//! The credentials, ACLs, quotas and delegation tokens in the image.
+//! The credentials, ACLs, quotas, delegation tokens and logouts in the image.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::{Command, ImageRecord, Outcome, Rejection};
+use super::{Command, ImageRecord, Logout, Logouts, Outcome, Rejection};
 use crate::limits::ACLS_PER_COMMAND_MAX;
 use crate::quota::find::QuotaEntity;
 use crate::security::acl::{Acl, AclIndex};
@@ -23,6 +23,7 @@ pub struct SecurityImage {
     pub quotas: OrdMap<QuotaEntity, Arc<BTreeMap<String, String>>>,
     /// By token id.
     pub tokens: OrdMap<Arc<str>, Arc<DelegationToken>>,
+    pub logouts: Logouts,
 }
 
 /// The numbers are those of Kafka's protocol.
@@ -96,6 +97,11 @@ pub enum SecurityChange {
     DeleteToken {
         token_id: String,
     },
+    /// Needs cluster level 6. With a date, it also forgets the logouts of sessions that have ended.
+    LogOut {
+        logout: Logout,
+        date_ms: Option<i64>,
+    },
 }
 
 impl From<SecurityChange> for Command {
@@ -148,6 +154,12 @@ impl SecurityImage {
             SecurityChange::DeleteToken { token_id } => {
                 self.tokens.remove(token_id.as_str());
             }
+            SecurityChange::LogOut { logout, date_ms } => {
+                if let Some(date_ms) = date_ms {
+                    self.logouts.expire(date_ms);
+                }
+                self.logouts.add(logout);
+            }
         }
         Ok(Outcome::Done)
     }
@@ -162,7 +174,7 @@ impl SecurityImage {
 
     /// The changes that rebuild this image from an empty one.
     pub(super) fn records(&self) -> impl Iterator<Item = ImageRecord> {
-        let Self { acls, acl_index: _, scram, quotas, tokens } = self;
+        let Self { acls, acl_index: _, scram, quotas, tokens, logouts } = self;
         // ACLs are split across records, because an oversized record could not be read back.
         let mut acls = acls.iter();
         let acls = std::iter::from_fn(move || {
@@ -180,7 +192,8 @@ impl SecurityImage {
             unset: Vec::new(),
         });
         let tokens = tokens.values().map(|token| SecurityChange::SetToken { token: DelegationToken::clone(token) });
-        let all = acls.chain(scram).chain(quotas).chain(tokens);
+        let logouts = logouts.iter().map(|logout| SecurityChange::LogOut { logout: logout.clone(), date_ms: None });
+        let all = acls.chain(scram).chain(quotas).chain(tokens).chain(logouts);
         all.map(|change| ImageRecord::Security { change })
     }
 }
@@ -250,6 +263,10 @@ mod tests {
             },
             SecurityChange::SetQuotas { entity: entity.clone(), set: BTreeMap::from([rate.clone()]), unset: vec![] },
             SecurityChange::SetToken { token },
+            SecurityChange::LogOut {
+                logout: Logout { ends_ms: 2, session: "s".to_owned(), user: "alice".to_owned() },
+                date_ms: Some(1),
+            },
         ];
         for change in changes {
             image.apply(change).unwrap();

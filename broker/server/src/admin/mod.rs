@@ -2,44 +2,44 @@
 //! busy.
 
 mod in_sync;
-mod listener;
 
-use std::future::pending;
 use std::net::TcpListener;
+use std::rc::Rc;
 use std::sync::Arc;
 
-use futures::FutureExt as _;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
-use thalweg_service::http::HttpServer;
+use thalweg_service::http::{Connection, HttpServer, Limits, OpenTo, Site};
+use tokio::task::LocalSet;
 
-use self::listener::Limited;
 use crate::cores::Shared;
 use crate::scrape::{Query, scrape};
 
-/// The limit is hyper's default.
-const HTTP: HttpServer = HttpServer { head_bytes_max: 408 << 10, capitalizes_headers: false };
+struct Admin(Arc<Shared>);
 
 /// Serves until the process ends. The listener is bound already.
 pub fn start(shared: Arc<Shared>, listener: TcpListener) -> std::io::Result<()> {
     listener.set_nonblocking(true)?;
-    thalweg_service::spawn("admin", async move {
-        let places = Arc::clone(&shared.services.sockets.admin);
-        match tokio::net::TcpListener::from_std(listener) {
-            Ok(listener) => serve(shared, Limited::new(listener, places)).await,
-            Err(error) => tracing::error!(%error, "the admin listener ended"),
-        }
-    })
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
+    let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(listener) })?;
+    let server = HttpServer::new(socket, &shared.services.sockets.admin, &shared.config, OpenTo::Programs);
+    let serve = move || LocalSet::new().block_on(&runtime, server.serve(Rc::new(Admin(shared))));
+    std::thread::Builder::new().name("admin".to_owned()).spawn(serve).map(drop)
 }
 
-async fn serve(shared: Arc<Shared>, listener: Limited) {
-    loop {
-        let guest = listener.accept().await;
-        let shared = Arc::clone(&shared);
-        let exchange = move |request| answer(Arc::clone(&shared), request).map(Ok);
-        // A guest's stream times out by itself.
-        tokio::spawn(HTTP.serve(guest, exchange, pending()));
+impl Site for Admin {
+    const NAME: &'static str = "admin listener";
+    const LIMITS: Limits = Limits::ADMIN;
+    const CAPITALIZES_HEADERS: bool = false;
+    type Body = String;
+
+    async fn answer(self: &Rc<Self>, request: Request<Incoming>, _: &Connection) -> Response<String> {
+        answer(Arc::clone(&self.0), request).await
+    }
+
+    fn forbid(&self, why: &'static str) -> Response<String> {
+        text(StatusCode::FORBIDDEN, format!("{why}\n"))
     }
 }
 

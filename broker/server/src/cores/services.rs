@@ -4,11 +4,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
+use thalweg_decoder::Decoders;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::Principal;
 use thalweg_service::hooks::Hooks;
+use thalweg_service::http::Brake;
 use thalweg_service::{Job, Opening, Sockets};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
@@ -21,6 +23,8 @@ pub(crate) struct Services {
     pub(crate) image: ArcSwap<ClusterImage>,
     pub(crate) config: ArcSwap<Config>,
     pub(crate) hooks: Hooks,
+    pub(crate) decoders: Decoders,
+    pub(crate) brake: Brake,
     pub(crate) jobs: Arc<[mpsc::UnboundedSender<Job>]>,
     /// One for each core. The first core hands them out when the node is ready.
     queued_jobs: Mutex<Vec<mpsc::UnboundedReceiver<Job>>>,
@@ -42,6 +46,8 @@ impl Services {
             image: ArcSwap::default(),
             config: ArcSwap::from_pointee(config.clone()),
             hooks: Hooks::default(),
+            decoders: Decoders::new(config.decoders.memory_bytes, config.decoders.cpu_time, config.cores),
+            brake: Brake::default(),
             jobs: jobs.into(),
             queued_jobs: Mutex::new(queued_jobs),
             requests,

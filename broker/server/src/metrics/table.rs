@@ -72,11 +72,18 @@ metrics! {
     "Groups and transactions" {
         groups: Gauge[protocol, state], "Groups that this node coordinates: classic, consumer, share or streams";
         groups_lag_max_records: Peak[], "Largest lag of a group that this node coordinates";
+        groups_unmeasured_partitions: Gauge[], "Partitions that the lag of this node's groups omits";
         group_members: Gauge[group, protocol] from Topic, "Members of a group";
         group_rebalances_total: Counter[group] from Topic, "Generation or epoch of a group, which each rebalance raises";
         group_lag_records: Gauge[group, topic] from Topic,
             "Offsets between the committed offsets and the high watermarks; for a share group, unfinished records";
         group_lag_seconds: Peak[group, topic] from Topic, "Age of the oldest record that the group has not committed";
+        group_uncommitted_records: Gauge[group, topic] from Topic,
+            "Records of partitions without a commit, if the group has members and a commit in the topic; absent at 0";
+        group_deleted_unread_records: Gauge[group, topic] from Topic,
+            "Offsets between the committed offsets and the starts of the logs; absent at 0";
+        group_awaited_transactions: Gauge[group, topic] from Topic,
+            "Partitions in which an open transaction begins at the committed offset; absent at 0";
         group_unmeasured_partitions: Gauge[group] from Topic,
             "Partitions that the lag omits because their leader did not respond";
         group_partition_lag_records: Peak[group, topic, partition] from Partition, "Lag of one partition";
@@ -214,6 +221,11 @@ metrics! {
         registry_memory_limit_bytes: Gauge[], "Memory at which registrations are refused";
         registry_skipped_records_total: Counter[], "Records of _schemas that are unreadable or reuse an id";
         registry_refused_batches_total: Counter[], "Produced batches that failed schema validation";
+        decoders: Gauge[purpose], "Child processes that parse schemas and decode records: for validation, registry or console";
+        decoder_resident_memory_bytes: Gauge[purpose], "Memory of the decoders";
+        decoder_jobs_total: Counter[purpose], "Jobs that the decoders were given";
+        decoder_failures_total: Counter[purpose, cause],
+            "Decoders that ended by a limit on memory or time, a crash or an interruption, or did not start";
     }
     "Connections and clients" {
         connections: Gauge[core], "Open connections";

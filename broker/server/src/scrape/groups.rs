@@ -1,6 +1,6 @@
 //! The metrics of the groups and transactions that one core coordinates.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -86,6 +86,7 @@ impl Sample for GroupsSample {
     fn report(&self, series: &mut Series, detail: Detail) {
         series.merge(&self.transactions);
         series.add(Metric::groups_lag_max_records, &[], 0);
+        series.add(Metric::groups_unmeasured_partitions, &[], 0);
         let backlogs = self.backlogs.iter().flatten().copied().collect();
         self.groups.iter().for_each(|group| group.report(series, &backlogs, detail));
     }
@@ -97,6 +98,13 @@ impl Survey<'_> {
         let mut group = Group { summary, offsets: Vec::new(), omitted: 0 };
         for (topic, offsets) in committed.iter().filter_map(|(name, offsets)| Some((image.topic(name)?, offsets))) {
             offsets.iter().for_each(|(partition, offset)| self.add_offset(&mut group, topic, *partition, offset.0, 0));
+            if group.summary.members > 0 && offsets.len() < topic.partitions.len() {
+                let committed: HashSet<_> = offsets.iter().map(|(partition, _)| *partition).collect();
+                let all = (0..).take(topic.partitions.len()).map(PartitionIndex);
+                for partition in all.filter(|partition| !committed.contains(partition)) {
+                    self.add_position(&mut group, topic, partition, Position::UNCOMMITTED, 0);
+                }
+            }
         }
         if &*group.summary.protocol == "share" {
             self.add_share_offsets(&mut group).await;
@@ -120,7 +128,20 @@ impl Survey<'_> {
 
     fn add_offset(&mut self, group: &mut Group, topic: &Topic, partition: PartitionIndex, offset: i64, finished: u64) {
         // A negative offset means that the group has not started.
-        let Some(info) = topic.partition(partition).filter(|_| offset >= 0) else { return };
+        if offset >= 0 {
+            self.add_position(group, topic, partition, offset, finished);
+        }
+    }
+
+    fn add_position(
+        &mut self,
+        group: &mut Group,
+        topic: &Topic,
+        partition: PartitionIndex,
+        offset: i64,
+        finished: u64,
+    ) {
+        let Some(info) = topic.partition(partition) else { return };
         if self.offsets_left == 0 {
             group.omitted += 1;
             return;
@@ -145,6 +166,19 @@ impl Group {
                 continue;
             };
             let labels = [id.clone(), Label::Text(Arc::clone(&offset.topic)), offset.partition.0.into()];
+            // Most groups have none of these, and each series counts against a limit.
+            let mut add_finding = |metric, value: u64| {
+                if value > 0 {
+                    series.add(metric, &labels[..2], value);
+                }
+            };
+            if offset.position.offset == Position::UNCOMMITTED {
+                add_finding(Metric::group_uncommitted_records, backlog.records);
+                continue;
+            }
+            add_finding(Metric::group_deleted_unread_records, backlog.deleted);
+            add_finding(Metric::group_awaited_transactions, backlog.awaits_transaction.into());
+
             let lag = backlog.records.saturating_sub(offset.finished);
             total += lag;
             series.add(Metric::group_lag_records, &labels[..2], lag);
@@ -155,6 +189,7 @@ impl Group {
             }
         }
         series.add(Metric::groups_lag_max_records, &[], total);
+        series.add(Metric::groups_unmeasured_partitions, &[], unmeasured);
         series.add(Metric::groups, &[protocol.clone(), state], 1);
         let labels = [id, protocol];
         series.add(Metric::group_members, &labels, *members);

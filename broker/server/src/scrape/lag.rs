@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use thalweg_admin::groups::lag::unread;
+use thalweg_admin::groups::lag::{unread, waits_at};
 use thalweg_cluster::question::lag::{Backlog, Position};
 use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_model::CoreId;
@@ -72,13 +72,26 @@ async fn measure_all(core: Core, positions: Vec<Position>) -> Vec<(Position, Bac
 
 async fn measure(core: &Core, position: Position, deadline: Instant) -> Option<Backlog> {
     let group = GroupId(position.group);
-    let log = core.with_partition(group, |partition| partition.serves().then(|| Rc::clone(&partition.log)))??;
-    let unread = unread(position.offset, log.borrow().log_start_offset().0..log.borrow().high_watermark().0);
+    let (log, stable) = core.with_partition(group, |partition| {
+        partition.serves().then(|| (Rc::clone(&partition.log), partition.last_stable_offset()))
+    })??;
+    let start = log.borrow().log_start_offset();
+    let unread = unread(position.offset, start.0..log.borrow().high_watermark().0);
     let (from, end) = (KafkaOffset(unread.start), KafkaOffset(unread.end));
+    let records = end.since(from).unsigned_abs();
+    if position.offset == Position::UNCOMMITTED {
+        return Some(Backlog { records, age_ms: 0, deleted: 0, awaits_transaction: false });
+    }
+
     let timestamp =
         if from < end { timestamp_at(&core.recorder.timestamps, &log, from, end, deadline).await } else { None };
     let age_ms = timestamp.filter(|at| at.0 >= 0).map_or(0, |at| core.wall_clock().0 - at.0);
-    Some(Backlog { records: end.since(from).unsigned_abs(), age_ms: u64::try_from(age_ms).unwrap_or(0) })
+    Some(Backlog {
+        records,
+        age_ms: u64::try_from(age_ms).unwrap_or(0),
+        deleted: u64::try_from(start.0.saturating_sub(position.offset)).unwrap_or(0),
+        awaits_transaction: stable < end && waits_at(position.offset, stable.0),
+    })
 }
 
 async fn timestamp_at(

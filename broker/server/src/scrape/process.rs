@@ -40,6 +40,7 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
         .get()
         .into_iter()
         .for_each(|registry| report_registry(series, &registry.figures(), config));
+    shared.services.decoders.figures().iter().for_each(|pool| report_decoders(series, pool));
     for (dir, encryption) in &shared.encryption {
         series.add(Metric::drive_encrypted, &[dir.as_path().into()], *encryption != Encryption::None);
     }
@@ -138,6 +139,16 @@ fn report_registry(series: &mut Series, stats: &thalweg_service::figures::Regist
     series.add(Metric::registry_memory_limit_bytes, &[], config.registry.memory_bytes);
     series.add(Metric::registry_skipped_records_total, &[], stats.skipped_records);
     series.add(Metric::registry_refused_batches_total, &[], stats.refused_batches);
+}
+
+fn report_decoders(series: &mut Series, pool: &thalweg_decoder::Figures) {
+    let purpose = [pool.purpose.into()];
+    series.add(Metric::decoders, &purpose, pool.processes);
+    series.add(Metric::decoder_resident_memory_bytes, &purpose, pool.resident_bytes);
+    series.add(Metric::decoder_jobs_total, &purpose, pool.jobs);
+    for (cause, count) in pool.failures {
+        series.add(Metric::decoder_failures_total, &[pool.purpose.into(), cause.into()], count);
+    }
 }
 
 fn report_logs(series: &mut Series, shared: &Shared) {

@@ -6,12 +6,14 @@ use std::sync::atomic::Ordering;
 
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
+use thalweg_decoder::Decoders;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::Principal;
 use thalweg_protocol::audit::Actor;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_service::hooks::Hooks;
+use thalweg_service::http::Brake;
 use thalweg_service::schemas::Schemas;
 use thalweg_service::{Caller, Credentials, Denial, Event, Host, Login, Sockets};
 
@@ -34,6 +36,14 @@ impl Host for Shared {
 
     fn hooks(&self) -> &Hooks {
         &self.services.hooks
+    }
+
+    fn decoders(&self) -> &Decoders {
+        &self.services.decoders
+    }
+
+    fn brake(&self) -> &Brake {
+        &self.services.brake
     }
 
     fn cluster_id(&self) -> &str {

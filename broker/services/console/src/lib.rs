@@ -6,7 +6,7 @@
 //!                              └► figures ─► the nodes' metrics, as the console
 //! ```
 //!
-//! One thread runs all requests. Decoding, searching and hashing run on workers.
+//! One thread runs all requests. Decoders decode and search records, and workers wait for them and hash passwords.
 //!
 //! **Invariant:** only templates make [`ui::Html`], and they escape every other value.
 //!
@@ -30,10 +30,19 @@ use std::io;
 use std::net::TcpListener;
 use std::rc::Rc;
 
+use bytes::Bytes;
+use thalweg_decoder::{Failure, Job, Source};
 use thalweg_model::config::{Config, ConsoleSettings, HostPort};
+use thalweg_service::http::{HttpServer, OpenTo, SharedTls};
+use thalweg_service::schemas::Schemas;
 use thalweg_service::workers::{self, Workers};
-use thalweg_service::{Broker, Listener, Start};
+use thalweg_service::{Broker, Start};
 use tokio::task::LocalSet;
+
+use self::problem::Problem;
+pub use self::records::JOBS;
+#[cfg(any(test, feature = "fuzzing"))]
+pub use self::records::fuzzing;
 
 /// The name of the service, in client ids and the audit log.
 const NAME: &str = "console";
@@ -50,6 +59,22 @@ struct Console {
     logins: login::Logins,
     budgets: limits::Budgets,
     progress: pages::groups::Observations,
+    connect: pages::connect::Calls,
+}
+
+impl Console {
+    /// Runs a job in a decoder.
+    async fn decode<J>(&self, job: J, bytes: Bytes, schemas: Vec<Source>) -> Result<J::Output, Failure>
+    where
+        J: Job<Output: Send> + Send + 'static,
+    {
+        let decoders = self.broker.host().decoders().console.clone();
+        self.workers.run(move || decoders.run(&job, &bytes, &schemas)).await
+    }
+
+    fn registry(&self) -> Result<&dyn Schemas, Problem> {
+        self.broker.host().schemas().ok_or_else(|| Problem::busy("The schema registry is starting."))
+    }
 }
 
 /// Binds the console's port. Without one, the console does not start.
@@ -86,6 +111,7 @@ fn start(broker: Broker, socket: TcpListener, address: &HostPort) -> Result<(), 
         logins: login::Logins::new(),
         budgets: limits::Budgets::new(),
         progress: pages::groups::Observations::default(),
+        connect: pages::connect::Calls::new(&settings.connect),
         broker,
         settings,
         base,
@@ -102,11 +128,18 @@ fn run(
     let runtime = workers::runtime(NAME)?;
     socket.set_nonblocking(true)?;
     let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(socket) })?;
-    let listener = Listener::new(NAME, socket, &broker.host().sockets().console);
+    let config = broker.host().config();
+    let open_to = if config.console.needs_login { OpenTo::Nobody } else { OpenTo::Browsers };
+    let server = HttpServer::new(socket, &broker.host().sockets().console, &config, open_to)
+        .with_tls(SharedTls { broker: broker.clone(), listener: config.console.security_listener });
     workers::start_thread(NAME, move || {
         LocalSet::new().block_on(&runtime, async {
             let console = Rc::new(console(broker));
-            tokio::join!(http::serve(Rc::clone(&console), listener), console.clients.close_idle());
+            tokio::join!(
+                server.serve(Rc::clone(&console)),
+                console.clients.close_idle(),
+                login::keep_publishing(&console)
+            );
         });
     })
 }

@@ -4,19 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thalweg_schema::limits::Room;
-use thalweg_service::BodyMemory;
+use thalweg_service::http::BodyMemory;
 use tokio::sync::Semaphore;
 
-/// A connection is closed after between one and two of these without a request or progress.
-pub(crate) const CONNECTION_IDLE: Duration = Duration::from_secs(30);
-/// A request's line and headers. An address holds up to six bytes for each partition.
-pub(crate) const HEAD_BYTES_MAX: usize = 128 << 10;
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 20;
-/// Before a login, no body may be larger. Smaller ones count against no budget.
-pub(crate) const SMALL_BODY_BYTES: usize = 16 << 10;
-pub(crate) const BODY_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The threads that decode and search.
+/// The threads that wait for decoders.
 pub(crate) const WORKERS: usize = 2;
 /// A request to a node, for a page and for a change.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);

@@ -61,9 +61,10 @@ impl Params {
         self.get(name).map(|text| text.parse().map_err(|_| invalid(text))).transpose()
     }
 
-    pub(crate) fn time_ms(&self, name: &str) -> Result<i64> {
+    /// A time such as `-15m` counts from `now_ms`.
+    pub(crate) fn time_ms(&self, name: &str, now_ms: i64) -> Result<i64> {
         let text = self.get(name).unwrap_or_default();
-        thalweg_text::time::parse(text, crate::now_ms()).ok_or_else(|| {
+        thalweg_text::time::parse(text, now_ms).ok_or_else(|| {
             Problem::invalid(if text.is_empty() {
                 "The time is missing.".to_owned()
             } else {

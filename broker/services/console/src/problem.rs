@@ -1,6 +1,7 @@
 //! Errors for the visitor: what failed, and what to do.
 
 use hyper::StatusCode;
+use thalweg_decoder::Failure;
 use thalweg_protocol::ErrorCode;
 use thalweg_service::schemas::Refusal;
 use thalweg_text::files::Flaw;
@@ -127,5 +128,12 @@ impl From<Refusal> for Problem {
 impl From<Flaw> for Problem {
     fn from(flaw: Flaw) -> Self {
         Self { hint: flaw.hint, ..Self::invalid(flaw.problem) }
+    }
+}
+
+impl From<Failure> for Problem {
+    fn from(failure: Failure) -> Self {
+        let message = format!("The input was not processed: {failure}.");
+        if failure.is_passing() { Self::busy(message) } else { Self::invalid(message) }
     }
 }

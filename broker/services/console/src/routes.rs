@@ -4,7 +4,7 @@ use futures::future::LocalBoxFuture;
 
 use self::Class::{Change, Login, Page, Step, Upload};
 use crate::http::Reply;
-use crate::pages::{access, groups, links, nodes, overview, schemas, store, topics};
+use crate::pages::{access, connect, groups, links, nodes, overview, schemas, settings, store, topics};
 use crate::problem::Result;
 use crate::visit::Visit;
 use crate::{login, params, records};
@@ -45,6 +45,8 @@ const ROUTES: &[Route] = routes! {
 
     "nodes" Page nodes::list,
     "nodes/*" Page nodes::show,
+    "nodes/*/settings" Page settings::of_node,
+    "nodes/*/alter" Change settings::alter_node,
     "nodes/*/maintenance" Change nodes::maintenance,
     "nodes/*/decommission" Change nodes::decommission,
     "nodes/*/activate" Change nodes::activate,
@@ -53,9 +55,9 @@ const ROUTES: &[Route] = routes! {
     "topics" Page topics::list,
     "create-topic" Change topics::create,
     "topics/*" Page topics::show,
-    "topics/*/settings" Page topics::settings,
+    "topics/*/settings" Page settings::of_topic,
     "topics/*/consumers" Page topics::consumers,
-    "topics/*/alter" Change topics::alter,
+    "topics/*/alter" Change settings::alter_topic,
     "topics/*/add-partitions" Change topics::add_partitions,
     "topics/*/trim" Change topics::trim,
     "topics/*/delete" Change topics::delete,
@@ -63,6 +65,7 @@ const ROUTES: &[Route] = routes! {
     "topics/*/records" Step records::list,
     "topics/*/records/*/*" Step records::show,
     "topics/*/records/*/*/value" Step records::download_value,
+    "topics/*/records/*/*/send" Change records::send_again,
     "topics/*/download" Page records::download,
     "topics/*/produce" Change records::produce,
     "topics/*/copy" Change records::copy,
@@ -72,6 +75,12 @@ const ROUTES: &[Route] = routes! {
     "groups/*" Page groups::show,
     "groups/*/reset" Change groups::reset,
     "groups/*/delete" Change groups::delete,
+
+    "connect" Page connect::list,
+    "connect/*/*" Page connect::show,
+    "connect/*/*/pause" Change connect::pause,
+    "connect/*/*/resume" Change connect::resume,
+    "connect/*/*/restart" Change connect::restart,
 
     "links" Page links::list,
     "links/*" Page links::show,

@@ -17,6 +17,7 @@ use crate::limits::CHANGE_TIMEOUT;
 use crate::login::Identity;
 use crate::params::Params;
 use crate::problem::{Problem, Result};
+use crate::ui::Review;
 
 pub(crate) struct Visit {
     pub(crate) console: Rc<Console>,
@@ -33,6 +34,7 @@ pub(crate) struct Visit {
     pub(crate) token: String,
     pub(crate) is_post: bool,
     pub(crate) form: Params,
+    pub(crate) review: Review,
     /// An uploaded file.
     pub(crate) file: Bytes,
 }
@@ -108,19 +110,18 @@ impl Visit {
         Err(Problem::denied(format!("You lack the right `{operation:?}` on {what}.")))
     }
 
-    /// A topic in this node's metadata.
+    /// A topic in this node's metadata. A change then depends on its id.
     pub(crate) fn topic(&self, name: &str) -> Result<Arc<Topic>> {
         let image = self.image();
         let found = self.require(Operation::Describe, On::Topic(name)).ok().and_then(|()| image.topic(name).cloned());
+        self.review.depends_on(&found.as_ref().map(|topic| topic.id));
         let visible = image.topics.keys().map(|name| &**name).filter(|name| self.may_see(On::Topic(name)));
         found.ok_or_else(|| Problem::unknown("topic", name, visible))
     }
 
     /// Calls the schema registry as the visitor.
     pub(crate) async fn registry<T: DeserializeOwned>(&self, method: &str, target: &str, body: Vec<u8>) -> Result<T> {
-        let starting = || Problem::busy("The schema registry is starting.");
-        let schemas = self.console.broker.host().schemas().ok_or_else(starting)?;
-        let body = schemas.request(self.caller.clone(), method, target, body).await?;
+        let body = self.console.registry()?.request(self.caller.clone(), method, target, body).await?;
         serde_json::from_slice(&body)
             .map_err(|error| Problem::busy(format!("The registry's answer is unreadable: {error}")))
     }

@@ -13,6 +13,7 @@ BOOTSTRAP = "127.0.0.1:19091,127.0.0.1:19092,127.0.0.1:19093"
 PASSWORD = "admin-password"
 OIDC_SECRET = "a secret: with+signs%"
 PROVIDER_PORT = 18443
+WORKER = "http://127.0.0.1:18383"
 PROXY = "http://proxy.localhost:18000/kafka"
 
 # Setup and clients use the first listener, as a super user. The console has the users of the second.
@@ -24,6 +25,10 @@ SETTINGS = {
     "thalweg.console.security.listener": "SASL_PLAINTEXT",
     "thalweg.registry.security.listener": "PLAINTEXT",
     "thalweg.console.masks": "payments*:card",
+    "thalweg.console.allowed.fields": "patients:ward",
+    "thalweg.console.name": "Production <east>",
+    "thalweg.console.color": "red",
+    "thalweg.console.connect.urls": f"main=http://127.0.0.1:1,{WORKER}",
     "auto.create.topics.enable": "false",
     "default.replication.factor": 3,
     "group.initial.rebalance.delay.ms": 0,
@@ -74,6 +79,16 @@ def shell(line, given=None):
 def thalweg(arguments, *more, given=None):
     registry = " --registry http://127.0.0.1:18181" if "schema" in arguments or "--decode" in arguments else ""
     return shell(f"thalweg --timeout 60 {arguments} {shlex.join(more)}{registry}", given)
+
+
+@contextmanager
+def running(*command):
+    process = subprocess.Popen(command)
+    try:
+        yield
+    finally:
+        process.kill()
+        process.wait()
 
 
 class Node:

@@ -5,11 +5,20 @@ const { default: Provider } = await import(`${process.env.KEPT}/node_modules/oid
 
 const [port, secret, redirect] = process.argv.slice(2);
 const provider = new Provider(`http://localhost:${port}`, {
-  clients: [{ client_id: "console", client_secret: secret, redirect_uris: [redirect] }],
+  clients: [
+    {
+      client_id: "console",
+      client_secret: secret,
+      redirect_uris: [redirect],
+      grant_types: ["authorization_code", "refresh_token"],
+    },
+  ],
+  issueRefreshToken: (_context, _client, code) => code.accountId.endsWith("renewed"),
+  rotateRefreshToken: true,
   // As the standard says, only the UserInfo endpoint has the claims of the scope `profile`.
   claims: { profile: ["preferred_username"] },
   findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, preferred_username: sub.toLowerCase() }) }),
   pkce: { required: () => true },
-  ttl: { IdToken: (_context, token) => (token.available.sub === "brief" ? 5 : 3600) },
+  ttl: { IdToken: (_context, token) => (token.available.sub.startsWith("brief") ? 5 : 3600) },
 });
 provider.listen(Number(port), "127.0.0.1");

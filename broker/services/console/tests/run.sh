@@ -50,6 +50,10 @@ if ! cmp --silent package-lock.json "$KEPT/node_modules/installed.json"; then
   npm ci --prefix "$KEPT" --silent --no-audit --no-fund --ignore-scripts
   cp package-lock.json "$KEPT/node_modules/installed.json"
 fi
+if [ "$CONSOLE_FORM" = long ] && [ "$1" != --prepare ]; then
+  mvn -B -q -f ../../../../tests/broker/clients/connect/pom.xml process-classes \
+    -Dthalweg.build="$KEPT/connect" -Dkafka.version="$(cat ../../../../protocol/kafka/version.txt)"
+fi
 exec {lock}>&-
 [ "$1" != --prepare ] || exit 0
 shift

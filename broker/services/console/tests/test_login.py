@@ -1,13 +1,12 @@
-import subprocess
-from contextlib import contextmanager
+import time
 from pathlib import Path
 
 import pytest
 from playwright.sync_api import expect
 
 from applications import fill
-from browsing import follow, inspect, log_in, opens, press, says, token
-from cluster import OIDC_SECRET, PROVIDER_PORT, PROXY, SETTINGS, Node, console, eventually, get, shell, thalweg
+from browsing import follow, inspect, log_in, opens, press, review, says, token
+from cluster import OIDC_SECRET, PROVIDER_PORT, PROXY, SETTINGS, Node, console, eventually, get, running, shell, thalweg
 
 NGINX = """daemon off; master_process off; pid pid; error_log stderr; events {}
 http {
@@ -16,16 +15,6 @@ http {
 }"""
 DOCUMENTED = Path("../../../../docs/security/console-access.md").read_text().split("In nginx:\n```")[1].split("```")[0]
 ALONE = {"listeners": "SASL_SSL://127.0.0.1:9092", "thalweg.console.listener": "0.0.0.0:8443", "thalweg.cores": 1}
-
-
-@contextmanager
-def running(*command):
-    process = subprocess.Popen(command)
-    try:
-        yield
-    finally:
-        process.kill()
-        process.wait()
 
 
 def is_logged_in(page, base=""):
@@ -58,8 +47,13 @@ def test_a_cookie_is_worthless_after_a_logout_or_a_change(page):
     page.context.add_cookies([cookie])
     press(page, "Log out")
     says(page, "Password")
-    page.context.add_cookies([cookie])
-    assert not is_logged_in(page)
+
+    def is_refused(number):
+        page.context.add_cookies([cookie])
+        assert not is_logged_in(page, console(number))
+
+    is_refused(1)
+    eventually(lambda: is_refused(2))
 
 
 def test_a_login_returns_to_its_page_and_to_no_other_site(nodes, new_page):
@@ -134,6 +128,22 @@ def test_a_real_provider_logs_in_with_pkce_and_renews_the_session(nodes, new_pag
         with page.expect_request("**/login/callback*"):
             says(page, "No topics yet")
         says(page, "No topics yet")
+
+        # Both ID tokens expire while the forms are open. Only one user has a refresh token.
+        renewed = new_page(console(2))
+        renewed.goto("/create-topic")
+        log_in_there(renewed, "brief-renewed")
+        page.goto("/create-topic")
+        for user in ("brief", "brief-renewed"):
+            thalweg(f"acl grant {user} --topic typed --operation create")
+        time.sleep(6)
+        review(renewed, name="typed")
+        says(renewed, "Topic typed is created")
+        review(page, name="typed")
+        says(page, "Nothing was changed", "typed")
+        inspect(page, "login-again")
+        follow(page, "Log in and go on")
+        expect(page.get_by_label("Name")).to_have_value("typed")
     assert "olga" in thalweg("audit --action login.http --user olga")
 
 

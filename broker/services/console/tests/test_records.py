@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from applications import MARKUP, ORDER, PROTO, avro, fill, producer, read, with_schema, write
-from browsing import apply, column, command, follow, inspect, press, review, row, says
+from applications import MARKUP, ORDER, PROTO, avro, commit, fill, producer, read, with_schema, write
+from browsing import apply, column, command, follow, inspect, opens, press, review, row, says
 from cluster import PATIENCE_SECONDS, shell, thalweg
 
 START_MS = 1_790_000_000_000
@@ -237,3 +237,58 @@ def test_no_page_search_or_export_shows_a_masked_field(page):
     page.goto("/topics/payments/copy")
     review(page, to="payments")
     says(page, "a copy would show them")
+
+
+def test_events_keep_their_types_in_the_list_in_a_decoded_copy_and_when_sent_again(page):
+    events = [
+        {"type": "record", "name": name, "fields": [{"name": "order", "type": "long"}]}
+        for name in ("Paid", "Cancelled")
+    ]
+    with_schema("events", "avro", json.dumps(events))
+    thalweg("schema register events-key - --type avro", given='"string"')
+    page.goto("/topics/events/produce")
+    assert json.loads(page.locator("[name=value]").input_value()) == {"order": 0}
+    inspect(page, "produce-sample")
+    key = "tenant-eu-west/" * 6 + "17"
+    review(page, key=key, value='{"Cancelled": {"order": 17}}')
+    apply(page, "at offset 0")
+    says(page, "Avro · Cancelled", key)
+    inspect(page, "records-types")
+
+    decoded = download(page, "Download as JSON lines, decoded")
+    assert decoded.decode() == thalweg("consume events -e --decode --json")
+    for lines in (decoded, download(page, "Download as JSON lines")):
+        upload(page, "events", "events.jsonl", lines)
+        apply(page, "Wrote 1 record")
+    page.goto("/topics/events/records/0/0")
+    follow(page, "Send again")
+    review(page)
+    inspect(page, "send-again")
+    shell(command(page))
+    apply(page, "at offset 4")
+    first, *copies = [it | {"timestamp": 0} for it in contents("events")]
+    assert copies == [first] * 4
+
+
+def test_numbers_bare_messages_columns_and_offsets_are_readable(page):
+    with_schema("numbered", "avro", '"long"')
+    schema_id = json.loads(thalweg("schema show numbered-value --json"))["id"]
+    # These eight bytes are also that schema's id, and a valid payload.
+    number = schema_id << 24 | 0x818101
+    write("numbered", [{"key": number.to_bytes(8), "value": b"\x08\x96\x01\x12\x05\x0a\x03Ann"}])
+    page.goto(f"/topics/numbered/records?q=key%3D{number}&format=protobuf&columns=1,value.2.1,gone")
+    assert [column(page, "Records", at) for at in range(4, 8)] == [[f"int64{number}"], ["150"], ["Ann"], ["–"]]
+    inspect(page, "records-columns")
+    opens(page, "/topics/numbered/records/0/0", "As Protobuf", '"1": 150')
+    inspect(page, "record-protobuf")
+
+    commit("counters", "numbered", [1])
+    opens(page, "/topics/__consumer_offsets/records?q=key.group%3Dcounters", '"topic":"numbered"', '"offset":1')
+    inspect(page, "records-offsets")
+
+
+def test_only_allowed_fields_are_shown(page):
+    fill("patients", 1, [{"key": "Ann", "value": '{"name": "Ann", "ward": "north"}', "headers": {"by": "Ann"}}])
+    for address in ("records", "records/0/0", "records?columns=name,ward,key,header.by", "download?as=decoded"):
+        shown = page.request.get(f"/topics/patients/{address}").text()
+        assert "north" in shown and "Ann" not in shown

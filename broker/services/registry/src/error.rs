@@ -3,8 +3,11 @@
 use std::fmt::Display;
 
 use serde::{Serialize, Serializer};
+use thalweg_decoder::Failure;
 use thalweg_service::Denial;
+use thalweg_service::http::body::BodyError;
 
+use crate::limits::BODY_BYTES_MAX;
 use crate::model::Subject;
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
@@ -13,11 +16,13 @@ pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Code {
     BadRequest = 400,
+    Forbidden = 403,
     NoRoute = 404,
     WrongMethod = 405,
     NotAcceptable = 406,
     WrongMediaType = 415,
     NoBody = 422,
+    TooManyLogins = 429,
     Busy = 503,
     Unauthenticated = 40101,
     Denied = 40301,
@@ -102,6 +107,27 @@ impl Error {
 impl From<thalweg_schema::Error> for Error {
     fn from(error: thalweg_schema::Error) -> Self {
         Self::invalid_schema(error)
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        if failure.is_passing() {
+            Code::Busy.because(format_args!("The schema was not parsed: {failure}"))
+        } else {
+            Self::invalid_schema(failure)
+        }
+    }
+}
+
+impl From<BodyError> for Error {
+    fn from(error: BodyError) -> Self {
+        match error {
+            BodyError::TooLarge => Code::SchemaTooLarge
+                .because(format_args!("The request is too large: the limit is {} MiB.", BODY_BYTES_MAX >> 20)),
+            BodyError::TooSlow | BodyError::Broken(_) => Code::BadRequest.because(error),
+            BodyError::NoMemory => Code::Busy.because(error),
+        }
     }
 }
 

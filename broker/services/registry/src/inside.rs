@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use thalweg_schema::Schema;
+use thalweg_decoder::Source;
 use thalweg_schema::wire::SchemaKey;
 use thalweg_service::Caller;
 use thalweg_service::schemas::{Answer, Refusal, Schemas};
@@ -23,14 +23,14 @@ impl Schemas for Registry {
         })
     }
 
-    fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<Arc<Schema>> {
+    fn schema(&self, caller: Caller, key: SchemaKey, subject: &str) -> Answer<Source> {
         let path = match key {
             SchemaKey::Id(id) => format!("schemas/ids/{id}"),
             SchemaKey::Guid(guid) => format!("schemas/guids/{guid}"),
         };
         let query = form_urlencoded::Serializer::new(String::new()).append_pair("subject", subject).finish();
         let request = Request::new("GET", &path, &query);
-        self.run(|service| async move { service.parsed(Asked { request: request?, caller, _memory: None }).await })
+        self.run(|service| async move { service.source(Asked { request: request?, caller, _memory: None }).await })
     }
 }
 

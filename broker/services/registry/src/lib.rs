@@ -6,16 +6,17 @@
 //!                     └────────────────────────── snapshots ───────────────────────────┴─► validation
 //! ```
 //!
-//! `model` and `api` do no I/O.
+//! `model` and `api` do no I/O of their own. Only `jobs` parses schemas and payloads, and decoders run it (ADR 0067).
 
 mod api;
 mod error;
 mod http;
 mod inside;
+mod jobs;
 mod limits;
 mod model;
-mod parser;
 mod service;
+mod sources;
 mod stats;
 mod store;
 #[cfg(test)]
@@ -29,7 +30,9 @@ use std::sync::Arc;
 use thalweg_model::config::Config;
 use thalweg_service::{Broker, Start, bind, workers};
 use tokio::runtime::Handle;
+use tokio::task::LocalSet;
 
+pub use self::jobs::JOBS;
 use self::service::Service;
 
 /// The name of the service, in client ids and the audit log.
@@ -48,14 +51,21 @@ impl Registry {
     fn start(broker: Broker, listener: Option<TcpListener>) -> io::Result<Self> {
         let runtime = workers::runtime(NAME)?;
         let registry = Self { service: Arc::new(Service::new(broker)), runtime: runtime.handle().clone() };
-        if let Some(listener) = listener {
-            let _entered = runtime.enter();
-            listener.set_nonblocking(true)?;
-            runtime.spawn(http::serve(Arc::clone(&registry.service), tokio::net::TcpListener::from_std(listener)?));
-            registry.service.store.wake();
-        }
+        let adopt = |listener: TcpListener| {
+            listener.set_nonblocking(true).and_then(|()| tokio::net::TcpListener::from_std(listener))
+        };
+        let listener = runtime.block_on(async { listener.map(adopt).transpose() })?;
+
         let service = Arc::clone(&registry.service);
-        workers::start_thread(NAME, move || runtime.block_on(service.store.run()))?;
+        workers::start_thread(NAME, move || {
+            let tasks = LocalSet::new();
+            if let Some(listener) = listener {
+                tasks.spawn_local(http::serve(Arc::clone(&service), listener));
+                service.store.wake();
+            }
+            tasks.spawn_local(async move { service.store.run().await });
+            runtime.block_on(tasks);
+        })?;
         Ok(registry)
     }
 }

@@ -16,8 +16,10 @@ pub(crate) const COMPARED_BYTES_MAX: usize = 256 << 20;
 pub(crate) const BATCH_ENTRIES_MAX: usize = 1000;
 /// Confluent's limit on lists of schemas and associations.
 pub(crate) const PAGE_ENTRIES_MAX: usize = 1000;
-/// The text of the parsed schemas that are kept. Parsed, they take about ten times as much.
-pub(crate) const PARSED_BYTES_MAX: usize = 8 << 20;
+/// A decoder's job ends after this much text of schemas, or this many bytes of payloads.
+pub(crate) const JOB_BYTES_MAX: usize = 1 << 20;
+/// The refusal of a batch names this many records.
+pub(crate) const REASONS_MAX: usize = 100;
 
 pub(crate) const BODY_BYTES_MAX: usize = 2 * SCHEMA_BYTES_MAX;
 /// All requests' bodies in memory.
@@ -25,16 +27,10 @@ pub(crate) const BODIES_BYTES_MAX: usize = 64 << 20;
 pub(crate) const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// All responses in memory.
 pub(crate) const RESPONSES_BYTES_MAX: usize = 128 << 20;
-/// Smaller bodies count against no budget, so large ones cannot keep them out.
-pub(crate) const SMALL_BYTES: usize = 16 << 10;
-/// A request's line and headers.
-pub(crate) const HEAD_BYTES_MAX: usize = 32 << 10;
-/// A connection is closed after between one and two of these without a new request.
-pub(crate) const CONNECTION_IDLE: Duration = Duration::from_secs(30);
 pub(crate) const LOGINS_CACHED_MAX: usize = 4096;
 pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The threads that parse and compare schemas for requests.
+/// The threads that decide long requests, and wait for decoders.
 pub(crate) const WORKERS: usize = 2;
 
 /// A request to a broker.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use thalweg_decoder::Source;
 use thalweg_protocol::ErrorCode;
-use thalweg_schema::Schema;
 use thalweg_service::figures::RegistryFigures;
 use thalweg_service::workers::Workers;
 use thalweg_service::{Broker, Caller, Event};
@@ -13,15 +13,14 @@ use crate::api::{self, Class, Outcome, Request, Response, Setting};
 use crate::error::{Code, Error, Result};
 use crate::limits::{HIT_TIMEOUT, LEASE, READ_TIMEOUT, WORKERS, WRITE_TIMEOUT};
 use crate::model::Subject;
-use crate::parser::Parser;
 use crate::stats::Counter;
 use crate::store::{Appended, Snapshot, Store};
+use crate::validation::Validators;
 
 pub(crate) struct Service {
     pub(crate) broker: Broker,
     pub(crate) store: Store,
-    pub(crate) parser: Parser,
-    pub(crate) validators: Workers,
+    pub(crate) validators: Validators,
     workers: Workers,
     /// By the class of the status: 2xx, 4xx and 5xx.
     pub(crate) requests: [Counter; 3],
@@ -41,8 +40,7 @@ impl Service {
     pub(crate) fn new(broker: Broker) -> Self {
         Self {
             store: Store::new(broker.clone()),
-            parser: Parser::default(),
-            validators: Workers::new(broker.host().config().cores),
+            validators: Validators::new(broker.host().config().cores, broker.host().decoders().validation.size()),
             workers: Workers::new(WORKERS),
             requests: Default::default(),
             refused_batches: Counter::default(),
@@ -172,21 +170,17 @@ impl Service {
     }
 
     /// The schema that a request by id or GUID responds with.
-    pub(crate) async fn parsed(self: &Arc<Self>, asked: Asked) -> Result<Arc<Schema>> {
-        let (service, asked) = (Arc::clone(self), Arc::new(asked));
+    pub(crate) async fn source(self: &Arc<Self>, asked: Asked) -> Result<Source> {
+        let asked = Arc::new(asked);
         self.read(&asked).await?;
-        let parse = move || {
-            let snapshot = service.store.snapshot();
-            service
-                .with_setting(&asked.caller, &snapshot, |setting| api::parsed(&asked.request, &snapshot.state, setting))
-        };
-        self.workers.run(parse).await
+        let snapshot = self.store.snapshot();
+        self.with_setting(&asked.caller, &snapshot, |setting| api::source(&asked.request, &snapshot.state, setting))
     }
 
     fn with_setting<T>(&self, caller: &Caller, snapshot: &Snapshot, run: impl FnOnce(&Setting<'_>) -> T) -> T {
         let host = self.broker.host();
         run(&Setting {
-            parser: &self.parser,
+            decoders: &host.decoders().registry,
             rights: &self.broker.rights(caller),
             cluster_id: host.cluster_id(),
             now_ms: host.date_ms(),

@@ -9,7 +9,11 @@ use super::*;
 
 /// The status of the response to raw bytes.
 fn status(broker: &Broker, head: &str, body: &[u8]) -> String {
-    let mut stream = TcpStream::connect(broker.registry()).unwrap();
+    status_at(broker.registry(), head, body)
+}
+
+fn status_at(address: &str, head: &str, body: &[u8]) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let head = format!("{head}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n", body.len());
     let _ = stream.write_all(&[head.as_bytes(), body].concat());
@@ -37,7 +41,7 @@ fn bad_requests_are_refused_and_silent_ones_hold_up_nobody() {
         (post, &deep, "400"),
         (post, &vec![b' '; 9 << 20], "422"),
         ("POST /subjects/s/versions HTTP/1.1\r\nContent-Type: text/plain", &good, "415"),
-        ("POST /subjects/s/versions HTTP/1.1\r\nOrigin: null", &good, "415"),
+        ("POST /subjects/s/versions HTTP/1.1\r\nHost: localhost\r\nOrigin: null", &good, "415"),
         ("GET /subjects HTTP/1.1\r\nAccept: text/html", b"", "406"),
         ("GET /subjects/%ff/versions HTTP/1.1", b"", "400"),
         ("GET /subjects?offset=-1 HTTP/1.1", b"", "400"),
@@ -82,4 +86,24 @@ fn a_listener_that_was_asked_for_must_be_free() {
         matches!(&started, Err(StartError::Exited { log, .. }) if log.contains("thalweg.registry.listener")),
         "{started:?}"
     );
+}
+
+#[test]
+fn a_browser_gets_in_only_under_a_known_name_and_a_program_under_any() {
+    let broker = Broker::start(options().property("thalweg.http.host.names", "ops.example"));
+    for (address, path) in [(broker.registry(), "/schemas/types"), (broker.admin(), "/ready")] {
+        for (headers, expected) in [
+            ("Host: page.example:1\r\nOrigin: http://page.example:1", "403"),
+            ("Host: page.example\r\nUser-Agent: Mozilla/5.0", "403"),
+            ("Host: page.example", "200"),
+            ("Host: OPS.example:1\r\nUser-Agent: Mozilla/5.0", "200"),
+            ("Host: [::1]:1\r\nUser-Agent: Mozilla/5.0", "200"),
+        ] {
+            assert_eq!(
+                status_at(address, &format!("GET {path} HTTP/1.1\r\n{headers}"), b""),
+                expected,
+                "{path} {headers}"
+            );
+        }
+    }
 }

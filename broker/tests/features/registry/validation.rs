@@ -7,27 +7,27 @@ use super::*;
 use crate::records::{fetch, produce};
 use crate::wire::Client;
 
-const INVALID_RECORD: i16 = 87;
+pub(super) const INVALID_RECORD: i16 = 87;
 const STRATEGY: &str = "io.confluent.kafka.serializers.subject";
 
-fn framed(id: i32, payload: &[u8]) -> Vec<u8> {
+pub(super) fn framed(id: i32, payload: &[u8]) -> Vec<u8> {
     [&[0], &id.to_be_bytes()[..], payload].concat()
 }
 
-fn batch(values: &[&[u8]], headers: &[(&[u8], Option<&[u8]>)], codec: Compression) -> Vec<u8> {
+pub(super) fn batch(values: &[&[u8]], headers: &[(&[u8], Option<&[u8]>)], codec: Compression) -> Vec<u8> {
     let mut batch = BatchBuilder::new().with_compression(codec);
     values.iter().for_each(|value| batch.push(TimestampMs(1), None, Some(value), headers).unwrap());
     batch.push(TimestampMs(1), None, None, &[]).unwrap();
     batch.build().unwrap().to_vec()
 }
 
-struct Topic {
+pub(super) struct Topic {
     client: Client,
     name: &'static str,
 }
 
 impl Topic {
-    fn create(broker: &Broker, name: &'static str, settings: &[&str]) -> Self {
+    pub(super) fn create(broker: &Broker, name: &'static str, settings: &[&str]) -> Self {
         let settings: String = settings.iter().map(|setting| format!(" -c {setting}")).collect();
         operate(broker.bootstrap(), &format!("topic create {name} -p 1 -c retention.ms=-1{settings}"));
         Self { client: Client::connect(broker.bootstrap()), name }
@@ -49,7 +49,7 @@ impl Topic {
     }
 
     #[track_caller]
-    fn takes(&mut self, value: &[u8]) -> bool {
+    pub(super) fn takes(&mut self, value: &[u8]) -> bool {
         self.send(batch(&[value], &[], Compression::None)).is_empty()
     }
 }

@@ -14,13 +14,31 @@ use super::members::{self, Described};
 use super::{Listed, SHARE};
 use crate::Result;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct GroupLag {
     pub group: String,
     pub state: String,
     /// Of the partitions whose lag is known.
     pub lag: i64,
     pub partitions: Vec<PartitionLag>,
+    /// The partitions of the group's topics that have records, and no committed offset.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without_commit: Vec<Stretch>,
+    /// Retention or a trim has deleted these before the group committed them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deleted_unread: Vec<Stretch>,
+    /// From the start of a transaction that is still open, and that the group has not passed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub after_open_transaction: Vec<Stretch>,
+}
+
+/// Consecutive offsets of a partition.
+#[derive(Debug, Serialize)]
+pub struct Stretch {
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
+    pub records: i64,
 }
 
 #[derive(Debug, Serialize)]
@@ -47,11 +65,75 @@ pub fn unread(committed: i64, log: Range<i64>) -> Range<i64> {
     committed.max(log.start).min(log.end)..log.end
 }
 
+/// Whether a group stands at the first record of an open transaction, or at another's marker right before it.
+pub const fn waits_at(committed: i64, last_stable_offset: i64) -> bool {
+    matches!(last_stable_offset.saturating_sub(committed), 0 | 1)
+}
+
+impl GroupLag {
+    /// Whether `lag` covers all records that the group has yet to read.
+    pub fn is_exact(&self) -> bool {
+        self.without_commit.is_empty() && self.partitions.iter().all(|partition| partition.error.is_none())
+    }
+
+    /// The open transactions that hold the group up, if it has `read_committed`.
+    pub fn awaited_transactions(&self) -> impl Iterator<Item = &Stretch> {
+        let committed = |open: &Stretch| self.row_of(open)?.committed;
+        self.after_open_transaction
+            .iter()
+            .filter(move |open| committed(open).is_some_and(|at| waits_at(at, open.offset)))
+    }
+
+    /// `None` if the partition is neither assigned nor committed.
+    fn row_of(&self, stretch: &Stretch) -> Option<&PartitionLag> {
+        let wanted = (&stretch.topic, stretch.partition);
+        self.partitions.get(self.partitions.binary_search_by_key(&wanted, |row| (&row.topic, row.partition)).ok()?)
+    }
+
+    /// Notes the records of a topic that the lag does not show, or does not explain.
+    fn examine(&mut self, topic: &str, logs: &Logs, committed: &Offsets) {
+        for &partition in &logs.partitions {
+            let Ok(log) = logs.extent(partition) else { continue };
+            let stretch = |offsets: Range<i64>| {
+                (!offsets.is_empty()).then(|| Stretch {
+                    topic: topic.to_owned(),
+                    partition,
+                    offset: offsets.start,
+                    records: offsets.end - offsets.start,
+                })
+            };
+            let Some(commit) = committed.get(&(topic.to_owned(), partition)).filter(|commit| commit.offset >= 0) else {
+                self.without_commit.extend(stretch(log));
+                continue;
+            };
+
+            self.deleted_unread.extend(stretch(commit.offset..log.start));
+            let stable = logs.stables.get(partition).ok().filter(|stable| commit.offset <= *stable);
+            self.after_open_transaction.extend(stable.and_then(|stable| stretch(stable..log.end)));
+        }
+    }
+}
+
+/// The offsets of a topic's partitions. A deleted topic has none.
+#[derive(Default)]
+struct Logs {
+    partitions: Vec<i32>,
+    starts: TopicOffsets,
+    ends: TopicOffsets,
+    /// Read after the ends, so one lies before its end only if a transaction is open.
+    stables: TopicOffsets,
+}
+
+impl Logs {
+    fn extent(&self, partition: i32) -> thalweg_client::Result<Range<i64>> {
+        Ok(self.starts.get(partition)?..self.ends.get(partition)?)
+    }
+}
+
 /// Measures the lag of several groups, and looks each topic up once.
 #[derive(Default)]
 pub struct Meter {
-    /// Start and end offsets by topic. A deleted topic has none.
-    ends: BTreeMap<String, [TopicOffsets; 2]>,
+    by_topic: BTreeMap<String, Logs>,
 }
 
 impl Meter {
@@ -69,31 +151,38 @@ impl Meter {
         topics: &[String],
     ) -> Result<GroupLag> {
         let committed = committed::of(brokers, &described.group, described.kind == SHARE).await?;
-        let mut partitions = Vec::new();
+        let mut lag =
+            GroupLag { group: described.group.clone(), state: described.state.clone(), ..GroupLag::default() };
         for (topic, partition) in shown(described, &committed) {
             if topics.is_empty() || topics.contains(&topic) {
-                let [starts, ends] = self.ends(brokers, &topic).await?;
-                let extent = starts.get(partition).and_then(|start| Ok(start..ends.get(partition)?));
-                partitions.push(row(described, &committed, topic, partition, extent));
+                let logs = self.logs(brokers, &topic).await?;
+                if lag.partitions.last().is_none_or(|last| last.topic != topic) {
+                    lag.examine(&topic, logs, &committed);
+                }
+                lag.partitions.push(row(described, &committed, topic, partition, logs.extent(partition)));
             }
         }
-        let lag = partitions.iter().filter_map(|row| row.lag).sum();
-        Ok(GroupLag { group: described.group.clone(), state: described.state.clone(), lag, partitions })
+        lag.lag = lag.partitions.iter().filter_map(|row| row.lag).sum();
+        Ok(lag)
     }
 
-    async fn ends(&mut self, brokers: &mut impl Brokers, name: &str) -> Result<&[TopicOffsets; 2]> {
-        if !self.ends.contains_key(name) {
+    async fn logs(&mut self, brokers: &mut impl Brokers, name: &str) -> Result<&Logs> {
+        if !self.by_topic.contains_key(name) {
             match brokers.topic(name).await {
                 Ok(topic) => {
                     let starts = brokers.offsets(&topic, Moment::Earliest).await?;
                     let ends = brokers.offsets(&topic, Moment::Latest { read_committed: false }).await?;
-                    self.ends.insert(name.to_owned(), [starts, ends]);
+                    // Brokers before Kafka 0.11 have no transactions, and refuse this.
+                    let stables =
+                        brokers.offsets(&topic, Moment::Latest { read_committed: true }).await.unwrap_or_default();
+                    let partitions = topic.partitions.iter().map(|partition| partition.index).collect();
+                    self.by_topic.insert(name.to_owned(), Logs { partitions, starts, ends, stables });
                 }
                 Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        Ok(self.ends.entry(name.to_owned()).or_default())
+        Ok(self.by_topic.entry(name.to_owned()).or_default())
     }
 }
 

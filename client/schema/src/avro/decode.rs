@@ -5,7 +5,8 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use super::{Avro, Kind, Logical, Type, TypeId};
 use crate::error::misfit;
 use crate::json::{Json, Members};
-use crate::limits::{Room, Walk};
+use crate::limits::{Room, Steps, Walk};
+use crate::origin::{Branches, Pointer};
 use crate::{Error, Result, decimal};
 
 pub(crate) fn decode(avro: &Avro, bytes: &[u8], room: Room) -> Result<Json> {
@@ -13,8 +14,21 @@ pub(crate) fn decode(avro: &Avro, bytes: &[u8], room: Room) -> Result<Json> {
 }
 
 /// Allocates nothing for a valid payload.
-pub(crate) fn check(avro: &Avro, bytes: &[u8]) -> Result<()> {
-    Decoder::new(avro, bytes, Room::UNLIMITED, None).whole::<false>().map(drop)
+pub(crate) fn check(avro: &Avro, bytes: &[u8], steps: &mut Steps) -> Result<()> {
+    let walk = steps.grant(bytes.len(), avro.width());
+    let mut decoder = Decoder { avro, bytes, walk, room: Room::UNLIMITED, listener: None };
+    let checked = decoder.whole::<false>();
+    steps.charge(&decoder.walk);
+    checked.map(drop)
+}
+
+/// The branches that a payload takes, in the unions that have several beside null.
+pub(crate) fn branches(avro: &Avro, bytes: &[u8], room: Room) -> Result<Branches> {
+    let mut taken = Branches::new();
+    if !matches!(avro[avro.root].kind, Kind::Bytes) {
+        Decoder::new(avro, bytes, room, None).note_branches(avro.root, &Pointer::Root, &mut taken)?;
+    }
+    Ok(taken)
 }
 
 /// `None` if the root is no record with that field.
@@ -56,10 +70,10 @@ fn cut_short() -> Error {
 
 impl<'a> Decoder<'a> {
     fn new(avro: &'a Avro, bytes: &'a [u8], room: Room, listener: Option<&'a mut dyn FnMut(&str)>) -> Self {
-        Self { avro, bytes, walk: Walk::of_payload(bytes.len()), room, listener }
+        Self { avro, bytes, walk: Steps::default().grant(bytes.len(), avro.width()), room, listener }
     }
 
-    fn whole<const KEEP: bool>(mut self) -> Result<Json> {
+    fn whole<const KEEP: bool>(&mut self) -> Result<Json> {
         let root = &self.avro[self.avro.root];
         // Confluent's serializers send a schema of just "bytes" without a length.
         if matches!(root.kind, Kind::Bytes) {
@@ -132,8 +146,8 @@ impl<'a> Decoder<'a> {
         }
         let value = match &one.kind {
             Kind::Union(branches) => {
-                let index = self.count()?;
-                self.value::<KEEP>(*branches.get(index).ok_or_else(|| misfit!("the union has no branch {index}"))?)?
+                let branch = self.branch(branches)?;
+                self.value::<KEEP>(branch)?
             }
             Kind::Record { fields, .. } => {
                 let mut members = KEEP.then(|| Members::with_capacity(fields.len()));
@@ -176,6 +190,46 @@ impl<'a> Decoder<'a> {
         };
         self.walk.leave();
         Ok(value)
+    }
+
+    fn note_branches(&mut self, id: TypeId, at: &Pointer<'_>, taken: &mut Branches) -> Result<()> {
+        self.walk.enter()?;
+        let avro = self.avro;
+        match &avro[id].kind {
+            Kind::Union(branches) => {
+                let branch = self.branch(branches)?;
+                if !matches!(avro[branch].kind, Kind::Null) && avro.filled(branches).nth(1).is_some() {
+                    let place = at.to_string();
+                    self.room.take(Room::VALUE_BYTES + place.len() + avro[branch].label().len())?;
+                    taken.insert(place, avro[branch].label().to_owned());
+                }
+                self.note_branches(branch, at, taken)?;
+            }
+            Kind::Record { fields, .. } => {
+                for (name, field) in fields {
+                    self.note_branches(field.kind, &Pointer::Member(at, name), taken)?;
+                }
+            }
+            Kind::Array(item) => {
+                let mut count = 0;
+                self.blocks(|decoder| {
+                    count += 1;
+                    decoder.note_branches(*item, &Pointer::Item(at, count - 1), taken)
+                })?;
+            }
+            Kind::Map(value) => self.blocks(|decoder| {
+                let name = decoder.string()?;
+                decoder.note_branches(*value, &Pointer::Member(at, name), taken)
+            })?,
+            _ => drop(self.leaf::<false>(&avro[id])?),
+        }
+        self.walk.leave();
+        Ok(())
+    }
+
+    fn branch(&mut self, branches: &[TypeId]) -> Result<TypeId> {
+        let index = self.count()?;
+        branches.get(index).copied().ok_or_else(|| misfit!("the union has no branch {index}"))
     }
 
     fn leaf<const KEEP: bool>(&mut self, one: &Type) -> Result<Json> {

@@ -8,15 +8,17 @@ use super::{Avro, Field, Kind, Logical, Type, TypeId};
 use crate::error::misfit;
 use crate::json::{Json, Members};
 use crate::limits::Walk;
+use crate::origin::{Branches, Pointer};
 use crate::{Error, Result, decimal};
 
-pub(crate) fn encode(avro: &Avro, value: &Json, out: &mut Vec<u8>) -> Result<()> {
+/// `named` comes with a value that was decoded. Its unions are then not guessed.
+pub(crate) fn encode(avro: &Avro, value: &Json, named: Option<&Branches>, out: &mut Vec<u8>) -> Result<()> {
     let root = &avro[avro.root];
     if matches!(root.kind, Kind::Bytes) {
         out.extend(binary(root, value, Source::Input)?);
         return Ok(());
     }
-    Encoder { avro, out, walk: Walk::of_schema() }.value(avro.root, value, Source::Input)
+    Encoder { avro, named, out, walk: Walk::of_schema() }.value(avro.root, value, Source::Input, &Pointer::Root)
 }
 
 /// A schema's defaults spell bytes as Latin-1, and know no logical types.
@@ -28,11 +30,12 @@ enum Source {
 
 struct Encoder<'a> {
     avro: &'a Avro,
+    named: Option<&'a Branches>,
     out: &'a mut Vec<u8>,
     walk: Walk,
 }
 
-impl Encoder<'_> {
+impl<'a> Encoder<'a> {
     fn long(&mut self, number: i64) {
         prost::encoding::encode_varint(((number << 1) ^ (number >> 63)) as u64, self.out);
     }
@@ -42,20 +45,25 @@ impl Encoder<'_> {
         self.out.extend_from_slice(bytes);
     }
 
-    fn value(&mut self, id: TypeId, value: &Json, source: Source) -> Result<()> {
+    fn value(&mut self, id: TypeId, value: &Json, source: Source, at: &Pointer<'_>) -> Result<()> {
         self.walk.enter()?;
         let one = &self.avro[id];
         let outcome = match (&one.kind, value) {
-            (Kind::Union(branches), _) => self.union(branches, value, source),
-            (Kind::Record { fields, .. }, Json::Object(members)) => self.record(fields, members, source),
+            (Kind::Union(branches), _) => self.union(branches, value, source, at),
+            (Kind::Record { fields, .. }, Json::Object(members)) => match self.name_at(at) {
+                Some(name) if !is_called(one, name) => Err(lacks(name)),
+                _ => self.record(fields, members, source, at),
+            },
             (Kind::Array(inner), Json::Array(items)) => {
                 self.block(items.iter().enumerate(), |encoder, (index, item)| {
-                    encoder.value(*inner, item, source).map_err(|error| error.within(&index.to_string()))
+                    encoder
+                        .value(*inner, item, source, &Pointer::Item(at, index))
+                        .map_err(|error| error.within(&index.to_string()))
                 })
             }
             (Kind::Map(inner), Json::Object(members)) => self.block(members.iter(), |encoder, (name, member)| {
                 encoder.sized(name.as_bytes());
-                encoder.value(*inner, member, source).map_err(|error| error.within(name))
+                encoder.value(*inner, member, source, &Pointer::Member(at, name)).map_err(|error| error.within(name))
             }),
             _ => self.leaf(one, value, source),
         };
@@ -76,24 +84,74 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn record(&mut self, fields: &IndexMap<String, Field>, members: &Members, source: Source) -> Result<()> {
+    fn record(
+        &mut self,
+        fields: &IndexMap<String, Field>,
+        members: &Members,
+        source: Source,
+        at: &Pointer<'_>,
+    ) -> Result<()> {
         if let Some(unknown) = members.keys().find(|name| source == Source::Input && !fields.contains_key(*name)) {
             return Err(misfit!("the schema has no such field").within(unknown));
         }
         fields.iter().try_for_each(|(name, field)| {
             let is_nullable =
                 || self.avro.branches(&field.kind).iter().any(|&id| matches!(self.avro[id].kind, Kind::Null));
+            let at = &Pointer::Member(at, name);
             match (members.get(name), &field.default) {
-                (Some(value), _) => self.value(field.kind, value, source),
-                (None, Some(default)) => self.value(field.kind, default, Source::Default),
-                (None, None) if is_nullable() => self.value(field.kind, &Json::Null, source),
+                (Some(value), _) => self.value(field.kind, value, source, at),
+                (None, Some(default)) => self.value(field.kind, default, Source::Default, at),
+                (None, None) if is_nullable() => self.value(field.kind, &Json::Null, source, at),
                 (None, None) => Err(misfit!("the field is missing, and has no default")),
             }
             .map_err(|error| error.within(name))
         })
     }
 
-    fn union(&mut self, branches: &[TypeId], value: &Json, source: Source) -> Result<()> {
+    fn name_at(&self, at: &Pointer<'_>) -> Option<&'a str> {
+        self.named.filter(|named| !named.is_empty())?.get(&at.to_string()).map(String::as_str)
+    }
+
+    fn union(&mut self, branches: &[TypeId], value: &Json, source: Source, at: &Pointer<'_>) -> Result<()> {
+        if self.named.is_none() || source == Source::Default || *value == Json::Null {
+            return self.first_fitting(branches, value, source, at);
+        }
+        let Some(name) = self.name_at(at) else {
+            self.require_one_record(branches, value, at)?;
+            return self.first_fitting(branches, value, source, at);
+        };
+
+        let avro = self.avro;
+        let numbered = || (0..).zip(branches.iter().copied());
+        let exact = numbered().find(|(_, branch)| avro[*branch].label() == name);
+        match exact.or_else(|| numbered().find(|(_, branch)| is_called(&avro[*branch], name))) {
+            Some((index, branch)) => {
+                self.long(index);
+                self.value(branch, value, source, at)
+            }
+            // Another schema may have a long for an int.
+            None if Kind::primitive(name).is_some() => self.first_fitting(branches, value, source, at),
+            None => Err(lacks(name)),
+        }
+    }
+
+    /// The records of two events can have the same fields.
+    fn require_one_record(&mut self, branches: &[TypeId], value: &Json, at: &Pointer<'_>) -> Result<()> {
+        let avro = self.avro;
+        let records = || branches.iter().copied().filter(|branch| matches!(avro[*branch].kind, Kind::Record { .. }));
+        if records().nth(1).is_none() {
+            return Ok(());
+        }
+
+        let start = self.out.len();
+        let fitting: Vec<_> =
+            records().filter(|record| self.value(*record, value, Source::Input, at).is_ok()).take(2).collect();
+        self.out.truncate(start);
+        let [first, second] = fitting[..] else { return Ok(()) };
+        Err(misfit!("it fits both {} and {}, and its line names neither", avro[first].label(), avro[second].label()))
+    }
+
+    fn first_fitting(&mut self, branches: &[TypeId], value: &Json, source: Source, at: &Pointer<'_>) -> Result<()> {
         let avro = self.avro;
         let wrapped = value.as_object().filter(|members| members.len() == 1).and_then(Members::first);
         let wrapped = wrapped.and_then(|(label, inner)| {
@@ -106,7 +164,7 @@ impl Encoder<'_> {
         let mut complaint = None;
         for ((index, &branch), value) in wrapped.into_iter().chain(plain) {
             self.long(index as i64);
-            match self.value(branch, value, source) {
+            match self.value(branch, value, source, at) {
                 Err(error @ Error::Payload(_)) if !matches!(avro[branch].kind, Kind::Null) => {
                     complaint.get_or_insert(error);
                 }
@@ -160,6 +218,16 @@ impl Encoder<'_> {
         }
         Ok(())
     }
+}
+
+/// As in Avro's resolution of schemas, aliases count and namespaces do not.
+fn is_called(one: &Type, name: &str) -> bool {
+    let simple = name.rsplit('.').next().unwrap_or(name);
+    one.naming.iter().flat_map(|naming| naming.aliases.iter().chain([&naming.name])).any(|own| own.simple() == simple)
+}
+
+fn lacks(name: &str) -> Error {
+    misfit!("it is a {name:.200}, which the schema does not have here")
 }
 
 /// Ranks a union's branches, so that "1" goes to a string before an int, and 0.1 to a double before a float.

@@ -6,11 +6,13 @@ mod encode;
 mod logical;
 mod parse;
 mod print;
+mod sample;
 
 use std::ops::Index;
+use std::sync::OnceLock;
 
 pub(crate) use compatibility::compare;
-pub(crate) use decode::{check, decode, decode_field, each_word};
+pub(crate) use decode::{branches, check, decode, decode_field, each_word};
 pub(crate) use encode::encode;
 use indexmap::{IndexMap, IndexSet};
 use logical::Logical;
@@ -26,6 +28,7 @@ pub(crate) struct Avro {
     root: TypeId,
     /// The roots of the references. The stored text only names them.
     imported: Vec<TypeId>,
+    width: OnceLock<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -161,13 +164,32 @@ impl Avro {
         if let Kind::Union(branches) = &self[*id].kind { branches } else { std::slice::from_ref(id) }
     }
 
+    /// The branches other than null.
+    fn filled(&self, branches: &[TypeId]) -> impl Iterator<Item = TypeId> {
+        branches.iter().copied().filter(|branch| !matches!(self[*branch].kind, Kind::Null))
+    }
+
+    /// The name of the record that a payload holds, also as the branch of a union.
+    pub(crate) fn type_name(&self, mut payload: &[u8]) -> Option<&str> {
+        let Kind::Union(branches) = &self[self.root].kind else { return self.record_name() };
+        let zigzag = prost::encoding::decode_varint(&mut payload).ok()?;
+        self[*branches.get(usize::try_from(zigzag / 2).ok()?)?].name().map(|name| name.0.as_str())
+    }
+
+    /// The fields of all records. Those that are null or a record take no bytes.
+    fn width(&self) -> usize {
+        let fields = |one: &Type| if let Kind::Record { fields, .. } = &one.kind { fields.len() } else { 0 };
+        *self.width.get_or_init(|| self.types.iter().map(fields).sum())
+    }
+
     pub(crate) fn column(&self, name: &str) -> Option<Column> {
         let Kind::Record { fields, .. } = &self[self.root].kind else { return None };
         let types = self.branches(&fields.get(name)?.kind).iter().map(|&id| &self[id]);
         // A spreadsheet's number for a date counts from 1900, and Avro's from 1970.
-        let is_text = |one: &Type| {
-            matches!(one.kind, Kind::String | Kind::Enum { .. } | Kind::Bytes)
-                || matches!(one.logical, Some(Logical::Date))
+        let is_text = |one: &Type| match one.logical {
+            Some(Logical::Date) => true,
+            Some(Logical::Decimal { .. }) => false,
+            _ => matches!(one.kind, Kind::String | Kind::Enum { .. } | Kind::Bytes),
         };
         Some(Column {
             takes_text: types.clone().any(is_text),

@@ -16,7 +16,7 @@ const TYPE_KEYWORDS: &[&str] =
 const FIELD_KEYWORDS: &[&str] = &["name", "type", "doc", "default", "order", "aliases"];
 
 pub(crate) fn parse(text: &str, imports: &[Import<'_>], rigor: Rigor) -> Result<Avro> {
-    let avro = Avro { types: Vec::new(), root: TypeId(0), imported: Vec::new() };
+    let avro = Avro { types: Vec::new(), root: TypeId(0), imported: Vec::new(), width: std::sync::OnceLock::new() };
     let mut parser = Parser { avro, names: HashMap::new(), defined: HashSet::new(), rigor };
     for import in imports {
         let root = parser.document(import.text).map_err(|error| invalid!("in reference {:.200}: {error}", import.name));

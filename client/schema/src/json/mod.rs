@@ -105,6 +105,26 @@ impl Json {
         value.to_string()
     }
 
+    /// Like `==`, and numbers must be equal in all their digits.
+    pub(crate) fn is_exactly(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Number(one), Self::Number(other)) => one.order(other).is_eq(),
+            (Self::Array(items), Self::Array(others)) => {
+                items.len() == others.len() && items.iter().zip(others).all(|(item, other)| item.is_exactly(other))
+            }
+            (Self::Object(members), Self::Object(others)) => {
+                let is_shared =
+                    |(name, member): (&String, &Self)| others.get(name).is_some_and(|other| member.is_exactly(other));
+                members.len() == others.len() && members.iter().all(is_shared)
+            }
+            _ => self == other,
+        }
+    }
+
+    pub fn object<'a>(members: impl IntoIterator<Item = (&'a str, Self)>) -> Self {
+        Self::Object(members.into_iter().map(|(name, member)| (name.to_owned(), member)).collect())
+    }
+
     /// A few words for a message, whatever the value's size.
     pub(crate) fn brief(&self) -> String {
         match self {

@@ -53,12 +53,12 @@ impl Parser<'_> {
     fn skip_space(&mut self) {
         loop {
             self.rest = self.rest.trim_start_matches([' ', '\t', '\n', '\r']);
-            let end = match () {
-                () if self.dialect.comments && self.take("//") => "\n",
-                () if self.dialect.comments && self.take("/*") => "*/",
+            let comment = match () {
+                () if self.dialect.comments && self.take("//") => self.rest.split_once(['\n', '\r']),
+                () if self.dialect.comments && self.take("/*") => self.rest.split_once("*/"),
                 () => return,
             };
-            self.rest = self.rest.split_once(end).map_or("", |(_, rest)| rest);
+            self.rest = comment.map_or("", |(_, rest)| rest);
         }
     }
 

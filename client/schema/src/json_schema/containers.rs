@@ -64,7 +64,7 @@ impl Rest {
 impl Object {
     /// With patterns, an object never counts as open.
     fn openness(&self, schema: &JsonSchema, name: &str) -> Openness {
-        let matching = self.patterns.iter().find(|(pattern, _)| pattern.matches(name) == Some(true));
+        let matching = self.patterns.iter().find(|(pattern, _)| pattern.matches(name));
         match (matching, self.rest.openness(schema)) {
             (Some((_, id)), _) => Openness::Covered(*id),
             (None, Openness::Open) if !self.patterns.is_empty() => Openness::Closed,

@@ -1,6 +1,7 @@
 //! From JSON to nodes. Definitions that no `$ref` reaches are not looked at.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::OnceLock;
 
 use indexmap::{IndexMap, IndexSet};
 
@@ -10,7 +11,7 @@ use super::{
 };
 use crate::error::invalid;
 use crate::json::{self, Dialect, Json, Number};
-use crate::limits::{PATTERNS_MAX, Walk};
+use crate::limits::Walk;
 use crate::{Error, Import, Result};
 
 pub(crate) fn load(text: &str, imports: &[Import<'_>]) -> Result<JsonSchema> {
@@ -34,7 +35,8 @@ pub(crate) fn load(text: &str, imports: &[Import<'_>]) -> Result<JsonSchema> {
     let root = loader.schema(&root)?;
     loader.link()?;
     let nodes = loader.nodes;
-    Ok(JsonSchema { document, nodes, root })
+    let imports = imports.iter().map(|import| import.name.to_owned()).zip(imported).collect();
+    Ok(JsonSchema { document, imports, nodes, root, validator: OnceLock::new() })
 }
 
 struct Loader<'a> {
@@ -113,7 +115,7 @@ impl<'a> Located<'a> {
         keywords_of(kind).iter().any(|(keyword, draft)| counts(keyword) && self.since(*draft, keyword).is_some())
     }
 
-    fn numeric(&self, is_typed: bool, is_integer: bool) -> Result<Kind> {
+    fn numeric(&self, is_integer: bool) -> Result<Kind> {
         let inclusive = Bounds { min: self.number("minimum")?, max: self.number("maximum")? };
         // In draft 4, a flag makes the bound exclusive.
         let exclusive = |keyword, inclusive: &Option<Number>| match self.draft {
@@ -125,7 +127,7 @@ impl<'a> Located<'a> {
             max: exclusive("exclusiveMaximum", &inclusive.max)?,
         };
         let multiple_of = self.number("multipleOf")?;
-        Ok(Kind::Number(Box::new(Numeric { is_typed, is_integer, inclusive, exclusive, multiple_of })))
+        Ok(Kind::Number(Box::new(Numeric { is_integer, inclusive, exclusive, multiple_of })))
     }
 }
 
@@ -226,7 +228,7 @@ impl<'a> Loader<'a> {
         let [condition, then, otherwise] =
             ["if", "then", "else"].map(|keyword| self.child(place, Draft::Seven, keyword));
         let (condition, then, otherwise) = (condition?, then?, otherwise?);
-        kinds.extend(condition.or(then).or(otherwise).map(|_| Kind::Conditional { condition, then, otherwise }));
+        kinds.extend(condition.or(then).or(otherwise).map(|_| Kind::Conditional));
         parts.extend(kinds.into_iter().map(|kind| self.add(kind)));
         Ok(parts)
     }
@@ -235,7 +237,7 @@ impl<'a> Loader<'a> {
     fn typed_parts(&mut self, place: &Located<'a>, kinds: &mut Vec<Kind>) -> Result<()> {
         let listed = |value: &Json| value.as_str().map_or_else(|| names(value), |only| Some([only.to_owned()].into()));
         let types = place.read("type", "a string or an array of strings", listed)?.unwrap_or_default();
-        let typed = types.iter().map(|name| self.typed(place, name, true)).collect::<Result<Vec<_>>>()?;
+        let typed = types.iter().map(|name| self.typed(place, name)).collect::<Result<Vec<_>>>()?;
         if place.json.get("type").and_then(Json::as_array).is_some() {
             kinds.push(Kind::Combined(Criterion::Any, typed.into_iter().map(|kind| self.add(kind)).collect()));
         } else {
@@ -244,24 +246,24 @@ impl<'a> Loader<'a> {
         for name in ["array", "object", "number", "string"] {
             let is_named = types.contains(name) || (name == "number" && types.contains("integer"));
             if !is_named && place.mentions(name) {
-                kinds.push(self.typed(place, name, false)?);
+                kinds.push(self.typed(place, name)?);
             }
         }
         Ok(())
     }
 
-    fn typed(&mut self, place: &Located<'a>, name: &str, is_typed: bool) -> Result<Kind> {
+    fn typed(&mut self, place: &Located<'a>, name: &str) -> Result<Kind> {
         match name {
             "null" => Ok(Kind::Null),
             "boolean" => Ok(Kind::Boolean),
-            "number" | "integer" => place.numeric(is_typed, name == "integer"),
+            "number" | "integer" => place.numeric(name == "integer"),
             "string" => {
                 let pattern = place.read("pattern", "a string", Json::as_str)?.map(|source| self.pattern(source));
                 let length = place.counts("minLength", "maxLength")?;
-                Ok(Kind::String(Box::new(Text { is_typed, length, pattern: pattern.transpose()? })))
+                Ok(Kind::String(Box::new(Text { length, pattern: pattern.transpose()? })))
             }
-            "array" => self.array(place, is_typed),
-            "object" => self.object(place, is_typed),
+            "array" => self.array(place),
+            "object" => self.object(place),
             other => {
                 Err(invalid!("{other:.60} is no type: use null, boolean, integer, number, string, array or object"))
             }
@@ -272,7 +274,7 @@ impl<'a> Loader<'a> {
         if let Some(known) = self.patterns.get(source) {
             return Ok(known.clone());
         }
-        let pattern = Pattern::new(source, self.patterns.len() < PATTERNS_MAX)?;
+        let pattern = Pattern::new(source)?;
         self.patterns.insert(source, pattern.clone());
         Ok(pattern)
     }
@@ -286,7 +288,7 @@ impl<'a> Loader<'a> {
         Ok(Rest { additional, unevaluated: self.child(place, Draft::Modern, unevaluated)? })
     }
 
-    fn array(&mut self, place: &Located<'a>, is_typed: bool) -> Result<Kind> {
+    fn array(&mut self, place: &Located<'a>) -> Result<Kind> {
         let has_prefix = place.since(Draft::Modern, "prefixItems").is_some();
         let (tuple, items, additional) = match place.json.get("items") {
             _ if has_prefix => (self.list(place, "prefixItems")?, None, "items"),
@@ -301,31 +303,29 @@ impl<'a> Loader<'a> {
             contained.min.get_or_insert_with(|| Number::of("1".to_owned()));
         }
         Ok(Kind::Array(Box::new(Array {
-            is_typed,
             items,
             tuple: tuple.unwrap_or_default(),
             rest: self.rest(place, additional, "unevaluatedItems")?,
             count: place.counts("minItems", "maxItems")?,
             is_unique: place.read("uniqueItems", "a boolean", Json::as_bool)?.unwrap_or_default(),
-            contains,
             contained,
         })))
     }
 
-    fn object(&mut self, place: &Located<'a>, is_typed: bool) -> Result<Kind> {
+    fn object(&mut self, place: &Located<'a>) -> Result<Kind> {
         let members =
             |keyword| Ok::<_, Error>(place.read(keyword, "an object", Json::as_object)?.into_iter().flatten());
         let mut object = Box::new(Object {
-            is_typed,
             properties: IndexMap::new(),
             patterns: Vec::new(),
             rest: self.rest(place, "additionalProperties", "unevaluatedProperties")?,
             count: place.counts("minProperties", "maxProperties")?,
             required: place.read("required", "an array of strings", names)?.unwrap_or_default(),
-            names: self.child(place, Draft::Six, "propertyNames")?,
             dependent_names: IndexMap::new(),
             dependent_schemas: IndexMap::new(),
         });
+        // No comparison reads it, but it must be a schema.
+        self.child(place, Draft::Six, "propertyNames")?;
         for (name, json) in members("properties")? {
             object.properties.insert(name.clone(), self.schema(&place.at(json))?);
         }

@@ -5,26 +5,34 @@
 
 mod compatibility;
 mod containers;
+mod dialect;
 mod documents;
 mod load;
 mod pattern;
+mod sample;
+mod standard;
 mod validate;
 
 use std::ops::Index;
+use std::sync::OnceLock;
 
 pub(crate) use compatibility::compare;
 use indexmap::{IndexMap, IndexSet};
 pub(crate) use load::load;
 use pattern::Pattern;
-pub(crate) use validate::validate;
+use validate::Validator;
 
-use crate::Column;
 use crate::json::{Json, Number};
+use crate::{Column, Error, Result};
 
 pub(crate) struct JsonSchema {
     document: Json,
+    /// With their names.
+    imports: Vec<(String, Json)>,
     nodes: Vec<Node>,
     root: NodeId,
+    /// Compiled for the first payload.
+    validator: OnceLock<Result<Validator>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -50,11 +58,7 @@ enum Kind {
     Const(Json),
     Combined(Criterion, Vec<NodeId>),
     Not(NodeId),
-    Conditional {
-        condition: Option<NodeId>,
-        then: Option<NodeId>,
-        otherwise: Option<NodeId>,
-    },
+    Conditional,
     /// After loading, its target is no reference.
     Reference(NodeId),
 }
@@ -73,15 +77,12 @@ struct Bounds {
     max: Option<Number>,
 }
 
-/// In each of these four, `is_typed` says that `type` names the kind. Without it, values of other kinds pass.
 struct Text {
-    is_typed: bool,
     length: Bounds,
     pattern: Option<Pattern>,
 }
 
 struct Numeric {
-    is_typed: bool,
     is_integer: bool,
     inclusive: Bounds,
     exclusive: Bounds,
@@ -89,25 +90,21 @@ struct Numeric {
 }
 
 struct Array {
-    is_typed: bool,
     /// For all items of an array that is no tuple.
     items: Option<NodeId>,
     tuple: Vec<NodeId>,
     rest: Rest,
     count: Bounds,
     is_unique: bool,
-    contains: Option<NodeId>,
     contained: Bounds,
 }
 
 struct Object {
-    is_typed: bool,
     properties: IndexMap<String, NodeId>,
     patterns: Vec<(Pattern, NodeId)>,
     rest: Rest,
     count: Bounds,
     required: IndexSet<String>,
-    names: Option<NodeId>,
     dependent_names: IndexMap<String, IndexSet<String>>,
     dependent_schemas: IndexMap<String, NodeId>,
 }
@@ -191,13 +188,21 @@ impl JsonSchema {
         Some(Column { takes_text, takes_null: parts.iter().any(|kind| matches!(kind, Kind::Null)) })
     }
 
-    pub(crate) fn prepare(&self) {
+    fn compile(&self) -> Result<Validator> {
         for node in &self.nodes {
-            match &node.kind {
-                Kind::String(text) => text.pattern.iter().for_each(Pattern::prepare),
-                Kind::Object(object) => object.patterns.iter().for_each(|(pattern, _)| pattern.prepare()),
-                _ => {}
+            if let Kind::Number(numeric) = &node.kind
+                && numeric.multiple_of.as_ref().is_some_and(|divisor| divisor.as_f64() <= 0.0)
+            {
+                return Err(Error::Unchecked("multipleOf must be above 0".to_owned()));
             }
         }
+        Validator::compile(&self.document, &self.imports)
+    }
+
+    pub(crate) fn check(&self, payload: &[u8]) -> Result<()> {
+        let validator = self.validator.get_or_init(|| self.compile());
+        let validator = validator.as_ref().map_err(Error::clone)?;
+        // The parser of `serde_json` stops at 128 levels, and gives one name of a member a meaning of its own.
+        validator.check(&standard::into_value(crate::json_payload(payload)?))
     }
 }

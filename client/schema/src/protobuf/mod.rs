@@ -13,9 +13,12 @@ mod parts;
 mod payload;
 mod pool;
 mod print;
+mod sample;
+mod schemaless;
 mod syntax;
 mod to_descriptor;
 mod tokens;
+mod unmapped;
 
 use std::sync::OnceLock;
 
@@ -28,11 +31,14 @@ use pool::BUILT_IN;
 pub use pool::is_built_in;
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, Kind, MessageDescriptor};
-use syntax::File;
+pub use schemaless::decode_without_schema;
+use syntax::{File, Scope};
 
 use crate::error::{invalid, misfit};
 use crate::json::Json;
-use crate::limits::Room;
+use crate::limits::{Room, Steps};
+use crate::record_names::Nested;
+use crate::sample::Sampler;
 use crate::wire::MessagePath;
 use crate::{Column, Error, Import, Result, Rigor};
 
@@ -49,6 +55,8 @@ pub(crate) struct Protobuf {
     pool: OnceLock<Result<DescriptorPool>>,
     /// Built for the first search.
     layouts: OnceLock<Layouts>,
+    /// The fields of the largest message, which a check searches for required ones.
+    width: OnceLock<usize>,
 }
 
 /// The paths that a file imports.
@@ -81,7 +89,7 @@ impl Protobuf {
         if rigor == Rigor::New {
             names.check(&file)?;
         }
-        Ok(Self { file, imports, names, pool: OnceLock::new(), layouts: OnceLock::new() })
+        Ok(Self { file, imports, names, pool: OnceLock::new(), layouts: OnceLock::new(), width: OnceLock::new() })
     }
 
     pub(crate) fn text(&self) -> String {
@@ -131,7 +139,7 @@ impl Protobuf {
     }
 
     /// The path of a message, which is named with or without its package.
-    fn path_of(&self, message: Option<&str>) -> Result<Vec<usize>> {
+    pub(crate) fn path_of(&self, message: Option<&str>) -> Result<Vec<usize>> {
         let Some(message) = message else { return Ok(vec![0]) };
         let file = self.effective();
         let mut scope = &file.scope;
@@ -144,8 +152,14 @@ impl Protobuf {
         indexes.collect::<Option<_>>().ok_or_else(|| misfit!("the schema has no message {message}"))
     }
 
-    pub(crate) fn prepare(&self) {
-        let _ = self.pool();
+    /// The package, with its messages.
+    pub(crate) fn message_names(&self) -> Nested {
+        fn nested(name: &str, scope: &Scope) -> Nested {
+            let inner = scope.messages.iter().map(|message| nested(&message.name, &message.scope));
+            Nested { name: name.into(), inner: inner.collect() }
+        }
+        let file = self.effective();
+        nested(file.package(), &file.scope)
     }
 
     fn pool(&self) -> &Result<DescriptorPool> {
@@ -164,8 +178,27 @@ impl Protobuf {
         found.ok_or_else(|| misfit!("the schema has no message {name}"))
     }
 
-    pub(crate) fn check(&self, path: MessagePath<'_>, bytes: &[u8]) -> Result<()> {
-        payload::check(&self.descriptor(path.indexes())?, bytes)
+    pub(crate) fn check(&self, (path, bytes): Payload<'_>, steps: &mut Steps) -> Result<()> {
+        payload::check(&self.descriptor(path.indexes())?, bytes, self.width(), steps)
+    }
+
+    fn width(&self) -> usize {
+        let messages = || self.pool().iter().flat_map(DescriptorPool::all_messages);
+        *self.width.get_or_init(|| messages().map(|message| message.fields().len()).max().unwrap_or(0))
+    }
+
+    pub(crate) fn sample(&self, message: Option<&str>) -> Option<Json> {
+        let descriptor = self.descriptor(self.path_of(message).ok()?.into_iter()).ok()?;
+        sample::message(&descriptor, &mut Sampler::default())
+    }
+
+    /// Whether [`Self::encode`] gives `body` every time.
+    pub(crate) fn always_encodes_as(&self, value: &Json, message: Option<&str>, body: &[u8]) -> bool {
+        let Ok(path) = self.path_of(message) else { return false };
+        let mut prefix = Vec::new();
+        MessagePath::put(&path, &mut prefix);
+        let Some(bytes) = body.strip_prefix(prefix.as_slice()) else { return false };
+        self.descriptor(path.into_iter()).is_ok_and(|descriptor| payload::always_encodes_as(&descriptor, value, bytes))
     }
 
     pub(crate) fn decode(&self, (path, bytes): Payload<'_>, room: Room) -> Result<Json> {
@@ -194,8 +227,11 @@ impl Protobuf {
     pub(crate) fn encode(&self, value: &Json, message: Option<&str>, out: &mut Vec<u8>) -> Result<()> {
         let path = self.path_of(message)?;
         let descriptor = self.descriptor(path.iter().copied())?;
+        let bytes = payload::encode(&descriptor, value)?;
+        payload::check(&descriptor, &bytes, self.width(), &mut Steps::default())?;
         MessagePath::put(&path, out);
-        payload::encode(&descriptor, value, out)
+        out.extend(bytes);
+        Ok(())
     }
 
     pub(crate) fn column(&self, message: Option<&str>, name: &str) -> Option<Column> {

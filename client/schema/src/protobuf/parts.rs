@@ -16,13 +16,13 @@ const DEPTH_MAX: usize = 32;
 
 /// A value whose type is not known yet.
 #[derive(Clone, Copy)]
-enum Raw<'a> {
+pub(super) enum Raw<'a> {
     Bits(u64),
     Bytes(&'a [u8]),
 }
 
 impl<'a> Raw<'a> {
-    fn read(wire_type: WireType, bytes: &mut &'a [u8]) -> Option<Self> {
+    pub(super) fn read(wire_type: WireType, bytes: &mut &'a [u8]) -> Option<Self> {
         Some(match wire_type {
             WireType::Varint => Self::Bits(decode_varint(bytes).ok()?),
             WireType::ThirtyTwoBit => Self::Bits(u32::from_le_bytes(bytes.split_off(..4)?.try_into().ok()?).into()),

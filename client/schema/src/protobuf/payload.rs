@@ -6,13 +6,14 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use prost::Message as _;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost_reflect::{
-    Cardinality, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _, SerializeOptions,
+    Cardinality, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage as _, SerializeOptions, Value,
 };
 use serde_json::ser::{CompactFormatter, Formatter};
 
+use super::unmapped;
 use crate::error::misfit;
 use crate::json::{self, Json};
-use crate::limits::{DIGITS_MAX, PAYLOAD_DEPTH_MAX, Room, Walk};
+use crate::limits::{DIGITS_MAX, PAYLOAD_DEPTH_MAX, Room, Steps, Walk};
 use crate::{Error, Result, decimal};
 
 pub(super) const DECIMAL: &str = "confluent.type.Decimal";
@@ -23,7 +24,11 @@ fn broken(error: impl std::fmt::Display) -> Error {
 
 pub(super) fn decode(descriptor: MessageDescriptor, bytes: &[u8], room: Room) -> Result<Json> {
     { room }.take(bytes.len() * Room::MESSAGE_FACTOR)?;
-    to_json(&DynamicMessage::decode(descriptor, bytes).map_err(broken)?, room)
+    let message = DynamicMessage::decode(descriptor, bytes).map_err(broken)?;
+    match to_json(&message, &mut { room }) {
+        Err(Error::Payload(_)) => unmapped::to_json(message, room),
+        mapped => mapped,
+    }
 }
 
 /// Text that ends where its tree would not fit.
@@ -44,13 +49,14 @@ impl io::Write for Printed {
     }
 }
 
-fn to_json(message: &DynamicMessage, room: Room) -> Result<Json> {
+pub(super) fn to_json(message: &DynamicMessage, room: &mut Room) -> Result<Json> {
     let options =
         SerializeOptions::new().stringify_64_bit_integers(false).use_proto_field_name(true).skip_default_fields(false);
-    let mut printed = Printed { text: Vec::new(), room, is_full: false };
+    let mut printed = Printed { text: Vec::new(), room: *room, is_full: false };
     let written =
         message.serialize_with_options(&mut serde_json::Serializer::with_formatter(&mut printed, Shallow(0)), &options);
     written.map_err(|error| if printed.is_full { Error::TooLarge } else { broken(error) })?;
+    *room = printed.room;
     let mut value = json::parse(&String::from_utf8_lossy(&printed.text), json::Dialect::STANDARD)?;
     each_decimal(&message.descriptor(), &mut value, &|parts| {
         let unscaled = parts.get("value").and_then(Json::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
@@ -59,7 +65,31 @@ fn to_json(message: &DynamicMessage, room: Room) -> Result<Json> {
     Ok(value)
 }
 
-pub(super) fn encode(descriptor: &MessageDescriptor, value: &Json, out: &mut Vec<u8>) -> Result<()> {
+pub(super) fn encode(descriptor: &MessageDescriptor, value: &Json) -> Result<Vec<u8>> {
+    Ok(from_json(descriptor, value)?.encode_to_vec())
+}
+
+/// Whether [`encode`] gives these bytes every time.
+pub(super) fn always_encodes_as(descriptor: &MessageDescriptor, value: &Json, bytes: &[u8]) -> bool {
+    from_json(descriptor, value).is_ok_and(|message| has_one_encoding(&message) && message.encode_to_vec() == bytes)
+}
+
+/// A map's entries are written in any order, also within an `Any`.
+fn has_one_encoding(message: &DynamicMessage) -> bool {
+    fn is_ordered(value: &Value) -> bool {
+        match value {
+            Value::Message(inner) => has_one_encoding(inner),
+            Value::List(items) => items.iter().all(is_ordered),
+            Value::Map(entries) => entries.len() < 2 && entries.values().all(is_ordered),
+            _ => true,
+        }
+    }
+    message.descriptor().full_name() != unmapped::ANY
+        && message.fields().all(|(_, value)| is_ordered(value))
+        && message.extensions().all(|(_, value)| is_ordered(value))
+}
+
+fn from_json(descriptor: &MessageDescriptor, value: &Json) -> Result<DynamicMessage> {
     let mut value = value.clone();
     each_decimal(descriptor, &mut value, &|number| {
         if matches!(number, Json::Object(_) | Json::Null) {
@@ -72,11 +102,7 @@ pub(super) fn encode(descriptor: &MessageDescriptor, value: &Json, out: &mut Vec
         Ok(Some(Json::Object(parts.into_iter().map(|(name, part)| (name.to_owned(), part)).collect())))
     })?;
     let text = value.to_string();
-    let message = DynamicMessage::deserialize(descriptor.clone(), &mut serde_json::Deserializer::from_str(&text));
-    let bytes = message.map_err(broken)?.encode_to_vec();
-    check(descriptor, &bytes)?;
-    out.extend(bytes);
-    Ok(())
+    DynamicMessage::deserialize(descriptor.clone(), &mut serde_json::Deserializer::from_str(&text)).map_err(broken)
 }
 
 /// Replaces each `confluent.type.Decimal` for which `convert` has a value.
@@ -130,9 +156,11 @@ impl Formatter for Shallow {
 }
 
 /// Walks the encoding without building the message, which could take a hundred times its size.
-pub(super) fn check(descriptor: &MessageDescriptor, mut bytes: &[u8]) -> Result<()> {
-    let mut walk = Walk::of_payload(bytes.len());
-    check_fields(descriptor, &mut bytes, None, &mut walk)
+pub(super) fn check(descriptor: &MessageDescriptor, mut bytes: &[u8], width: usize, steps: &mut Steps) -> Result<()> {
+    let mut walk = steps.grant(bytes.len(), width);
+    let checked = check_fields(descriptor, &mut bytes, None, &mut walk);
+    steps.charge(&walk);
+    checked
 }
 
 /// Reads to the end of `bytes`, or of the group with the number `group`.

@@ -7,6 +7,8 @@ use crate::{Error, Result};
 pub(super) struct Tokens<'a> {
     text: &'a str,
     rest: &'a str,
+    /// CR in a file of classic Mac OS. In other files a CR does not end a comment, as in `protoc`.
+    line_end: char,
 }
 
 pub(super) const fn is_in_word(character: char) -> bool {
@@ -15,13 +17,14 @@ pub(super) const fn is_in_word(character: char) -> bool {
 
 impl<'a> Tokens<'a> {
     pub(super) fn new(text: &'a str) -> Self {
-        Self { text, rest: text.trim_start_matches('\u{feff}') }
+        let has_cr_lines = text.contains('\r') && !text.trim().contains('\n');
+        Self { text, rest: text.trim_start_matches('\u{feff}'), line_end: if has_cr_lines { '\r' } else { '\n' } }
     }
 
     pub(super) fn error(&self, problem: impl std::fmt::Display) -> Error {
         let before = self.text.split_at(self.text.len() - self.rest.len()).0;
-        let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-        invalid!("line {}, column {column}: {problem}", before.matches('\n').count() + 1)
+        let column = before.rsplit(self.line_end).next().unwrap_or_default().chars().count() + 1;
+        invalid!("line {}, column {column}: {problem}", before.matches(self.line_end).count() + 1)
     }
 
     pub(super) fn expected(&mut self, what: &str) -> Error {
@@ -38,7 +41,7 @@ impl<'a> Tokens<'a> {
         loop {
             self.rest = self.rest.trim_ascii_start();
             if let Some(comment) = self.rest.strip_prefix("//") {
-                self.rest = comment.split_once('\n').map_or("", |(_, rest)| rest);
+                self.rest = comment.split_once([self.line_end, '\n']).map_or("", |(_, rest)| rest);
             } else if let Some((_, rest)) = self.rest.strip_prefix("/*").and_then(|comment| comment.split_once("*/")) {
                 self.rest = rest;
             } else {

@@ -58,13 +58,10 @@ fn cycles_end() {
     let endless_default = record(r#"{"name":"a","type":"Gauge","default":{}}"#);
     assert!(matches!(parse(Avro, &endless_default), Err(Error::TooDeep(_))));
     assert_eq!(compare(&parse(Json, r##"{"$ref":"#"}"##).unwrap()), Ok(0));
-    let endless =
-        [(Json, r##"{"allOf":[{"$ref":"#"}]}"##.to_owned()), (Avro, record(r#"{"name":"a","type":"Gauge"}"#))];
-    for (format, text) in endless {
-        let schema = parse(format, &text).unwrap();
-        assert_eq!(compare(&schema), Ok(0));
-        assert!(matches!(schema.check(&Framed::of(b"\0\0\0\0\x011", None).unwrap()), Err(Error::TooDeep(_))));
-    }
+    assert_eq!(compare(&parse(Json, r##"{"allOf":[{"$ref":"#"}]}"##).unwrap()), Ok(0));
+    let endless = parse(Avro, &record(r#"{"name":"a","type":"Gauge"}"#)).unwrap();
+    assert_eq!(compare(&endless), Ok(0));
+    assert!(matches!(endless.check(&Framed::of(b"\0\0\0\0\x011", None).unwrap()), Err(Error::TooDeep(_))));
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! The three formats, through the crate's public interface.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod copies;
+mod documents;
 mod hostile;
 mod payloads;
 mod texts;

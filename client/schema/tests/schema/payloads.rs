@@ -2,8 +2,8 @@
 
 use thalweg_schema::Format::{Avro, Json, Protobuf};
 use thalweg_schema::limits::Room;
-use thalweg_schema::wire::{Framed, SchemaKey};
-use thalweg_schema::{Format, Result, Schema};
+use thalweg_schema::wire::{Framed, SchemaKey, Side};
+use thalweg_schema::{Encoder, Format, Notation, Result, Schema};
 
 use crate::{parse, proto, record};
 
@@ -85,7 +85,7 @@ fn a_header_carries_the_guid_and_the_path_of_the_message() {
     let header = [&[1][..], &[9; 16], &[4, 2, 0]].concat();
     let framed = Framed::of(b"\x08\x05", Some(&header)).unwrap();
     assert!(matches!(framed.key, SchemaKey::Guid(guid) if guid.into_bytes() == [9; 16]));
-    assert_eq!(schema.record_name(Some(&framed)).unwrap().unwrap(), "river.B.C");
+    assert_eq!(schema.record_names().of(&framed).unwrap().unwrap(), "river.B.C");
     assert_eq!(schema.decode(&framed).unwrap().to_string(), r#"{"a":5}"#);
 }
 
@@ -96,8 +96,8 @@ fn a_value_that_does_not_fit_is_refused_with_its_field() {
         (&avro, r#"{"id":1,"at":0,"sum":0.001,"tags":{}}"#, "/sum: 0.001 has more than 2 digits after the point"),
         (&avro, r#"{"id":1,"at":0,"sum":0}"#, "/tags: the field is missing, and has no default"),
         (&avro, r#"{"idd":1}"#, "/idd: the schema has no such field"),
-        (&json, r#"{"id":1,"next":{"id":0}}"#, "/next/id: 0 is not at least 1"),
-        (&json, r#"{"id":1,"tags":["é"]}"#, r#"/tags/0: "é" is not like ^\w+$"#),
+        (&json, r#"{"id":1,"next":{"id":0}}"#, "/next/id: 0 is less than the minimum of 1"),
+        (&json, r#"{"id":1,"tags":["é"]}"#, r#"/tags/0: "é" does not match "^\w+$""#),
     ];
     for (schema, value, expected) in cases {
         assert_eq!(encode(schema, value).unwrap_err().to_string(), expected);
@@ -194,5 +194,66 @@ fn the_members_and_words_of_a_merged_message_are_those_of_its_json() {
         let mut is_heard = false;
         schema.each_word(&framed, Room::UNLIMITED, &mut |heard| is_heard |= heard == word).unwrap();
         assert!(is_heard, "{word}");
+    }
+}
+
+#[test]
+fn a_point_before_three_digits_is_ambiguous_beside_semicolons() {
+    let decimal = r#"{"type":"bytes","logicalType":"decimal","precision":9,"scale":4}"#;
+    let schema =
+        parse(Avro, &record(&format!(r#"{{"name":"sum","type":{decimal}}},{{"name":"code","type":"string"}}"#)))
+            .unwrap();
+    let encoder = Encoder { schema: &schema, side: Side::Value, key: SchemaKey::Id(1), message: None };
+    let encode = |cell, may_group_digits| {
+        let row = format!(r#"{{"sum":"{cell}","code":"1.500"}}"#);
+        encoder.encode(row.as_bytes(), Notation::Cells { may_group_digits }, &mut Vec::new())
+    };
+    for cell in ["1.500", "-12.345"] {
+        assert!(encode(cell, true).unwrap_err().to_string().contains("ambiguous") && encode(cell, false).is_ok());
+    }
+    assert!(["1.50", "0.500", "1234.500", "1.5000"].into_iter().all(|cell| encode(cell, true).is_ok()));
+}
+
+#[test]
+fn a_field_that_the_mapping_cannot_print_costs_only_itself() {
+    let text = r#"import "google/protobuf/any.proto"; import "google/protobuf/timestamp.proto"; import "google/protobuf/field_mask.proto";
+        message E { int32 n = 1; google.protobuf.Any any = 2; google.protobuf.Timestamp at = 3; google.protobuf.FieldMask mask = 4; E next = 5; }"#;
+    let schema = parse(Protobuf, &proto(text)).unwrap();
+    for (field, expected) in [
+        (&b"\x12\0"[..], r#""any":{}"#),
+        (b"\x12\x09\x0a\x03a/B\x12\x02\x08\x05", r#""any":{"@type":"a/B","@bytes":"CAU="}"#),
+        (b"\x1a\x07\x08\x80\x80\x80\x80\x80\x20", r#""at":{"seconds":1099511627776}"#),
+        (
+            b"\x1a\0\x2a\x07\x22\x05\x0a\x03a_1",
+            r#""at":"1970-01-01T00:00:00Z","next":{"n":0,"mask":{"paths":["a_1"]}}"#,
+        ),
+    ] {
+        let decoded = schema.decode(&Framed::from_body(SchemaKey::Id(1), &[b"\0\x08\x07", field].concat()));
+        assert_eq!(decoded.unwrap().to_string(), format!(r#"{{"n":7,{expected}}}"#));
+    }
+}
+
+#[test]
+fn a_file_with_cr_line_ends_keeps_its_messages() {
+    let text = proto("// The first.\nmessage A {} // The second.\nmessage B {}\n");
+    assert_eq!(parse(Protobuf, &text.replace('\n', "\r")).unwrap().text(), parse(Protobuf, &text).unwrap().text());
+}
+
+#[test]
+fn the_steps_for_a_payload_follow_its_schema() {
+    let nulls: Vec<_> = (0..500).map(|number| format!(r#"{{"name":"n{number}","type":"null"}},"#)).collect();
+    let item = record(&(nulls.concat() + r#"{"name":"b","type":"boolean"}"#));
+    let schema = parse(Avro, &format!(r#"{{"type":"array","items":{item}}}"#)).unwrap();
+    let items = [&b"\x80\x40"[..], &[0; 4097]].concat();
+    assert_eq!(schema.check(&Framed::from_body(SchemaKey::Id(1), &items)), Ok(()));
+}
+
+#[test]
+fn a_sample_has_the_fields_of_its_schema_and_fits() {
+    for (format, text, _) in samples() {
+        let schema = parse(format, &text).unwrap();
+        let sample = schema.sample(None).unwrap();
+        assert!(["id", "sum", "tags"].iter().all(|name| sample.get(name).is_some()), "{sample}");
+        encode(&schema, &sample.to_string()).unwrap();
     }
 }

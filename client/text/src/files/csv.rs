@@ -3,7 +3,7 @@
 use std::io::{BufRead, Cursor, Read};
 
 use super::rows::{Cells, Dialect, Rows};
-use super::{Flaw, Numbered, Options, Record, unreadable};
+use super::{Flaw, Numbered, Options, Record, Written, unreadable};
 
 /// In order of preference. Cells and headings often have commas without quotes, and rarely the other two.
 const DELIMITERS: [u8; 3] = [b'\t', b';', b','];
@@ -16,8 +16,13 @@ pub fn records(
     is_file: bool,
     options: &Options<'_>,
 ) -> Result<impl Iterator<Item = Numbered>, Flaw> {
-    let (headings, rows) = table(text, is_file, options)?;
-    Ok(rows.map(move |(number, row)| (number, row.and_then(|cells| record(&headings, cells, options)))))
+    let (head, rows) = table(text, is_file, options)?;
+    Ok(rows.map(move |(number, row)| (number, row.and_then(|cells| record(&head, cells, options)))))
+}
+
+pub struct Head {
+    pub headings: Vec<String>,
+    delimiter: u8,
 }
 
 /// The headings, and the rows below them.
@@ -25,7 +30,7 @@ pub fn table(
     mut text: impl BufRead,
     is_file: bool,
     options: &Options<'_>,
-) -> Result<(Vec<String>, impl Iterator<Item = Numbered<Vec<String>>>), Flaw> {
+) -> Result<(Head, impl Iterator<Item = Numbered<Vec<String>>>), Flaw> {
     let mut sample = Vec::new();
     for _ in 0..=options.skip_lines {
         sample.clear();
@@ -49,7 +54,8 @@ pub fn table(
     let rows = Rows::new(Cursor::new(sample).chain(text), dialect, skipped_lines);
     let mut rows = rows.map(|(number, row)| (number, row.and_then(cells)));
     let headings = rows.next().map_or(Ok(Vec::new()), |(_, row)| row).and_then(check_headings);
-    Ok((headings.map_err(|flaw| flaw.context("the headings"))?, rows))
+    let headings = headings.map_err(|flaw| flaw.context("the headings"))?;
+    Ok((Head { headings, delimiter }, rows))
 }
 
 /// The candidate that splits the most rows into as many cells as the first row that it splits at all.
@@ -102,7 +108,8 @@ fn check_headings(headings: Vec<String>) -> Result<Vec<String>, Flaw> {
 }
 
 /// The record of one row.
-pub fn record(headings: &[String], cells: Vec<String>, options: &Options<'_>) -> Result<Record, Flaw> {
+pub fn record(head: &Head, cells: Vec<String>, options: &Options<'_>) -> Result<Record, Flaw> {
+    let headings = &head.headings;
     if cells.len() != headings.len() {
         return Err(Flaw::new(format!("it has {} cells, and the first row has {}", cells.len(), headings.len()))
             .hint("a cell that contains the delimiter needs quotes; --delimiter names another delimiter"));
@@ -116,5 +123,6 @@ pub fn record(headings: &[String], cells: Vec<String>, options: &Options<'_>) ->
     let members: Vec<_> = fields.iter().map(|(name, cell)| format!("{}:{}", quote(name), quote(cell))).collect();
     let key = |cell: &String| if options.encodes_keys { quote(cell) } else { cell.clone() }.into_bytes();
     let keys = fields.iter().map(|(name, cell)| (name.as_str(), Some(key(cell))));
-    Record::from_object(format!("{{{}}}", members.join(",")), keys, options)
+    let record = Record::from_object(format!("{{{}}}", members.join(",")), keys, options)?;
+    Ok(Record { written: Written::AsRow { has_semicolons: head.delimiter == b';' }, ..record })
 }

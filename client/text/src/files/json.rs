@@ -7,8 +7,10 @@ use std::io::BufRead;
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
+use thalweg_schema::Origin;
+use thalweg_schema::wire::{Framed, VALUE_HEADER};
 
-use super::{Flaw, Numbered, Options, Record, unreadable};
+use super::{Flaw, Numbered, Options, Record, Written, unreadable};
 use crate::encoding::{from_base64, from_hex};
 use crate::near::suggestion;
 
@@ -112,13 +114,42 @@ fn from_envelope(object: &RawValue, options: &Options<'_>) -> Result<Record, Fla
         given if fields.get("offset").is_some() && fields.has("timestamp") => given.or(Some(-1)),
         given => given.filter(|ms| *ms != 0),
     };
+    let headers = fields.get("headers").map_or(Ok(Vec::new()), |headers| headers_of(headers, options))?;
+
+    if options.keeps_stored_values && fields.has("offset") && !fields.has("value_schema") {
+        let value = fields.bytes("value", false)?;
+        let header =
+            headers.iter().rfind(|(name, _)| name == VALUE_HEADER.as_bytes()).and_then(|(_, id)| id.as_deref());
+        if value.as_deref().is_some_and(|value| Framed::of(value, header).is_some()) {
+            return Ok(Record {
+                key: fields.bytes("key", false)?,
+                value,
+                headers,
+                partition,
+                timestamp,
+                written: Written::AsStored,
+            });
+        }
+    }
+
+    // With a schema for the values, a decoded key gets its own schema back.
+    let key_schema = if options.encodes_keys || options.encodes_values { fields.origin("key") } else { None };
+    let value_schema = if options.encodes_values { fields.origin("value") } else { None };
     Ok(Record {
-        key: fields.bytes("key", options.encodes_keys)?,
-        value: fields.bytes("value", options.encodes_values)?,
-        headers: fields.get("headers").map_or(Ok(Vec::new()), |headers| headers_of(headers, options))?,
+        key: fields
+            .bytes("key", options.encodes_keys || key_schema.is_some())?
+            .or_else(|| encoded_null(key_schema.as_deref())),
+        value: fields.bytes("value", options.encodes_values)?.or_else(|| encoded_null(value_schema.as_deref())),
+        written: Written::AsLine { key_schema, value_schema },
+        headers,
         partition,
         timestamp,
     })
+}
+
+/// A payload that decodes as null is no tombstone.
+fn encoded_null(origin: Option<&str>) -> Option<Vec<u8>> {
+    origin?.parse::<Origin>().ok().filter(Origin::is_null).map(|_| b"null".to_vec())
 }
 
 /// From an object of names and values, or from a list of objects with `key` and `value`.
@@ -172,6 +203,13 @@ impl<'a> Fields<'a> {
     /// Null counts as absent.
     fn get(&self, name: &str) -> Option<&'a RawValue> {
         self.0.iter().find(|(other, value)| other == name && value.get() != "null").map(|(_, value)| *value)
+    }
+
+    /// The `key_schema` or `value_schema` of a part that was decoded.
+    fn origin(&self, side: &str) -> Option<String> {
+        let origin = self.get(&format!("{side}_schema"))?;
+        let is_decoded = self.has("offset") && self.has(side) && self.get(&format!("{side}_error")).is_none();
+        is_decoded.then(|| origin.get().to_owned())
     }
 
     fn parse<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Flaw> {

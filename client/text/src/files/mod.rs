@@ -7,18 +7,60 @@ pub mod unicode;
 
 use std::{fmt, io};
 
+use serde::{Deserialize, Serialize};
+use thalweg_schema::wire::{SchemaKey, Side};
+use thalweg_schema::{Notation, Origin};
+
 pub type Header = (Vec<u8>, Option<Vec<u8>>);
 
 /// A record or the reason why there is none, with the number of its line or row.
 pub type Numbered<T = Record> = (u64, Result<T, Flaw>);
 
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
+    #[serde(with = "serde_bytes")]
     pub key: Option<Vec<u8>>,
+    #[serde(with = "serde_bytes")]
     pub value: Option<Vec<u8>>,
     pub headers: Vec<Header>,
     pub partition: Option<i32>,
     pub timestamp: Option<i64>,
+    #[serde(skip)]
+    pub written: Written,
+}
+
+/// The way in which a file has a record. It matters only if a schema encodes the record.
+#[derive(Debug, Default, PartialEq, Eq, Hash)]
+pub enum Written {
+    #[default]
+    AsText,
+    /// Encoded already.
+    AsStored,
+    AsRow {
+        has_semicolons: bool,
+    },
+    /// With `key_schema` and `value_schema`, for the parts that were decoded and will be encoded.
+    AsLine {
+        key_schema: Option<String>,
+        value_schema: Option<String>,
+    },
+}
+
+impl Written {
+    pub fn notation(&self, side: Side) -> Notation<'_> {
+        match (self, side) {
+            (Self::AsRow { has_semicolons }, _) => Notation::Cells { may_group_digits: *has_semicolons },
+            (Self::AsLine { key_schema: Some(origin), .. }, Side::Key)
+            | (Self::AsLine { value_schema: Some(origin), .. }, Side::Value) => Notation::Decoded { origin },
+            _ => Notation::Text,
+        }
+    }
+
+    /// The schema with which the key was decoded.
+    pub fn key_schema(&self) -> Result<Option<SchemaKey>, Flaw> {
+        let Notation::Decoded { origin } = self.notation(Side::Key) else { return Ok(None) };
+        origin.parse::<Origin>().map(|origin| Some(origin.key)).map_err(|error| Flaw::new(format!("the key: {error}")))
+    }
 }
 
 /// The options of `thalweg produce` that decide how a file is read.
@@ -34,25 +76,27 @@ pub struct Options<'a> {
     /// A schema will encode them, so they stay JSON, which tells "1" from 1.
     pub encodes_keys: bool,
     pub encodes_values: bool,
+    /// A line whose value still names its schema is [`Written::AsStored`].
+    pub keeps_stored_values: bool,
 }
 
 /// A mistake in a file. The hint names options of `thalweg produce`.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Flaw {
     pub problem: String,
     pub hint: Option<String>,
 }
 
 impl Flaw {
-    fn new(problem: impl Into<String>) -> Self {
+    pub fn new(problem: impl Into<String>) -> Self {
         Self { problem: problem.into(), hint: None }
     }
 
-    fn hint(self, hint: impl Into<String>) -> Self {
+    pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
 
-    fn context(self, context: impl fmt::Display) -> Self {
+    pub fn context(self, context: impl fmt::Display) -> Self {
         Self { problem: format!("{context}: {}", self.problem), ..self }
     }
 }

@@ -29,6 +29,7 @@ use crate::progress;
 pub const EVERYTHING: &str = ":*:";
 /// A shorter page of a list is the last one. A registry's own limit is 1 000 or more.
 const FULL_PAGE_MIN: usize = 100;
+const DENIED: u32 = 40301;
 const UNKNOWN_SUBJECT: u32 = 40401;
 
 pub struct Registry(http::Client);
@@ -139,6 +140,14 @@ impl Registry {
             context_of(subject).clone_into(&mut found.subject);
         }
         Ok(found)
+    }
+
+    /// The subjects that have an id, in the context of `subject`. An id that is unknown or hidden has none.
+    pub fn subjects_of(&self, id: i32, subject: &str) -> Result<Vec<String>, Error> {
+        match self.0.get(&format!("/schemas/ids/{id}/subjects?deleted=true&subject={}", escaped(context_of(subject)))) {
+            Err(error) if error.is_missing() || error.code() == Some(DENIED) => Ok(Vec::new()),
+            listed => listed,
+        }
     }
 
     /// The subject's version with this schema.

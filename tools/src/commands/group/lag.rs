@@ -3,14 +3,14 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::groups::Listed;
-use thalweg_admin::groups::lag::{GroupLag, Meter};
+use thalweg_admin::groups::lag::{GroupLag, Meter, Stretch};
 
 use super::find;
 use crate::cli::Global;
 use crate::cluster::{Cluster, wait, warn_of_unknown_offset};
 use crate::escape::printable;
 use crate::failure::Failure;
-use crate::output::{Table, or_dash};
+use crate::output::{Table, count, or_dash};
 use crate::repeat::Repeat;
 
 #[derive(Debug, Args)]
@@ -57,7 +57,7 @@ fn lags(cluster: &mut Cluster, arguments: &Arguments) -> Result<Lags, Failure> {
 }
 
 fn text_of(group: &GroupLag) -> String {
-    let mut text = format!("group {}: {}, lag {}\n", printable(&group.group), group.state, group.lag);
+    let text = format!("group {}: {}, lag {}\n", printable(&group.group), group.state, group.lag);
     if group.partitions.is_empty() {
         return text + "nothing committed\n";
     }
@@ -74,6 +74,21 @@ fn text_of(group: &GroupLag) -> String {
             or_dash(row.host.as_ref()),
         ]);
     }
-    text.push_str(&table.render());
-    text
+    text + &table.render() + &notes(group)
+}
+
+fn notes(group: &GroupLag) -> String {
+    let note = |stretch: &Stretch, finding: String| {
+        format!("note: {}-{} {finding}\n", printable(&stretch.topic), stretch.partition)
+    };
+    let records = |stretch: &Stretch| count(stretch.records.unsigned_abs(), "record");
+    let uncommitted = group
+        .without_commit
+        .iter()
+        .map(|log| note(log, format!("has {} and no commit; the lag omits them", records(log))));
+    let deleted = group.deleted_unread.iter().map(|lost| note(lost, format!("had {} deleted unread", records(lost))));
+    let awaited = group.awaited_transactions().map(|open| {
+        note(open, format!("has an open transaction at offset {}; read_committed waits there", open.offset))
+    });
+    uncommitted.chain(deleted).chain(awaited).collect()
 }

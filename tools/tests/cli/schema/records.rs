@@ -128,3 +128,25 @@ fn a_record_that_does_not_decode_is_told_and_kept() {
     assert_eq!(stopped.text(), "hi\n");
     assert_eq!(site.run(r"consume t -e -g g -f %o\n").ok(), "1\n2\n3\n");
 }
+
+#[test]
+fn a_decoded_copy_has_the_same_bytes() {
+    let site = site_with("from to");
+    let [paid, cancelled] = ["Paid", "Cancelled"].map(|name| record(name, r#"{"name": "order", "type": "long"}"#));
+    site.register("long.avsc", r#""long""#, "other-key");
+    site.register("key.proto", PROTO, "from-key");
+    site.register("value.avsc", &format!(r#"["null", {paid}, {cancelled}]"#), "from-value");
+    let typed = r#"{"key": {"id": 1}, "value": {"Cancelled": {"order": 17}}} {"key": {"id": 2}, "value": null}"#;
+    site.pipe(typed, "produce from --json-lines --schema from-value --key-schema from-key --key-message Order").ok();
+    // The first integer is also a payload of schema 1. Both values are the union's null, and no tombstones.
+    site.pipe("0000000001818101:000000000300\n0000000000000007:000000000300\n", "produce from -K : --bytes hex").ok();
+
+    let lines = site.run("consume from -e --decode --json").ok();
+    assert_says(
+        &lines,
+        &[r#""branches":{"":"Cancelled"}"#, r#""message":"shop.Order""#, r#""key_base64":"AAAAAAGBgQE=""#],
+    );
+    site.pipe(lines, "produce to --json-lines --schema from-value").ok();
+    let [from, to] = ["from", "to"].map(|topic| site.run(&format!("consume {topic} -e --key --bytes hex")).ok());
+    assert_eq!(to, from);
+}

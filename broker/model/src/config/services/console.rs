@@ -12,6 +12,9 @@ use crate::security::sasl::Secret;
 const LISTENER: &str = "thalweg.console.listener";
 const URL: &str = "thalweg.console.url";
 const MASKS: &str = "thalweg.console.masks";
+const ALLOWED: &str = "thalweg.console.allowed.fields";
+const COLOR: &str = "thalweg.console.color";
+const CONNECT: &str = "thalweg.console.connect.urls";
 const ISSUER: &str = "thalweg.console.oidc.issuer";
 const CLIENT_SECRET: &str = "thalweg.console.oidc.client.secret";
 /// A shorter secret could be guessed from a session that it signed.
@@ -29,9 +32,27 @@ pub struct ConsoleSettings {
     pub needs_login: bool,
     pub url: Option<PublicUrl>,
     pub is_read_only: bool,
+    pub name: Option<String>,
+    pub color: Color,
     pub masks: Vec<Mask>,
+    /// Each has the fields that stay visible.
+    pub allowed: Vec<Mask>,
+    pub connect: Vec<ConnectCluster>,
     pub session: Duration,
     pub oidc: Option<OidcSettings>,
+}
+
+/// Red, green and blue.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Color(pub [u8; 3]);
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConnectCluster {
+    pub name: String,
+    /// Without a login and a final slash.
+    pub urls: Vec<String>,
+    /// `USER:PASSWORD`, percent-encoded.
+    pub login: Option<Secret>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,8 +82,54 @@ pub struct OidcSettings {
 
 impl ConsoleSettings {
     pub fn masked_fields(&self, topic: &str) -> Vec<String> {
-        let masks = self.masks.iter().filter(|mask| matches_pattern(&mask.topics, topic));
-        masks.flat_map(|mask| mask.fields.iter().cloned()).collect()
+        fields_of(&self.masks, topic)
+    }
+
+    /// Empty if the topic has no such list.
+    pub fn allowed_fields(&self, topic: &str) -> Vec<String> {
+        fields_of(&self.allowed, topic)
+    }
+}
+
+fn fields_of(masks: &[Mask], topic: &str) -> Vec<String> {
+    let matching = masks.iter().filter(|mask| matches_pattern(&mask.topics, topic));
+    matching.flat_map(|mask| mask.fields.iter().cloned()).collect()
+}
+
+impl Color {
+    fn parse(text: &str) -> Option<Self> {
+        let digits = match text {
+            "gray" | "grey" => "4b5563",
+            "red" => "b42318",
+            "orange" => "f79009",
+            "yellow" => "fde047",
+            "green" => "067647",
+            "teal" => "0e7490",
+            "blue" => "175cd3",
+            "purple" => "6938ef",
+            other => other.strip_prefix('#').filter(|digits| digits.len() == 6 && !digits.starts_with('+'))?,
+        };
+        let [_, channels @ ..] = u32::from_str_radix(digits, 16).ok()?.to_be_bytes();
+        Some(Self(channels))
+    }
+}
+
+impl ConnectCluster {
+    /// `[NAME=]URL[,URL]…`
+    fn parse(entry: &str) -> Option<Self> {
+        let (name, urls) =
+            entry.split_once('=').filter(|(name, _)| !name.contains("://")).unwrap_or(("connect", entry));
+        let mut cluster = Self { name: name.trim().to_owned(), urls: Vec::new(), login: None };
+        for url in urls.split(',') {
+            let (scheme, mut place) = url.trim().split_once("://")?;
+            if let Some((login, rest)) = place.rsplit_once('@') {
+                cluster.login = Some(Secret::new(login));
+                place = rest;
+            }
+            let PublicUrl { host, prefix, .. } = PublicUrl::parse(&format!("{scheme}://{place}"))?;
+            cluster.urls.push(format!("{scheme}://{host}{prefix}"));
+        }
+        (!cluster.name.is_empty()).then_some(cluster)
     }
 }
 
@@ -95,7 +162,11 @@ impl Reader<'_> {
             needs_login: true,
             url: self.public_url(URL)?,
             is_read_only: self.boolean("thalweg.console.read.only")?,
-            masks: masks(&self.optional_text(MASKS)?.unwrap_or_default())?,
+            name: self.optional_text("thalweg.console.name")?.filter(|name| !name.is_empty()),
+            color: color(&self.optional_text(COLOR)?.unwrap_or_default())?,
+            masks: masks(MASKS, &self.optional_text(MASKS)?.unwrap_or_default())?,
+            allowed: masks(ALLOWED, &self.optional_text(ALLOWED)?.unwrap_or_default())?,
+            connect: connect_clusters(&self.optional_text(CONNECT)?.unwrap_or_default())?,
             session: self.millis("thalweg.console.session.ms")?,
             oidc: self.oidc()?,
         };
@@ -157,8 +228,24 @@ impl Reader<'_> {
     }
 }
 
+fn color(text: &str) -> Built<Color> {
+    let expected = "must be gray, red, orange, yellow, green, teal, blue, purple, or like #b42318";
+    Color::parse(&text.to_ascii_lowercase()).ok_or_else(|| invalid(COLOR, text, expected.to_owned()))
+}
+
+fn connect_clusters(text: &str) -> Built<Vec<ConnectCluster>> {
+    let expected = "must be like main=http://a:8083,http://b:8083;cdc=http://c:8083, with different names";
+    let mut clusters = Vec::<ConnectCluster>::new();
+    for entry in text.split(';').filter(|entry| !entry.trim().is_empty()) {
+        let cluster =
+            ConnectCluster::parse(entry).filter(|cluster| clusters.iter().all(|other| other.name != cluster.name));
+        clusters.push(cluster.ok_or_else(|| invalid(CONNECT, "[hidden]", expected.to_owned()))?);
+    }
+    Ok(clusters)
+}
+
 /// A mistake here would show secrets, so whatever could be one is refused.
-fn masks(text: &str) -> Built<Vec<Mask>> {
+fn masks(key: &'static str, text: &str) -> Built<Vec<Mask>> {
     let mask = |entry: &str| {
         let (topics, fields) = entry.split_once(':')?;
         let (topics, fields) = (topics.trim(), fields.split(',').map(str::trim));
@@ -169,7 +256,7 @@ fn masks(text: &str) -> Built<Vec<Mask>> {
         is_valid.then(|| Mask { topics: topics.to_owned(), fields: fields.map(str::to_lowercase).collect() })
     };
     let masks = text.split(';').filter(|entry| !entry.trim().is_empty()).map(mask).collect::<Option<_>>();
-    masks.ok_or_else(|| invalid(MASKS, text, "must be like payments:card,cvv;users.*:email".to_owned()))
+    masks.ok_or_else(|| invalid(key, text, "must be like payments:card,cvv;users.*:email".to_owned()))
 }
 
 #[cfg(test)]

@@ -1,10 +1,12 @@
 //! The typed settings of the services that run in a node.
 
 mod console;
+mod decoders;
 mod registry;
 mod remote;
 
-pub use self::console::{ConsoleSettings, Mask, OidcSettings, PublicUrl};
+pub use self::console::{Color, ConnectCluster, ConsoleSettings, Mask, OidcSettings, PublicUrl};
+pub use self::decoders::DecoderSettings;
 pub use self::registry::{RegistrySettings, SchemaRule, SchemaRules, SubjectStrategy};
 pub use self::remote::{RemoteSettings, StoreUrl};
 use super::listeners::{Listener, invalid};

@@ -13,16 +13,11 @@ use thalweg_service::hooks::Batch;
 use super::k00_produce::Items;
 use crate::cores::Core;
 
-/// A request's further payloads go to other threads, so that it does not hold up the core.
-const INLINE_PAYLOAD_BYTES_MAX: usize = 128 << 10;
-
 /// The undecided batches of one request.
 #[derive(Default)]
 pub(super) struct Validation {
     /// Each with its slot in the response, and the limit on its decompressed size.
     batches: Vec<((usize, usize), Batch, usize)>,
-    /// The size of the batches so far whose payloads are checked.
-    payload_bytes: usize,
 }
 
 impl Validation {
@@ -34,10 +29,8 @@ impl Validation {
         slot: (usize, usize),
         records: &Bytes,
     ) {
-        self.payload_bytes += if rules.checks_payloads() { records.len() } else { 0 };
-        let may_look = self.payload_bytes <= INLINE_PAYLOAD_BYTES_MAX;
         let registry = core.shared.services.hooks.registry.get();
-        if registry.is_some_and(|registry| !(may_look && registry.accepts(&topic.name, rules, records))) {
+        if registry.is_some_and(|registry| !registry.accepts(&topic.name, rules, records)) {
             let bytes_max = core.config().topic_config(&topic.configs).batch_rules().decompressed_size_max_bytes();
             let batch = Batch { topic: Arc::clone(&topic.name), rules, records: records.clone() };
             self.batches.push((slot, batch, bytes_max));

@@ -27,6 +27,7 @@ const SURVEY: Survey = Survey {
         ("produced_records_total", Rate),
         ("fetched_records_total", Rate),
         ("groups_lag_max_records", Max),
+        ("groups_unmeasured_partitions", Max),
         (DURATIONS, Rate),
     ],
 };
@@ -64,7 +65,7 @@ impl History {
         let mut last = None;
         loop {
             last = SURVEY.take(client.clone(), last).await.ok().map(Rc::new);
-            let point = last.as_deref().filter(|sheet| sheet.has_rates).map(point_of);
+            let point = last.as_deref().filter(|sheet| sheet.has_rates && sheet.has_all_nodes()).map(point_of);
             let is_empty = self.add(point);
             tokio::time::sleep(if is_empty { FIRST_INTERVAL } else { INTERVAL }).await;
         }
@@ -95,6 +96,10 @@ fn point_of(sheet: &Sheet) -> Point {
         records_out: total("fetched_records_total"),
         produce_p50_seconds: interpolate(buckets.clone(), 0.5),
         produce_p99_seconds: interpolate(buckets, 0.99),
-        lag_records: total("groups_lag_max_records"),
+        lag_records: if sheet.is_whole() && total("groups_unmeasured_partitions").is_none_or(|count| count == 0.0) {
+            total("groups_lag_max_records")
+        } else {
+            None
+        },
     }
 }

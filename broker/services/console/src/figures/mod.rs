@@ -3,6 +3,7 @@
 //! The history is read all the time. The other figures are read only while pages request them.
 
 mod history;
+mod reach;
 mod sheet;
 mod watch;
 
@@ -10,12 +11,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use thalweg_admin::health::Health;
+use thalweg_client::driver::Client;
+use thalweg_client::metadata::known;
 use thalweg_service::Broker;
 
 pub(crate) use self::history::{History, Point};
+pub(crate) use self::reach::quorum;
 use self::sheet::Fold::{Max, Rate, Sum};
 use self::sheet::Survey;
-pub(crate) use self::sheet::{Row, Sheet};
+pub(crate) use self::sheet::{Row, Sheet, missing_groups};
 pub(crate) use self::watch::Latest;
 use self::watch::Watch;
 
@@ -36,11 +40,18 @@ const TOPICS: Survey = Survey {
     ],
 };
 
-/// The members have no topic. While a coordinator moves, two nodes can report a group.
+/// The members and the unmeasured partitions have no topic. While a coordinator moves, two nodes can report a group.
 const GROUPS: Survey = Survey {
     detail: "topic",
     labels: &["topic", "group"],
-    metrics: &[("group_lag_records", Max), ("group_lag_seconds", Max), ("group_members", Max)],
+    metrics: &[
+        ("group_lag_records", Max),
+        ("group_lag_seconds", Max),
+        ("group_members", Max),
+        ("group_unmeasured_partitions", Max),
+        ("group_uncommitted_records", Max),
+        ("group_deleted_unread_records", Max),
+    ],
 };
 
 const NODES: Survey = Survey {
@@ -85,6 +96,7 @@ pub(crate) struct Figures {
     pub(crate) groups: Rc<Watch<Sheet>>,
     pub(crate) nodes: Rc<Watch<Sheet>>,
     pub(crate) clients: Rc<Watch<Sheet>>,
+    client: Client,
 }
 
 impl Figures {
@@ -97,12 +109,21 @@ impl Figures {
         Self {
             history: History::start(client()),
             health: Watch::new(client(), Duration::from_secs(2), |mut client, _| {
-                Box::pin(async move { Ok(Health::gather(&mut client).await?) })
+                Box::pin(async move {
+                    let controller = quorum(&client).await.and_then(|quorum| known(quorum.leader_id.0));
+                    Ok(Health::with_controller(&mut client, controller).await?)
+                })
             }),
             topics: sheets(&TOPICS),
             groups: sheets(&GROUPS),
             nodes: sheets(&NODES),
             clients: sheets(&CLIENTS),
+            client: client(),
         }
+    }
+
+    /// Whether the running nodes together list all groups or transactions of this internal topic.
+    pub(crate) async fn has_coordinators(&self, topic: &str) -> bool {
+        reach::has_coordinators(&mut self.client.clone(), topic).await.unwrap_or(false)
     }
 }

@@ -7,11 +7,14 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use thalweg_admin::metrics::{self, PREFIX};
+use thalweg_admin::nodes;
 use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To};
+use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::lean::LeanCollect as _;
 
+use super::reach;
 use crate::problem::Result;
 use crate::ui::{Notice, Tone, format};
 
@@ -53,6 +56,11 @@ pub(crate) struct Sheet {
     scrapes: Arc<BTreeMap<i32, Scrape>>,
     /// The running nodes that did not respond.
     silent: Vec<i32>,
+    /// A node has dropped series.
+    is_cut: bool,
+    nodes_down: Vec<i32>,
+    /// The survey has metrics of groups, and some groups have no coordinator.
+    lacks_groups: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -67,7 +75,12 @@ impl Survey {
         let names = self.metrics.iter().map(|(name, _)| name.trim_end_matches("_bucket")).chain([DROPPED_SERIES]);
         let prefixes = names.map(|name| format!("{PREFIX}{name}")).collect();
         let request = &AdminRequest::Metrics { prefixes, detail: Some(self.detail.to_owned()) };
-        let asked = client.running_nodes().await?.into_iter().map(|node| {
+        let is_of_groups = self.metrics.iter().any(|(name, _)| name.starts_with("group"));
+        let lacks_groups = is_of_groups && !reach::has_coordinators(&mut client, OFFSETS_TOPIC).await?;
+        let (_, all) = nodes::all(&mut client).await?;
+        let ids = |is_down| all.iter().filter(move |node| node.is_fenced == is_down).map(|node| node.broker_id.0);
+
+        let asked = ids(false).map(|node| {
             let mut client = client.clone();
             async move {
                 let Ok(Some(AdminReply::Metrics(text))) = client.call_admin(To::Node(node), request).await else {
@@ -79,7 +92,8 @@ impl Survey {
         let (answers, earlier) =
             (join_all(asked).await, last.map(|last| Arc::clone(&last.scrapes)).unwrap_or_default());
         let sheet = tokio::task::spawn_blocking(move || self.sheet(answers, &earlier)).await;
-        Ok(sheet.expect("a panic ends the process, and the runtime never stops"))
+        let sheet = sheet.expect("a panic ends the process, and the runtime never stops");
+        Ok(Sheet { nodes_down: ids(true).collect(), lacks_groups, ..sheet })
     }
 
     fn sheet(&'static self, answers: Vec<(i32, Option<(String, Instant)>)>, earlier: &BTreeMap<i32, Scrape>) -> Sheet {
@@ -104,7 +118,17 @@ impl Survey {
                 }
             }
         }
-        Sheet { survey: self, rows, has_rates: !earlier.is_empty(), scrapes: Arc::new(scrapes), silent }
+        let is_cut = scrapes.values().any(|scrape| scrape.is_cut);
+        Sheet {
+            survey: self,
+            rows,
+            is_cut,
+            has_rates: !earlier.is_empty(),
+            scrapes: Arc::new(scrapes),
+            silent,
+            nodes_down: Vec::new(),
+            lacks_groups: false,
+        }
     }
 
     fn read(&self, node: i32, text: &str, at: Instant) -> Scrape {
@@ -145,6 +169,16 @@ impl Sheet {
         self.rows.iter().map(|(key, values)| Row { sheet: Some(self), key, values })
     }
 
+    /// Whether every running node has sent all its series.
+    pub(super) fn has_all_nodes(&self) -> bool {
+        self.silent.is_empty() && !self.is_cut
+    }
+
+    /// Whether something that it lacks does not exist.
+    pub(super) fn is_whole(&self) -> bool {
+        self.has_all_nodes() && !self.lacks_groups
+    }
+
     /// Says why figures are missing.
     pub(crate) fn gaps(&self) -> Option<Notice> {
         if !self.silent.is_empty() {
@@ -153,12 +187,34 @@ impl Sheet {
                 &format!("The figures lack node {}, which does not respond.", format::some(&self.silent)),
             ));
         }
-        let is_cut = self.scrapes.values().any(|scrape| scrape.is_cut);
-        is_cut.then(|| Notice::new(Tone::Warn, "Some figures are missing.").says("Raise `thalweg.metrics.series.max`."))
+        if self.lacks_groups {
+            return Some(missing_groups());
+        }
+        self.is_cut
+            .then(|| Notice::new(Tone::Warn, "Some figures are missing.").says("Raise `thalweg.metrics.series.max`."))
     }
 }
 
+pub(crate) fn missing_groups() -> Notice {
+    Notice::new(Tone::Warn, "Groups may be missing here.")
+        .says("Some partitions of `__consumer_offsets` have no leader, so their groups have no coordinator.")
+}
+
 impl super::Latest<Sheet> {
+    pub(crate) fn is_whole(&self) -> bool {
+        self.value.as_ref().is_some_and(|sheet| sheet.is_whole())
+    }
+
+    /// Whether sizes include every replica.
+    pub(crate) fn has_all_replicas(&self) -> bool {
+        self.value.as_ref().is_some_and(|sheet| sheet.is_whole() && sheet.nodes_down.is_empty())
+    }
+
+    /// The first answers are still on their way.
+    pub(crate) const fn is_pending(&self) -> bool {
+        self.value.is_none() && self.problem.is_none()
+    }
+
     /// A row that no node has reported has no values.
     pub(crate) fn row(&self, labels: &[&str]) -> Row<'_> {
         let sheet = self.value.as_deref();
@@ -184,13 +240,13 @@ impl super::Latest<Sheet> {
 }
 
 impl<'a> Row<'a> {
-    /// A counter that no node has reported has the rate 0.
+    /// A counter that no node has reported has the rate 0, unless a node is missing.
     pub(crate) fn get(&self, metric: &str) -> Option<f64> {
         let sheet = self.sheet?;
         let found = sheet.survey.metrics.iter().enumerate().find(|(_, (name, _))| *name == metric);
         let (column, (_, fold)) = found.expect("the survey has the metric");
         let value = self.values.get(column).copied().filter(|value| !value.is_nan());
-        value.or((*fold == Fold::Rate && sheet.has_rates).then_some(0.0))
+        value.or((*fold == Fold::Rate && sheet.has_rates && sheet.has_all_nodes()).then_some(0.0))
     }
 
     pub(crate) fn label(&self, label: &str) -> &'a str {

@@ -13,6 +13,8 @@ use crate::params::escaped;
 #[derive(Clone, Copy)]
 pub(crate) enum Cookie {
     Session,
+    /// The provider's refresh token, encrypted.
+    Renewal,
     /// The browser's secret, from which its forms' token follows.
     Token,
     /// A login at the provider that has begun.
@@ -41,6 +43,7 @@ impl Cookie {
     fn name(self, console: &Console) -> String {
         let kind = match self {
             Self::Session => "session",
+            Self::Renewal => "renewal",
             Self::Token => "token",
             Self::Attempt => "attempt",
             Self::Outcome => "outcome",

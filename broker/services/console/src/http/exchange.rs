@@ -1,37 +1,28 @@
 //! One request, from its head to its handler.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use http_body_util::BodyExt as _;
-use hyper::body::{Body as _, Incoming};
+use hyper::body::Incoming;
 use hyper::header::{ALLOW, RETRY_AFTER};
 use hyper::{Method, Request, StatusCode};
-use thalweg_service::{Caller, Occupant, Transfer};
+use thalweg_service::http::body::{BodyError, Received, receive};
+use thalweg_service::http::{Connection, SMALL_BODY_BYTES, Transfer};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::cookies::Cookie;
 use super::{Reply, assets, guards};
-use crate::limits::{BODY_BYTES_MAX, BODY_TIME_MAX, SMALL_BODY_BYTES};
+use crate::limits::BODY_BYTES_MAX;
+use crate::login::Identity;
 use crate::params::Params;
 use crate::problem::{Problem, Result};
 use crate::routes::{self, Class, Route};
-use crate::ui::Page;
+use crate::ui::{Page, Review};
 use crate::visit::Visit;
 use crate::{Console, login};
 
-pub(super) async fn answer(
-    console: &Rc<Console>,
-    request: Request<Incoming>,
-    peer: &Caller,
-    connection: &Arc<Occupant>,
-) -> Reply {
+pub(super) async fn answer(console: &Rc<Console>, request: Request<Incoming>, connection: &Connection) -> Reply {
     let (head, body) = request.into_parts();
-    if !guards::is_own_host(&console.settings, &head.headers) {
-        let why = "Without a login, the console answers only as localhost, or at the address in thalweg.console.url.";
-        return Reply::text(StatusCode::FORBIDDEN, why);
-    }
     if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) {
         return Reply::text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed").header(ALLOW, "GET, HEAD, POST");
     }
@@ -45,7 +36,11 @@ pub(super) async fn answer(
         return reply.header(RETRY_AFTER, "2").header(hyper::header::REFRESH, "2");
     }
     let (route, names) = routes::find(path).unzip();
-    let (identity, caller) = login::identify(console, &head.headers, peer);
+    let mut identity = Identity::of(console, &head.headers, &connection.peer);
+    let is_login = route.is_some_and(|route| route.class == Class::Login);
+    let renewed = if is_login { None } else { identity.renew(console, &head.headers).await };
+    let caller = identity.caller(&connection.peer);
+
     let known_secret = Cookie::Token.get(console, &head.headers);
     let secret = known_secret.clone().unwrap_or_else(login::random);
     let visit = Visit {
@@ -57,13 +52,17 @@ pub(super) async fn answer(
         query: Params::parse(head.uri.query().unwrap_or_default().as_bytes()),
         is_post: head.method == Method::POST,
         form: Params::default(),
+        review: Review::of(&Params::default()),
         file: Bytes::new(),
         headers: head.headers,
         caller,
         identity,
     };
     let has_outcome = Cookie::Outcome.get(console, &visit.headers).is_some();
-    let mut reply = admit(visit, route, body, console.budgets.bodies.transfer(connection)).await;
+    let mut reply = admit(visit, route, body, console.budgets.bodies.transfer(&connection.occupant)).await;
+    if let Some(cookies) = renewed {
+        reply = cookies.set(console, reply);
+    }
     if reply.is_html() && has_outcome {
         reply = Cookie::Outcome.clear(console, reply);
     }
@@ -80,7 +79,9 @@ fn without_base<'a>(path: &'a str, base: &str) -> &'a str {
 }
 
 async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming, transfer: Transfer) -> Reply {
-    if !visit.identity.is_admitted() && route.is_none_or(|route| route.class != Class::Login) {
+    let needs_login = !visit.identity.is_admitted() && route.is_none_or(|route| route.class != Class::Login);
+    let has_typed = visit.is_post && matches!(visit.identity, Identity::Lapsed(_));
+    if needs_login && !has_typed {
         return login::ask(&visit);
     }
     let Some(route) = route else { return Page::problem(&visit, &Problem::missing("There is no such page.")) };
@@ -88,6 +89,9 @@ async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming, 
         Ok(memory) => memory,
         Err(problem) => return Page::problem(&visit, &problem),
     };
+    if needs_login {
+        return login::give_back(&visit);
+    }
     if !visit.is_post {
         return handle(&visit, route).await;
     }
@@ -100,7 +104,7 @@ async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming, 
 async fn prepare(
     visit: &mut Visit,
     class: Class,
-    body: Incoming,
+    mut body: Incoming,
     transfer: Transfer,
 ) -> Result<Option<OwnedSemaphorePermit>> {
     if matches!(class, Class::Change | Class::Upload) && visit.console.settings.is_read_only {
@@ -113,36 +117,26 @@ async fn prepare(
         return Err(Problem::new(StatusCode::METHOD_NOT_ALLOWED, "This page takes no form."));
     }
     let bytes_max = if class == Class::Login { SMALL_BODY_BYTES } else { BODY_BYTES_MAX };
-    let too_slow = |_| Problem::new(StatusCode::REQUEST_TIMEOUT, "The request did not arrive within a minute.");
-    let received = tokio::time::timeout(BODY_TIME_MAX, receive(transfer, body, bytes_max)).await;
-    let (bytes, memory) = received.map_err(too_slow)??;
+    let Received { bytes, memory } =
+        receive(&mut body, bytes_max, transfer).await.map_err(|error| refusal(&error, bytes_max))?;
     if class == Class::Upload && visit.query.raw("step").is_some() {
         (visit.form, visit.file) = (std::mem::take(&mut visit.query), bytes.into());
     } else {
         visit.form = Params::parse(&bytes);
     }
+    visit.review = Review::of(&visit.form);
     guards::check_post(visit).map(|()| memory)
 }
 
-/// Only bytes that have arrived are counted, so a slow sender holds little.
-async fn receive(
-    mut transfer: Transfer,
-    mut body: Incoming,
-    bytes_max: usize,
-) -> Result<(Vec<u8>, Option<OwnedSemaphorePermit>)> {
-    let mut received = Vec::new();
-    loop {
-        if received.len() as u64 + body.size_hint().lower() > bytes_max as u64 {
+fn refusal(error: &BodyError, bytes_max: usize) -> Problem {
+    match error {
+        BodyError::TooLarge => {
             let message = format!("The request is larger than {}.", thalweg_text::units::bytes(bytes_max as u64));
-            return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, message).hint("`thalweg produce` reads any size."));
+            Problem::new(StatusCode::PAYLOAD_TOO_LARGE, message).hint("`thalweg produce` reads any size.")
         }
-        let Some(frame) = body.frame().await else { return Ok((received, transfer.finish())) };
-        let frame = frame.map_err(|error| Problem::invalid(format!("The request broke off: {error}")))?;
-        let Ok(data) = frame.into_data() else { continue };
-        received.extend_from_slice(&data);
-        if received.len() > SMALL_BODY_BYTES && !transfer.grow(data.len()).await {
-            return Err(Problem::busy("The console holds too many large requests. Try again."));
-        }
+        BodyError::TooSlow => Problem::new(StatusCode::REQUEST_TIMEOUT, error.to_string()),
+        BodyError::Broken(_) => Problem::invalid(error.to_string()),
+        BodyError::NoMemory => Problem::busy(error.to_string()),
     }
 }
 

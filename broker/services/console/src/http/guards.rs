@@ -3,20 +3,12 @@
 use hyper::HeaderMap;
 use hyper::header::{HOST, HeaderName, ORIGIN};
 use subtle::ConstantTimeEq as _;
-use thalweg_model::config::{ConsoleSettings, PublicUrl};
 
 use crate::problem::{Problem, Result};
 use crate::visit::Visit;
 
 pub(crate) fn header(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     headers.get(name)?.to_str().ok()
-}
-
-/// Without a login, a site could point its own name at 127.0.0.1 and read the pages. Any port is fine, as in a tunnel.
-pub(super) fn is_own_host(settings: &ConsoleSettings, headers: &HeaderMap) -> bool {
-    let host = header(headers, HOST).unwrap_or_default();
-    let is_loopback = PublicUrl::parse(&format!("http://{host}")).is_some_and(|url| url.is_private());
-    settings.needs_login || is_loopback || settings.url.as_ref().is_some_and(|url| url.host.eq_ignore_ascii_case(host))
 }
 
 /// A POST needs its form's token, and must not come from another origin: another port of the host can set cookies.

@@ -28,7 +28,7 @@ const ALWAYS: [(HeaderName, &str); 6] = [
 ];
 
 type Chunks = LocalBoxStream<'static, io::Result<Bytes>>;
-type Body = Either<Full<Bytes>, StreamBody<LocalBoxStream<'static, io::Result<Frame<Bytes>>>>>;
+pub(super) type Body = Either<Full<Bytes>, StreamBody<LocalBoxStream<'static, io::Result<Frame<Bytes>>>>>;
 
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,

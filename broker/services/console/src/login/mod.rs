@@ -1,10 +1,12 @@
 //! A visitor's identity, from a login's session or a client certificate.
 
-mod brake;
+mod logout;
 mod oidc;
+mod provider;
+mod renewal;
 mod session;
 
-use std::time::Duration;
+use std::cell::RefCell;
 
 use askama::Template;
 use base64::Engine as _;
@@ -13,20 +15,21 @@ use hyper::header::{HeaderName, RETRY_AFTER};
 use hyper::{HeaderMap, StatusCode};
 use ring::digest::{SHA256, digest};
 use ring::rand::SystemRandom;
+use thalweg_model::metadata::Logouts;
 use thalweg_model::security::Principal;
 use thalweg_service::workers::Workers;
 use thalweg_service::{Caller, Credentials};
 use tokio::sync::Semaphore;
 
-use self::brake::Brake;
+pub(crate) use self::logout::{keep_publishing, log_out};
 pub(crate) use self::oidc::{begin as begin_oidc, finish as finish_oidc};
-use self::session::{Ended, Method, Session};
+use self::session::{Cookies, Method, Session};
 use crate::Console;
 use crate::http::cookies::Cookie;
 use crate::http::{Reply, guards};
 use crate::params::address;
 use crate::problem::{Problem, Result};
-use crate::ui::{Html, Notice, Page};
+use crate::ui::{Code, Field, Html, Link, Notice, Page, Syntax, Tone, clipped};
 use crate::visit::Visit;
 
 /// Further logins are refused until one of these has its answer.
@@ -35,10 +38,11 @@ const LOGINS_WAITING_MAX: usize = 64;
 pub(crate) struct Logins {
     /// One thread each, so that neither a flood of passwords nor a silent provider takes more.
     passwords: Workers,
-    provider: oidc::Provider,
+    provider: provider::Provider,
     waiting: Semaphore,
-    brake: Brake,
-    ended: Ended,
+    renewals: renewal::Renewals,
+    /// Those on this node.
+    logouts: RefCell<Logouts>,
 }
 
 pub(crate) enum Identity {
@@ -46,6 +50,8 @@ pub(crate) enum Identity {
     Anyone,
     Certificate,
     Session(Session),
+    /// A session whose ID token has expired.
+    Lapsed(Session),
     /// `was` is the method of a session that has ended.
     Stranger {
         was: Option<Method>,
@@ -56,10 +62,10 @@ impl Logins {
     pub(crate) fn new() -> Self {
         Self {
             passwords: Workers::new(1),
-            provider: oidc::Provider::new(),
+            provider: provider::Provider::new(),
             waiting: Semaphore::new(LOGINS_WAITING_MAX),
-            brake: Brake::default(),
-            ended: Ended::default(),
+            renewals: renewal::Renewals::default(),
+            logouts: RefCell::default(),
         }
     }
 
@@ -69,13 +75,43 @@ impl Logins {
 }
 
 impl Identity {
+    /// On a listener with SASL, a certificate names no user, as in Kafka.
+    pub(crate) fn of(console: &Console, headers: &HeaderMap, peer: &Caller) -> Self {
+        let has_sasl = console.broker.host().config().sasl.of(console.settings.security_listener).is_some();
+        match Cookie::Session.get(console, headers).map(|text| Session::open(console, &text)) {
+            Some(Ok(session)) if session.has_lapsed() => Self::Lapsed(session),
+            Some(Ok(session)) => Self::Session(session),
+            _ if !has_sasl && peer.principal != Principal::anonymous() => Self::Certificate,
+            _ if !console.settings.needs_login => Self::Anyone,
+            ended => Self::Stranger { was: ended.and_then(Result::err).flatten() },
+        }
+    }
+
+    /// Continues a lapsed session if the provider agrees. The response must then set the cookies.
+    pub(crate) async fn renew(&mut self, console: &Console, headers: &HeaderMap) -> Option<Cookies> {
+        let Self::Lapsed(lapsed) = self else { return None };
+        let (session, cookies) =
+            console.logins.renewals.renew(console, lapsed, &Cookie::Renewal.get(console, headers)?).await?;
+        *self = Self::Session(session);
+        Some(cookies)
+    }
+
+    pub(crate) fn caller(&self, peer: &Caller) -> Caller {
+        let principal = match self {
+            Self::Session(session) => Principal::user(&session.user),
+            Self::Certificate => peer.principal.clone(),
+            Self::Anyone | Self::Lapsed(_) | Self::Stranger { .. } => Principal::anonymous(),
+        };
+        Caller { principal, address: peer.address }
+    }
+
     pub(crate) const fn is_admitted(&self) -> bool {
-        !matches!(self, Self::Stranger { .. })
+        !matches!(self, Self::Lapsed(_) | Self::Stranger { .. })
     }
 
     /// The token of a browser's forms. It changes with the session.
     pub(crate) fn token(&self, secret: &str) -> String {
-        let session = if let Self::Session(session) = self { session.id.as_str() } else { "" };
+        let session = if let Self::Session(session) | Self::Lapsed(session) = self { session.id.as_str() } else { "" };
         hashed(&format!("form {session} {secret}"))
     }
 }
@@ -89,33 +125,39 @@ fn hashed(text: &str) -> String {
     URL_SAFE_NO_PAD.encode(digest(&SHA256, text.as_bytes()))
 }
 
-/// On a listener with SASL, a certificate names no user, as in Kafka.
-pub(crate) fn identify(console: &Console, headers: &HeaderMap, peer: &Caller) -> (Identity, Caller) {
-    let has_sasl = console.broker.host().config().sasl.of(console.settings.security_listener).is_some();
-    let has_certificate = !has_sasl && peer.principal != Principal::anonymous();
-    let (identity, principal) = match Cookie::Session.get(console, headers).map(|text| Session::open(console, &text)) {
-        Some(Ok(session)) => {
-            let principal = Principal::user(&session.user);
-            (Identity::Session(session), principal)
-        }
-        _ if has_certificate => (Identity::Certificate, peer.principal.clone()),
-        _ if !console.settings.needs_login => (Identity::Anyone, Principal::anonymous()),
-        ended => (Identity::Stranger { was: ended.and_then(Result::err).flatten() }, Principal::anonymous()),
-    };
-    (identity, Caller { principal, address: peer.address })
-}
-
 /// The response to a stranger. A session of the provider is renewed there, without a form.
 pub(crate) fn ask(visit: &Visit) -> Reply {
     if guards::header(&visit.headers, HeaderName::from_static("x-thalweg-script")).is_some() {
         return Reply::text(StatusCode::UNAUTHORIZED, "The session has ended.");
     }
-    let was_oidc = matches!(visit.identity, Identity::Stranger { was: Some(Method::Oidc) });
+    let was_oidc = matches!(visit.identity, Identity::Lapsed(_) | Identity::Stranger { was: Some(Method::Oidc) });
     let page = if was_oidc && !visit.is_post && visit.console.settings.oidc.is_some() { "login/oidc" } else { "login" };
     let next = if visit.path.is_empty() { String::new() } else { visit.query.at(&visit.path) };
     let reply = Reply::redirect(&format!("{}{}", visit.console.base, address(page, &[("next", &next)])));
-    Cookie::Session.clear(&visit.console, reply)
+    // A lapsed session goes on after the login, so that the forms in other tabs stay valid.
+    if matches!(visit.identity, Identity::Lapsed(_)) { reply } else { Cookie::Session.clear(&visit.console, reply) }
 }
+
+/// The response to a form whose session could not be renewed. It keeps what was typed.
+pub(crate) fn give_back(visit: &Visit) -> Reply {
+    let is_typed =
+        |name: &str| !["token", "step", "reviewed", "confirm"].contains(&name) && !Field::SECRETS.contains(&name);
+    let typed: Vec<_> = visit.form.iter().filter(|(name, _)| is_typed(name)).collect();
+    let filled = visit.query.with(&typed).at(&visit.path);
+    let (next, advice) = match filled.len() {
+        ..=oidc::NEXT_BYTES_MAX => (filled, "After the login, the form has your input again."),
+        _ => (visit.query.at(&visit.path), "Copy your input first: it is too long to be kept."),
+    };
+    Page::new("Log in again")
+        .notices([Notice::new(Tone::Warn, "Your login at the provider has expired. Nothing was changed.").says(advice)])
+        .block(Html::of(&Onward(Link::new("Log in and go on", address("login/oidc", &[("next", &next)])))))
+        .blocks(typed.iter().map(|(name, value)| Code::new(&clipped(name, 40), value, Syntax::Plain).html()))
+        .bare(visit)
+}
+
+#[derive(Template)]
+#[template(ext = "html", source = r#"<a class="button primary" href="{{ self.0.href }}">{{ self.0.label }}</a>"#)]
+struct Onward(Link);
 
 pub(crate) async fn with_password(visit: &Visit) -> Result<Reply> {
     if !visit.is_post {
@@ -124,10 +166,10 @@ pub(crate) async fn with_password(visit: &Visit) -> Result<Reply> {
     }
     let next = visit.form.get("next").unwrap_or_default();
     let (user, password) = (visit.form.get("user").unwrap_or_default(), visit.form.raw("password").unwrap_or_default());
-    let Console { logins, settings, .. } = &*visit.console;
+    let Console { broker, settings, .. } = &*visit.console;
     // Behind a proxy, all visitors have one address.
     let address = settings.url.is_none().then(|| visit.caller.address.ip());
-    if let Err(wait) = logins.brake.attempt(user, address) {
+    if let Err(wait) = broker.host().brake().attempt(user, address) {
         let seconds = wait.as_secs() + 1;
         let message =
             format!("Too many failed logins. Try again in {}.", thalweg_text::units::count(seconds, "second"));
@@ -136,8 +178,8 @@ pub(crate) async fn with_password(visit: &Visit) -> Result<Reply> {
     }
     Ok(match check_password(visit, user, password).await {
         Ok(cookie) => {
-            logins.brake.succeed(user, address);
-            admit(visit, &cookie, next)
+            broker.host().brake().succeed(user, address);
+            Cookies { session: cookie, renewal: None }.set(&visit.console, go_on(visit, next))
         }
         Err(problem) => form(visit, next, Some(&problem)),
     })
@@ -157,22 +199,6 @@ async fn check_password(visit: &Visit, user: &str, password: &str) -> Result<Str
     }
     tokio::time::sleep(broker.host().config().sasl.failure_delay).await;
     Err(Problem::forbidden("The user or the password is wrong."))
-}
-
-pub(crate) async fn log_out(visit: &Visit) -> Result<Reply> {
-    if !visit.is_post {
-        return Ok(go_on(visit, ""));
-    }
-    if let Identity::Session(session) = &visit.identity {
-        visit.console.logins.ended.add(session);
-    }
-    Ok(Cookie::Session.clear(&visit.console, go_on(visit, "login")))
-}
-
-fn admit(visit: &Visit, cookie: &str, next: &str) -> Reply {
-    // The cookie outlives a session of the provider, which is then renewed.
-    let lifetime = visit.console.settings.session + Duration::from_secs(1);
-    Cookie::Session.set(&visit.console, go_on(visit, next), cookie, Some(lifetime))
 }
 
 /// `next` comes from the address, so it must not lead to another site.

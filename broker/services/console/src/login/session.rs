@@ -3,18 +3,17 @@
 //! A password's session is signed with a key that follows from the user's credentials. It therefore ends when the user
 //! is deleted or gets another password.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
+use thalweg_model::metadata::Logout;
 
+use crate::http::Reply;
+use crate::http::cookies::Cookie;
 use crate::{Console, now_ms};
-
-const ENDED_MAX: usize = 10_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -23,36 +22,59 @@ pub(crate) enum Method {
     Oidc,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Session {
-    method: Method,
+    pub(super) method: Method,
     pub(super) user: String,
     pub(super) id: String,
-    expires_ms: i64,
+    /// After this the provider must vouch for the user again. For release 0.3.0 it is the session's end.
+    pub(super) expires_ms: i64,
+    /// The end of a session that can be renewed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ends_ms: Option<i64>,
 }
 
-/// The sessions that were logged out on this node, by their expiry.
-#[derive(Default)]
-pub(super) struct Ended(RefCell<BTreeSet<(i64, String)>>);
+/// The cookies of a login.
+#[derive(Clone)]
+pub(crate) struct Cookies {
+    pub(super) session: String,
+    pub(super) renewal: Option<String>,
+}
 
-impl Ended {
-    pub(super) fn add(&self, session: &Session) {
-        let mut ended = self.0.borrow_mut();
-        while ended.len() >= ENDED_MAX || ended.first().is_some_and(|(expires_ms, _)| *expires_ms < now_ms()) {
-            ended.pop_first();
+impl Cookies {
+    pub(crate) fn set(&self, console: &Console, reply: Reply) -> Reply {
+        // The cookie outlives a session of the provider, which then begins again without a form.
+        let lifetime = Some(console.settings.session + Duration::from_secs(1));
+        let reply = Cookie::Session.set(console, reply, &self.session, lifetime);
+        match &self.renewal {
+            Some(renewal) => Cookie::Renewal.set(console, reply, renewal, lifetime),
+            None => reply,
         }
-        ended.insert((session.expires_ms, session.id.clone()));
-    }
-
-    fn has(&self, session: &Session) -> bool {
-        self.0.borrow().contains(&(session.expires_ms, session.id.clone()))
     }
 }
 
 impl Session {
     pub(super) fn new(method: Method, user: &str, lifetime: Duration) -> Self {
         let expires_ms = now_ms().saturating_add(lifetime.as_millis().try_into().unwrap_or(i64::MAX));
-        Self { method, user: user.to_owned(), id: super::random(), expires_ms }
+        Self { method, user: user.to_owned(), id: super::random(), expires_ms, ends_ms: None }
+    }
+
+    pub(super) fn vouched_until(self, expires_ms: i64) -> Self {
+        let ends_ms = self.ends_ms();
+        Self { expires_ms: expires_ms.min(ends_ms), ends_ms: Some(ends_ms), ..self }
+    }
+
+    pub(super) fn has_lapsed(&self) -> bool {
+        self.expires_ms <= now_ms()
+    }
+
+    /// The metadata gets only a digest of the id, which is a part of the forms' token.
+    pub(super) fn logout(&self) -> Logout {
+        Logout { ends_ms: self.ends_ms(), session: super::hashed(&self.id), user: self.user.clone() }
+    }
+
+    fn ends_ms(&self) -> i64 {
+        self.ends_ms.unwrap_or(self.expires_ms)
     }
 
     /// The cookie. `None` for an unknown user.
@@ -62,7 +84,7 @@ impl Session {
         Some(format!("{content}.{}", URL_SAFE_NO_PAD.encode(signature)))
     }
 
-    /// The error has the method that the cookie claims.
+    /// It may have lapsed. The error has the method that the cookie claims.
     pub(super) fn open(console: &Console, cookie: &str) -> Result<Self, Option<Method>> {
         let (content, signature) = cookie.split_once('.').ok_or(None)?;
         let decode = |text| URL_SAFE_NO_PAD.decode(text).map_err(|_| None);
@@ -70,7 +92,7 @@ impl Session {
             (serde_json::from_slice::<Self>(&decode(content)?).map_err(|_| None)?, decode(signature)?);
         let is_signed =
             session.keys(console).iter().any(|key| hmac::verify(key, content.as_bytes(), &signature).is_ok());
-        let holds = is_signed && now_ms() < session.expires_ms && !console.logins.ended.has(&session);
+        let holds = is_signed && now_ms() < session.ends_ms() && !super::logout::has_happened(console, &session);
         if holds { Ok(session) } else { Err(Some(session.method)) }
     }
 

@@ -8,7 +8,7 @@ use thalweg_model::security::acl::Operation;
 use super::{groups, runbooks, topics};
 use crate::figures::{Latest, Point, Sheet};
 use crate::http::Reply;
-use crate::problem::Result;
+use crate::problem::{Problem, Result};
 use crate::ui::format::{count, some};
 use crate::ui::{Cell, Chart, Html, Line, Link, Notice, Page, Table, Tone, Unit, facts, side_by_side};
 use crate::visit::{On, Visit};
@@ -24,25 +24,55 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         return Ok(Reply::redirect(&format!("{}topics", visit.console.base)));
     }
     let figures = &visit.console.figures;
-    let (health, topics, groups) =
-        tokio::join!(figures.health.latest(), figures.topics.latest(), figures.groups.latest());
-    let (points, verdict) = (figures.history.points(), verdict(&health));
+    let (nodes, health, topics, groups) =
+        tokio::join!(Nodes::ask(visit), figures.health.latest(), figures.topics.latest(), figures.groups.latest());
+    let points = figures.history.points();
+    let down = nodes.as_ref().map_or(&[][..], |nodes| &nodes.down);
+    let unchecked =
+        |problem: &Problem| Notice::new(Tone::Warn, "The health of the partitions is unknown.").says(&problem.message);
     let page = Page::new("Overview")
-        .badge(Some(verdict))
-        .notices(health.problem.iter().map(Notice::from))
+        .badge(Some(verdict(&health, down)))
+        .notices((!down.is_empty()).then(|| of_nodes(Condition::Down, down)))
+        .notices(health.problem.iter().map(unchecked))
         .notices(health.value.iter().flat_map(|health| findings(visit, health)))
-        .block(summary(visit, health.value.as_deref(), &topics))
+        .notices(groups.gaps().or_else(|| topics.gaps()))
+        .block(summary(visit, nodes.as_ref(), health.value.as_deref(), &topics))
         .blocks(visit.may(Operation::DescribeConfigs, On::Cluster).then(|| charts(&points)))
         .block(side_by_side([busiest(visit, &topics), lagging(visit, &groups)]));
     let has_health = health.value.is_some() || health.problem.is_some();
     Ok(page.live(has_health && topics.is_complete() && !points.is_empty()).reply(visit))
 }
 
-fn verdict(health: &Latest<Health>) -> Cell {
-    match (&health.value, &health.problem) {
-        (Some(health), _) if health.healthy => Cell::badge("Healthy", Tone::Good),
-        (None, None) => Cell::badge("Checking…", Tone::Plain),
+/// As this node sees them. That needs no other node.
+struct Nodes {
+    count: usize,
+    down: Vec<i32>,
+}
+
+impl Nodes {
+    async fn ask(visit: &Visit) -> Option<Self> {
+        let (_, all) = thalweg_admin::nodes::all(&mut visit.client()).await.ok()?;
+        Some(Self {
+            count: all.len(),
+            down: all.iter().filter(|node| node.is_fenced).map(|node| node.broker_id.0).collect(),
+        })
+    }
+}
+
+fn verdict(health: &Latest<Health>, nodes_down: &[i32]) -> Cell {
+    match (&health.value, &health.problem, nodes_down) {
+        (Some(health), _, []) if health.healthy => Cell::badge("Healthy", Tone::Good),
+        (None, None, []) => Cell::badge("Checking…", Tone::Plain),
+        (None, Some(_), []) => Cell::unknown(),
         _ => Cell::badge("Not healthy", Tone::Bad),
+    }
+}
+
+fn of_nodes(condition: Condition, nodes: &[i32]) -> Notice {
+    let title = format!("Nodes {}: {}", condition.words(), some(nodes.iter().map(|id| format!("node {id}"))));
+    match runbook_of(condition) {
+        Some(alert) => runbooks::explained(Notice::new(Tone::Bad, &title), alert),
+        None => Notice::new(Tone::Plain, &title),
     }
 }
 
@@ -60,16 +90,11 @@ const fn runbook_of(condition: Condition) -> Option<&'static str> {
 /// In the words of `thalweg cluster health`.
 fn findings(visit: &Visit, health: &Health) -> Vec<Notice> {
     let problem = |tone, title: String, alert| runbooks::explained(Notice::new(tone, &title), alert);
-    let mut findings: Vec<_> = (health.conditions())
-        .map(|(condition, nodes)| {
-            let title = format!("Nodes {}: {}", condition.words(), some(nodes.iter().map(|id| format!("node {id}"))));
-            runbook_of(condition)
-                .map_or_else(|| Notice::new(Tone::Plain, &title), |it| problem(Tone::Bad, title.clone(), it))
-        })
-        .collect();
-    findings.extend(
-        health.controller.is_none().then(|| problem(Tone::Bad, "Controller: nobody leads it".into(), NO_CONTROLLER)),
-    );
+    let of_running_nodes = health.conditions().filter(|(condition, _)| *condition != Condition::Down);
+    let mut findings: Vec<_> = of_running_nodes.map(|(condition, nodes)| of_nodes(condition, nodes)).collect();
+    findings.extend(health.controller.is_none().then(|| {
+        problem(Tone::Bad, "Controller: nobody leads it, or its leader does not respond".into(), NO_CONTROLLER)
+    }));
     let partitions = |tone, words: &str, names: &[String], alert| {
         let is_visible =
             |name: &&String| name.rsplit_once('-').is_some_and(|(topic, _)| visit.may_see(On::Topic(topic)));
@@ -109,15 +134,11 @@ fn remarks(health: &Health) -> impl Iterator<Item = Notice> {
         .flatten()
 }
 
-fn summary(visit: &Visit, health: Option<&Health>, figures: &Latest<Sheet>) -> Html {
+fn summary(visit: &Visit, nodes: Option<&Nodes>, health: Option<&Health>, figures: &Latest<Sheet>) -> Html {
     let visible = topics::visible(visit, false);
-    let nodes = health.map_or_else(Cell::none, |health| {
-        let note = if health.nodes_down.is_empty() {
-            "all up".to_owned()
-        } else {
-            format!("{} down", health.nodes_down.len())
-        };
-        Cell::count(health.nodes).note(note).linked(Some("nodes".to_owned()))
+    let nodes = nodes.map_or_else(Cell::unknown, |nodes| {
+        let note = if nodes.down.is_empty() { "all up".to_owned() } else { format!("{} down", nodes.down.len()) };
+        Cell::count(nodes.count).note(note).linked(Some("nodes".to_owned()))
     });
     let controller = health.map_or_else(Cell::none, |health| {
         health.controller.map_or_else(|| Cell::text("None"), |node| Cell::text(format!("Node {node}")))
@@ -128,7 +149,7 @@ fn summary(visit: &Visit, health: Option<&Health>, figures: &Latest<Sheet>) -> H
         ("Controller", controller),
         ("Topics", Cell::count(visible.len()).linked(Some("topics".to_owned()))),
         ("Partitions", Cell::count(visible.iter().map(|topic| topic.partitions.len()).sum::<usize>())),
-        ("Stored", Cell::bytes(figures.value.as_ref().map(|_| sizes.sum())).note("in all replicas")),
+        ("Stored", topics::size(figures, figures.value.as_ref().map(|_| sizes.sum())).note("in all replicas")),
     ])
 }
 
@@ -136,7 +157,13 @@ fn charts(points: &[Point]) -> Html {
     let times_ms: Vec<_> = points.iter().map(|point| point.at_ms).collect();
     let line = |label, value: fn(&Point) -> Option<f64>| Line { label, values: points.iter().map(value).collect() };
     let chart = |title, unit, lines| {
-        let empty = if points.is_empty() { "Measuring…" } else { "No records were produced in this time." };
+        let empty = match unit {
+            _ if points.is_empty() => "Measuring…",
+            Unit::Seconds if points.iter().all(|point| point.records_in.is_some()) => {
+                "No records were produced in this time."
+            }
+            _ => "Unknown for this time.",
+        };
         Chart { title, unit, times_ms: &times_ms, lines, empty }.html()
     };
     let latency = vec![line("p50", |it| it.produce_p50_seconds), line("p99", |it| it.produce_p99_seconds)];
@@ -164,17 +191,18 @@ fn busiest(visit: &Visit, figures: &Latest<Sheet>) -> Html {
 
 fn lagging(visit: &Visit, figures: &Latest<Sheet>) -> Html {
     let mut rows: Vec<_> = groups::totals(visit, figures).into_iter().collect();
-    rows.retain(|(name, total)| total.records > Some(0.0) && visit.may_see(On::Group(name)));
+    rows.retain(|(name, total)| total.stands_out() && visit.may_see(On::Group(name)));
     Table::new("Lagging groups", &rows)
         .text("Group", |(name, _)| groups::cell(name))
-        .number("Lag", |(_, total)| Cell::amount(total.records))
-        .number("Behind by", |(_, total)| Cell::seconds(total.seconds))
+        .number("Lag", |(_, total)| total.lag())
+        .number("Behind by", |(_, total)| total.age())
         .sorted("-lag")
         .top(TOP_ROWS)
         .empty(
             if figures.value.is_some() { "No group lags" } else { "Measuring…" },
-            "Groups that fall behind appear here.",
+            "Groups whose commits fall behind appear here.",
         )
+        .whole(figures.is_whole() || figures.is_pending())
         .html(visit)
 }
 

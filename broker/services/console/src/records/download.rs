@@ -1,20 +1,23 @@
 //! All matching records as a file, without those of aborted and open transactions.
 
 use std::io;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use thalweg_schema::json::{Json, Members};
+use serde::{Deserialize, Serialize};
+use thalweg_schema::Origin;
 use thalweg_schema::wire::{KEY_HEADER, VALUE_HEADER};
 use thalweg_text::encoding::{base64, from_base64};
 use thalweg_text::escape::printable_json;
+use thalweg_text::json_line::{self, Header, Payload};
 use thalweg_text::time::format_ms;
 
-use super::lens::{Fate, Part, Seen, as_text};
+use super::lens::{Decoding, Fate, Part, Seen, as_text};
 use super::query::{Appearance, Query};
+use super::sift::View;
 use super::source::Source;
 use super::sweep::Sweep;
 use crate::http::Reply;
+use crate::limits::DECODED_ROOM;
 use crate::problem::{Problem, Result};
 use crate::visit::Visit;
 
@@ -22,25 +25,27 @@ pub(super) const CSV_HEADINGS: [&str; 6] = ["partition", "offset", "timestamp", 
 const BINARY: &str = "base64:";
 
 pub(crate) async fn download(visit: &Visit) -> Result<Reply> {
-    let (topic, kind, mut query) =
-        (visit.name().to_owned(), visit.query.get("as").unwrap_or("lines"), Query::parse(&visit.query)?);
+    let (topic, kind, mut query) = (
+        visit.name().to_owned(),
+        visit.query.get("as").unwrap_or("lines"),
+        Query::parse(&visit.query, crate::now_ms())?,
+    );
     let place = super::write::take_transfer(visit)?;
     let is_exact = kind == "lines";
-    if !is_exact {
+    if !is_exact && query.appearance != Appearance::Protobuf {
         query.appearance = Appearance::Decoded;
     }
-    let source = Source::open(visit, &topic, &mut query).await?;
+    let source = Source::open(visit, &topic, &query).await?;
     if is_exact && source.has_masks() {
         return Err(Problem::forbidden("Some fields of this topic are masked, so it can only be downloaded decoded."));
     }
-    let (is_csv, name) = (kind == "csv", topic.clone());
-    let line = move |record: &Seen<'_>| match record.fate {
-        Fate::Committed if is_csv => csv_row(record),
-        Fate::Committed => printable_json(&envelope(&name, record, is_exact).to_string()) + "\n",
-        Fate::Aborted | Fate::Undecided => String::new(),
+    let is_csv = kind == "csv";
+    let view = match kind {
+        "lines" => Lines::Exact,
+        "csv" => Lines::Csv,
+        _ => Lines::Decoded,
     };
-    let mut sweep = Sweep::new(source, query.start, Arc::new(line)).await?;
-    sweep.weigh = String::len;
+    let sweep = Sweep::new(source, query.start, view).await?;
     let chunks = futures::stream::try_unfold((sweep, place), async |(mut sweep, place)| {
         let lines = sweep.next().await.map_err(|problem| io::Error::other(problem.message))?;
         Ok(lines.map(|lines| (Bytes::from(lines.concat()), (sweep, place))))
@@ -54,56 +59,97 @@ pub(crate) async fn download(visit: &Visit) -> Result<Reply> {
     Ok(Reply::download(&format!("{topic}.{extension}"), media_type, chunks))
 }
 
-/// Bytes that are not UTF-8 go under `NAME_base64`.
-fn member(name: &str, bytes: Option<&[u8]>) -> (String, Json) {
-    match bytes.map(|bytes| (bytes, str::from_utf8(bytes))) {
-        None => (name.to_owned(), Json::Null),
-        Some((_, Ok(text))) => (name.to_owned(), text.into()),
-        Some((bytes, Err(_))) => (format!("{name}_base64"), base64(bytes).into()),
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Lines {
+    Exact,
+    Decoded,
+    Csv,
+}
+
+impl View for Lines {
+    const NAME: &'static str = "lines";
+    type Item = String;
+
+    fn make(&self, record: &Seen<'_>) -> String {
+        if record.fate != Fate::Committed {
+            return String::new();
+        }
+        // A header that names a schema would be wrong for the JSON that replaces the payload.
+        let has_schema = |part: &Part<'_>| matches!(part, Part::Decoded { by: Decoding::Schema(..), .. });
+        let is_spent = |name: &[u8]| {
+            (name == KEY_HEADER.as_bytes() && has_schema(record.key()))
+                || (name == VALUE_HEADER.as_bytes() && has_schema(record.value()))
+        };
+        let kept: Vec<_> = record.headers().filter(|(name, _)| *self == Self::Exact || !is_spent(name)).collect();
+        let headers = kept.iter().map(|(key, value)| Header { key, value: plain(value.as_deref()) }).collect();
+
+        match (self, record.stored()) {
+            (Self::Csv, _) => csv_row(record, headers),
+            (Self::Exact, Some(stored)) => {
+                let side = |bytes| json_line::Side { payload: plain(bytes), decoding: None };
+                line(record, side(stored.key), side(stored.value), headers)
+            }
+            (_, stored) => {
+                let [of_key, of_value] = [record.key(), record.value()].map(|part| origin(part, stored.is_none()));
+                line(
+                    record,
+                    decoded(record.key(), of_key.as_ref()),
+                    decoded(record.value(), of_value.as_ref()),
+                    headers,
+                )
+            }
+        }
+    }
+
+    fn size_bytes(line: &String) -> usize {
+        line.len()
     }
 }
 
-/// A header that names a schema would be wrong for the JSON that replaces the payload.
-fn headers(record: &Seen<'_>, is_exact: bool) -> Json {
-    let is_spent = |name: &[u8]| {
-        let is_decoded = |part: &Part<'_>| matches!(part, Part::Decoded { .. });
-        name == KEY_HEADER.as_bytes() && is_decoded(record.key())
-            || name == VALUE_HEADER.as_bytes() && is_decoded(record.value())
-    };
-    let kept = record.headers().filter(|(name, _)| is_exact || !is_spent(name));
-    kept.map(|(name, value)| Json::Object(Members::from([member("key", Some(name)), member("value", value)]))).collect()
+fn plain(bytes: Option<&[u8]>) -> Payload<'_> {
+    bytes.map_or(Payload::Null, Payload::Text)
 }
 
-/// The shape of `thalweg consume --json`.
-fn envelope(topic: &str, record: &Seen<'_>, is_exact: bool) -> Json {
-    let decoded = |name: &str, part: &Part<'_>| match part {
-        Part::Decoded { json, .. } => (name.to_owned(), json.clone()),
-        Part::Hidden => (format!("{name}_masked"), true.into()),
-        other => member(name, other.text().as_deref()),
-    };
-    let [key, value] = match record.stored().filter(|_| is_exact) {
-        Some(stored) => [member("key", stored.key), member("value", stored.value)],
-        None => [decoded("key", record.key()), decoded("value", record.value())],
-    };
-    let timestamp = if record.timestamp_ms == -1 { Json::Null } else { record.timestamp_ms.into() };
-    let place = [
-        ("topic", topic.into()),
-        ("partition", i64::from(record.partition).into()),
-        ("offset", record.offset().into()),
-        ("timestamp", timestamp),
-    ];
-    let place = place.into_iter().map(|(name, json)| (name.to_owned(), json));
-    Json::Object(place.chain([key, value, ("headers".to_owned(), headers(record, is_exact))]).collect())
+fn origin(part: &Part<'_>, has_masks: bool) -> Option<Origin> {
+    let Part::Decoded { json, by: Decoding::Schema(schema, framed) } = part else { return None };
+    // A whole origin can have the payload's bytes, and the keys of its maps.
+    let whole = if has_masks { None } else { schema.origin(framed, json, DECODED_ROOM).ok() };
+    Some(whole.unwrap_or_else(|| Origin::of(framed.key)))
 }
 
-fn csv_row(record: &Seen<'_>) -> String {
+fn decoded<'a>(part: &'a Part<'_>, schema: Option<&'a Origin>) -> json_line::Side<'a> {
+    let (payload, error) = match part {
+        Part::Null => (Payload::Null, None),
+        Part::Hidden => (Payload::Masked, None),
+        Part::Bytes { bytes, flaw } => (Payload::Text(bytes), flaw.as_deref()),
+        Part::Decoded { by: Decoding::Convention { bytes, .. }, .. } => (Payload::Text(bytes), None),
+        Part::Decoded { json, .. } => (Payload::Json(json.to_string()), None),
+    };
+    json_line::Side { payload, decoding: Some(json_line::Decoding { schema, error }) }
+}
+
+fn line(record: &Seen<'_>, key: json_line::Side<'_>, value: json_line::Side<'_>, headers: Vec<Header<'_>>) -> String {
+    let line = json_line::Record {
+        topic: &record.look().topic,
+        partition: record.partition,
+        offset: record.offset(),
+        timestamp: (record.timestamp_ms != -1).then_some(record.timestamp_ms),
+        key,
+        value,
+        headers,
+    };
+    printable_json(&line.to_line().expect("decoded values are JSON")) + "\n"
+}
+
+fn csv_row(record: &Seen<'_>, headers: Vec<Header<'_>>) -> String {
     let time = if record.timestamp_ms < 0 { String::new() } else { format_ms(record.timestamp_ms) };
-    let side =
-        |part: &Part<'_>| if let Part::Hidden = part { "masked".to_owned() } else { cell(part.text().as_deref()) };
-    let headers = Some(headers(record, false).to_string()).filter(|list| list != "[]");
-    let (key, value, headers) =
-        (side(record.key()), side(record.value()), cell(headers.as_ref().map(String::as_bytes)));
-    format!("{},{},{time},{key},{value},{headers}\r\n", record.partition, record.offset())
+    let [key, value] = [record.key(), record.value()].map(|part| match part {
+        Part::Hidden => "masked".to_owned(),
+        Part::Decoded { by: Decoding::Convention { bytes, .. }, .. } => cell(Some(bytes)),
+        _ => cell(part.text().as_deref()),
+    });
+    let headers = if headers.is_empty() { None } else { serde_json::to_vec(&headers).ok() };
+    format!("{},{},{time},{key},{value},{}\r\n", record.partition, record.offset(), cell(headers.as_deref()))
 }
 
 /// Null is an empty cell. A `'` goes before text that a spreadsheet would run or change, and before text that

@@ -1,38 +1,42 @@
 //! A record as the visitor may see it: decoded with its schema, and without its masked fields.
 
 use std::borrow::Cow;
-use std::cell::OnceCell;
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::HashSet;
 
+use serde::{Deserialize, Serialize};
+use thalweg_coordinator::group::{OFFSETS_TOPIC, readable};
+use thalweg_decoder::{Serial, Shelf};
 use thalweg_protocol::records::{BatchHeader, RecordRef};
 use thalweg_schema::json::Json;
-use thalweg_schema::wire::{Framed, KEY_HEADER, SchemaKey, VALUE_HEADER};
-use thalweg_schema::{Error, Format, Schema};
-use thalweg_service::schemas::Refusal;
-use thalweg_service::{Broker, Caller};
+use thalweg_schema::wire::{Framed, SchemaKey, Side};
+use thalweg_schema::{Error, Format, Schema, decode_without_schema};
 
+use super::catalog::{Catalog, Found, Place, SCHEMAS_MAX, Wanted};
+use super::masks::Masks;
+use super::query::Appearance;
 use crate::limits::{DECODED_BYTES_MAX, DECODED_ROOM};
 
-const MASK: &str = "••••";
-/// Binary keys can look like any number of ids, and each unknown one is a request.
-const MISSES_MAX: usize = 16;
-const SCHEMAS_MAX: usize = 256;
-
-pub(super) struct Lens {
-    topic: String,
-    /// As [`letters`] spells them.
-    masked: Vec<String>,
-    /// Without it, nothing is decoded.
-    registry: Option<(Broker, Caller)>,
-    schemas: Mutex<Schemas>,
+/// The way in which a request looks at a topic.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Look {
+    pub(super) topic: String,
+    pub(super) masks: Masks,
+    pub(super) appearance: Appearance,
 }
 
-/// By the side and the key. The error is the reason, unless the schema is merely unknown.
-type Schemas = HashMap<(&'static str, SchemaKey), Result<Arc<Schema>, Option<String>>>;
+pub(super) struct Lens<'a> {
+    look: &'a Look,
+    catalog: &'a Catalog,
+    shelf: &'a Shelf,
+    /// Most records have the schema of the one before.
+    last: Cell<Option<(Wanted, Serial)>>,
+    /// The schemas that the catalog lacks. Whatever was seen without them must not be shown.
+    missing: RefCell<HashSet<Wanted>>,
+}
 
 /// The outcome of a record's transaction.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Fate {
     /// Also a record outside of any.
     Committed,
@@ -51,15 +55,27 @@ pub(super) enum Part<'a> {
     },
     Decoded {
         json: Json,
-        schema: Option<(Format, SchemaKey)>,
+        by: Decoding<'a>,
     },
     /// The topic has masks, and this has no fields to apply them to.
     Hidden,
 }
 
+#[derive(Clone, Copy)]
+pub(super) enum Decoding<'a> {
+    Schema(&'a Schema, Framed<'a>),
+    /// Text that was taken apart for its masks.
+    Json,
+    /// No schema would encode it again, so a download has the bytes.
+    Convention {
+        label: &'static str,
+        bytes: &'a [u8],
+    },
+}
+
 /// Decodes its parts when they are first asked for.
 pub(super) struct Seen<'a> {
-    lens: &'a Lens,
+    lens: &'a Lens<'a>,
     record: RecordRef<'a>,
     pub(super) partition: i32,
     pub(super) timestamp_ms: i64,
@@ -68,123 +84,113 @@ pub(super) struct Seen<'a> {
     value: OnceCell<Part<'a>>,
 }
 
-/// `card_number`, `cardNumber` and `Card-Number` are one name.
-fn letters(name: &str) -> impl Iterator<Item = char> {
-    name.chars().filter(|it| it.is_alphanumeric()).flat_map(char::to_lowercase)
-}
-
-fn frame<'a>(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Framed<'a>> {
-    Framed::of(bytes, header).filter(|framed| !matches!(framed.key, SchemaKey::Id(..=0)))
-}
-
-impl Lens {
-    pub(super) fn new(topic: &str, masked: Vec<String>, registry: Option<(Broker, Caller)>) -> Self {
-        // A path masks its last name everywhere.
-        let names = masked.iter().flat_map(|name| [name.as_str(), name.rsplit('.').next().unwrap_or_default()]);
-        Self {
-            topic: topic.to_owned(),
-            masked: names.map(|name| letters(name).collect()).collect(),
-            registry,
-            schemas: Mutex::default(),
-        }
+impl<'a> Lens<'a> {
+    pub(super) fn new(look: &'a Look, catalog: &'a Catalog, shelf: &'a Shelf) -> Self {
+        Self { look, catalog, shelf, last: Cell::default(), missing: RefCell::default() }
     }
 
-    pub(super) const fn has_masks(&self) -> bool {
-        !self.masked.is_empty()
+    pub(super) fn into_missing(self) -> HashSet<Wanted> {
+        self.missing.into_inner()
     }
 
-    fn is_masked(&self, name: &str) -> bool {
-        self.masked.iter().any(|masked| letters(name).eq(masked.chars()))
+    const fn has_masks(&self) -> bool {
+        !self.look.masks.is_empty()
     }
 
-    fn part<'a>(&self, side: &'static str, bytes: Option<&'a [u8]>, header: Option<&'a [u8]>) -> Part<'a> {
-        let Some(bytes) = bytes else { return Part::Null };
-        let framed = frame(bytes, header);
-        let part = match framed.map(|framed| self.decode(side, &framed, bytes.len())) {
-            Some(Ok(decoded)) => decoded,
-            Some(Err(flaw)) => Part::Bytes { bytes, flaw },
-            None => Part::Bytes { bytes, flaw: None },
+    const fn decodes(&self) -> bool {
+        self.has_masks() || matches!(self.look.appearance, Appearance::Decoded | Appearance::Protobuf)
+    }
+
+    /// The error is the reason, unless the schema is merely unknown.
+    fn schema(&self, side: Side, framed: &Framed<'_>) -> Result<&'a Schema, Option<String>> {
+        let wanted = (Place { side, may_be_integer: side == Side::Key && framed.may_be_integer() }, framed.key);
+        let serial = match self.last.get() {
+            Some((last, serial)) if last == wanted => serial,
+            _ => self.find(wanted)?,
         };
-        if !self.has_masks() {
-            return part;
+        self.last.set(Some((wanted, serial)));
+        self.shelf.get(serial).map_err(|error| Some(format!("The schema with {} is invalid: {error}", framed.key)))
+    }
+
+    fn find(&self, wanted: Wanted) -> Result<Serial, Option<String>> {
+        match self.catalog.get(&wanted) {
+            Some(Found::Schema(serial)) => Ok(*serial),
+            Some(Found::Unknown) => Err(None),
+            Some(Found::Failed(reason)) => Err(Some(reason.clone())),
+            None => {
+                let mut missing = self.missing.borrow_mut();
+                if missing.len() < SCHEMAS_MAX {
+                    missing.insert(wanted);
+                }
+                Err(None)
+            }
         }
-        let (mut json, schema) = match (part, framed) {
-            (Part::Decoded { json, schema }, _) => (json, schema),
-            (plain, None) => match plain.as_json() {
-                Some(json) => (json, None),
-                None if side == "key" && !bytes.trim_ascii_start().starts_with(b"{") => return plain,
+    }
+
+    fn decode(&self, side: Side, framed: Framed<'a>, size_bytes: usize) -> Result<Part<'a>, Option<String>> {
+        let schema = self.schema(side, &framed)?;
+        let fits = size_bytes <= DECODED_BYTES_MAX;
+        match if fits { schema.decode_within(&framed, DECODED_ROOM) } else { Err(Error::TooLarge) } {
+            Ok(json) => Ok(Part::Decoded { json, by: Decoding::Schema(schema, framed) }),
+            Err(Error::TooLarge) => Err(Some(format!(
+                "It is too large to be decoded here: see `thalweg consume {} --decode`.",
+                self.look.topic
+            ))),
+            Err(_) if side == Side::Key && framed.may_be_integer() => Err(None),
+            Err(error) => Err(Some(format!("It cannot be decoded by the schema with {}: {error}", framed.key))),
+        }
+    }
+
+    fn masked(&self, side: Side, part: Part<'a>, is_framed: bool) -> Part<'a> {
+        let masks = &self.look.masks;
+        let (mut json, by) = match part {
+            Part::Decoded { json: Json::Number(_), by: Decoding::Convention { bytes, .. } }
+                if masks.show_whole(side.name(), bytes) =>
+            {
+                return part;
+            }
+            Part::Decoded { json: Json::Number(_), by: Decoding::Convention { .. } } => return Part::Hidden,
+            Part::Decoded { json, by: Decoding::Convention { .. } } => (json, Decoding::Json),
+            Part::Decoded { json, by } => (json, by),
+            Part::Bytes { bytes, .. } if !is_framed => match part.as_json() {
+                Some(json) => (json, Decoding::Json),
+                None if side == Side::Key && masks.show_whole(side.name(), bytes) => return part,
                 None => return Part::Hidden,
             },
-            (_, Some(_)) => return Part::Hidden,
+            _ => return Part::Hidden,
         };
-        self.mask(&mut json);
-        if side == "key" || matches!(json, Json::Object(_) | Json::Array(_)) {
-            Part::Decoded { json, schema }
-        } else {
-            Part::Hidden
-        }
-    }
 
-    fn decode(
-        &self,
-        side: &'static str,
-        framed: &Framed<'_>,
-        size_bytes: usize,
-    ) -> Result<Part<'static>, Option<String>> {
-        let schema = self.schema(side, framed.key)?;
-        let fits = size_bytes <= DECODED_BYTES_MAX;
-        let json = match if fits { schema.decode_within(framed, DECODED_ROOM) } else { Err(Error::TooLarge) } {
-            Ok(json) => json,
-            Err(Error::TooLarge) => {
-                let command = format!("thalweg consume {} --decode", self.topic);
-                return Err(Some(format!("It is too large to be decoded here: see `{command}`.")));
-            }
-            Err(error) => return Err(Some(format!("It cannot be decoded by the schema with {}: {error}", framed.key))),
-        };
-        Ok(Part::Decoded { json, schema: Some((schema.format(), framed.key)) })
+        if side == Side::Value && !matches!(json, Json::Object(_) | Json::Array(_)) {
+            return Part::Hidden;
+        }
+        masks.apply(side.name(), &mut json);
+        Part::Decoded { json, by }
     }
+}
 
-    /// Blocks while the registry answers.
-    fn schema(&self, side: &'static str, key: SchemaKey) -> Result<Arc<Schema>, Option<String>> {
-        let (broker, caller) = self.registry.as_ref().ok_or(None)?;
-        let mut known = self.schemas.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(found) = known.get(&(side, key)) {
-            return found.clone();
-        }
-        if known.len() >= SCHEMAS_MAX {
-            known.retain(|_, found| found.is_err());
-        }
-        let failures =
-            || known.iter().filter(|((other, _), _)| *other == side).filter_map(|(_, found)| found.as_ref().err());
-        // A registry that fails takes seconds to say so.
-        if let Some(failure) =
-            failures().flatten().next().cloned().map(Some).or((failures().count() >= MISSES_MAX).then_some(None))
-        {
-            return Err(failure);
-        }
-        let asked = broker.host().schemas().ok_or(None)?.schema(caller.clone(), key, &format!("{}-{side}", self.topic));
-        let found = futures::executor::block_on(asked)
-            .map_err(|Refusal { status, message }| (status >= 500).then_some(message));
-        known.entry((side, key)).or_insert(found).clone()
-    }
+/// A key of Kafka's `IntegerSerializer` or `LongSerializer`, with its label.
+fn as_integer(bytes: &[u8]) -> Option<(&'static str, Json)> {
+    let (label, number) = match bytes.len() {
+        4 => ("int32", i32::from_be_bytes(bytes.try_into().ok()?).into()),
+        8 => ("int64", i64::from_be_bytes(bytes.try_into().ok()?)),
+        _ => return None,
+    };
+    as_text(bytes).is_none().then(|| (label, number.into()))
+}
 
-    /// The parser and the decoders bound the depth.
-    fn mask(&self, json: &mut Json) {
-        match json {
-            Json::Array(items) => items.iter_mut().for_each(|item| self.mask(item)),
-            Json::Object(members) => {
-                for (name, member) in members {
-                    if self.is_masked(name) { *member = MASK.into() } else { self.mask(member) }
-                }
-            }
-            // Change streams and envelopes carry documents in strings.
-            Json::String(text) if text.trim_start().starts_with(['{', '[']) => {
-                if let Ok(mut inner) = text.parse::<Json>() {
-                    self.mask(&mut inner);
-                    *text = inner.to_string();
-                }
-            }
-            _ => {}
+/// A message may follow the id of a schema that is gone.
+pub(super) fn as_protobuf(bytes: &[u8]) -> Option<Json> {
+    let after_id = || decode_without_schema(Framed::of(bytes, None)?.message().ok()?.1);
+    (bytes.len() <= DECODED_BYTES_MAX / 4).then(|| decode_without_schema(bytes).or_else(after_id))?
+}
+
+impl Decoding<'_> {
+    /// Its format, and the name of its type if it has one.
+    pub(super) fn names(&self) -> (&'static str, Option<Cow<'_, str>>) {
+        match self {
+            Self::Schema(schema, framed) => (format_name(schema.format()), schema.type_name(framed)),
+            Self::Json => ("JSON", None),
+            Self::Convention { label, .. } => (label, None),
         }
     }
 }
@@ -213,7 +219,7 @@ pub(super) fn as_text(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(bytes).ok().filter(|text| !text.bytes().any(|byte| byte < b'\t'))
 }
 
-pub(super) const fn format_name(format: Format) -> &'static str {
+const fn format_name(format: Format) -> &'static str {
     match format {
         Format::Avro => "Avro",
         Format::Protobuf => "Protobuf",
@@ -223,7 +229,7 @@ pub(super) const fn format_name(format: Format) -> &'static str {
 
 impl<'a> Seen<'a> {
     pub(super) const fn new(
-        lens: &'a Lens,
+        lens: &'a Lens<'a>,
         partition: i32,
         batch: &BatchHeader,
         record: RecordRef<'a>,
@@ -242,27 +248,34 @@ impl<'a> Seen<'a> {
         self.record.offset.0
     }
 
+    pub(super) const fn look(&self) -> &'a Look {
+        self.lens.look
+    }
+
     pub(super) fn key(&self) -> &Part<'a> {
-        self.key.get_or_init(|| self.lens.part("key", self.record.key, self.header(KEY_HEADER)))
+        self.key.get_or_init(|| self.part(Side::Key, self.record.key))
     }
 
     pub(super) fn value(&self) -> &Part<'a> {
-        self.value.get_or_init(|| self.lens.part("value", self.record.value, self.header(VALUE_HEADER)))
+        self.value.get_or_init(|| self.part(Side::Value, self.record.value))
     }
 
     /// The value and its schema, for a look that is cheaper than decoding it. `None` if the topic has masks.
-    pub(super) fn encoded_value(&self) -> Option<(Arc<Schema>, Framed<'a>)> {
-        let is_wanted = !self.lens.has_masks() && self.value.get().is_none();
+    pub(super) fn encoded_value(&self) -> Option<(&'a Schema, Framed<'a>)> {
+        let is_wanted = self.lens.decodes() && !self.lens.has_masks() && self.value.get().is_none();
         let bytes = self.record.value.filter(|bytes| is_wanted && bytes.len() <= DECODED_BYTES_MAX)?;
-        let framed = frame(bytes, self.header(VALUE_HEADER))?;
-        Some((self.lens.schema("value", framed.key).ok().filter(|it| it.format() != Format::Json)?, framed))
+        let framed = self.frame(Side::Value, bytes)?;
+        Some((self.lens.schema(Side::Value, &framed).ok().filter(|schema| schema.format() != Format::Json)?, framed))
     }
 
-    pub(super) fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> {
+    pub(super) fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<Cow<'a, [u8]>>)> {
         self.record.headers().map(|(name, value)| {
-            let is_masked = self.lens.has_masks() && self.lens.is_masked(&String::from_utf8_lossy(name));
-            (name, if is_masked { Some(MASK.as_bytes()) } else { value })
+            if self.lens.has_masks() { self.lens.look.masks.header(name, value) } else { (name, value.map(Cow::from)) }
         })
+    }
+
+    pub(super) fn header_count(&self) -> usize {
+        self.record.headers().count()
     }
 
     /// The record as it is stored. `None` if the topic has masks.
@@ -270,37 +283,98 @@ impl<'a> Seen<'a> {
         (!self.lens.has_masks()).then_some(&self.record)
     }
 
-    fn header(&self, name: &str) -> Option<&'a [u8]> {
-        self.record.has_headers().then(|| self.record.last_header(name.as_bytes()))?
+    fn part(&self, side: Side, bytes: Option<&'a [u8]>) -> Part<'a> {
+        let Some(bytes) = bytes else { return Part::Null };
+        if !self.lens.decodes() {
+            return Part::Bytes { bytes, flaw: None };
+        }
+
+        let framed = self.frame(side, bytes);
+        let part = match framed.map_or(Err(None), |framed| self.lens.decode(side, framed, bytes.len())) {
+            Ok(decoded) => decoded,
+            Err(None) => match self.by_convention(side, bytes) {
+                Some((label, json)) => Part::Decoded { json, by: Decoding::Convention { label, bytes } },
+                None => Part::Bytes { bytes, flaw: None },
+            },
+            Err(flaw) => Part::Bytes { bytes, flaw },
+        };
+        if self.lens.has_masks() { self.lens.masked(side, part, framed.is_some()) } else { part }
+    }
+
+    fn frame(&self, side: Side, bytes: &'a [u8]) -> Option<Framed<'a>> {
+        let framed = Framed::of(bytes, self.schema_header(side))?;
+        // The records of the offsets' topic begin with a version, whose first byte is that of an id.
+        (!matches!(framed.key, SchemaKey::Id(..=0)) && self.look().topic != OFFSETS_TOPIC).then_some(framed)
+    }
+
+    fn schema_header(&self, side: Side) -> Option<&'a [u8]> {
+        self.record.has_headers().then(|| self.record.last_header(side.header().as_bytes()))?
+    }
+
+    /// The label and the JSON of bytes that name no schema.
+    fn by_convention(&self, side: Side, bytes: &[u8]) -> Option<(&'static str, Json)> {
+        let look = self.look();
+        if look.topic == OFFSETS_TOPIC {
+            let record = readable(self.record.key?, self.record.value)?;
+            return Some((
+                record.kind,
+                if side == Side::Key { record.key } else { record.value }.to_string().parse().ok()?,
+            ));
+        }
+        match side {
+            Side::Key => as_integer(bytes).filter(|_| self.schema_header(side).is_none()),
+            // Its fields have no names that a mask could match.
+            Side::Value if look.appearance == Appearance::Protobuf && look.masks.is_empty() => {
+                Some(("Protobuf", as_protobuf(bytes)?))
+            }
+            Side::Value => None,
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Lens, Part};
+    use super::*;
+    use crate::records::fuzzing::with_record;
+
+    fn shown(masked: &[&str], side: Side, bytes: &[u8]) -> String {
+        with_record(Masks::new(masked, &[]), bytes, bytes, &[], |record| {
+            match if side == Side::Key { record.key() } else { record.value() } {
+                Part::Hidden => "hidden".to_owned(),
+                part => String::from_utf8_lossy(&part.text().unwrap_or_default()).into_owned(),
+            }
+        })
+    }
+
+    #[test]
+    fn a_binary_key_of_four_or_eight_bytes_is_a_number() {
+        for (bytes, expected) in [
+            (&7_i32.to_be_bytes()[..], "7"),
+            (&(-7_i64).to_be_bytes(), "-7"),
+            (&20_000_000_i64.to_be_bytes(), "20000000"),
+            (b"abcd", "abcd"),
+        ] {
+            assert_eq!([shown(&[], Side::Key, bytes), shown(&["card"], Side::Key, bytes)], [expected; 2]);
+        }
+    }
 
     #[test]
     fn whatever_could_hold_a_masked_field_is_masked_or_hidden() {
-        let lens = Lens::new("t", vec!["card".to_owned()], None);
-        let shown = |side, bytes: &[u8]| match lens.part(side, Some(bytes), None) {
-            Part::Hidden => "hidden".to_owned(),
-            part => String::from_utf8_lossy(&part.text().unwrap_or_default()).into_owned(),
-        };
         for (side, bytes, expected) in [
-            ("value", &br#"[{"a": {"CARD": [1]}, "b": 1}]"#[..], r#"[{"a":{"CARD":"••••"},"b":1}]"#),
+            (Side::Value, &br#"[{"a": {"CARD": [1]}, "b": 1}]"#[..], r#"[{"a":{"CARD":"••••"},"b":1}]"#),
             (
-                "value",
+                Side::Value,
                 br#"{"c\u0061rd": 1, "after": "{\"card\": 2}"}"#,
                 r#"{"card":"••••","after":"{\"card\":\"••••\"}"}"#,
             ),
-            ("value", br#"{"card": 4111"#, "hidden"),
-            ("value", b"card=4111", "hidden"),
-            ("value", b"\0\0\0\0\x014111", "hidden"),
-            ("key", b"\0\0\0\0\x014111", "hidden"),
-            ("key", br#"{"card": 4111"#, "hidden"),
-            ("key", b"order-1", "order-1"),
+            (Side::Value, br#"{"card": 4111"#, "hidden"),
+            (Side::Value, b"card=4111", "hidden"),
+            (Side::Value, b"\0\0\0\0\x014111", "hidden"),
+            (Side::Key, b"\0\0\0\0\x014111", "hidden"),
+            (Side::Key, br#"{"card": 4111"#, "hidden"),
+            (Side::Key, b"order-1", "order-1"),
         ] {
-            assert_eq!(shown(side, bytes), expected);
+            assert_eq!(shown(&["card"], side, bytes), expected);
         }
     }
 }

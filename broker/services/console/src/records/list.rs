@@ -2,16 +2,18 @@
 //! links for a long search and for the live view.
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use askama::Template;
 use thalweg_model::security::acl::Operation;
 
 use super::cursor;
-use super::lens::{Fate, Part, Seen, as_text, format_name};
+use super::filter::Field;
+use super::lens::Fate;
+use super::masks::Masks;
 use super::merge::{self, Bounds, Step};
-use super::query::{self, Appearance, Query, Start};
+use super::query::{self, Query, Start};
+use super::row::{Row, Rows};
 use super::source::Source;
 use crate::http::Reply;
 use crate::limits::PAGE_ROWS;
@@ -35,68 +37,16 @@ const STARTS: [(&str, &str); 5] = [
     ("offset", "From offset"),
     ("time", "From time"),
 ];
-const FORMATS: [(&str, &str); 3] = [("", "Decoded"), ("text", "As text"), ("bytes", "As bytes")];
-
-/// The beginning of a key or a value.
-struct Preview {
-    text: String,
-    /// Its format, or the reason that it has no text.
-    label: Option<&'static str>,
-}
-
-struct Row {
-    partition: i32,
-    offset: i64,
-    time: String,
-    fate: Fate,
-    key: Preview,
-    value: Preview,
-    headers: usize,
-}
-
-impl Preview {
-    fn of(part: &Part<'_>, appearance: Appearance, characters_max: usize) -> Self {
-        let bytes = part.text().unwrap_or_default();
-        let start = bytes.get(..4 * characters_max + 4).unwrap_or(&bytes);
-        let (is_text, label) = match part {
-            Part::Null => (true, Some("null")),
-            Part::Hidden => (true, Some("masked")),
-            Part::Decoded { schema, .. } => (true, schema.map(|(format, _)| format_name(format))),
-            Part::Bytes { bytes: [], .. } => (true, Some("empty")),
-            Part::Bytes { flaw: Some(_), .. } => (false, Some("not decoded")),
-            Part::Bytes { .. } if appearance == Appearance::Text => (true, None),
-            Part::Bytes { bytes, .. } if appearance == Appearance::Decoded && as_text(bytes).is_some() => (true, None),
-            Part::Bytes { .. } => (false, Some("bytes")),
-        };
-        let text = match is_text {
-            true => String::from_utf8_lossy(start).replace(['\n', '\r', '\t'], " "),
-            false => start.iter().take(characters_max).map(|byte| format!("{byte:02x} ")).collect(),
-        };
-        // An escape is up to eight times as long as its character.
-        Self { text: clipped(&clipped(&text, characters_max), characters_max + 1), label }
-    }
-}
-
-impl Row {
-    fn of(record: &Seen<'_>, appearance: Appearance) -> Self {
-        Self {
-            partition: record.partition,
-            offset: record.offset(),
-            time: if record.timestamp_ms < 0 { "–".to_owned() } else { format::time(record.timestamp_ms) },
-            fate: record.fate,
-            key: Preview::of(record.key(), appearance, 80),
-            value: Preview::of(record.value(), appearance, 300),
-            headers: record.headers().count(),
-        }
-    }
-}
+const FORMATS: [(&str, &str); 4] =
+    [("", "Decoded"), ("text", "As text"), ("bytes", "As bytes"), ("protobuf", "As Protobuf")];
+const COLUMNS_MAX: usize = 8;
 
 #[derive(Template)]
 #[template(path = "search.html")]
 struct SearchForm<'a> {
     visit: &'a Visit,
     starts: [(&'static str, &'static str); 5],
-    formats: [(&'static str, &'static str); 3],
+    formats: [(&'static str, &'static str); 4],
     transfers: Vec<Link>,
 }
 
@@ -112,6 +62,8 @@ struct List<'a> {
     path: &'a str,
     /// The query of a record's own page.
     suffix: String,
+    /// The fields that stand in the place of the value.
+    columns: Vec<String>,
     rows: Vec<Row>,
     notices: Vec<Html>,
     /// `searching`, `more`, `live` or `finished`.
@@ -145,7 +97,7 @@ fn selection(params: &Params) -> Params {
 }
 
 fn transfers(visit: &Visit, topic: &str) -> Vec<Link> {
-    let (selection, has_masks) = (selection(&visit.query), !visit.console.settings.masked_fields(topic).is_empty());
+    let (selection, has_masks) = (selection(&visit.query), !Masks::of(&visit.console.settings, topic).is_empty());
     let download =
         |label, kind| Link::new(label, selection.with(&[("as", kind)]).at(&topics::path(topic, "/download")));
     let links = [
@@ -158,13 +110,23 @@ fn transfers(visit: &Visit, topic: &str) -> Vec<Link> {
     links.into_iter().flatten().collect()
 }
 
+fn columns(visit: &Visit) -> impl Iterator<Item = &str> {
+    visit.query.get("columns").unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty())
+}
+
 async fn search(visit: &Visit, topic: &str) -> Result<Html> {
     let began = Instant::now();
-    let mut query = Query::parse(&visit.query)?;
-    let (has_filter, start, appearance) = (query.filter.is_some(), query.start, query.appearance);
+    let query = Query::parse(&visit.query, crate::now_ms())?;
+    let has_filter = query.search.is_some();
+    let start = query.start;
+    let view = Rows { columns: columns(visit).map(Field::parse).collect::<Result<_>>()? };
+    if view.columns.len() > COLUMNS_MAX {
+        return Err(Problem::invalid(format!("The list has room for {COLUMNS_MAX} columns.")));
+    }
+
     let damaged = || Problem::invalid("The position in this address is damaged.");
     let positions = visit.query.get("cursor").map(|text| cursor::decode(text).ok_or_else(damaged)).transpose()?;
-    let source = Source::open(visit, topic, &mut query).await?;
+    let source = Source::open(visit, topic, &query).await?;
     let whole = start.ranges(&source).await?;
     let position = |lane: usize| positions.as_ref().and_then(|positions| *positions.get(lane)?);
     let ranges = whole.iter().enumerate().map(|(lane, range)| rest(range, position(lane), start));
@@ -175,7 +137,7 @@ async fn search(visit: &Visit, topic: &str) -> Result<Html> {
         bytes: if start == Start::Live { LIVE_BYTES_MAX } else { STEP_BYTES_MAX },
         may_reorder: positions.is_some() || start == Start::Live,
     };
-    let fetch = source.making(Arc::new(move |record| Row::of(record, appearance)));
+    let fetch = source.viewing(&view);
     let step = merge::step(&fetch, &source.extents, ranges.collect(), start.is_backward(), bounds).await;
     let has_failed = |lane: usize| {
         source.extents.get(lane).is_some_and(|it| step.failures.iter().any(|(failed, _)| *failed == it.partition))
@@ -216,6 +178,9 @@ impl<'a> List<'a> {
         let offsets = format::count(all, "offset");
         let (state, status) = match (step.is_finished, step.matches.len() < wanted) {
             (true, _) if has_filter && step.failures.is_empty() => ("finished", format!("Searched all {offsets}")),
+            (true, _) if !step.failures.is_empty() => {
+                ("finished", "No more in the partitions that can be read".to_owned())
+            }
             (true, _) => ("finished", "No more records".to_owned()),
             (false, true) => ("searching", format!("Searched {percent} % of {offsets}")),
             (false, false) if has_filter => ("more", format!("Searched {percent} % of {offsets}")),
@@ -233,6 +198,7 @@ impl<'a> List<'a> {
                 .with(&[("format", visit.query.get("format").unwrap_or_default())])
                 .at("/")
                 .split_off(1),
+            columns: columns(visit).map(|name| clipped(name, 60)).collect(),
             rows: step.matches,
             notices: failures.into_iter().collect(),
             state,
@@ -241,6 +207,9 @@ impl<'a> List<'a> {
             percent,
             skipped: unread,
             empty: match (has_filter, all) {
+                _ if !step.failures.is_empty() => {
+                    ("Records unknown", "The partitions that cannot be read may have some.")
+                }
                 (_, 0) if visit.query.get("at").is_some() => {
                     ("No records from there on", "Choose an earlier offset or time.")
                 }

@@ -1,27 +1,54 @@
 //! A topic's records: reading, searching, downloading and writing them.
 //!
 //! ```text
-//! source (fetch) ─► lens (decode, mask) ─► filter ─┬► merge ─► list
-//!                                                  └► sweep ─► record, download, copy
+//! source (fetch) ─► in a decoder: sift ─► lens ─► masks ─► filter ─► a view ─┬► merge ─► list
+//!    └► catalog (schemas)                                                    └► sweep ─► record, download, copy
 //! ```
 //!
 //! **Invariant:** a filter sees a record as its page shows it, so no search can probe a masked field.
+//!
+//! **Invariant:** only [`JOBS`] look into a key, a value, a header or an uploaded file.
 
+mod catalog;
+mod copy;
 mod cursor;
 mod download;
+mod encode;
+mod file;
 mod filter;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod lens;
 mod list;
+mod masks;
 mod merge;
 mod query;
 mod record;
+mod row;
+mod sift;
 mod source;
 mod sweep;
 mod upload;
 mod write;
 
+use thalweg_decoder::child::Handler;
+
+pub(crate) use self::copy::{copy, send_again};
 pub(crate) use self::download::download;
 pub(crate) use self::list::list;
 pub(crate) use self::record::{download_value, show};
+use self::sift::Sift;
 pub(crate) use self::upload::upload;
-pub(crate) use self::write::{copy, produce};
+pub(crate) use self::write::produce;
+
+/// The console's jobs for decoders.
+pub const JOBS: &[Handler] = &[
+    Handler::of::<Sift<row::Rows>>(),
+    Handler::of::<Sift<record::Whole>>(),
+    Handler::of::<Sift<download::Lines>>(),
+    Handler::of::<Sift<copy::Stored>>(),
+    Handler::of::<encode::EncodeRecord>(),
+    Handler::of::<encode::Sample>(),
+    Handler::of::<file::ReadFile>(),
+    Handler::of::<crate::pages::schemas::Indent>(),
+];

@@ -1,19 +1,20 @@
-//! The parameters that select records: `q`, `from`, `at`, `partition` and `format`.
+//! The parameters that select records: `q`, `from`, `at`, `partition` and `format`. `columns` adds to their list.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
 use thalweg_client::Brokers as _;
 use thalweg_client::offsets::Moment;
 use thalweg_text::time::format_ms;
 
-use super::filter::Filter;
+use super::filter::Search;
 use super::source::{Extent, Source};
 use crate::params::Params;
 use crate::problem::{Problem, Result};
 use crate::ui::Command;
 
-pub(super) const NAMES: [&str; 5] = ["q", "from", "at", "partition", "format"];
+pub(super) const NAMES: [&str; 6] = ["q", "from", "at", "partition", "format", "columns"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Start {
@@ -24,10 +25,12 @@ pub(super) enum Start {
     Time(i64),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Appearance {
     /// With its schema, or else as JSON, text or bytes.
     Decoded,
+    /// Like `Decoded`, and a value without a schema by the numbers of its fields.
+    Protobuf,
     Text,
     Bytes,
 }
@@ -36,18 +39,19 @@ pub(super) struct Query {
     pub(super) start: Start,
     /// Empty for all.
     pub(super) partitions: BTreeSet<i32>,
-    pub(super) filter: Option<Filter>,
+    pub(super) search: Option<Search>,
     pub(super) appearance: Appearance,
 }
 
 impl Query {
-    pub(super) fn parse(params: &Params) -> Result<Self> {
+    /// A time such as `-15m` counts from `now_ms`.
+    pub(super) fn parse(params: &Params, now_ms: i64) -> Result<Self> {
         let start = match params.get("from").unwrap_or("newest") {
             "newest" => Start::Newest,
             "live" => Start::Live,
             "oldest" => Start::Oldest,
             "offset" => Start::Offset(params.number("at")?.ok_or_else(|| Problem::invalid("The offset is missing."))?),
-            "time" => Start::Time(params.time_ms("at")?),
+            "time" => Start::Time(params.time_ms("at", now_ms)?),
             other => return Err(Problem::invalid(format!("`{other}` is no place to start from."))),
         };
         let listed = params.get("partition").unwrap_or_default().split([',', ' ']).filter(|index| !index.is_empty());
@@ -56,8 +60,9 @@ impl Query {
         Ok(Self {
             start,
             partitions: partitions.collect::<Result<_>>()?,
-            filter: params.get("q").map(|text| Filter::parse(text, crate::now_ms())).transpose()?,
+            search: params.get("q").map(|text| Search::new(text, now_ms)).transpose()?,
             appearance: match params.get("format") {
+                Some("protobuf") => Appearance::Protobuf,
                 Some("text") => Appearance::Text,
                 Some("bytes") => Appearance::Bytes,
                 _ => Appearance::Decoded,

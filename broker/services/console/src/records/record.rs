@@ -1,38 +1,64 @@
 //! One record, whole.
 
 use std::io::Write as _;
-use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_schema::json::Json;
 use thalweg_text::encoding::hex;
 
-use super::lens::{Fate, Part, Seen, as_text, format_name};
+use super::copy::Stored;
+use super::lens::{Decoding, Fate, Part, Seen, as_protobuf, as_text};
 use super::query::{Appearance, Query};
-use super::source::{Make, Source};
+use super::sift::View;
+use super::source::Source;
 use super::sweep::Sweep;
 use crate::http::Reply;
 use crate::limits::CODE_BYTES_MAX;
 use crate::pages::topics;
 use crate::params::{Params, address};
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Code, Html, Link, Notice, Page, Syntax, Table, Tone, facts, format};
+use crate::ui::{Cell, Code, Html, Link, Notice, Page, Syntax, Table, Tone, clipped, facts, format};
 use crate::visit::Visit;
 
 const HEADERS_MAX: usize = 100;
 const HEADER_BYTES_MAX: usize = 1100;
 
-struct Shown {
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Whole;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Shown {
     timestamp_ms: i64,
     fate: Fate,
-    key: (Code, Option<String>),
-    value: (Code, Option<String>),
+    key: ShownPart,
+    value: ShownPart,
+    /// The fields of a binary value that can be a Protobuf message.
+    guess: Option<String>,
     headers: Vec<(String, Option<String>)>,
     header_count: usize,
-    has_bytes: bool,
+    has_masks: bool,
+    has_value: bool,
 }
 
-/// The record that the path names.
-async fn read<T: Send + 'static>(visit: &Visit, make: impl FnOnce(Appearance) -> Make<T>) -> Result<(i32, i64, T)> {
+#[derive(Serialize, Deserialize)]
+struct ShownPart {
+    content: Content,
+    remark: String,
+    /// The reason that it is not decoded.
+    flaw: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Content {
+    Json(String),
+    Text(String),
+    Bytes(#[serde(with = "serde_bytes")] Vec<u8>),
+}
+
+/// The record that the path names, with its partition and offset.
+pub(super) async fn read<V: View>(visit: &Visit, view: V) -> Result<(i32, i64, V::Item)> {
     let [topic, partition, offset] = visit.names.as_slice() else {
         return Err(Problem::missing("There is no such page."));
     };
@@ -43,10 +69,10 @@ async fn read<T: Send + 'static>(visit: &Visit, make: impl FnOnce(Appearance) ->
     ]);
     let (partition, offset) =
         (place.number::<i32>("partition")?.unwrap_or(-1), place.number::<i64>("offset")?.unwrap_or(-1));
-    let mut query = Query::parse(&place)?;
-    let source = Source::open(visit, topic, &mut query).await?;
+    let query = Query::parse(&place, crate::now_ms())?;
+    let source = Source::open(visit, topic, &query).await?;
     let ranges = source.extents.iter().map(|it| offset.max(it.start)..offset.saturating_add(1).min(it.end)).collect();
-    let found = Sweep::within(source, ranges, make(query.appearance))?.next().await?.and_then(|mut found| found.pop());
+    let found = Sweep::within(source, ranges, view)?.next().await?.and_then(|mut found| found.pop());
     let missing = Problem::missing(format!("Partition {partition} has no record at offset {offset}."));
     Ok((
         partition,
@@ -58,7 +84,7 @@ async fn read<T: Send + 'static>(visit: &Visit, make: impl FnOnce(Appearance) ->
 }
 
 /// It ends early, because the indentation of deep values can take hundreds of times their size.
-fn indented(json: &thalweg_schema::json::Json) -> String {
+fn indented(json: &Json) -> String {
     let mut text = vec![0; 2 * CODE_BYTES_MAX];
     let mut rest = text.as_mut_slice();
     write!(rest, "{json:#}").ok();
@@ -66,30 +92,43 @@ fn indented(json: &thalweg_schema::json::Json) -> String {
     String::from_utf8_lossy(text.get(..length).unwrap_or_default()).into_owned()
 }
 
-/// The box, and the reason that it is not decoded.
-fn code(title: &str, part: &Part<'_>, appearance: Appearance) -> (Code, Option<String>) {
-    let plain = |text: &str, remark: &str| Code::new(title, text, Syntax::Plain).remark(remark);
-    let json = |json: &thalweg_schema::json::Json, remark: String| {
-        Code::new(title, &indented(json), Syntax::Json).remark(remark)
-    };
-    match part {
-        Part::Null => (plain("", "null"), None),
-        Part::Hidden => (plain("", "masked"), None),
-        Part::Decoded { json: decoded, schema: Some((format, key)) } => {
-            (json(decoded, format!("{}, schema {key}", format_name(*format))), None)
+impl ShownPart {
+    fn of(part: &Part<'_>, appearance: Appearance) -> Self {
+        let shown = |content, remark: String| Self { content, remark, flaw: None };
+        match part {
+            Part::Null => shown(Content::Text(String::new()), "null".to_owned()),
+            Part::Hidden => shown(Content::Text(String::new()), "masked".to_owned()),
+            Part::Decoded { json, by } => {
+                let (format, name) = by.names();
+                let schema = if let Decoding::Schema(_, framed) = by {
+                    format!(", schema {}", framed.key)
+                } else {
+                    String::new()
+                };
+                let name = name.map(|name| format!(", {}", clipped(&name, 200))).unwrap_or_default();
+                shown(Content::Json(indented(json)), format!("{format}{schema}{name}"))
+            }
+            Part::Bytes { bytes, flaw } => {
+                let text = || (Content::Text(String::from_utf8_lossy(bytes).into_owned()), "text, ");
+                let (content, kind) = match appearance {
+                    Appearance::Text => text(),
+                    Appearance::Decoded | Appearance::Protobuf if as_text(bytes).is_some() => {
+                        part.as_json().map_or_else(text, |json| (Content::Json(indented(&json)), "JSON, "))
+                    }
+                    _ => (Content::Bytes(bytes.to_vec()), ""),
+                };
+                Self { content, remark: format!("{kind}{}", format::bytes(bytes.len() as u64)), flaw: flaw.clone() }
+            }
         }
-        Part::Decoded { json: decoded, schema: None } => (json(decoded, "JSON".to_owned()), None),
-        Part::Bytes { bytes, flaw } => {
-            let size = format::bytes(bytes.len() as u64);
-            let code = match (appearance, as_text(bytes)) {
-                (Appearance::Text, _) => plain(&String::from_utf8_lossy(bytes), &format!("text, {size}")),
-                (Appearance::Decoded, Some(text)) => part
-                    .as_json()
-                    .map_or_else(|| plain(text, &format!("text, {size}")), |it| json(&it, format!("JSON, {size}"))),
-                _ => Code::dump(title, bytes).remark(size),
-            };
-            (code, flaw.clone())
-        }
+    }
+
+    fn code(&self, title: &str) -> Code {
+        let code = match &self.content {
+            Content::Json(text) => Code::new(title, text, Syntax::Json),
+            Content::Text(text) => Code::new(title, text, Syntax::Plain),
+            Content::Bytes(bytes) => Code::dump(title, bytes),
+        };
+        code.remark(&self.remark)
     }
 }
 
@@ -98,27 +137,35 @@ fn header_text(bytes: &[u8]) -> String {
     if as_text(bytes).is_some() { String::from_utf8_lossy(start).into_owned() } else { format!("0x{}", hex(start)) }
 }
 
-impl Shown {
-    fn of(record: &Seen<'_>, appearance: Appearance) -> Self {
-        Self {
+impl View for Whole {
+    const NAME: &'static str = "whole record";
+    type Item = Shown;
+
+    fn make(&self, record: &Seen<'_>) -> Shown {
+        let appearance = record.look().appearance;
+        let guess = match record.value() {
+            Part::Bytes { bytes, .. } if appearance == Appearance::Decoded && as_text(bytes).is_none() => {
+                as_protobuf(bytes)
+            }
+            _ => None,
+        };
+        let headers = record.headers().take(HEADERS_MAX);
+        Shown {
             timestamp_ms: record.timestamp_ms,
             fate: record.fate,
-            key: code("Key", record.key(), appearance),
-            value: code("Value", record.value(), appearance),
-            headers: record
-                .headers()
-                .take(HEADERS_MAX)
-                .map(|(name, value)| (header_text(name), value.map(header_text)))
-                .collect(),
-            header_count: record.headers().count(),
-            has_bytes: record.stored().is_some_and(|stored| stored.value.is_some()),
+            key: ShownPart::of(record.key(), appearance),
+            value: ShownPart::of(record.value(), appearance),
+            guess: guess.as_ref().map(indented),
+            headers: headers.map(|(name, value)| (header_text(name), value.as_deref().map(header_text))).collect(),
+            header_count: record.header_count(),
+            has_masks: record.stored().is_none(),
+            has_value: !matches!(record.value(), Part::Null),
         }
     }
 }
 
 pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
-    let (partition, offset, record) =
-        read(visit, |appearance| Arc::new(move |record| Shown::of(record, appearance))).await?;
+    let (partition, offset, record) = read(visit, Whole).await?;
     let (topic, form) = (visit.name(), |label, format| Link::new(label, address(&visit.path, &[("format", format)])));
     let links = [
         form("Decoded", ""),
@@ -137,7 +184,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
                 .says("Consumers with `read_committed` wait before this record."),
         ),
     };
-    let flaws = [("key", &record.key.1), ("value", &record.value.1)].into_iter();
+    let flaws = [("key", &record.key.flaw), ("value", &record.value.flaw)].into_iter();
     let flaws = flaws.filter_map(|(side, flaw)| {
         Some(Notice::new(Tone::Warn, &format!("The {side} is not decoded.")).says(flaw.as_ref()?))
     });
@@ -148,7 +195,20 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         .text("Value", |(_, value)| value.as_ref().map_or_else(|| Cell::badge("null", Tone::Plain), Cell::code))
         .top(HEADERS_MAX);
     let headers = (!record.headers.is_empty()).then(|| headers.html(visit));
-    let parts = [record.key.0.html(), record.value.0.links(links.into_iter().filter(|_| record.has_bytes)).html()];
+
+    let may_send = !record.has_masks
+        && !visit.console.settings.is_read_only
+        && visit.rights.allow_some(Operation::Write, ResourceType::Topic);
+    let again = may_send.then(|| Link::new("Send again", format!("{}/send", visit.path)));
+    let links = links.into_iter().filter(|_| record.has_value && !record.has_masks).chain(again);
+    let guess = record
+        .guess
+        .as_ref()
+        .map(|fields| Code::new("As Protobuf", fields, Syntax::Json).remark("by field number; the types are guesses"));
+    let parts = [record.key.code("Key"), record.value.code("Value").links(links)]
+        .into_iter()
+        .chain(guess)
+        .map(|code| code.html());
     let time = if record.timestamp_ms < 0 { Cell::none() } else { Cell::time(record.timestamp_ms) };
     let page = Page::new(&format!("Partition {partition}, offset {offset}"))
         .under(Link::new("Topics", "topics"))
@@ -163,11 +223,9 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
 }
 
 pub(crate) async fn download_value(visit: &Visit) -> Result<Reply> {
-    let stored =
-        |record: &Seen<'_>| record.stored().map(|stored| Bytes::copy_from_slice(stored.value.unwrap_or_default()));
-    let (partition, offset, value) = read(visit, |_| Arc::new(stored)).await?;
-    let value =
-        value.ok_or_else(|| Problem::forbidden("Some fields of this topic are masked, so its bytes are not shown."))?;
+    let (partition, offset, stored) = read(visit, Stored::Whole).await?;
+    let masked = || Problem::forbidden("Some fields of this topic are masked, so its bytes are not shown.");
+    let value = Bytes::from(stored.record.ok_or_else(masked)?.value.unwrap_or_default());
     let name = format!("{}-{partition}-{offset}.bin", visit.name());
     Ok(Reply::download(&name, "application/octet-stream", futures::stream::iter([Ok(value)])))
 }

@@ -1,38 +1,35 @@
-//! Fetches ranges of a topic as the visitor, and sifts their records on a worker.
+//! Fetches ranges of a topic as the visitor, and has a decoder sift their records.
 
-use std::collections::VecDeque;
+use std::cell::RefCell;
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_client::driver::Client;
-use thalweg_client::fetch::{Reading, Visit as Verdict};
+use bytes::Bytes;
+use thalweg_client::driver::{Client, Fetched};
 use thalweg_client::metadata::Topic;
 use thalweg_client::offsets::Moment;
-use thalweg_client::{Brokers as _, To, check, error_name, topic_name};
+use thalweg_client::{Brokers as _, To, check, topic_name};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::FetchedPartition;
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use thalweg_protocol::records::RecordRefs;
+use thalweg_service::Caller;
+use tokio::sync::OwnedSemaphorePermit;
 
-use super::filter::Filter;
-use super::lens::{Fate, Lens, Seen};
-use super::query::{Appearance, Query};
+use super::catalog::Catalog;
+use super::filter::Search;
+use super::lens::Look;
+use super::masks::Masks;
+use super::query::Query;
+use super::sift::{FETCH_VERSION, Keep, Read, Sift, Sifted, Span, View};
 use crate::Console;
 use crate::clients::Purpose;
-use crate::limits::{BATCH_BYTES_MAX, FETCH_BYTES, FETCH_PLACE_BYTES, FETCH_PLACES};
+use crate::limits::{FETCH_BYTES, FETCH_PLACE_BYTES, FETCH_PLACES};
 use crate::problem::Result;
 use crate::visit::{On, Visit};
 
-/// Nodes serve it from the first release on, and it needs no session.
-const FETCH_VERSION: i16 = 12;
 const ELECTION_WAIT: Duration = Duration::from_millis(500);
-/// A round ends after the batch that exceeds this, decompressed.
-const SIFTED_BYTES_MAX: usize = 4 << 20;
-/// It also ends after the match that exceeds this: decoded records can be far larger than stored ones.
-const MADE_BYTES_MAX: usize = 8 << 20;
 
 pub(super) struct Source {
     console: Rc<Console>,
@@ -40,7 +37,10 @@ pub(super) struct Source {
     /// With only the selected partitions.
     pub(super) topic: Topic,
     pub(super) extents: Vec<Extent>,
-    sieve: Arc<Sieve>,
+    caller: Caller,
+    look: Look,
+    search: Option<Search>,
+    catalog: RefCell<Catalog>,
     places: u32,
 }
 
@@ -55,11 +55,6 @@ pub(super) struct Extent {
     pub(super) failure: Option<String>,
 }
 
-struct Sieve {
-    lens: Lens,
-    filter: Option<Filter>,
-}
-
 /// A range of one partition to read.
 pub(super) struct Want {
     /// An index into the extents.
@@ -67,35 +62,6 @@ pub(super) struct Want {
     pub(super) offsets: Range<i64>,
     pub(super) bytes_max: usize,
 }
-
-/// The matches of a round to keep, for each partition.
-#[derive(Clone, Copy)]
-pub(super) enum Keep {
-    First(usize),
-    Last(usize),
-}
-
-pub(super) struct Match<T> {
-    pub(super) offset: i64,
-    pub(super) timestamp_ms: i64,
-    pub(super) item: T,
-}
-
-/// The outcome of a [`Want`].
-pub(super) struct Read<T> {
-    /// The first offset that was not read. It has not moved if the response had no room for the partition.
-    pub(super) next: i64,
-    pub(super) matches: VecDeque<Match<T>>,
-    /// Earlier matches were dropped for [`Keep::Last`].
-    pub(super) is_cut: bool,
-    /// The timestamps of the first and the last record that was read.
-    pub(super) times_ms: Option<(i64, i64)>,
-    pub(super) records: usize,
-    /// Of the batches, as they are stored.
-    pub(super) bytes: usize,
-}
-
-pub(super) type Make<T> = Arc<dyn Fn(&Seen<'_>) -> T + Send + Sync>;
 
 /// Reads ranges. [`super::merge`] is tested with another one.
 pub(super) trait Fetch<T> {
@@ -105,7 +71,7 @@ pub(super) trait Fetch<T> {
 }
 
 impl Source {
-    pub(super) async fn open(visit: &Visit, name: &str, query: &mut Query) -> Result<Self> {
+    pub(super) async fn open(visit: &Visit, name: &str, query: &Query) -> Result<Self> {
         let (console, known) = (Rc::clone(&visit.console), visit.topic(name)?);
         visit.require(Operation::Read, On::Topic(name))?;
         let mut client = console.clients.of(&console.broker, &visit.caller, Purpose::Records);
@@ -131,18 +97,26 @@ impl Source {
                 failure,
             }
         });
-        let masked = console.settings.masked_fields(name);
-        let decodes = query.appearance == Appearance::Decoded || !masked.is_empty();
-        let lens = Lens::new(name, masked, decodes.then(|| (console.broker.clone(), visit.caller.clone())));
+        let look =
+            Look { topic: name.to_owned(), masks: Masks::of(&console.settings, name), appearance: query.appearance };
         let batch_bytes_max =
             known.configs.get("max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(0_usize);
         let places = (batch_bytes_max.div_ceil(FETCH_PLACE_BYTES) as u32).clamp(1, FETCH_PLACES);
-        let (extents, sieve) = (extents.collect(), Arc::new(Sieve { lens, filter: query.filter.take() }));
-        Ok(Self { console, client, topic, extents, sieve, places })
+        Ok(Self {
+            extents: extents.collect(),
+            caller: visit.caller.clone(),
+            search: query.search.clone(),
+            catalog: RefCell::default(),
+            console,
+            client,
+            topic,
+            look,
+            places,
+        })
     }
 
     pub(super) fn has_masks(&self) -> bool {
-        self.sieve.lens.has_masks()
+        !self.look.masks.is_empty()
     }
 
     /// After a failure. The leaders stay as they are if the metadata cannot be had.
@@ -155,9 +129,20 @@ impl Source {
         }
     }
 
-    /// `make` turns each match into what the caller keeps.
-    pub(super) fn making<T>(&self, make: Make<T>) -> Making<'_, T> {
-        Making { source: self, make, weigh: |_| 0 }
+    pub(super) const fn viewing<'a, V>(&'a self, view: &'a V) -> Viewing<'a, V> {
+        Viewing { source: self, view }
+    }
+
+    async fn fetch(&self, wants: &[(&Want, &Extent)]) -> thalweg_client::Result<Held> {
+        let connection =
+            self.client.connection(To::Node(wants.first().map_or(-1, |(_, extent)| extent.leader))).await?;
+        // A throttled visitor must not hold a place.
+        tokio::time::sleep(connection.throttled_for()).await;
+        let place = Arc::clone(&self.console.budgets.fetches).acquire_many_owned(self.places).await;
+
+        let response = connection.fetch(&self.request(wants), FETCH_VERSION).await?;
+        check("cannot fetch", response.view()?.error_code)?;
+        Ok(Held { response, _place: place.ok() })
     }
 
     fn request(&self, wants: &[(&Want, &Extent)]) -> FetchRequest {
@@ -178,147 +163,65 @@ impl Source {
     }
 }
 
-pub(super) struct Making<'a, T> {
+/// A response, which counts against the budget until its decoder is done.
+struct Held {
+    response: Fetched,
+    _place: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Held {
+    fn as_ref(&self) -> &[u8] {
+        self.response.frame()
+    }
+}
+
+pub(super) struct Viewing<'a, V> {
     source: &'a Source,
-    make: Make<T>,
-    weigh: fn(&T) -> usize,
+    view: &'a V,
 }
 
-impl<T> Making<'_, T> {
-    /// For items whose size has no limit of its own.
-    pub(super) fn weighing(self, weigh: fn(&T) -> usize) -> Self {
-        Self { weigh, ..self }
+impl<V: View> Fetch<V::Item> for Viewing<'_, V> {
+    async fn round(&self, wants: &[Want], keep: Keep) -> Vec<Result<Read<V::Item>, String>> {
+        self.read(wants, keep).await.unwrap_or_else(|reason| wants.iter().map(|_| Err(reason.clone())).collect())
     }
 }
 
-impl<T: Send + 'static> Fetch<T> for Making<'_, T> {
-    async fn round(&self, wants: &[Want], keep: Keep) -> Vec<Result<Read<T>, String>> {
-        self.fetch(wants, keep).await.unwrap_or_else(|error| wants.iter().map(|_| Err(error.to_string())).collect())
-    }
-}
-
-impl<T: Send + 'static> Making<'_, T> {
-    async fn fetch(&self, wants: &[Want], keep: Keep) -> thalweg_client::Result<Vec<Result<Read<T>, String>>> {
-        let Source { console, client, extents, sieve, places, .. } = self.source;
+impl<V: View> Viewing<'_, V> {
+    async fn read(&self, wants: &[Want], keep: Keep) -> Result<Vec<Result<Read<V::Item>, String>>, String> {
+        let Source { console, caller, extents, look, search, .. } = self.source;
         let wants: Vec<_> = wants.iter().filter_map(|want| Some((want, extents.get(want.lane)?))).collect();
-        let connection = client.connection(To::Node(wants.first().map_or(-1, |(_, extent)| extent.leader))).await?;
-        // A throttled visitor must not hold a place.
-        tokio::time::sleep(connection.throttled_for()).await;
-        let place = Arc::clone(&console.budgets.fetches).acquire_many_owned(*places).await;
-        let fetched = connection.fetch(&self.source.request(&wants), FETCH_VERSION).await?;
-        let ranges: Vec<_> = wants.iter().map(|(want, it)| (it.partition, want.offsets.clone(), it.stable)).collect();
-        let (sieve, make, weigh) = (Arc::clone(sieve), Arc::clone(&self.make), self.weigh);
-        let sift = move || {
-            let (view, mut room, _place) = (fetched.view()?, SIFTED_BYTES_MAX, place);
-            check("cannot fetch", view.error_code)?;
-            let partitions: Vec<_> = view.partitions().flatten().collect();
-            let reads = ranges.into_iter().map(|(index, offsets, stable)| {
-                match partitions.iter().find(|it| it.index.0 == index) {
-                    Some(partition) => {
-                        let (make, room) = (&*make, &mut room);
-                        Sifting { sieve: &sieve, make, weigh, made_bytes: 0, keep, stable, room }
-                            .sift(partition, offsets)
-                    }
-                    None => Ok(Read::at(offsets.start)),
-                }
-            });
-            Ok(reads.collect())
+        let fetched = Bytes::from_owner(self.source.fetch(&wants).await.map_err(|error| error.to_string())?);
+        let span = |(want, extent): &(&Want, &Extent)| Span {
+            partition: extent.partition,
+            offsets: want.offsets.clone(),
+            stable: extent.stable,
         };
-        console.workers.run(sift).await
-    }
-}
 
-impl<T> Read<T> {
-    pub(super) const fn at(next: i64) -> Self {
-        Self { next, matches: VecDeque::new(), is_cut: false, times_ms: None, records: 0, bytes: 0 }
-    }
-}
-
-struct Sifting<'a, T> {
-    sieve: &'a Sieve,
-    make: &'a dyn Fn(&Seen<'_>) -> T,
-    weigh: fn(&T) -> usize,
-    made_bytes: usize,
-    keep: Keep,
-    stable: i64,
-    /// The decompressed bytes that are left for this round.
-    room: &'a mut usize,
-}
-
-impl<T> Sifting<'_, T> {
-    fn sift(mut self, partition: &FetchedPartition<'_>, offsets: Range<i64>) -> Result<Read<T>, String> {
-        // Retention has overtaken the search.
-        if partition.log_start_offset.0 > offsets.start {
-            return Ok(Read::at(partition.log_start_offset.0.min(offsets.end)));
-        }
-        if let Some(error) = error_name(partition.error_code) {
-            return Err(error);
-        }
-        let (mut read, mut stop) = (Read::at(offsets.start), None);
-        let after = Reading::new(true).batches(partition, offsets.start, |batch, is_aborted| {
-            if batch.header.base_offset.0 >= offsets.end {
-                stop = Some(offsets.end);
-            }
-            if stop.is_some() || *self.room == 0 {
-                return Ok(Verdict::Leave);
-            }
-            let body = batch.decompressed(BATCH_BYTES_MAX)?;
-            (*self.room, read.bytes) = (self.room.saturating_sub(body.len()), read.bytes + batch.bytes.len());
-            let fate = match (
-                is_aborted,
-                batch.header.attributes.is_transactional() && batch.header.base_offset.0 >= self.stable,
-            ) {
-                (true, _) => Fate::Aborted,
-                (_, true) => Fate::Undecided,
-                _ => Fate::Committed,
+        let mut catalog = self.source.catalog.take();
+        catalog.thin_out();
+        // Each turn adds to the catalog, which has an answer for every id once it is full.
+        loop {
+            let job = Sift {
+                look: look.clone(),
+                catalog: catalog.clone(),
+                search: search.clone(),
+                spans: wants.iter().map(span).collect(),
+                keep,
+                view: self.view.clone(),
             };
-            let mut matches = VecDeque::new();
-            for record in RecordRefs::new(&batch.header, &body) {
-                let seen = Seen::new(&self.sieve.lens, partition.index.0, &batch.header, record?, fate);
-                read.records += 1;
-                if stop.is_none() && offsets.contains(&seen.offset()) {
-                    stop = self.consider(seen, &mut matches, &mut read);
+            let sifted = console.decode(job, fetched.clone(), catalog.sources.clone()).await;
+            match sifted.map_err(|failure| format!("a record is not decoded, because {failure}"))? {
+                Sifted::Reads(reads) => {
+                    self.source.catalog.replace(catalog);
+                    return Ok(reads);
+                }
+                Sifted::Lacks(schemas) => {
+                    let registry = console.registry().map_err(|problem| problem.message)?;
+                    for wanted in schemas {
+                        catalog.look_up(registry, caller, &look.topic, wanted).await;
+                    }
                 }
             }
-            self.keep(matches, &mut read);
-            Ok(Verdict::Next)
-        });
-        let after = after.map_err(|error| error.to_string())?;
-        read.next = stop.or(after).unwrap_or(offsets.start).clamp(offsets.start, offsets.end);
-        Ok(read)
-    }
-
-    /// Returns the offset to stop at, if there are enough matches.
-    fn consider<'r>(&mut self, seen: Seen<'r>, matches: &mut VecDeque<Seen<'r>>, read: &mut Read<T>) -> Option<i64> {
-        let (time, after) = (seen.timestamp_ms, seen.offset() + 1);
-        read.times_ms = Some((read.times_ms.map_or(time, |(first, _)| first), time));
-        if self.sieve.filter.as_ref().is_some_and(|filter| !filter.matches(&seen)) {
-            return None;
-        }
-        match self.keep {
-            Keep::First(most) => {
-                self.keep([seen], read);
-                self.made_bytes += read.matches.back().map_or(0, |made| (self.weigh)(&made.item));
-                (read.matches.len() >= most || self.made_bytes >= MADE_BYTES_MAX).then_some(after)
-            }
-            // They are made after the batch, because most are dropped again.
-            Keep::Last(most) => {
-                matches.push_back(seen.slim());
-                read.is_cut |= matches.len() > most && matches.pop_front().is_some();
-                None
-            }
-        }
-    }
-
-    fn keep<'r>(&self, matches: impl IntoIterator<Item = Seen<'r>>, read: &mut Read<T>) {
-        for seen in matches {
-            read.matches.push_back(Match {
-                offset: seen.offset(),
-                timestamp_ms: seen.timestamp_ms,
-                item: (self.make)(&seen),
-            });
-            read.is_cut |= matches!(self.keep, Keep::Last(most) if read.matches.len() > most)
-                && read.matches.pop_front().is_some();
         }
     }
 }

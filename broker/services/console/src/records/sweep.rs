@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use super::query::Start;
-use super::source::{Fetch as _, Keep, Make, Source, Want};
+use super::sift::{Keep, View};
+use super::source::{Fetch as _, Source, Want};
 use crate::limits::FETCH_BYTES;
 use crate::problem::{Problem, Result};
 
@@ -11,45 +12,42 @@ const ATTEMPTS_MAX: usize = 5;
 /// Of one round. Each takes memory, however small its record is.
 const MATCHES_MAX: usize = 10_000;
 
-pub(super) struct Sweep<T> {
+pub(super) struct Sweep<V> {
     source: Source,
     /// For each extent.
     pub(super) unread: Vec<Range<i64>>,
-    make: Make<T>,
-    /// The size of an item, if it can be far larger than its record.
-    pub(super) weigh: fn(&T) -> usize,
+    view: V,
     /// Of the batches that were read, as they are stored.
     pub(super) bytes: u64,
 }
 
-impl<T: Send + 'static> Sweep<T> {
+impl<V: View> Sweep<V> {
     /// It ends where the oldest open transaction begins.
-    pub(super) async fn new(source: Source, start: Start, make: Make<T>) -> Result<Self> {
+    pub(super) async fn new(source: Source, start: Start, view: V) -> Result<Self> {
         let ranges = start.ranges(&source).await?;
         let decided =
             ranges.into_iter().zip(&source.extents).map(|(range, extent)| range.start..range.end.min(extent.stable));
         let unread = decided.collect();
-        Self::within(source, unread, make)
+        Self::within(source, unread, view)
     }
 
-    pub(super) fn within(source: Source, unread: Vec<Range<i64>>, make: Make<T>) -> Result<Self> {
+    pub(super) fn within(source: Source, unread: Vec<Range<i64>>, view: V) -> Result<Self> {
         if let Some((partition, reason)) =
             source.extents.iter().find_map(|it| Some((it.partition, it.failure.as_ref()?)))
         {
             return Err(unreadable(partition, reason));
         }
-        Ok(Self { source, unread, make, weigh: |_| 0, bytes: 0 })
+        Ok(Self { source, unread, view, bytes: 0 })
     }
 
     /// The matches of one fetch, which may be none. `None` at the end.
-    pub(super) async fn next(&mut self) -> Result<Option<Vec<T>>> {
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<V::Item>>> {
         let Some((lane, unread)) = self.unread.iter_mut().enumerate().find(|(_, unread)| !unread.is_empty()) else {
             return Ok(None);
         };
         let (wants, mut reason) = ([Want { lane, offsets: unread.clone(), bytes_max: FETCH_BYTES }], None);
         for _ in 0..ATTEMPTS_MAX {
-            let making = self.source.making(Make::clone(&self.make)).weighing(self.weigh);
-            match making.round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
+            match self.source.viewing(&self.view).round(&wants, Keep::First(MATCHES_MAX)).await.pop() {
                 Some(Ok(read)) if read.next > unread.start => {
                     (unread.start, self.bytes) = (read.next, self.bytes + read.bytes as u64);
                     return Ok(Some(read.matches.into_iter().map(|found| found.item).collect()));

@@ -57,6 +57,21 @@ impl Cell {
         Self { text: "–".to_owned(), is_faint: true, ..Self::default() }
     }
 
+    /// A figure that cannot be had now.
+    pub(crate) fn unknown() -> Self {
+        Self { rank: None, ..Self::badge("Unknown", Tone::Warn) }
+    }
+
+    /// Unless it is exact, the figure is only a lower bound.
+    #[must_use]
+    pub(crate) fn at_least_unless(self, is_exact: bool) -> Self {
+        match self.rank {
+            _ if is_exact => self,
+            Some(bound) if bound > 0.0 => Self { text: format!("≥ {}", self.text), ..self },
+            _ => Self::unknown(),
+        }
+    }
+
     pub(crate) fn code(text: impl Into<String>) -> Self {
         Self { is_code: true, ..Self::text(text) }
     }

@@ -1,10 +1,11 @@
-//! The `thalweg` command that does the same as a change, quoted for a shell.
+//! The command that does the same as a change, quoted for a shell.
 
 use std::fmt::{self, Write as _};
 
 use thalweg_text::escape::printable;
 
 pub(crate) struct Command {
+    program: &'static str,
     words: &'static str,
     operands: Vec<String>,
     options: Vec<String>,
@@ -13,7 +14,11 @@ pub(crate) struct Command {
 
 impl Command {
     pub(crate) const fn new(words: &'static str) -> Self {
-        Self { words, operands: Vec::new(), options: Vec::new(), piped: None }
+        Self { program: "thalweg", words, operands: Vec::new(), options: Vec::new(), piped: None }
+    }
+
+    pub(crate) fn of_program(program: &'static str, words: &'static str) -> Self {
+        Self { program, ..Self::new(words) }
     }
 
     pub(crate) fn operand(self, operand: impl ToString) -> Self {
@@ -51,7 +56,7 @@ impl fmt::Display for Command {
         } else {
             operands.chain(options).collect()
         };
-        write!(formatter, "thalweg {}", self.words)?;
+        write!(formatter, "{} {}", self.program, self.words)?;
         words.iter().try_for_each(|word| write!(formatter, " {word}"))?;
         self.piped.iter().try_for_each(|next| write!(formatter, " | {next}"))
     }

@@ -1,6 +1,6 @@
 //! The steps of every change: a form, a review of what it will do, and the change itself. They need no script.
 //!
-//! The last step plans again, so it trusts nothing from the review.
+//! The last step plans again, and applies only the plan that was [reviewed](super::Review).
 
 use std::time::Duration;
 
@@ -40,6 +40,9 @@ enum Kind {
 }
 
 impl Field {
+    /// The names of all passwords. No page may show their values.
+    pub(crate) const SECRETS: [&str; 2] = ["password", "again"];
+
     pub(crate) fn text(name: &'static str, label: &str) -> Self {
         let (label, kind) = (label.to_owned(), Kind::Input("text"));
         Self { name, label, kind, hint: None, value: String::new(), is_required: false }
@@ -50,6 +53,7 @@ impl Field {
     }
 
     pub(crate) fn password(name: &'static str, label: &str) -> Self {
+        assert!(Self::SECRETS.contains(&name), "{name} is not listed as a secret");
         Self { kind: Kind::Input("password"), ..Self::text(name, label).required() }
     }
 
@@ -109,6 +113,8 @@ pub(crate) struct Form {
 pub(crate) struct Plan<'a> {
     effects: Vec<Html>,
     details: Vec<Html>,
+    /// Shown, but no part of what is confirmed.
+    forecast: Option<Html>,
     command: Command,
     /// The name that the visitor must type.
     confirms: Option<String>,
@@ -138,6 +144,7 @@ impl<'a> Plan<'a> {
         Self {
             effects: Vec::new(),
             details: Vec::new(),
+            forecast: None,
             command,
             confirms: None,
             secrets: Vec::new(),
@@ -157,6 +164,11 @@ impl<'a> Plan<'a> {
     pub(crate) fn details(mut self, details: impl IntoIterator<Item = Html>) -> Self {
         self.details.extend(details);
         self
+    }
+
+    /// For details that can differ each time they are worked out.
+    pub(crate) fn forecast(self, forecast: Option<Html>) -> Self {
+        Self { forecast, ..self }
     }
 
     /// Marks it as destructive. A name that cannot be typed is asked for as it is shown.
@@ -185,6 +197,7 @@ struct Reviewing<'a> {
     visit: &'a Visit,
     plan: &'a Plan<'a>,
     command: Option<String>,
+    reviewed: String,
     hidden: Vec<(&'static str, &'a str)>,
     secrets: Vec<Html>,
 }
@@ -221,10 +234,18 @@ impl Form {
             Ok(plan) => plan,
             Err(problem) => return Ok(self.edit(visit, Some(&problem))),
         };
+        visit.review.depends_on(&(&plan.effects, &plan.details, plan.command.to_string()));
         if step != Some("apply") {
             return Ok(self.review(visit, &plan, None));
         }
         let applied = match &plan.confirms {
+            _ if visit.review.has_changed() => Err(Problem::new(
+                StatusCode::CONFLICT,
+                "This is no longer what you reviewed. Nothing was changed.",
+            )
+            .hint(
+                "Something was changed, or deleted and created again, in the meantime. Below is what would happen now.",
+            )),
             Some(name) if visit.form.get("confirm").unwrap_or_default() != name => {
                 Err(Problem::invalid(format!("Type `{name}` to confirm. Nothing was changed.")))
             }
@@ -252,6 +273,7 @@ impl Form {
             visit,
             plan,
             command: Some(plan.command.to_string()).filter(|command| command.len() <= COMMAND_BYTES_MAX),
+            reviewed: visit.review.field(),
             hidden: self.fields.iter().filter_map(|field| Some((field.name, visit.form.raw(field.name)?))).collect(),
             secrets: plan.secrets.iter().map(Html::of).collect(),
         };

@@ -8,6 +8,7 @@ mod form;
 pub(crate) mod format;
 mod notice;
 mod page;
+mod review;
 mod table;
 
 use std::fmt;
@@ -22,10 +23,11 @@ pub(crate) use self::command::Command;
 pub(crate) use self::form::{Done, Field, Form, Plan, query_form};
 pub(crate) use self::notice::Notice;
 pub(crate) use self::page::{Page, facts};
+pub(crate) use self::review::Review;
 pub(crate) use self::table::Table;
 
 /// Markup that a template has made.
-#[derive(Clone)]
+#[derive(Clone, Hash)]
 pub(crate) struct Html(String);
 
 impl Html {

@@ -2,6 +2,7 @@
 
 use askama::Template;
 use thalweg_model::security::acl::Operation;
+use thalweg_text::encoding::hex;
 
 use super::{Cell, Html, Link, Notice, clipped, prose};
 use crate::http::cookies::{self, Cookie};
@@ -12,13 +13,14 @@ use crate::problem::{Problem, Result};
 use crate::visit::{On, Visit};
 
 /// The first segment of their paths, their labels, and whether they describe the cluster itself.
-const SECTIONS: [(&str, &str, bool); 8] = [
+const SECTIONS: [(&str, &str, bool); 9] = [
     ("", "Overview", true),
     ("nodes", "Nodes", true),
     ("topics", "Topics", false),
     ("groups", "Groups", false),
     ("schemas", "Schemas", false),
     ("links", "Links", true),
+    ("connect", "Connect", true),
     ("store", "Store", true),
     ("access", "Access", true),
 ];
@@ -88,6 +90,7 @@ impl Page {
         let sees_cluster = visit.may(Operation::Describe, On::Cluster);
         let current = section_of(&visit.path);
         let sections = SECTIONS.iter().filter(|(.., is_of_cluster)| sees_cluster || !is_of_cluster);
+        let sections = sections.filter(|(path, ..)| *path != "connect" || !visit.console.settings.connect.is_empty());
         self.frame(visit, sections.map(|(path, label, _)| (*path, *label, *path == current)).collect())
     }
 
@@ -119,6 +122,8 @@ impl Page {
             visit,
             sections,
             assets: &assets::FOLDER,
+            cluster: clipped(console.settings.name.as_deref().unwrap_or(console.broker.host().cluster_id()), 80),
+            color: hex(&console.settings.color.0),
             theme: cookies::theme(&visit.headers),
             here: visit.query.at(&visit.path),
             outcome: Cookie::Outcome.get(console, &visit.headers).map(|outcome| prose(&outcome)),
@@ -146,6 +151,8 @@ struct Frame<'a> {
     /// Path, label, and whether the page is in it.
     sections: Vec<(&'static str, &'static str, bool)>,
     assets: &'a str,
+    cluster: String,
+    color: String,
     theme: Option<&'a str>,
     here: String,
     outcome: Option<Html>,

@@ -101,6 +101,11 @@ impl<'a, T> Table<'a, T> {
     }
 
     /// What stands there without rows, and what to do next.
+    /// Unless it has all rows, an empty table must not claim that there are none. It follows [`Self::empty`].
+    pub(crate) const fn whole(self, is_whole: bool) -> Self {
+        if is_whole { self } else { self.empty("Unknown", "A part of the cluster has not answered.") }
+    }
+
     pub(crate) const fn empty(mut self, title: &'a str, advice: &'a str) -> Self {
         self.layout.empty = Some((title, advice));
         self

@@ -1,14 +1,17 @@
 //! The compatibility of a schema with earlier versions, at a subject's level.
 
 use serde::Serialize;
+use thalweg_decoder::Source;
 use thalweg_model::security::acl::Operation;
-use thalweg_schema::{Rigor, Roles, Schema};
+use thalweg_schema::Rigor;
 
 use super::lookup::Submitted;
 use super::{Call, Response};
 use crate::error::{Code, Error, Result, refuse};
-use crate::limits::COMPARED_BYTES_MAX;
+use crate::jobs::{Compare, Conflict, ListFields};
+use crate::limits::{COMPARED_BYTES_MAX, JOB_BYTES_MAX};
 use crate::model::{Config, Contract, Deleted, Subject, Version, Wanted};
+use crate::sources;
 
 #[derive(Serialize)]
 struct Verdict {
@@ -48,34 +51,29 @@ impl Call<'_> {
     pub(super) fn incompatibilities(
         &self,
         subject: &Subject,
-        schema: &Schema,
+        schema: &Source,
         contract: &Contract,
         earlier: &[&Version],
     ) -> Result<Vec<String>> {
         let config = self.state.config_in_scope(subject);
         let (level, validates_fields) = (config.level(), config.validate_fields == Some(true));
-        let mut reasons = if validates_fields { reserved_fields(schema, contract, earlier.last()) } else { Vec::new() };
+        let mut reasons = Vec::new();
+        if validates_fields {
+            let fields = self.setting.decoders.run(&ListFields(schema.clone()), &[], &[])??;
+            reasons = reserved_fields(&fields, contract, earlier.last());
+        }
+
         let group = config.compatibility_group.as_deref();
         let is_peer =
             |old: &&&Version| group.is_none_or(|it| old.definition.contract.property(it) == contract.property(it));
         let count =
             if level.is_transitive() { usize::MAX } else { usize::from(level.is_backward() || level.is_forward()) };
-        let mut bytes = 0;
-        for old in earlier.iter().rev().filter(is_peer).take(count) {
-            bytes += old.definition.text.len() + schema.text().len();
-            if bytes > COMPARED_BYTES_MAX {
-                refuse!(
-                    NotPermitted,
-                    "Subject {subject} is too large for {level}: delete versions, or choose another level."
-                );
-            }
-            let against = self.against(subject, schema, old, &config)?;
-            if !against.is_empty() {
-                reasons.extend(against);
-                reasons.push(format!("{{oldSchemaVersion: {}}}", old.number));
-                reasons.push(format!("{{oldSchema: '{}'}}", old.definition.text));
-                break;
-            }
+        let compared = earlier.iter().rev().filter(is_peer).take(count).copied();
+        if let Some(conflict) = self.first_conflict(subject, schema, compared, &config)? {
+            let old = earlier.iter().find(|old| old.number == conflict.version);
+            reasons.extend(conflict.reasons);
+            reasons.push(format!("{{oldSchemaVersion: {}}}", conflict.version));
+            reasons.extend(old.map(|old| format!("{{oldSchema: '{}'}}", old.definition.text)));
         }
         if !reasons.is_empty() {
             reasons.push(format!("{{validateFields: '{validates_fields}', compatibility: '{level}'}}"));
@@ -83,28 +81,62 @@ impl Call<'_> {
         Ok(reasons)
     }
 
-    fn against(&self, subject: &Subject, new: &Schema, old: &Version, config: &Config) -> Result<Vec<String>> {
-        let unreadable =
-            |error: Error| Error::invalid_schema(format_args!("version {} cannot be compared: {error}", old.number));
-        let old = self.setting.parser.stored(&self.state, subject, &old.definition).map_err(unreadable)?;
-        let mut reasons = Vec::new();
-        if config.level().is_forward() {
-            reasons.extend(old.cannot_read(new, config.policy(), Roles::FORWARD)?);
+    /// Takes several jobs for a large subject, whose versions would not fit into one decoder.
+    fn first_conflict<'v>(
+        &self,
+        subject: &Subject,
+        schema: &Source,
+        versions: impl Iterator<Item = &'v Version>,
+        config: &Config,
+    ) -> Result<Option<Conflict>> {
+        let level = config.level();
+        let mut job = Compare {
+            submitted: schema.clone(),
+            earlier: Vec::new(),
+            policy: config.policy(),
+            is_forward: level.is_forward(),
+            is_backward: level.is_backward(),
+        };
+        let mut of_job = Vec::new();
+        let mut job_bytes = 0;
+        let mut compared_bytes = 0;
+
+        let mut versions = versions.peekable();
+        while let Some(old) = versions.next() {
+            compared_bytes += old.definition.text.len() + schema.text.len();
+            if compared_bytes > COMPARED_BYTES_MAX {
+                refuse!(
+                    NotPermitted,
+                    "Subject {subject} is too large for {level}: delete versions, or choose another level."
+                );
+            }
+            let unreadable =
+                |error| Error::invalid_schema(format_args!("version {} cannot be compared: {error}", old.number));
+            let source = sources::stored(&self.state, subject, &old.definition).map_err(unreadable)?;
+            job_bytes += source.size_bytes();
+            job.earlier.push((old.number, source.serial));
+            of_job.push(source);
+
+            if job_bytes >= JOB_BYTES_MAX || versions.peek().is_none() {
+                if let Some(conflict) = self.setting.decoders.run(&job, &[], &of_job)?? {
+                    return Ok(Some(conflict));
+                }
+                job.earlier.clear();
+                of_job.clear();
+                job_bytes = 0;
+            }
         }
-        if config.level().is_backward() {
-            reasons.extend(new.cannot_read(&old, config.policy(), Roles::BACKWARD)?);
-        }
-        Ok(reasons.iter().map(ToString::to_string).collect())
+        Ok(None)
     }
 }
 
-fn reserved_fields(schema: &Schema, contract: &Contract, latest: Option<&&Version>) -> Vec<String> {
+fn reserved_fields(fields: &[String], contract: &Contract, latest: Option<&&Version>) -> Vec<String> {
     let (reserved, before) =
         (contract.reserved(), latest.map(|old| old.definition.contract.reserved()).unwrap_or_default());
     let removed = before.difference(&reserved).map(|name| {
         format!("The new schema has reserved field {name} removed from its metadata which is present in the old schema's metadata.")
     });
-    let used = schema.field_names().into_iter().filter(|name| reserved.contains(name));
+    let used = fields.iter().map(String::as_str).filter(|name| reserved.contains(name));
     removed
         .chain(used.map(|name| format!("The new schema has field that conflicts with the reserved field {name}.")))
         .collect()

@@ -2,16 +2,18 @@
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use thalweg_decoder::{Serial, Source};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::lean::LeanSort as _;
-use thalweg_schema::{Format, Rigor, Schema};
+use thalweg_schema::{Format, Rigor};
 
 use super::{Call, Response};
 use crate::error::{Code, Error, Result, refuse};
+use crate::jobs::{Fingerprint, Print};
 use crate::limits::{REFERENCES_MAX, SCHEMA_BYTES_MAX};
 use crate::model::lenient::{or_default, scalar};
-use crate::model::{Contract, Deleted, Reference, Subject, Version, Wanted};
-use crate::parser::{Source, fingerprint};
+use crate::model::{Contract, Definition, Deleted, Reference, Subject, Version, Wanted};
+use crate::sources;
 
 #[derive(Clone, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -37,11 +39,19 @@ impl Submitted {
     pub(super) fn is_empty(&self) -> bool {
         self.schema.trim().is_empty()
     }
+
+    /// Whether it asks for no other id, number or tags than the version has.
+    fn may_be(&self, version: &Version) -> bool {
+        self.id.is_none_or(|id| id < 0 || id == version.id)
+            && self.version.is_none_or(|number| number == 0 || number == version.number)
+            && self.schema_tags_to_add.is_empty()
+            && self.schema_tags_to_remove.is_empty()
+    }
 }
 
 /// A submitted schema as it would be stored.
 pub(super) struct Candidate {
-    pub(super) schema: Schema,
+    pub(super) schema: Source,
     pub(super) references: Vec<Reference>,
 }
 
@@ -65,10 +75,25 @@ impl Call<'_> {
         }
         let format = sent.schema_type.as_deref().map_or(Ok(Format::Avro), str::parse)?;
         let mut references = self.pinned(subject, &sent.references)?;
-        let source = Source { subject, format, text: &sent.schema, references: &references };
-        let mut schema = source.parse(&self.state, rigor)?;
+        // A new schema may not refer to a soft-deleted one.
+        let deleted = if rigor == Rigor::New { Deleted::Hidden } else { Deleted::Included };
+        let imports = sources::imports(&self.state, subject, &references, deleted)?;
+        let source = Source { serial: Serial::next(), format, text: sent.schema.as_str().into(), imports };
+
+        // Most requests repeat a stored text, and need no decoder.
+        let is_same = |stored: &Definition| {
+            stored.text == source.text && stored.format == format && *stored.references == references
+        };
+        if rigor == Rigor::Stored
+            && !normalize
+            && self.state.live_versions(subject).rev().any(|version| is_same(&version.definition))
+        {
+            return Ok(Candidate { schema: source, references });
+        }
+
+        let job = Print { source, rigor, normalizes: normalize };
+        let schema = Source { text: self.setting.decoders.run(&job, &[], &[])??.into(), ..job.source };
         if normalize {
-            schema = Source { text: &schema.normalized()?, ..source }.parse(&self.state, Rigor::Stored)?;
             references.lean_sort();
             references.dedup();
         }
@@ -103,26 +128,78 @@ impl Call<'_> {
         versions: impl DoubleEndedIterator<Item = &'v Version>,
         candidate: &Candidate,
         contract: &Contract,
-    ) -> Option<&'v Version> {
-        let (text, format) = (candidate.schema.text(), candidate.schema.format());
+    ) -> Result<Option<&'v Version>> {
         let is_alike = |version: &&Version| {
             let stored = &version.definition;
-            stored.format == format
+            stored.format == candidate.schema.format
                 && (candidate.references.is_empty() || candidate.references == *stored.references)
                 && contract.finds(&stored.contract, version.number)
         };
         let alike: Vec<_> = versions.rev().filter(is_alike).collect();
-        let same_text = alike.iter().find(|version| &*version.definition.text == text);
-        let equivalent = || {
-            let wanted = alike.first().and_then(|_| fingerprint(&candidate.schema))?;
-            alike
-                .iter()
-                .find(|it| self.setting.parser.fingerprint(&self.state, subject, &it.definition) == Some(wanted))
+        let same_text = alike.iter().find(|version| version.definition.text == candidate.schema.text);
+        if same_text.is_some() || alike.is_empty() {
+            return Ok(same_text.copied());
+        }
+
+        let Some(wanted) = self.setting.decoders.run(&Fingerprint(candidate.schema.clone()), &[], &[])? else {
+            return Ok(None);
         };
-        same_text.or_else(equivalent).copied()
+        for version in alike {
+            if self.fingerprint(subject, &version.definition)? == Some(wanted) {
+                return Ok(Some(version));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A passing failure is an error, or the request would register a stored schema once more.
+    fn fingerprint(&self, subject: &Subject, definition: &Definition) -> Result<Option<[u8; 16]>> {
+        if let Some(known) = definition.fingerprint.get() {
+            return Ok(*known);
+        }
+        let Ok(source) = sources::stored(&self.state, subject, definition) else { return Ok(None) };
+        match self.setting.decoders.run(&Fingerprint(source), &[], &[]) {
+            Err(failure) if failure.is_passing() => Err(failure.into()),
+            found => Ok(*definition.fingerprint.get_or_init(|| found.ok().flatten())),
+        }
+    }
+
+    /// For a user without the right to a subject: the version that the request repeats, if the user may read it, also
+    /// through a schema that refers to it. Any other outcome would tell something about the subject, and is `denied`.
+    pub(super) fn repeated_version(&self, subject: &Subject, denied: Error) -> Result<&Version> {
+        let live = self.state.live_versions(subject);
+        let readable: Vec<_> = live.filter(|version| self.may_read(subject, version.number)).collect();
+        let find = || {
+            let sent: Submitted = self.request.json()?;
+            let candidate = self.candidate(subject, &sent, Rigor::Stored, self.normalizes(subject))?;
+            self.find_completed(
+                subject,
+                readable.iter().copied().filter(|version| sent.may_be(version)),
+                &candidate,
+                &sent,
+            )
+        };
+        match (!readable.is_empty()).then(find) {
+            Some(Ok(Some(version))) => Ok(version),
+            Some(Err(error)) if error.code == Code::Busy => Err(error),
+            _ => Err(denied),
+        }
     }
 
     /// Finds a schema with the contract as it was sent, or as a registration would complete it.
+    fn find_completed<'v>(
+        &self,
+        subject: &Subject,
+        versions: impl DoubleEndedIterator<Item = &'v Version> + Clone,
+        candidate: &Candidate,
+        sent: &Submitted,
+    ) -> Result<Option<&'v Version>> {
+        let found = self.find(subject, versions.clone(), candidate, &sent.contract)?;
+        let (None, Some(latest)) = (found, self.state.live_versions(subject).next_back()) else { return Ok(found) };
+        let completed = self.state.config_in_scope(subject).shape(sent.contract.or(&latest.definition.contract));
+        self.find(subject, versions, candidate, &completed)
+    }
+
     pub(super) fn look_up(
         &self,
         subject: &Subject,
@@ -131,12 +208,8 @@ impl Call<'_> {
         deleted: Deleted,
     ) -> Result<Option<&Version>> {
         let candidate = self.candidate(subject, sent, Rigor::Stored, normalize)?;
-        let versions = || self.state.versions(subject).iter().filter(|version| deleted.admits(version.is_deleted));
-        Ok(self.find(subject, versions(), &candidate, &sent.contract).or_else(|| {
-            let latest = self.state.live_versions(subject).next_back()?;
-            let completed = self.state.config_in_scope(subject).shape(sent.contract.or(&latest.definition.contract));
-            self.find(subject, versions(), &candidate, &completed)
-        }))
+        let versions = self.state.versions(subject).iter().filter(|version| deleted.admits(version.is_deleted));
+        self.find_completed(subject, versions, &candidate, sent)
     }
 }
 
@@ -145,14 +218,19 @@ pub(super) fn too_large() -> Error {
 }
 
 pub(super) fn answer(call: &mut Call<'_>) -> Result<Response> {
-    let (subject, sent) = (call.subject(Operation::Describe)?, call.request.json::<Submitted>()?);
+    let subject = call.state.unaliased(&call.request.subject());
+    if let Err(denied) = call.require(Operation::Describe, &subject) {
+        return Response::json(&call.view(&subject, call.repeated_version(&subject, denied)?)?);
+    }
+
+    let sent: Submitted = call.request.json()?;
     let (normalize, deleted) = (call.normalizes(&subject), call.request.deleted());
     let worth_trying =
         |other: &Subject| !sent.is_empty() && (*other == subject || call.state.has_subject(other, deleted));
     for other in call.namesakes(&subject).filter(worth_trying) {
         match call.look_up(&other, &sent, normalize, deleted) {
             Ok(Some(version)) => return Response::json(&call.view(&other, version)?),
-            Err(error) if other == subject => return Err(error),
+            Err(error) if other == subject || error.code == Code::Busy => return Err(error),
             Ok(None) | Err(_) => {}
         }
     }

@@ -16,10 +16,9 @@ mod settings;
 mod view;
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
+use thalweg_decoder::{Pool, Source};
 use thalweg_model::security::acl::Rights;
-use thalweg_schema::Schema;
 
 pub(crate) use self::request::Request;
 pub(crate) use self::routes::Class;
@@ -28,11 +27,11 @@ pub(crate) use self::routes::ROUTES;
 pub(crate) use self::view::Response;
 use crate::error::{Result, refuse};
 use crate::model::{Encoded, Record, State, Version};
-use crate::parser::Parser;
+use crate::sources;
 
 /// All that a request depends on besides the state.
 pub(crate) struct Setting<'a> {
-    pub(crate) parser: &'a Parser,
+    pub(crate) decoders: &'a Pool,
     pub(crate) rights: &'a Rights,
     pub(crate) cluster_id: &'a str,
     pub(crate) now_ms: i64,
@@ -94,10 +93,10 @@ pub(crate) fn answer(request: &Request, state: &State, setting: &Setting<'_>) ->
 }
 
 /// The schema of a request by id or GUID.
-pub(crate) fn parsed(request: &Request, state: &State, setting: &Setting<'_>) -> Result<Arc<Schema>> {
+pub(crate) fn source(request: &Request, state: &State, setting: &Setting<'_>) -> Result<Source> {
     let call = Call::new(request, state, setting);
     let (subject, version) = call.find_by_key()?;
-    setting.parser.stored(state, subject, &version.definition)
+    sources::stored(state, subject, &version.definition)
 }
 
 impl<'a> Call<'a> {

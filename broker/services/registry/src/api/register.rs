@@ -13,8 +13,12 @@ use crate::limits::{SCHEMA_BYTES_MAX, VERSIONS_MAX};
 use crate::model::{Config, Definition, Deleted, Record, Subject, Version, Wanted};
 
 pub(super) fn answer(call: &mut Call<'_>) -> Result<Response> {
-    let (subject, sent) = (call.subject(Operation::Write)?, call.request.json()?);
-    let version = call.register(&subject, sent, call.normalizes(&subject))?;
+    let subject = call.state.unaliased(&call.request.subject());
+    let version = match call.require(Operation::Write, &subject) {
+        Ok(()) => call.register(&subject, call.request.json()?, call.normalizes(&subject))?,
+        // Serializers register each import again, which changes nothing.
+        Err(denied) => call.repeated_version(&subject, denied)?.clone(),
+    };
     let mut view = call.view(&subject, &version)?;
     view.subject = None;
     Response::json(&view)
@@ -56,7 +60,7 @@ impl Call<'_> {
         let has_id = |version: &&Version| sent.id.is_none_or(|id| id == version.id);
         if sent.version.is_none()
             && let Some(existing) =
-                self.find(subject, self.state.live_versions(subject).filter(has_id), &candidate, &sent.contract)
+                self.find(subject, self.state.live_versions(subject).filter(has_id), &candidate, &sent.contract)?
         {
             return Ok(existing.clone());
         }
@@ -76,7 +80,7 @@ impl Call<'_> {
             }
         }
         let definition =
-            Definition::new(candidate.schema.format(), candidate.schema.text(), candidate.references, sent.contract);
+            Definition::new(candidate.schema.format, &candidate.schema.text, candidate.references, sent.contract);
         if definition.size_bytes() > SCHEMA_BYTES_MAX {
             return Err(too_large());
         }
@@ -99,13 +103,13 @@ impl Call<'_> {
         let candidate = self.candidate(subject, sent, Rigor::Stored, normalize)?;
         let live = self.state.live_versions(subject).filter(|version| sent.id.is_none_or(|id| id == version.id));
         let only = match sent.version {
-            None => return Ok(self.find(subject, live, &candidate, &sent.contract)),
+            None => return self.find(subject, live, &candidate, &sent.contract),
             Some(-1) => Wanted::Latest,
             Some(number) if sent.id.is_some() => Wanted::Number(number),
             Some(_) => return Ok(None),
         };
         let only = self.state.version(subject, only, Deleted::Hidden).map(|version| version.number);
-        Ok(self.find(subject, live.filter(|version| Some(version.number) == only), &candidate, &sent.contract))
+        self.find(subject, live.filter(|version| Some(version.number) == only), &candidate, &sent.contract)
     }
 
     fn check_mode(&self, subject: &Subject, sent: &Submitted) -> Result<()> {

@@ -8,8 +8,10 @@ use uuid::Uuid;
 
 use super::Call;
 use crate::error::{Code, Error, Result};
+use crate::jobs::Reformat;
 use crate::limits::RESPONSE_BYTES_MAX;
 use crate::model::{Association, Contract, Reference, Subject, Version};
+use crate::sources;
 
 pub(crate) struct Response {
     pub(crate) status: u16,
@@ -110,8 +112,9 @@ impl Call<'_> {
     pub(super) fn view<'v>(&self, subject: &'v Subject, version: &'v Version) -> Result<View<'v>> {
         let mut view = View::of(subject, version);
         if let Some(format) = self.request.format() {
-            let schema = self.setting.parser.stored(&self.state, subject, &version.definition)?;
-            view.schema = schema.formatted(format)?.into_owned().into();
+            let source = sources::stored(&self.state, subject, &version.definition)?;
+            let job = Reformat { schema: source.serial, format: format.to_owned() };
+            view.schema = self.setting.decoders.run(&job, &[], &[source])??.into();
         }
         if self.request.value("referenceFormat") == Some("qualified") {
             for reference in view.references.to_mut() {

@@ -1,27 +1,27 @@
 //! One request and its response: media types, and the memory of their bodies.
 
-use std::convert::Infallible;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full};
-use hyper::body::{Body as _, Incoming};
+use http_body_util::Full;
+use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
-use thalweg_service::{Caller, Occupant, Transfer};
+use thalweg_service::Occupant;
+use thalweg_service::http::body::{discard, receive};
+use thalweg_service::http::{Connection, Limits, SMALL_BODY_BYTES, Site, Transfer};
 
 use super::Server;
 use crate::api::{Request, Response};
 use crate::error::{Code, Result, refuse};
-use crate::limits::{BODY_BYTES_MAX, SMALL_BYTES};
+use crate::limits::BODY_BYTES_MAX;
 use crate::service::Asked;
 
 /// The preferred one comes first.
 const MEDIA_TYPES: [&str; 3] =
     ["application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json"];
 const ANY_BYTES: &str = "application/octet-stream";
-/// This much of a refused request's body is read, because many clients see no response until they have sent it all.
-const DISCARDED_BYTES_MAX: usize = 64 << 20;
 
 /// A response's body, which counts against the budget until it is sent.
 struct Counted {
@@ -35,13 +35,17 @@ impl AsRef<[u8]> for Counted {
     }
 }
 
-impl Server {
-    pub(super) async fn exchange(
-        &self,
+impl Site for Server {
+    const NAME: &'static str = crate::NAME;
+    const LIMITS: Limits = Limits::REGISTRY;
+    type Body = Full<Bytes>;
+
+    async fn answer(
+        self: &Rc<Self>,
         request: hyper::Request<Incoming>,
-        peer: &Caller,
-        connection: &Arc<Occupant>,
-    ) -> Result<hyper::Response<Full<Bytes>>, Infallible> {
+        connection: &Connection,
+    ) -> hyper::Response<Self::Body> {
+        let Connection { peer, occupant, .. } = connection;
         let (head, mut body) = request.into_parts();
         let media_type = accepted(&head.headers);
         let answered = async {
@@ -54,22 +58,33 @@ impl Server {
             let mut memory = None;
             if matches!(head.method, Method::POST | Method::PUT) {
                 check_body_type(&head.headers)?;
-                let mut transfer = self.bodies.transfer(connection);
-                request.body = self.receive(&mut body, &mut transfer).await?;
-                memory = transfer.finish();
+                let received = receive(&mut body, BODY_BYTES_MAX, self.bodies.transfer(occupant)).await?;
+                request.body = received.bytes.into();
+                memory = received.memory;
             }
             let response = self.service.answer(Asked { request, caller, _memory: memory }).await?;
-            Ok((response.status, self.counted(response.body, connection).await?))
+            Ok((response.status, self.counted(response.body, occupant).await?))
         };
         let answered: Result<_> = answered.await;
         let (status, content) = match answered {
             Ok(answer) => answer,
             Err(error) => {
                 let Response { status, body } = Response::from(&error);
-                (status, self.counted(body, connection).await.unwrap_or_else(|busy| Response::from(&busy).body.into()))
+                (status, self.counted(body, occupant).await.unwrap_or_else(|busy| Response::from(&busy).body.into()))
             }
         };
         discard(body).await;
+        self.respond(status, content, media_type)
+    }
+
+    fn forbid(&self, why: &'static str) -> hyper::Response<Self::Body> {
+        let Response { status, body } = Response::from(&Code::Forbidden.because(why));
+        self.respond(status, body.into(), None)
+    }
+}
+
+impl Server {
+    fn respond(&self, status: u16, content: Bytes, media_type: Option<&'static str>) -> hyper::Response<Full<Bytes>> {
         let [fine, refused, failed] = &self.service.requests;
         match status {
             ..400 => fine,
@@ -85,49 +100,18 @@ impl Server {
         if status == StatusCode::UNAUTHORIZED {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"schema registry\""));
         }
-        Ok(response)
-    }
-
-    /// Only bytes that have arrived are counted, so a slow sender holds little.
-    async fn receive(&self, body: &mut Incoming, transfer: &mut Transfer) -> Result<Bytes> {
-        let mut received = Vec::new();
-        loop {
-            if received.len() as u64 + body.size_hint().lower() > BODY_BYTES_MAX as u64 {
-                refuse!(SchemaTooLarge, "The request is too large: the limit is {} MiB.", BODY_BYTES_MAX >> 20);
-            }
-            let Some(frame) = body.frame().await else { return Ok(received.into()) };
-            let frame = frame.map_err(|error| Code::BadRequest.because(format_args!("Broken body: {error}")))?;
-            let Ok(data) = frame.into_data() else { continue };
-            if received.len() + data.len() > SMALL_BYTES {
-                grow(transfer, data.len()).await?;
-            }
-            received.extend_from_slice(&data);
-        }
+        response
     }
 
     async fn counted(&self, body: Vec<u8>, connection: &Arc<Occupant>) -> Result<Bytes> {
-        if body.len() <= SMALL_BYTES {
+        if body.len() <= SMALL_BODY_BYTES {
             return Ok(body.into());
         }
         let mut transfer = self.responses.transfer(connection);
-        grow(&mut transfer, body.len()).await?;
+        if !transfer.grow(body.len()).await {
+            refuse!(Busy, "The registry holds too many large responses. Try again.");
+        }
         Ok(Bytes::from_owner(Counted { _memory: transfer, body }))
-    }
-}
-
-async fn grow(transfer: &mut Transfer, bytes: usize) -> Result<()> {
-    if !transfer.grow(bytes).await {
-        refuse!(Busy, "The registry holds too many large requests or responses. Try again.");
-    }
-    Ok(())
-}
-
-async fn discard(mut body: Incoming) {
-    let mut bytes = 0;
-    while bytes < DISCARDED_BYTES_MAX
-        && let Some(Ok(frame)) = body.frame().await
-    {
-        bytes += frame.data_ref().map_or(0, Bytes::len);
     }
 }
 

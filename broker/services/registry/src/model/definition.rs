@@ -2,10 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use arc_swap::ArcSwapOption;
 use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
-use thalweg_schema::{Format, Schema};
+use thalweg_decoder::Serial;
+use thalweg_schema::{Format, RecordNames};
 use uuid::Uuid;
 
 use super::{Contract, lenient};
@@ -13,15 +13,14 @@ use super::{Contract, lenient};
 /// The content of an id. All versions with that id share it.
 pub(crate) struct Definition {
     pub(crate) format: Format,
-    pub(crate) text: Box<str>,
+    pub(crate) text: Arc<str>,
     pub(crate) references: Box<[Reference]>,
     pub(crate) contract: Contract,
     pub(crate) guid: Uuid,
-    /// Set and cleared by the [`Parser`](crate::parser::Parser).
-    pub(crate) parsed: ArcSwapOption<Schema>,
-    /// The same, once it is ready for payloads.
-    pub(crate) prepared: ArcSwapOption<Schema>,
-    /// See [`fingerprint`](crate::parser::fingerprint). `None` if the text does not parse.
+    pub(crate) serial: Serial,
+    /// Set for the first record whose subject depends on them.
+    pub(crate) record_names: OnceLock<Box<RecordNames>>,
+    /// See [`Fingerprint`](crate::jobs::Fingerprint). `None` if the text does not parse.
     pub(crate) fingerprint: OnceLock<Option<[u8; 16]>>,
 }
 
@@ -52,9 +51,16 @@ pub(crate) struct Version {
 
 impl Definition {
     pub(crate) fn new(format: Format, text: &str, references: Vec<Reference>, contract: Contract) -> Self {
-        let (parsed, prepared, fingerprint) = Default::default();
-        let (text, references, guid) = (text.into(), references.into(), Uuid::nil());
-        let definition = Self { format, text, references, contract, guid, parsed, prepared, fingerprint };
+        let definition = Self {
+            format,
+            text: text.into(),
+            references: references.into(),
+            contract,
+            guid: Uuid::nil(),
+            serial: Serial::next(),
+            record_names: OnceLock::new(),
+            fingerprint: OnceLock::new(),
+        };
         Self { guid: definition.digest(), ..definition }
     }
 

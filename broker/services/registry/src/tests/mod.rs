@@ -15,16 +15,15 @@ use thalweg_model::security::acl::Rights;
 
 use crate::api::{self, Outcome, Request, Response, Setting};
 use crate::model::{Encoded, State};
-use crate::parser::Parser;
 
 const NOW_MS: i64 = 1_000;
 
 fn decide(state: &State, line: &str, body: &Value, state_bytes_max: usize) -> Outcome {
     let (method, target) = line.split_once(' ').unwrap();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let (parser, rights) = (Parser::default(), Rights::default());
+    let (decoders, rights) = (thalweg_decoder::Pool::in_this_process(), Rights::default());
     let setting = Setting {
-        parser: &parser,
+        decoders: &decoders,
         rights: &rights,
         cluster_id: "c",
         now_ms: NOW_MS,

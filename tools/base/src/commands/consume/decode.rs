@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 use thalweg_schema::json::Json;
-use thalweg_schema::wire::{Framed, KEY_HEADER, SchemaKey, VALUE_HEADER};
-use thalweg_schema::{Rigor, Schema};
+use thalweg_schema::limits::Room;
+use thalweg_schema::wire::{Framed, SchemaKey, Side, is_key_subject};
+use thalweg_schema::{Origin, Rigor, Schema};
 
 use super::show::{Message, Show};
 use crate::client::Overrides;
@@ -53,7 +54,7 @@ pub(super) struct Decoded {
 /// With neither a value nor an error, the bytes are null or were not meant to be decoded.
 #[derive(Default)]
 pub(super) struct Part {
-    pub(super) schema: Option<SchemaKey>,
+    pub(super) schema: Option<Origin>,
     pub(super) json: Option<Json>,
     pub(super) error: Option<String>,
 }
@@ -67,9 +68,14 @@ pub(super) struct Decoder {
     registry: Registry,
     decodes_keys: bool,
     decodes_values: bool,
+    /// With `--decode=key`, no key is taken for an integer.
+    trusts_keys: bool,
+    has_origins: bool,
     context: String,
     /// An id may mean another schema for each topic, because the subject decides the context.
     schemas: HashMap<(String, SchemaKey), Known>,
+    /// By topic: whether a schema is one for its keys.
+    key_schemas: HashMap<(String, SchemaKey), bool>,
     undecoded: u64,
 }
 
@@ -85,8 +91,11 @@ impl Decoder {
             registry: Registry::open(global, &options.address, overrides)?,
             decodes_keys: parts != Parts::Value && show.has_keys(),
             decodes_values: parts != Parts::Key && show.has_values(),
+            trusts_keys: parts == Parts::Key,
+            has_origins: show.has_origins(),
             context: options.context.clone().unwrap_or_default(),
             schemas: HashMap::new(),
+            key_schemas: HashMap::new(),
             undecoded: 0,
         }))
     }
@@ -95,8 +104,8 @@ impl Decoder {
     pub(super) fn decode(&mut self, message: &Message<'_>) -> Result<Decoded, Failure> {
         let key = message.record.key.as_deref().filter(|_| self.decodes_keys);
         let value = message.record.value.as_deref().filter(|_| self.decodes_values);
-        let key = self.part(message, "key", KEY_HEADER, key)?;
-        let value = self.part(message, "value", VALUE_HEADER, value)?;
+        let key = self.part(message, Side::Key, key)?;
+        let value = self.part(message, Side::Value, value)?;
         self.undecoded += u64::from(key.error.is_some() || value.error.is_some());
         for (side, error) in [("key", &key.error), ("value", &value.error)] {
             if let Some(error) = error.as_ref().filter(|_| self.undecoded <= WARNINGS_MAX) {
@@ -116,20 +125,52 @@ impl Decoder {
             .hint("--json gives each reason, and --decode=value leaves binary keys alone"))
     }
 
-    fn part(&mut self, message: &Message<'_>, side: &str, header: &str, bytes: Option<&[u8]>) -> Result<Part, Failure> {
+    fn part(&mut self, message: &Message<'_>, side: Side, bytes: Option<&[u8]>) -> Result<Part, Failure> {
         let Some(bytes) = bytes else { return Ok(Part::default()) };
-        let header = message.record.headers.iter().rfind(|(name, _)| name == header.as_bytes());
+        let header = message.record.headers.iter().rfind(|(name, _)| name == side.header().as_bytes());
         let header = header.and_then(|(_, value)| value.as_deref());
         let Some(framed) = Framed::of(bytes, header) else {
             // Most keys are plain text.
-            let is_expected = side == "value" || header.is_some();
+            let is_expected = side == Side::Value || header.is_some();
             return Ok(Part { error: is_expected.then(|| "it names no schema".to_owned()), ..Part::default() });
         };
-        let schema = self.schema(format!("{}{}-{side}", self.context, message.topic), framed.key)?;
-        let json = schema.and_then(|schema| {
-            schema.decode(&framed).map_err(|error| format!("it does not fit the schema with {}: {error}", framed.key))
+        let subject = format!("{}{}-{side}", self.context, message.topic);
+        let may_be_integer = side == Side::Key && framed.may_be_integer() && !self.trusts_keys;
+        if may_be_integer && !self.is_key_schema(message.topic, &subject, framed.key)? {
+            return Ok(Part::default());
+        }
+
+        let decoded = self.schema(subject, framed.key)?.and_then(|schema| {
+            self.decoded(&schema, &framed)
+                .map_err(|error| format!("it does not fit the schema with {}: {error}", framed.key))
         });
-        Ok(Part { schema: Some(framed.key), error: json.as_ref().err().cloned(), json: json.ok() })
+        Ok(match decoded {
+            Ok(part) => part,
+            Err(_) if may_be_integer => Part::default(),
+            Err(error) => Part { schema: Some(Origin::of(framed.key)), json: None, error: Some(error) },
+        })
+    }
+
+    fn decoded(&self, schema: &Schema, framed: &Framed<'_>) -> thalweg_schema::Result<Part> {
+        let json = schema.decode(framed)?;
+        let origin =
+            if self.has_origins { schema.origin(framed, &json, Room::UNLIMITED)? } else { Origin::of(framed.key) };
+        Ok(Part { schema: Some(origin), json: Some(json), error: None })
+    }
+
+    fn is_key_schema(&mut self, topic: &str, subject: &str, key: SchemaKey) -> Result<bool, Failure> {
+        let SchemaKey::Id(id @ 1..) = key else { return Ok(false) };
+        let place = (topic.to_owned(), key);
+        if let Some(known) = self.key_schemas.get(&place) {
+            return Ok(*known);
+        }
+
+        let is_for_keys = self.registry.subjects_of(id, subject)?.iter().any(|subject| is_key_subject(subject, topic));
+        if self.key_schemas.len() >= SCHEMAS_MAX {
+            self.key_schemas.clear();
+        }
+        self.key_schemas.insert(place, is_for_keys);
+        Ok(is_for_keys)
     }
 
     fn schema(&mut self, subject: String, key: SchemaKey) -> Result<Result<Rc<Schema>, String>, Failure> {

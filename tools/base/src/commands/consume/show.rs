@@ -2,9 +2,8 @@
 
 use std::io::{self, IsTerminal as _};
 
-use serde_json::json;
 use thalweg_protocol::{TimestampMs, records};
-use thalweg_schema::wire::{KEY_HEADER, SchemaKey, VALUE_HEADER};
+use thalweg_schema::wire::{KEY_HEADER, VALUE_HEADER};
 use thalweg_text::json_line::{Decoding, Header, Payload, Record, Side};
 
 use crate::encoding::Encoding;
@@ -72,6 +71,10 @@ impl Show {
         Self { style, appearance: Appearance { encoding: arguments.bytes, is_terminal: io::stdout().is_terminal() } }
     }
 
+    pub(super) const fn has_origins(&self) -> bool {
+        matches!(self.style, Style::Json)
+    }
+
     pub(super) fn has_keys(&self) -> bool {
         if let Style::Template(format) = &self.style { format.has_keys() } else { !matches!(self.style, Style::Value) }
     }
@@ -125,11 +128,7 @@ impl Show {
         };
 
         let payload = json.as_ref().map_or_else(|| self.payload(bytes), |json| Payload::Json(json.to_string()));
-        let schema = schema.map(|schema| match schema {
-            SchemaKey::Id(id) => json!({"id": id, "guid": null}),
-            SchemaKey::Guid(guid) => json!({"id": null, "guid": guid.to_string()}),
-        });
-        Side { payload, decoding: Some(Decoding { schema, error: error.as_deref() }) }
+        Side { payload, decoding: Some(Decoding { schema: schema.as_ref(), error: error.as_deref() }) }
     }
 
     const fn payload<'a>(&self, bytes: Option<&'a [u8]>) -> Payload<'a> {

@@ -133,6 +133,7 @@ impl Arguments {
             json_values: self.json_values,
             ignore_unknown_fields: self.ignore_unknown_fields,
             encodes_keys: self.schemas.encodes_keys(),
+            keeps_stored_values: false,
             encodes_values: self.schemas.encodes_values(),
         }
     }

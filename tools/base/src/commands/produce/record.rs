@@ -42,13 +42,14 @@ pub(super) fn from_file(record: Record, arguments: &Arguments) -> Record {
             progress::note(format!("warning: `{field}` is empty in some records; compaction keeps only one of them"));
         });
     }
-    with_options(record.key.or_else(|| arguments.key.clone().map(String::into_bytes)), record.value, arguments)
+    let key = record.key.or_else(|| arguments.key.clone().map(String::into_bytes));
+    Record { written: record.written, ..with_options(key, record.value, arguments) }
 }
 
 fn with_options(key: Option<Vec<u8>>, value: Option<Vec<u8>>, arguments: &Arguments) -> Record {
     let header = |(name, value): &(String, String)| (name.clone().into_bytes(), Some(value.clone().into_bytes()));
     let headers = arguments.header.iter().map(header).collect();
-    Record { key, value, headers, partition: arguments.partition, timestamp: arguments.timestamp }
+    Record { key, value, headers, partition: arguments.partition, timestamp: arguments.timestamp, ..Record::default() }
 }
 
 fn split<'a>(line: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8])> {

@@ -1,9 +1,13 @@
 //! Encodes keys and values with the schemas of a registry.
 
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
 use clap::{ArgGroup, Args};
 use thalweg_schema::json::Json;
-use thalweg_schema::wire::{Framed, KEY_HEADER, SchemaKey, VALUE_HEADER};
-use thalweg_schema::{Error, Format, Schema};
+use thalweg_schema::wire::{SchemaKey, Side};
+use thalweg_schema::{Format, Notation, Schema};
 use thalweg_text::files::{Header, Record};
 
 use super::Arguments;
@@ -58,6 +62,10 @@ impl Options {
 pub(super) struct Schemas {
     key: Option<Encoder>,
     value: Option<Encoder>,
+    /// `None` if nothing is encoded.
+    registry: Option<Registry>,
+    /// The schemas that the lines of decoded records name for their keys.
+    of_lines: RefCell<HashMap<SchemaKey, Encoder>>,
 }
 
 struct Encoder {
@@ -66,7 +74,7 @@ struct Encoder {
     complaint: String,
     message: Option<String>,
     id: SchemaKey,
-    header: &'static str,
+    side: Side,
 }
 
 impl Schemas {
@@ -92,8 +100,10 @@ impl Schemas {
             Ok::<_, Failure>(Some(Encoder { complaint: format!("the {side} does not fit {name}"), ..encoder }))
         };
         Ok(Self {
-            key: encoder("key", &options.key_schema, options.key_schema_id, &options.key_message)?,
-            value: encoder("value", &options.schema, options.schema_id, &options.message)?,
+            key: encoder(Side::Key, &options.key_schema, options.key_schema_id, &options.key_message)?,
+            value: encoder(Side::Value, &options.schema, options.schema_id, &options.message)?,
+            registry: Some(registry),
+            of_lines: RefCell::default(),
         })
     }
 
@@ -110,13 +120,26 @@ impl Schemas {
     }
 
     pub(super) fn encode(&self, mut record: Record, arguments: &Arguments) -> Result<Record, Failure> {
-        if let Some((encoder, key)) = self.key.as_ref().zip(record.key.as_mut()) {
-            let value = encoder.key_of(key, arguments);
-            *key = encoder.frame(value, &mut record.headers)?;
+        let Record { key, value, headers, written, .. } = &mut record;
+        if let Some(key) = key {
+            let notation = if arguments.csv && arguments.key_field.is_none() {
+                Notation::Text
+            } else {
+                written.notation(Side::Key)
+            };
+            if let Some(encoder) = &self.key {
+                *key = encoder.encode(&encoder.key_of(key, arguments), notation, headers)?;
+            } else if let Some((named, registry)) = written.key_schema()?.zip(self.registry.as_ref()) {
+                let mut known = self.of_lines.borrow_mut();
+                let encoder = match known.entry(named) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(place) => place.insert(Encoder::of_line(registry, named)?),
+                };
+                *key = encoder.encode(key, notation, headers)?;
+            }
         }
-        if let Some((encoder, bytes)) = self.value.as_ref().zip(record.value.as_mut()) {
-            let value = encoder.read(bytes).map(|value| if arguments.csv { encoder.row(&value) } else { value });
-            *bytes = encoder.frame(value, &mut record.headers)?;
+        if let Some((encoder, value)) = self.value.as_ref().zip(value.as_mut()) {
+            *value = encoder.encode(value, written.notation(Side::Value), headers)?;
         }
         Ok(record)
     }
@@ -126,7 +149,7 @@ impl Encoder {
     fn new(
         registry: &Registry,
         version: &Version,
-        side: &str,
+        side: Side,
         message: Option<String>,
         by_guid: bool,
     ) -> Result<Self, Failure> {
@@ -137,47 +160,32 @@ impl Encoder {
         let guid = version.guid.as_deref().and_then(|guid| guid.parse().ok()).map(SchemaKey::Guid);
         let no_guid = || Failure::new("the registry has no GUIDs").hint("leave out --guid-header");
         let id = if by_guid { guid.ok_or_else(no_guid)? } else { SchemaKey::Id(version.id) };
-        let header = if side == "key" { KEY_HEADER } else { VALUE_HEADER };
-        Ok(Self { schema, complaint: String::new(), message, id, header })
+        Ok(Self { schema, complaint: String::new(), message, id, side })
     }
 
-    fn read(&self, bytes: &[u8]) -> Result<Json, String> {
-        self.schema.read(bytes, self.message.as_deref())
+    fn of_line(registry: &Registry, id: SchemaKey) -> Result<Self, Failure> {
+        let unknown = || {
+            Failure::new(format!("the key had the schema with {id}, which this registry lacks"))
+                .hint("--key-schema names another")
+        };
+        let schema = registry.parse(&registry.by_key(id, "").optional()?.ok_or_else(unknown)?)?;
+        let complaint = format!("the key does not fit the schema with {id}");
+        Ok(Self { schema, complaint, message: None, id, side: Side::Key })
     }
 
     /// A key schema with fields takes the value of `--key-field` as its field of that name.
-    fn key_of(&self, bytes: &[u8], arguments: &Arguments) -> Result<Json, String> {
-        let field = arguments.key_field.as_ref().filter(|name| self.schema.field_names().contains(&name.as_str()));
-        let Some(name) = field else { return self.read(bytes) };
-        let value: Json = String::from_utf8_lossy(bytes).parse().map_err(|error: Error| error.to_string())?;
-        let key = Json::Object([(name.clone(), value)].into());
-        Ok(if arguments.csv { self.row(&key) } else { key })
-    }
-
-    fn row(&self, strings: &Json) -> Json {
-        self.schema.row(strings, self.message.as_deref())
-    }
-
-    /// Returns the bytes of the key or value, and replaces the header that names its schema.
-    fn frame(&self, value: Result<Json, String>, headers: &mut Vec<Header>) -> Result<Vec<u8>, Failure> {
-        let misfit = |problem: String| {
-            Failure::new(format!("{}: {problem}", self.complaint)).hint("`thalweg schema show` prints the schema")
-        };
-        let value = value.map_err(misfit)?;
-        let mut bytes = Vec::new();
-        self.id.put(&mut bytes);
-        let id_size = bytes.len();
-        let encoded = self.schema.encode(&value, self.message.as_deref(), &mut bytes);
-        encoded.map_err(|error| misfit(self.schema.locate(&value, self.message.as_deref(), &error)))?;
-        headers.retain(|(name, _)| name != self.header.as_bytes());
-        if matches!(self.id, SchemaKey::Id(_)) {
-            return Ok(bytes);
+    fn key_of(&self, json: &[u8], arguments: &Arguments) -> Vec<u8> {
+        match arguments.key_field.as_deref().filter(|name| self.schema.field_names().contains(name)) {
+            Some(name) => format!("{{{}:{}}}", Json::from(name), String::from_utf8_lossy(json)).into_bytes(),
+            None => json.to_vec(),
         }
-        // Protobuf's path to the message goes into the header too.
-        let framed = Framed::of(&bytes, None).filter(|_| self.schema.format() == Format::Protobuf);
-        let message = framed.and_then(|framed| framed.message().ok());
-        let payload = bytes.split_off(message.map_or(id_size, |(_, payload)| bytes.len() - payload.len()));
-        headers.push((self.header.into(), Some(bytes)));
-        Ok(payload)
+    }
+
+    fn encode(&self, text: &[u8], notation: Notation<'_>, headers: &mut Vec<Header>) -> Result<Vec<u8>, Failure> {
+        let message = self.message.as_deref();
+        let encoder = thalweg_schema::Encoder { schema: &self.schema, side: self.side, key: self.id, message };
+        encoder.encode(text, notation, headers).map_err(|problem| {
+            Failure::new(format!("{}: {problem}", self.complaint)).hint("`thalweg schema show` prints the schema")
+        })
     }
 }

@@ -15,6 +15,11 @@ pub(crate) const KEYS: &[ConfigKey] = keys! {
     "thalweg.registry.memory.bytes": Long = Is("536870912"), AtLeast(1_048_576), Medium, ReadOnly, Used;
         "Memory limit for stored schemas and their settings. At the limit, registrations are refused. Use the same \
          value on all nodes."
+    "thalweg.decoder.memory.bytes": Long = Unset, AtLeast(134_217_728), Low, ReadOnly, Used;
+        "Memory limit for all decoders, the child processes that parse schemas and decode records. Each gets a \
+         quarter of it, and at most 512 MiB. If unset, it is a quarter of the available memory."
+    "thalweg.decoder.time.ms": Long = Is("10000"), AtLeast(100), Low, ReadOnly, Used;
+        "CPU time after which a decoder's job fails. A job is one schema, 1 MiB of a batch, or one fetch of a search."
     "thalweg.registry.topic.replication.factor": Short = Is("3"), AtLeast(1), Medium, ReadOnly, Used;
         "Replication factor of `_schemas` at its creation. If unset, it is capped by the number of brokers."
 };

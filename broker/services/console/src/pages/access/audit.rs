@@ -39,8 +39,10 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
 
 async fn events(visit: &Visit) -> Result<Html> {
     let text = |name| visit.query.get(name).map(str::to_owned);
-    let since_ms =
-        visit.query.with(&[("since", visit.query.get("since").unwrap_or(PERIOD_DEFAULT))]).time_ms("since")?;
+    let since_ms = visit
+        .query
+        .with(&[("since", visit.query.get("since").unwrap_or(PERIOD_DEFAULT))])
+        .time_ms("since", crate::now_ms())?;
     let (topic, user, action, failed) = (text("topic"), text("user"), text("action"), text("failed").is_some());
     let filter = Filter { topic, user, action, failed, since_ms: Some(since_ms), ..Filter::default() };
     let (_, nodes) = nodes::all(&mut visit.client()).await?;

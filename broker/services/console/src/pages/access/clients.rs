@@ -35,7 +35,8 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         .number("Errors/s", |row| Cell::amount(row.get("clients_failed_requests_total")))
         .sorted("-errors-s")
         .section()
-        .empty("No client fails", "Clients whose requests get errors appear here.");
+        .empty("No client fails", "Clients whose requests get errors appear here.")
+        .whole(figures.is_whole());
     let busiest = named("Busiest clients", &all)
         .number("Requests/s", |row| Cell::amount(row.get("clients_requests_total")))
         .number("In", |row| Cell::byte_rate(row.get("clients_request_bytes_total")))
@@ -45,7 +46,8 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         .sorted("-requests-s")
         .section()
         .searchable()
-        .empty("No client is connected", "Producers and consumers appear here while they run.");
+        .empty("No client is connected", "Producers and consumers appear here while they run.")
+        .whole(figures.is_whole());
     let page = page(visit).notices(figures.gaps()).blocks([failing.html(visit), busiest.html(visit)]);
     Ok(page.live(figures.is_complete()).reply(visit))
 }

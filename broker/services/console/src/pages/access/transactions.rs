@@ -12,7 +12,7 @@ use super::page;
 use crate::http::Reply;
 use crate::params;
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Command, Done, Form, Link, Notice, Plan, Table, format};
+use crate::ui::{Cell, Command, Done, Form, Link, Notice, Plan, Table, Tone, format};
 use crate::visit::{On, Visit};
 
 const LIST: &str = "access/transactions";
@@ -39,6 +39,7 @@ async fn open_on(visit: &Visit, node: i32) -> Result<Vec<TransactionState>> {
 pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let answers = join_all(visit.client().running_nodes().await?.into_iter().map(|node| open_on(visit, node))).await;
     let (open, now_ms): (Vec<_>, _) = (answers.iter().flatten().flatten().collect(), crate::now_ms());
+    let has_coordinators = visit.console.figures.has_coordinators("__transaction_state").await;
     let may_abort = |id: &str| visit.may_change(Operation::Write, On::Transaction(id));
     let table = Table::new("Open transactions", &open)
         .text("Transactional id", |it| Cell::text(it.transactional_id.as_str()))
@@ -55,9 +56,12 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         })
         .searchable()
         .sorted("-open-for")
-        .empty("No transaction is open", "An open one holds up consumers with `read_committed`.");
+        .empty("No transaction is open", "An open one holds up consumers with `read_committed`.")
+        .whole(has_coordinators && answers.iter().all(Result::is_ok));
     let failures = answers.iter().filter_map(|answer| answer.as_ref().err().map(Notice::from));
-    Ok(page(visit).notices(failures).block(table.html(visit)).live(true).reply(visit))
+    let gap = (!has_coordinators)
+        .then(|| Notice::new(Tone::Warn, "Transactions may be missing here.").says("Some have no coordinator."));
+    Ok(page(visit).notices(failures).notices(gap).block(table.html(visit)).live(true).reply(visit))
 }
 
 pub(crate) async fn abort(visit: &Visit) -> Result<Reply> {
@@ -68,6 +72,11 @@ pub(crate) async fn abort(visit: &Visit) -> Result<Reply> {
         if described.transaction_state.as_str() != "Ongoing" {
             return Err(Problem::invalid(format!("`{id}` has no open transaction any more.")));
         }
+        visit.review.depends_on(&(
+            described.producer_id.0,
+            described.producer_epoch,
+            described.transaction_start_time_ms,
+        ));
         let apply = async move {
             Ok(transactions::abort(&mut client, &described).await.map(|()| Done::new("The transaction is aborted."))?)
         };

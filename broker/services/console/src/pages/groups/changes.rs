@@ -26,13 +26,14 @@ fn back(group: &Listed) -> Link {
     Link::new(&group.group, path(&group.group, ""))
 }
 
-fn target(form: &Params, command: Command) -> Result<(Target, Command)> {
+fn target(form: &Params, now_ms: i64, command: Command) -> Result<(Target, Command)> {
     let number = || form.number::<i64>("at")?.ok_or_else(|| Problem::invalid("The number is missing."));
     Ok(match form.required("to")? {
         "earliest" => (Target::Earliest, command.flag("--to-earliest", true)),
         "latest" => (Target::Latest, command.flag("--to-latest", true)),
         "time" => {
-            (Target::Time(form.time_ms("at")?), command.option("--to-datetime", [format_ms(form.time_ms("at")?)]))
+            let unix_ms = form.time_ms("at", now_ms)?;
+            (Target::Time(unix_ms), command.option("--to-datetime", [format_ms(unix_ms)]))
         }
         "offset" => (Target::Offset(number()?), command.option("--to-offset", [number()?])),
         "shift" => (Target::Shift(number()?), command.option("--shift-by", [number()?])),
@@ -51,14 +52,25 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             .operand(name)
             .option("--topic", &named)
             .flag("--all-topics", named.is_empty());
-        let ((target, command), mut client) = (target(&visit.form, command)?, visit.client());
+        let ((target, command), mut client) = (target(&visit.form, visit.review.now_ms(), command)?, visit.client());
         let goal = Goal { scopes, targets: Targets::Same(target) };
-        let plan = reset::Plan::new(&mut client, std::slice::from_ref(&group), name, &goal).await?;
+        let mut plan = reset::Plan::new(&mut client, std::slice::from_ref(&group), name, &goal).await?;
         // The coordinator would commit the other topics, and refuse only this one.
         plan.changes.iter().try_for_each(|change| visit.require(Operation::Read, On::Topic(&change.topic)))?;
-        let shifts = || plan.changes.iter().filter_map(|change| Some(change.after - change.before?));
+        let image = visit.image();
+        for change in &plan.changes {
+            visit.review.depends_on(&(
+                image.topic(&change.topic).map(|topic| topic.id),
+                change.partition,
+                change.before,
+            ));
+        }
+        visit.review.hold(plan.changes.iter_mut().map(|change| &mut change.after).collect());
+
+        let shifts =
+            || plan.changes.iter().filter_map(|change| Some(i128::from(change.after) - i128::from(change.before?)));
         let (again, skipped) =
-            (-shifts().filter(|it| *it < 0).sum::<i64>(), shifts().filter(|it| *it > 0).sum::<i64>());
+            (-shifts().filter(|it| *it < 0).sum::<i128>(), shifts().filter(|it| *it > 0).sum::<i128>());
         let (table, partitions) = (table(visit, &plan.changes), count(plan.changes.len(), "partition"));
         let done = Done::new(format!("The offsets in {partitions} are reset."));
         let apply = async move { Ok(plan.commit(&mut client).await.map(|()| done)?) };
@@ -92,7 +104,7 @@ fn table(visit: &Visit, changes: &[reset::Change]) -> Html {
         .number("Afterwards", |it| {
             Cell::id(Some(it.after)).note(it.wanted.map(|it| format!("nearest to {it}")).unwrap_or_default())
         })
-        .number("Change", |it| it.before.map_or_else(Cell::none, |before| shift(it.after - before)))
+        .number("Change", |it| it.before.map_or_else(Cell::none, |before| shift(it.after.saturating_sub(before))))
         .top(200)
         .html(visit)
 }
@@ -107,6 +119,10 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
     let plan = async {
         visit.require(Operation::Delete, On::Group(name))?;
         reset::check_idle(&mut visit.client(), &group).await?;
+        // A group has no id. One that has committed meanwhile is still in use.
+        for (partition, commit) in groups::committed::of(&mut visit.client(), name, group.is_share()).await? {
+            visit.review.depends_on(&(partition, commit.offset));
+        }
         Ok(Plan::new(Command::new("group delete").operand(name), apply)
             .effect(format!("Group `{name}` and its offsets are deleted. No record is."))
             .effect("A consumer that joins it later starts where its `auto.offset.reset` says.")

@@ -1,6 +1,6 @@
-//! One sentence on why a group lags, and one on what to do. No I/O.
+//! Why a group lags, which records its lag omits, and what to do. No I/O.
 
-use thalweg_admin::groups::lag::{GroupLag, PartitionLag};
+use thalweg_admin::groups::lag::{GroupLag, PartitionLag, Stretch};
 use thalweg_admin::groups::members::Described;
 
 use super::observations::Progress;
@@ -16,7 +16,47 @@ pub(super) fn is_rebalancing(state: &str) -> bool {
     ["PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady"].contains(&state)
 }
 
-pub(super) fn diagnose(group: &Described, lag: &GroupLag, progress: Option<&Progress>) -> Diagnosis {
+pub(super) fn diagnose(group: &Described, lag: &GroupLag, progress: Option<&Progress>) -> Vec<Diagnosis> {
+    let mut found: Vec<_> = [deleted_unread(lag), without_commit(lag)].into_iter().flatten().collect();
+    let of_lag = cause_of_lag(group, lag, progress);
+    // Good news about the lag would be about a part of the records only.
+    if found.is_empty() || !matches!(of_lag, (Tone::Good, ..)) {
+        found.insert(0, of_lag);
+    }
+    found
+}
+
+fn deleted_unread(lag: &GroupLag) -> Option<Diagnosis> {
+    let (records, places) = summed(&lag.deleted_unread)?;
+    let cause = format!("The group has missed {records} of {places}: they were deleted before it read them.");
+    let advice = "Its members go on where their `auto.offset.reset` says. Compare the topic's retention with the group's pauses.";
+    Some((Tone::Bad, cause, advice.to_owned()))
+}
+
+fn without_commit(lag: &GroupLag) -> Option<Diagnosis> {
+    let (records, places) = summed(&lag.without_commit)?;
+    let cause = format!("The group has no commit in {places}, so its lag omits {records}.");
+    let advice = "A member is stuck at its first record there, has begun at the end, or does not read that partition.";
+    Some((Tone::Warn, cause, advice.to_owned()))
+}
+
+/// The number of their records, and their partitions. `None` if there are none.
+fn summed(stretches: &[Stretch]) -> Option<(String, String)> {
+    let records: i128 = stretches.iter().map(|stretch| i128::from(stretch.records)).sum();
+    let places = stretches.iter().map(|stretch| format!("`{}-{}`", stretch.topic, stretch.partition));
+    (records > 0).then(|| (count(records, "record"), some(places)))
+}
+
+fn awaiting<'a>(tone: Tone, transactions: impl Iterator<Item = &'a Stretch>) -> Option<Diagnosis> {
+    let places =
+        some(transactions.map(|open| format!("`{}-{}` at offset {}", open.topic, open.partition, open.offset)));
+    let advice =
+        "With `read_committed` it goes on when the producer commits or aborts. Access lists the open transactions.";
+    (!places.is_empty())
+        .then(|| (tone, format!("The group waits at an open transaction in {places}."), advice.to_owned()))
+}
+
+fn cause_of_lag(group: &Described, lag: &GroupLag, progress: Option<&Progress>) -> Diagnosis {
     let (records, lagging) = (count(lag.lag, "record"), || lag.partitions.iter().filter(|it| it.lag > Some(0)));
     let says = |tone, cause: String, advice: &str| (tone, cause, advice.to_owned());
     let unknown = some(lag.partitions.iter().filter(|it| it.error.is_some()).map(name));
@@ -48,7 +88,10 @@ pub(super) fn diagnose(group: &Described, lag: &GroupLag, progress: Option<&Prog
             "Its members no longer subscribe to that topic. `thalweg group delete-offsets` removes old offsets.";
         return says(Tone::Warn, format!("No member reads {}.", some(lagging().filter(is_unread).map(name))), advice);
     }
-    progress.map_or_else(|| at_first_sight(lag), |progress| by_progress(lag, progress))
+    match progress {
+        Some(progress) => by_progress(lag, progress),
+        None => awaiting(Tone::Plain, lag.awaited_transactions()).unwrap_or_else(|| at_first_sight(lag)),
+    }
 }
 
 fn at_first_sight(lag: &GroupLag) -> Diagnosis {
@@ -64,6 +107,13 @@ fn by_progress(lag: &GroupLag, progress: &Progress) -> Diagnosis {
     // Its lag is older than the observation.
     let stuck = moved().filter(|(it, (read, arrived))| *read == 0 && it.lag.unwrap_or(0) > *arrived);
     let (stuck, time): (Vec<_>, _) = (stuck.map(|(it, _)| it).collect(), duration(progress.seconds.round()));
+    let is_stuck = |open: &&Stretch| {
+        stuck.binary_search_by_key(&(&open.topic, open.partition), |row| (&row.topic, row.partition)).is_ok()
+    };
+    if let Some(waiting) = awaiting(Tone::Bad, lag.awaited_transactions().filter(is_stuck)) {
+        return waiting;
+    }
+
     let (read, arrived) = moved().fold((0, 0), |(a, b), (_, (read, arrived))| (a + read.max(0), b + arrived));
     let (read, arrived) = (read as f64 / progress.seconds, arrived as f64 / progress.seconds);
     let rates = format!("it reads {} records/s, and {} arrive", amount(read), amount(arrived));
@@ -101,7 +151,13 @@ fn by_progress(lag: &GroupLag, progress: &Progress) -> Diagnosis {
             format!("At this rate it needs {}.", duration((lag.lag as f64 / (read - arrived)).ceil())),
         ),
     };
-    (tone, cause, advice)
+    // A member commits no offset after aborted records, so it can wait well before the transaction.
+    match lag.after_open_transaction.iter().find(is_stuck) {
+        Some(open) => {
+            (tone, cause, format!("{advice} It may also wait for the open transaction at offset {}.", open.offset))
+        }
+        None => (tone, cause, advice),
+    }
 }
 
 fn name(partition: &PartitionLag) -> String {
@@ -149,9 +205,15 @@ mod tests {
             error: None,
         });
         let total = partitions.iter().map(|(lag, _)| lag).sum();
-        let lag = GroupLag { group: "g".to_owned(), state: state.to_owned(), lag: total, partitions: rows.collect() };
+        let lag = GroupLag {
+            group: "g".to_owned(),
+            state: state.to_owned(),
+            lag: total,
+            partitions: rows.collect(),
+            ..GroupLag::default()
+        };
         let progress = Progress { seconds: 10.0, partitions: partitions.iter().map(|(_, moved)| *moved).collect() };
-        diagnose(&group, &lag, progress.partitions.iter().any(Option::is_some).then_some(&progress)).1
+        cause_of_lag(&group, &lag, progress.partitions.iter().any(Option::is_some).then_some(&progress)).1
     }
 
     #[test]

@@ -3,8 +3,9 @@
 mod changes;
 mod diagnosis;
 mod observations;
+mod totals;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use thalweg_admin::groups::lag::{GroupLag, Meter};
@@ -12,12 +13,14 @@ use thalweg_admin::groups::members::{self, Described, Member};
 use thalweg_admin::groups::{self, Listed};
 use thalweg_client::Brokers as _;
 use thalweg_client::coordinator::Key;
+use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_model::security::acl::Operation;
 
 pub(crate) use self::changes::{delete, reset};
 pub(crate) use self::observations::Observations;
+pub(super) use self::totals::{Total, has_all_readers, totals};
 use super::topics;
-use crate::figures::{Latest, Sheet};
+use crate::figures::{Latest, Sheet, missing_groups};
 use crate::http::Reply;
 use crate::params;
 use crate::problem::{Problem, Result};
@@ -30,30 +33,6 @@ fn path(group: &str, rest: &str) -> String {
 
 pub(super) fn cell(group: &str) -> Cell {
     Cell::link(group, path(group, ""))
-}
-
-/// A group's figures, over the topics that the visitor may see.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Total {
-    members: Option<f64>,
-    topics: usize,
-    pub(super) records: Option<f64>,
-    pub(super) seconds: Option<f64>,
-}
-
-pub(super) fn totals<'a>(visit: &Visit, figures: &'a Latest<Sheet>) -> HashMap<&'a str, Total> {
-    let mut totals = HashMap::<_, Total>::new();
-    for row in figures.rows() {
-        let (total, topic) = (totals.entry(row.label("group")).or_default(), row.label("topic"));
-        if topic.is_empty() {
-            total.members = row.get("group_members");
-        } else if visit.may_see(On::Topic(topic)) {
-            total.topics += 1;
-            total.records = Some(total.records.unwrap_or(0.0) + row.get("group_lag_records").unwrap_or(0.0));
-            total.seconds = Some(total.seconds.unwrap_or(0.0).max(row.get("group_lag_seconds").unwrap_or(0.0)));
-        }
-    }
-    totals
 }
 
 fn state(state: &str) -> Cell {
@@ -70,7 +49,9 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         let mut client = client.clone();
         async move { groups::of_node(&mut client, node).await.map_err(Problem::from) }
     });
-    let (answers, figures) = tokio::join!(join_all(asked), visit.console.figures.groups.latest());
+    let shared = &visit.console.figures;
+    let (answers, figures, has_coordinators) =
+        tokio::join!(join_all(asked), shared.groups.latest(), shared.has_coordinators(OFFSETS_TOPIC));
     let totals = totals(visit, &figures);
     // The right to describe the cluster lists all groups, but describes none.
     let listed = answers.iter().flatten().flatten().filter(|it| visit.may_see(On::Group(&it.group)));
@@ -80,16 +61,18 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         .text("State", |(it, _)| state(it.state.as_deref().unwrap_or_default()))
         .text("Kind", |(it, _)| Cell::text(&it.kind))
         .number("Members", |(_, total)| Cell::amount(total.members))
-        .number("Topics", |(_, total)| Cell::amount(total.members.map(|_| total.topics as f64)))
-        .number("Lag", |(_, total)| Cell::amount(total.records))
-        .number("Behind by", |(_, total)| Cell::seconds(total.seconds))
+        .number("Topics", |(_, total)| total.topics())
+        .number("Lag", |(_, total)| total.lag())
+        .number("Behind by", |(_, total)| total.age())
         .searchable()
         .sorted("group")
-        .empty("No groups yet", "A group appears when a consumer joins it: `thalweg consume TOPIC --group NAME`.");
+        .empty("No groups yet", "A group appears when a consumer joins it: `thalweg consume TOPIC --group NAME`.")
+        .whole(has_coordinators && answers.iter().all(Result::is_ok));
     let failures = answers.iter().filter_map(|answer| answer.as_ref().err());
     let failures =
         failures.map(|problem| Notice::new(Tone::Warn, "The groups of one node are missing.").says(&problem.message));
-    let page = Page::new("Groups").notices(failures).notices(figures.gaps()).block(table.html(visit));
+    let gap = if has_coordinators { figures.gaps() } else { Some(missing_groups()) };
+    let page = Page::new("Groups").notices(failures).notices(gap).block(table.html(visit));
     Ok(page.live(figures.is_complete()).reply(visit))
 }
 
@@ -133,12 +116,19 @@ fn lag_blocks(visit: &Visit, group: &Described, lag: &GroupLag, figures: &Latest
     };
     let by_topic: Vec<_> = by_topic.into_iter().map(|(topic, lag)| (topic, lag, age(topic, lag))).collect();
     let progress = visit.console.progress.compare(lag);
-    let (tone, cause, advice) = diagnosis::diagnose(group, lag, progress.as_ref());
+    let diagnoses = diagnosis::diagnose(group, lag, progress.as_ref());
+    let is_exact = lag.is_exact() && lag.partitions.iter().any(|partition| partition.lag.is_some());
+    let is_exact_in = |topic: &str| {
+        lag.without_commit.iter().all(|log| log.topic != topic)
+            && lag.partitions.iter().all(|partition| partition.topic != topic || partition.error.is_none())
+    };
     let summary = facts([
-        ("Lag", Cell::count(lag.lag).note("records")),
+        ("Lag", Cell::count(lag.lag).at_least_unless(is_exact).note("records")),
         (
             "Behind by",
-            Cell::seconds(by_topic.iter().filter_map(|(.., age)| *age).reduce(f64::max)).note("oldest unread record"),
+            Cell::seconds(by_topic.iter().try_fold(0.0, |oldest, (.., age)| Some(age.as_ref()?.max(oldest))))
+                .at_least_unless(is_exact)
+                .note("oldest unread record"),
         ),
         ("Members", Cell::count(group.members.len())),
         ("Kind", Cell::text(&group.kind).note(group.assignor.clone().unwrap_or_default())),
@@ -146,12 +136,14 @@ fn lag_blocks(visit: &Visit, group: &Described, lag: &GroupLag, figures: &Latest
     ]);
     let topics = Table::new("Topics", &by_topic)
         .text("Topic", |(topic, ..)| topics::cell(visit, topic))
-        .number("Lag", |(_, lag, _)| Cell::count(*lag))
-        .number("Behind by", |(.., age)| Cell::seconds(*age))
+        .number("Lag", |(topic, lag, _)| Cell::count(*lag).at_least_unless(is_exact_in(topic)))
+        .number("Behind by", |(topic, _, age)| Cell::seconds(*age).at_least_unless(is_exact_in(topic)))
         .section();
     let topics = (by_topic.len() > 1).then(|| topics.html(visit));
-    [Notice::new(tone, &cause).says(&advice).html(), summary]
+    diagnoses
         .into_iter()
+        .map(|(tone, cause, advice)| Notice::new(tone, &cause).says(&advice).html())
+        .chain([summary])
         .chain(topics)
         .chain([partition_table(visit, lag)])
         .collect()

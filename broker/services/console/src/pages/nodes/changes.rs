@@ -74,7 +74,7 @@ pub(crate) async fn decommission(visit: &Visit) -> Result<Reply> {
             }))
             .effects((is_empty).then(|| format!("Node {id} gets no more replicas.")))
             .effects(node.votes.then_some(vote))
-            .details(table(visit, &moves))
+            .forecast(table(visit, &moves))
             .confirms(&id.to_string()))
     };
     Form::new(format!("Decommission node {id}"), "Decommission", node.link()).run(visit, plan).await
@@ -93,7 +93,7 @@ pub(crate) async fn balance(visit: &Visit) -> Result<Reply> {
         };
         Ok(Plan::new(Command::new("cluster balance").flag("--no-wait", true), apply)
             .effect(effect)
-            .details(table(visit, &moves)))
+            .forecast(table(visit, &moves)))
     };
     Form::new("Balance the cluster", "Balance", Link::new("Nodes", "nodes")).run(visit, plan).await
 }

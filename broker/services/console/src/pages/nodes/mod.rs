@@ -12,7 +12,7 @@ use thalweg_protocol::admin::NodeState;
 
 pub(crate) use self::changes::{activate, balance, decommission, maintenance};
 use super::topics;
-use crate::figures::{Latest, Row, Sheet};
+use crate::figures::{self, Latest, Row, Sheet};
 use crate::http::Reply;
 use crate::problem::{Problem, Result};
 use crate::ui::{Cell, Html, Link, Page, Table, Tone, facts, format};
@@ -32,7 +32,8 @@ struct Node {
 async fn all(visit: &Visit) -> Result<Vec<Node>> {
     visit.require(Operation::Describe, On::Cluster)?;
     let (mut client, image) = (visit.client(), visit.image());
-    let ((_, described), quorum) = (nodes::all(&mut client).await?, nodes::quorum(&mut client).await.ok().flatten());
+    let quorum = figures::quorum(&client).await;
+    let (_, described) = nodes::all(&mut client).await?;
     let mut replicas = BTreeMap::<i32, usize>::new();
     for node in image.topics.values().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas) {
         *replicas.entry(*node).or_default() += 1;
@@ -173,6 +174,8 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
             may && is_leaving && node.replicas == 0 && node.votes,
             Link::new("Finish", node.path("/decommission")).primary(),
         )
+        .tab(true, Link::new("Status", node.path("")))
+        .tab(visit.may(Operation::DescribeConfigs, On::Cluster), Link::new("Settings", node.path("/settings")))
         .block(summary)
         .blocks([drives(visit, &node.rows(&figures, "dir")), cores(visit, &node.rows(&figures, "core"))])
         .attempt(moves);

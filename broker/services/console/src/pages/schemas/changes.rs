@@ -3,11 +3,11 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Reference, compared, is_served, level, path, readable, version};
+use super::{Reference, is_served, level, path, readable, texts, version};
 use crate::http::Reply;
 use crate::params::escaped;
 use crate::problem::{Problem, Result};
-use crate::ui::{Code, Command, Done, Field, Form, Link, Plan};
+use crate::ui::{Command, Done, Field, Form, Link, Plan};
 use crate::visit::Visit;
 
 pub(super) const FORMATS: [(&str, &str); 3] = [("AVRO", "Avro"), ("PROTOBUF", "Protobuf"), ("JSON", "JSON Schema")];
@@ -49,14 +49,14 @@ pub(crate) async fn register(visit: &Visit) -> Result<Reply> {
     let latest = if subject.is_empty() { None } else { version(visit, subject, "latest").await.ok() };
     let references =
         latest.iter().flat_map(|it| &it.references).map(|it| format!("{}={}:{}\n", it.name, it.subject, it.version));
+    let text = match &latest {
+        Some(latest) => readable(visit, &latest.schema).await.0,
+        None => String::new(),
+    };
     Form::new("Register a schema", "Register", back)
         .field(Field::text("subject", "Subject").required().hint("`TOPIC-value` or `TOPIC-key`, for most serializers."))
         .field(Field::choice("format", "Format", FORMATS).value(latest.as_ref().map_or("", |it| &it.schema_type)))
-        .field(
-            Field::area("schema", "Schema")
-                .required()
-                .value(latest.as_ref().map(|it| readable(&it.schema).0).unwrap_or_default()),
-        )
+        .field(Field::area("schema", "Schema").required().value(text))
         .field(
             Field::area("references", "References")
                 .value(references.collect::<String>())
@@ -85,13 +85,13 @@ async fn plan_registration(visit: &Visit) -> Result<Plan<'_>> {
         ),
         None => format!("The schema is valid. It becomes the first version of `{subject}`."),
     };
-    let new = compared(schema, &references);
-    let compare = move || {
-        latest.map(|it| {
-            Code::differences(&format!("Differences from version {}", it.version), &it.compared(), &new).html()
-        })
-    };
-    let differences = visit.console.workers.run(compare).await;
+    let mut differences = None;
+    if let Some(latest) = &latest {
+        visit.review.depends_on(&(latest.version, latest.id));
+        let title = format!("Differences from version {}", latest.version);
+        differences =
+            Some(texts::differences(visit, title, (&latest.schema, &latest.references), (schema, &references)).await);
+    }
     let command = Command::new("schema register")
         .operand(subject)
         .operand("FILE")
@@ -102,7 +102,7 @@ async fn plan_registration(visit: &Visit) -> Result<Plan<'_>> {
         Ok(Done::new(format!("The schema is registered with id {}.", stored.get("id").unwrap_or(&Value::Null)))
             .then(path(subject)))
     };
-    Ok(Plan::new(command, apply).effect(effect).details(differences))
+    Ok(Plan::new(command, apply).effect(effect).forecast(differences))
 }
 
 /// Confluent's reasons are `{errorType:…, description:'…', additionalInfo:…}`, followed by the old schema and the settings.

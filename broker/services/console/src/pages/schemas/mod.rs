@@ -1,6 +1,7 @@
 //! The registry's subjects, their versions, and the differences between them.
 
 mod changes;
+mod texts;
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -10,14 +11,15 @@ use hyper::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_schema::json::Json;
 
 pub(crate) use self::changes::{register, set_level};
+pub(crate) use self::texts::Indent;
+use self::texts::readable;
 use super::topics;
 use crate::http::Reply;
 use crate::params::{self, address, escaped};
 use crate::problem::{Problem, Result};
-use crate::ui::{Cell, Code, Html, Link, Notice, Page, Syntax, Table, Tone, facts, side_by_side};
+use crate::ui::{Cell, Code, Html, Link, Notice, Page, Table, Tone, facts, side_by_side};
 use crate::visit::{On, Visit};
 
 const REFERRERS_MAX: usize = 50;
@@ -86,23 +88,6 @@ fn kind(schema_type: &str) -> &str {
     changes::FORMATS.iter().find(|(name, _)| *name == schema_type).map_or(schema_type, |(_, label)| label)
 }
 
-/// Indented, if it is JSON.
-fn readable(text: &str) -> (String, Syntax) {
-    text.parse::<Json>().map_or_else(|_| (text.to_owned(), Syntax::Plain), |json| (format!("{json:#}\n"), Syntax::Json))
-}
-
-impl Version {
-    /// With its references, which can be the only difference.
-    fn compared(&self) -> String {
-        compared(&self.schema, &self.references)
-    }
-}
-
-fn compared(schema: &str, references: &[Reference]) -> String {
-    let references = references.iter().map(|it| format!("reference {} = {}:{}\n", it.name, it.subject, it.version));
-    readable(schema).0 + &references.collect::<String>()
-}
-
 pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let subjects: Vec<String> = get(visit, "subjects?subjectPrefix=:*:".to_owned()).await?;
     let (known, image) = (RefCell::new(HashMap::<&str, (Version, String)>::new()), visit.image());
@@ -167,7 +152,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         Some(other) => Some(differences(visit, subject, other, &shown).await),
         None => None,
     };
-    let ((text, syntax), on) = (readable(&shown.schema), On::Topic(topic_of(subject)));
+    let ((text, syntax), on) = (readable(visit, &shown.schema).await, On::Topic(topic_of(subject)));
     let may = |operation| is_served(visit) && visit.may_change(operation, on);
     let page = Page::new(subject)
         .under(Link::new("Schemas", "schemas"))
@@ -191,8 +176,7 @@ async fn differences(visit: &Visit, subject: &str, other: i32, shown: &Version) 
     let other = version(visit, subject, &other.to_string()).await?;
     let (old, new) = if other.version < shown.version { (&other, shown) } else { (shown, &other) };
     let title = format!("Differences from version {} to {}", old.version, new.version);
-    let (old, new) = (old.compared(), new.compared());
-    Ok(visit.console.workers.run(move || Code::differences(&title, &old, &new).html()).await)
+    Ok(texts::differences(visit, title, (&old.schema, &old.references), (&new.schema, &new.references)).await)
 }
 
 async fn versions(visit: &Visit, subject: &str, numbers: &[i32], shown: &Version) -> Html {

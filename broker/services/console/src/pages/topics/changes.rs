@@ -6,6 +6,7 @@ use thalweg_admin::{scope, trim};
 use thalweg_client::consumer::Until;
 use thalweg_client::{Brokers as _, To, check_with_message, metadata, text, topic_name};
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use thalweg_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use thalweg_protocol::messages::create_topics_response::CreatableTopicResult;
@@ -13,12 +14,13 @@ use thalweg_protocol::messages::delete_topics_request::DeleteTopicState;
 use thalweg_protocol::messages::{CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest};
 use thalweg_text::time::format_ms;
 
-use super::settings::with_suggestion;
 use super::{link, path};
 use crate::http::Reply;
+use crate::pages::groups::has_all_readers;
+use crate::pages::settings::with_suggestion;
 use crate::problem::{Problem, Result};
 use crate::ui::format::{self, count};
-use crate::ui::{Cell, Command, Done, Field, Form, Link, Plan, Table};
+use crate::ui::{Cell, Command, Done, Field, Form, Link, Notice, Plan, Table, Tone};
 use crate::visit::{On, Visit};
 
 const TIMEOUT_MS: i32 = 25_000;
@@ -153,7 +155,7 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
             }
             Some("end") => (Until { end: true, ..Until::default() }, "end".to_owned()),
             _ => {
-                let unix_ms = visit.form.time_ms("at")?;
+                let unix_ms = visit.form.time_ms("at", visit.review.now_ms())?;
                 (Until { unix_ms: Some(unix_ms), ..Until::default() }, format!("@{}", format_ms(unix_ms)))
             }
         };
@@ -163,8 +165,13 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
             .map_or_else(|| name.to_owned(), |list| format!("{name}:{}", list.replace(' ', "")));
         let mut client = visit.client();
         let found = scope::parse(&named).map_err(Problem::invalid)?.look_up(&mut client).await?;
-        let cuts = trim::plan(&mut client, &found, until).await?;
-        let offsets = count(cuts.iter().map(|cut| cut.after - cut.before).sum::<i64>(), "offset");
+        let mut cuts = trim::plan(&mut client, &found, until).await?;
+        visit.review.depends_on(&(found.id, cuts.iter().map(|cut| cut.partition).collect::<Vec<_>>()));
+        visit.review.hold(cuts.iter_mut().map(|cut| &mut cut.after).collect());
+        // Retention may have passed the reviewed offset.
+        cuts.iter_mut().for_each(|cut| cut.after = cut.after.max(cut.before));
+
+        let offsets = count(cuts.iter().map(|cut| i128::from(cut.after - cut.before)).sum::<i128>(), "offset");
         let table = Table::new("First offsets", &cuts)
             .text("Partition", |cut| Cell::id(Some(cut.partition)))
             .number("Now", |cut| Cell::id(Some(cut.before)))
@@ -175,7 +182,7 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
         let apply = async move { Ok(trim::delete(&mut client, name, &cuts, TIMEOUT_MS).await.map(|()| done)?) };
         Ok(Plan::new(Command::new("topic trim").operand(named).option("--before", [before]), apply)
             .effect(format!("The records at {offsets} of `{name}` are deleted for good."))
-            .effects(until.end.then_some("So are the records that arrive until you confirm."))
+            .effects(until.end.then_some("Records that arrive after this review stay."))
             .details([table])
             .confirms(name))
     };
@@ -207,14 +214,19 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
         visit.require(Operation::Delete, On::Topic(name))?;
         let groups = visit.console.figures.groups.latest().await;
         let readers = groups.rows().filter(|row| row.label("topic") == name).map(|row| row.label("group"));
-        let readers =
-            format::some(readers.filter(|group| visit.may_see(On::Group(group))).map(|group| format!("`{group}`")));
+        let mut readers: Vec<_> = readers.filter(|group| visit.may_see(On::Group(group))).collect();
+        readers.lean_sort();
+        let loss = match format::some(readers.iter().map(|group| format!("`{group}`"))) {
+            named if !named.is_empty() => Some(format!("These groups lose their offsets in it: {named}.")),
+            _ if has_all_readers(&groups) => None,
+            _ => Some("The groups that read it are not known at the moment.".to_owned()),
+        };
         Ok(Plan::new(Command::new("topic delete").operand(name), apply)
             .effect(format!(
                 "Topic `{name}` and all records in its {} are deleted for good.",
                 count(topic.partitions.len(), "partition")
             ))
-            .effects((!readers.is_empty()).then(|| format!("These groups lose their offsets in it: {readers}.")))
+            .forecast(loss.map(|loss| Notice::new(Tone::Warn, &loss).html()))
             .confirms(name))
     };
     Form::new("Delete the topic", "Delete topic", link(name)).run(visit, plan).await

@@ -1,7 +1,6 @@
 //! The list of topics, and a topic's partitions and consumers.
 
 mod changes;
-mod settings;
 
 use std::sync::Arc;
 
@@ -14,9 +13,8 @@ use thalweg_model::metadata::Topic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 
 pub(crate) use self::changes::{add_partitions, create, delete, trim};
-pub(crate) use self::settings::{alter, show as settings};
 use super::{groups, store};
-use crate::figures::Row;
+use crate::figures::{Latest, Row, Sheet};
 use crate::http::Reply;
 use crate::params;
 use crate::problem::{Problem, Result};
@@ -68,7 +66,12 @@ pub(crate) fn page(visit: &Visit, topic: &Topic) -> Page {
         .tab(visit.may(Operation::DescribeConfigs, on), Link::new("Settings", path(name, "/settings")))
 }
 
-fn status(row: Row<'_>) -> Cell {
+/// The replicas of a node that is down or silent are missing from it.
+pub(super) fn size(figures: &Latest<Sheet>, bytes: Option<f64>) -> Cell {
+    Cell::bytes(bytes).at_least_unless(figures.has_all_replicas() || figures.is_pending())
+}
+
+fn status(figures: &Latest<Sheet>, row: Row<'_>) -> Cell {
     let count = |metric| row.get(metric).filter(|count| *count > 0.0);
     match (
         count("topic_leaderless_partitions"),
@@ -77,6 +80,7 @@ fn status(row: Row<'_>) -> Cell {
     ) {
         (Some(count), ..) => Cell::badge(format!("{count} without leader"), Tone::Bad),
         (_, Some(count), _) => Cell::badge(format!("{count} under-replicated"), Tone::Warn),
+        _ if !figures.is_whole() && !figures.is_pending() => Cell::unknown(),
         (_, _, Some(_)) => Cell::badge("In sync", Tone::Good),
         _ => Cell::none(),
     }
@@ -98,10 +102,10 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let (label, toggled) = if with_internal { ("Hide internal topics", "") } else { ("Show internal topics", "1") };
     let table = Table::new("Topics", &rows)
         .text("Topic", |(topic, _)| cell(visit, &topic.name))
-        .sortable("State", |(_, row)| status(*row))
+        .sortable("State", |(_, row)| status(&figures, *row))
         .number("Partitions", |(topic, _)| Cell::count(topic.partitions.len()))
         .number("Replicas", |(topic, _)| Cell::count(replication_factor(topic)))
-        .number("Size", |(_, row)| Cell::bytes(row.get("topic_size_bytes")))
+        .number("Size", |(_, row)| size(&figures, row.get("topic_size_bytes")))
         .number("Records/s", |(_, row)| Cell::amount(row.get("topic_produced_records_total")))
         .number("In", |(_, row)| Cell::byte_rate(row.get("topic_produced_bytes_total")))
         .number("Out", |(_, row)| Cell::byte_rate(row.get("topic_fetched_bytes_total")))
@@ -120,10 +124,10 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let row = figures.row(&[name]);
     let records = row.get("topic_produced_records_total").map(|rate| format!("{} records/s", format::amount(rate)));
     let summary = facts([
-        ("State", status(row)),
+        ("State", status(&figures, row)),
         ("Partitions", Cell::count(topic.partitions.len())),
         ("Replicas", Cell::count(replication_factor(&topic))),
-        ("Size", Cell::bytes(row.get("topic_size_bytes")).note("in all replicas")),
+        ("Size", size(&figures, row.get("topic_size_bytes")).note("in all replicas")),
         ("In", Cell::byte_rate(row.get("topic_produced_bytes_total")).note(records.unwrap_or_default())),
         ("Out", Cell::byte_rate(row.get("topic_fetched_bytes_total"))),
     ]);
@@ -132,6 +136,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         .action(may(Operation::Alter), Link::new("Add partitions", path(name, "/add-partitions")))
         .action(may(Operation::Delete), Link::new("Trim", path(name, "/trim")).danger())
         .action(may(Operation::Delete), Link::new("Delete", path(name, "/delete")).danger())
+        .notices(figures.gaps())
         .block(summary)
         .attempt(partitions.map(Html::joined));
     Ok(page.live(figures.is_complete()).reply(visit))
@@ -198,13 +203,14 @@ pub(crate) async fn consumers(visit: &Visit) -> Result<Reply> {
     let table = Table::new("Groups", &rows)
         .text("Group", |row| groups::cell(row.label("group")))
         .number("Members", |row| Cell::amount(figures.row(&["", row.label("group")]).get("group_members")))
-        .number("Lag", |row| Cell::amount(row.get("group_lag_records")))
-        .number("Behind by", |row| Cell::seconds(row.get("group_lag_seconds")))
+        .number("Lag", |row| groups::Total::in_topic(&figures, row).lag())
+        .number("Behind by", |row| groups::Total::in_topic(&figures, row).age())
         .searchable()
         .sorted("group")
         .empty(
             if figures.value.is_some() { "No group reads this topic" } else { "Measuring…" },
             "A group appears here once it has committed an offset.",
-        );
+        )
+        .whole(figures.is_pending() || groups::has_all_readers(&figures));
     Ok(page(visit, &topic).notices(figures.gaps()).block(table.html(visit)).live(figures.is_complete()).reply(visit))
 }

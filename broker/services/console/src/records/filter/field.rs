@@ -3,14 +3,15 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde::Deserialize;
 use serde::de::{Deserializer as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use thalweg_schema::json::{Json, Number};
 
 use crate::limits::DECODED_ROOM;
 use crate::records::lens::{Part, Seen};
 
+#[derive(Clone, Serialize, Deserialize)]
 pub(in crate::records) enum Field {
     Key(Vec<Step>),
     Value(Vec<Step>),
@@ -20,12 +21,13 @@ pub(in crate::records) enum Field {
     Timestamp,
 }
 
+#[derive(Clone, Serialize, Deserialize)]
 pub(in crate::records) enum Step {
     Member(String),
     Item(usize),
 }
 
-pub(super) enum Operand<'a> {
+pub(in crate::records) enum Operand<'a> {
     Missing,
     Null,
     Number(Number),
@@ -34,7 +36,7 @@ pub(super) enum Operand<'a> {
 }
 
 impl<'a> Operand<'a> {
-    pub(super) fn text(&self) -> Option<&[u8]> {
+    pub(in crate::records) fn text(&self) -> Option<&[u8]> {
         match self {
             Self::Number(number) => Some(number.as_str().as_bytes()),
             Self::Text(text) => Some(text),
@@ -67,12 +69,12 @@ impl<'a> Operand<'a> {
 }
 
 impl Field {
-    pub(super) fn of<'a>(&self, record: &'a Seen<'_>) -> Operand<'a> {
+    pub(in crate::records) fn of<'a>(&self, record: &'a Seen<'_>) -> Operand<'a> {
         match self {
             Self::Key(path) => within(record.key(), path),
             Self::Value(path) => within_encoded(record, path).unwrap_or_else(|| within(record.value(), path)),
             Self::Header(name) => match record.headers().filter(|(other, _)| *other == name.as_bytes()).last() {
-                Some((_, value)) => value.map_or(Operand::Null, |value| Operand::Text(value.into())),
+                Some((_, value)) => value.map_or(Operand::Null, Operand::Text),
                 None => Operand::Missing,
             },
             Self::Partition => Operand::whole(record.partition.into()),

@@ -9,11 +9,30 @@ mod tests;
 use std::cmp::Ordering;
 
 use memchr::memmem::Finder;
+use serde::{Deserialize, Serialize};
 use thalweg_schema::json::{Json, Number};
 
-use self::field::{Field, Operand};
+pub(super) use self::field::{Field, Operand};
 use super::lens::Seen;
 use crate::limits::DECODED_ROOM;
+use crate::problem::Result;
+
+/// The text of a valid filter, for a decoder.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Search {
+    text: String,
+    now_ms: i64,
+}
+
+impl Search {
+    pub(super) fn new(text: &str, now_ms: i64) -> Result<Self> {
+        Filter::parse(text, now_ms).map(|_| Self { text: text.to_owned(), now_ms })
+    }
+
+    pub(super) fn filter(&self) -> Filter {
+        Filter::parse(&self.text, self.now_ms).expect("it was parsed before")
+    }
+}
 
 pub(super) enum Filter {
     /// In the key, the value or a header.
@@ -96,7 +115,7 @@ impl Filter {
                 let is_in = |text: Option<&[u8]>| text.is_some_and(|text| literal.is_in(text));
                 is_in(record.key().text().as_deref())
                     || literal.may_be_in_value(record) && is_in(record.value().text().as_deref())
-                    || record.headers().any(|(name, value)| is_in(Some(name)) || is_in(value))
+                    || record.headers().any(|(name, value)| is_in(Some(name)) || is_in(value.as_deref()))
             }
             Self::Compare(field, operator, literal) => compare(&field.of(record), *operator, literal),
             Self::Exists(field) => !matches!(field.of(record), Operand::Missing | Operand::Null),

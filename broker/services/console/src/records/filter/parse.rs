@@ -54,6 +54,20 @@ impl Filter {
     }
 }
 
+impl Field {
+    /// A column of the list. A bare name is a field of the value.
+    pub(in crate::records) fn parse(text: &str) -> Result<Self> {
+        let whole = |rest: &str| {
+            let mut parser = Parser { rest, comparisons: 0, is_comparison: false, now_ms: 0 };
+            parser.field().ok().filter(|_| parser.rest.is_empty())
+        };
+        whole(text).or_else(|| whole(&format!("value.{text}"))).ok_or_else(|| {
+            Problem::invalid(format!("`{text:.100}` is no field."))
+                .hint("Write columns like `amount, key.id, header.trace-id`.")
+        })
+    }
+}
+
 /// The error is what was expected.
 type Parsed<T> = Result<T, &'static str>;
 

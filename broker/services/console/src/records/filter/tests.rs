@@ -2,25 +2,18 @@
 
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
-use thalweg_protocol::TimestampMs;
-use thalweg_protocol::records::{BatchBuilder, BatchView, RecordRefs};
 
 use super::Filter;
-use crate::records::lens::{Fate, Lens, Seen};
+use crate::records::fuzzing::with_record;
+use crate::records::masks::Masks;
 
 const VALUE: &str = r#"{"id": 9007199254740993, "price": 12345678901234567890.10, "zip": "007", "ok": true, "none": null,
     "user": {"name": "A\u006en", "card_number": "4111"}, "items": [{"sku": "a"}, {"sku": "b"}], "a.b": -0.5}"#;
 
 fn matches(text: &str, masked: &[&str]) -> Result<bool, String> {
-    let mut builder = BatchBuilder::new();
     let headers = [(&b"trace.id"[..], Some(&b"t-1"[..])), (b"Card-Number", Some(b"4111")), (b"empty", None)];
-    builder.push(TimestampMs(1_700_000_000_000), Some(b"42"), Some(VALUE.as_bytes()), &headers).unwrap();
-    let bytes = builder.build().unwrap();
-    let batch = BatchView::first(&bytes).unwrap();
-    let record = RecordRefs::new(&batch.header, batch.body()).next().unwrap().unwrap();
-    let lens = Lens::new("t", masked.iter().map(|name| (*name).to_owned()).collect(), None);
     let filter = Filter::parse(text, 1_700_000_060_000).map_err(|problem| problem.message)?;
-    Ok(filter.matches(&Seen::new(&lens, 3, &batch.header, record, Fate::Committed)))
+    Ok(with_record(Masks::new(masked, &[]), b"42", VALUE.as_bytes(), &headers, |record| filter.matches(record)))
 }
 
 #[test]

@@ -10,7 +10,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Instant;
 
-use super::source::{Extent, Fetch, Keep, Match, Read, Want};
+use super::sift::{Keep, Match, Read};
+use super::source::{Extent, Fetch, Want};
 use crate::limits::FETCH_BYTES;
 
 /// The matches that wait in all queues together, or one for each lane.

@@ -10,7 +10,8 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::{Bounds, step};
-use crate::records::source::{Extent, Fetch, Keep, Match, Read, Want};
+use crate::records::sift::{Keep, Match, Read};
+use crate::records::source::{Extent, Fetch, Want};
 
 /// Timestamp, lane and offset.
 type Found = (i64, usize, i64);

@@ -1,9 +1,13 @@
 //! Slows down the guessing of passwords. After a few failures, each further attempt must wait twice as long.
 
-use std::cell::RefCell;
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use ring::digest::{SHA256, digest};
+
+use crate::places::lock;
 
 /// The attempts without a wait: for one user from an address, and for all users from it.
 const FREE_FOR_USER: u32 = 5;
@@ -13,10 +17,10 @@ const FORGOTTEN_AFTER: Duration = Duration::from_secs(900);
 const KEYS_MAX: usize = 10_000;
 
 /// A digest of the user's name, and the address.
-type Key = (Option<String>, Option<IpAddr>);
+type Key = (Option<Vec<u8>>, Option<IpAddr>);
 
 #[derive(Default)]
-pub(super) struct Brake(RefCell<HashMap<Key, Failures>>);
+pub struct Brake(Mutex<HashMap<Key, Failures>>);
 
 struct Failures {
     count: u32,
@@ -25,21 +29,20 @@ struct Failures {
 
 impl Brake {
     /// Counts an attempt as failed until [`Self::succeed`], so parallel ones gain nothing. The error is the wait.
-    pub(super) fn attempt(&self, user: &str, address: Option<IpAddr>) -> Result<(), Duration> {
+    pub fn attempt(&self, user: &str, address: Option<IpAddr>) -> Result<(), Duration> {
         self.attempt_at(user, address, Instant::now())
     }
 
-    pub(super) fn succeed(&self, user: &str, address: Option<IpAddr>) {
-        let mut known = self.0.borrow_mut();
-        known.remove(&(Some(super::hashed(user)), address));
+    pub fn succeed(&self, user: &str, address: Option<IpAddr>) {
+        let mut known = lock(&self.0);
+        known.remove(&(Some(hashed(user)), address));
         known.entry((None, address)).and_modify(|failures| failures.count = failures.count.saturating_sub(1));
     }
 
     fn attempt_at(&self, user: &str, address: Option<IpAddr>, now: Instant) -> Result<(), Duration> {
-        let mut known = self.0.borrow_mut();
+        let mut known = lock(&self.0);
         let by_address = address.map(|_| ((None, address), FREE_FOR_ADDRESS));
-        let keys: Vec<_> =
-            by_address.into_iter().chain([((Some(super::hashed(user)), address), FREE_FOR_USER)]).collect();
+        let keys: Vec<_> = by_address.into_iter().chain([((Some(hashed(user)), address), FREE_FOR_USER)]).collect();
         let waits = keys.iter().filter_map(|(key, free)| known.get(key)?.wait(*free, now));
         if let Some(wait) = waits.max() {
             return Err(wait);
@@ -57,6 +60,10 @@ impl Brake {
         }
         Ok(())
     }
+}
+
+fn hashed(user: &str) -> Vec<u8> {
+    digest(&SHA256, user.as_bytes()).as_ref().to_vec()
 }
 
 impl Failures {

@@ -1,0 +1,55 @@
+//! Schemas on their way to a decoder, and parsed in it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
+use thalweg_schema::{Error, Format, Import, Result, Rigor, Schema};
+
+/// Names a schema between a node and its decoders. An id would not do, because it can be deleted and imported again.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Serial(u64);
+
+impl Serial {
+    pub fn next() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// A schema's text, with those that it refers to.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Source {
+    pub serial: Serial,
+    pub format: Format,
+    pub text: Arc<str>,
+    /// Names and texts. Each follows those that it refers to itself.
+    pub imports: Vec<(String, Arc<str>)>,
+}
+
+impl Source {
+    pub fn size_bytes(&self) -> usize {
+        self.text.len() + self.imports.iter().map(|(name, text)| name.len() + text.len()).sum::<usize>()
+    }
+}
+
+/// A decoder's parsed schemas. None is ever dropped: a decoder that has grown is replaced.
+#[derive(Default)]
+pub struct Shelf(FxHashMap<Serial, Result<Schema>>);
+
+impl Shelf {
+    pub fn get(&self, serial: Serial) -> Result<&Schema> {
+        self.0.get(&serial).expect("a job names only the schemas that it was run with").as_ref().map_err(Error::clone)
+    }
+
+    /// For a schema that no later job needs.
+    pub fn parse(&self, source: &Source, rigor: Rigor) -> Result<Schema> {
+        let imports: Vec<_> = source.imports.iter().map(|(name, text)| Import { name, text }).collect();
+        Schema::parse(source.format, &source.text, &imports, rigor)
+    }
+
+    pub fn add(&mut self, source: &Source) {
+        self.0.insert(source.serial, self.parse(source, Rigor::Stored));
+    }
+}

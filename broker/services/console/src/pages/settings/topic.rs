@@ -1,0 +1,57 @@
+//! A topic's settings.
+
+use thalweg_model::config::tables::topic_keys;
+use thalweg_model::security::acl::Operation;
+use thalweg_text::near::suggestion;
+
+use super::{Change, Owner, describe, send, table};
+use crate::http::Reply;
+use crate::pages::topics::{page, path};
+use crate::problem::{Problem, Result};
+use crate::ui::{Command, Done, Form, Link, Plan};
+use crate::visit::{On, Visit};
+
+pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
+    let topic = visit.topic(visit.name())?;
+    let form = visit.may_change(Operation::AlterConfigs, On::Topic(&topic.name)).then(|| path(&topic.name, "/alter"));
+    Ok(page(visit, &topic).block(table(visit, Owner::Topic(&topic.name), form).await?).reply(visit))
+}
+
+/// Adds the nearest name to the refusal of an unknown setting.
+pub(in crate::pages) fn with_suggestion<'a>(problem: Problem, mut keys: impl Iterator<Item = &'a str>) -> Problem {
+    let known = || topic_keys().map(|key| key.name);
+    let unknown = keys.find(|key| key.len() < 100 && known().all(|known| known != *key));
+    Problem { hint: unknown.and_then(|key| suggestion(key, known())).or(problem.hint), ..problem }
+}
+
+pub(crate) async fn alter(visit: &Visit) -> Result<Reply> {
+    let topic = visit.topic(visit.name())?;
+    let name = &*topic.name;
+    let plan = async {
+        let owner = Owner::Topic(name);
+        let change @ Change { key, value } = Change::of(visit)?;
+        send(visit, owner, change, true).await.map_err(|problem| with_suggestion(problem, [key].into_iter()))?;
+        let before =
+            describe(visit, owner).await?.into_iter().find(|it| it.name.as_str() == key).and_then(|it| it.value);
+
+        let command = Command::new("topic alter")
+            .operand(name)
+            .option("--set", value.map(|value| format!("{key}={value}")))
+            .option("--unset", value.is_none().then_some(key));
+        let apply =
+            async move { send(visit, owner, change, false).await.map(|()| Done::new(format!("`{key}` is changed."))) };
+        let plan = Plan::new(command, apply).effect(format!(
+            "`{key}` of `{name}` changes {}.",
+            change.words(before.as_deref(), "the cluster's default")
+        ));
+        Ok(if change.may_delete_records(before.as_deref()) {
+            plan.effect("Records that the topic then no longer keeps are deleted for good.").confirms(name)
+        } else {
+            plan
+        })
+    };
+    Form::new("Change a setting", "Change setting", Link::new(name, path(name, "/settings")))
+        .fields(Change::fields("Use the cluster's default instead"))
+        .run(visit, plan)
+        .await
+}

@@ -1,0 +1,157 @@
+//! A decoder's work on an uploaded file: it reads, checks and encodes all records.
+
+use serde::{Deserialize, Serialize};
+use thalweg_decoder::{Job, Shelf};
+use thalweg_schema::Origin;
+use thalweg_schema::wire::{SchemaKey, Side};
+use thalweg_text::files::unicode::{self, Content};
+use thalweg_text::files::{self, Flaw, Numbered, Options, Record, Written, csv, json};
+
+use super::download::{CSV_HEADINGS, uncell};
+use super::encode::Encoders;
+use crate::limits::{BODY_BYTES_MAX, UPLOADED_RECORDS_MAX};
+use crate::ui::format::count;
+
+pub(super) const PREVIEWED: usize = 5;
+/// Each row of a table repeats the headings.
+const RECORDS_BYTES_MAX: usize = 2 * BODY_BYTES_MAX;
+
+/// The job's bytes are the file.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct ReadFile {
+    /// As the flag of `thalweg produce`.
+    pub(super) kind: String,
+    pub(super) key_field: Option<String>,
+    pub(super) skip_lines: usize,
+    /// One for the values, and those that the lines name for their keys.
+    pub(super) encoders: Encoders,
+    pub(super) partitions: usize,
+    pub(super) now_ms: i64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Contents {
+    pub(super) records: Vec<Record>,
+    /// The keys and values of the first ones, before they are encoded.
+    pub(super) previews: Vec<[Option<String>; 2]>,
+    /// The file is a download in CSV, which the command reads as a table.
+    pub(super) is_own_table: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Unread {
+    Flawed(Flaw),
+    /// The job must run again with an encoder for it.
+    LacksKeySchema(SchemaKey),
+}
+
+impl From<Flaw> for Unread {
+    fn from(flaw: Flaw) -> Self {
+        Self::Flawed(flaw)
+    }
+}
+
+impl Job for ReadFile {
+    const NAME: &'static str = "read file";
+    type Output = Result<Contents, Unread>;
+
+    fn run(self, bytes: &[u8], shelf: &Shelf) -> Self::Output {
+        let of_values = self.encoders.of(Side::Value);
+        let options = Options {
+            skip_lines: self.skip_lines,
+            key_field: self.key_field.as_deref(),
+            json_values: self.kind == "json-values",
+            encodes_values: of_values.is_some(),
+            keeps_stored_values: true,
+            ..Options::default()
+        };
+        let unreadable = |error| Flaw::new(files::unreadable(error).problem).context("The file");
+        let text = unicode::decode(bytes, Content::Text).map_err(unreadable)?;
+        if self.kind != "csv" {
+            return self.collect("Line", &mut json::records(text, &options), shelf);
+        }
+
+        let (head, rows) = csv::table(text, true, &options)?;
+        let is_own_table = head.headings == CSV_HEADINGS;
+        let record = |cells| {
+            if !is_own_table {
+                return csv::record(&head, cells, &options);
+            }
+            // The table names no branch of a union, and none must be guessed.
+            let value_schema = of_values.map(|encoder| Origin::of(encoder.key).to_string());
+            Ok(Record { written: Written::AsLine { key_schema: None, value_schema }, ..own_row(cells, self.now_ms)? })
+        };
+        let contents = self.collect("Row", &mut rows.map(|(number, row)| (number, row.and_then(record))), shelf)?;
+        Ok(Contents { is_own_table, ..contents })
+    }
+}
+
+impl ReadFile {
+    fn collect(
+        &self,
+        unit: &str,
+        records: &mut dyn Iterator<Item = Numbered>,
+        shelf: &Shelf,
+    ) -> Result<Contents, Unread> {
+        let mut contents = Contents::default();
+        let mut bytes = 0;
+        for (number, record) in records {
+            let located = |flaw: Flaw| flaw.context(format_args!("Nothing was written. {unit} {number}"));
+            let mut record = record.map_err(located)?;
+            if record.partition.is_some_and(|index| index.unsigned_abs() as usize >= self.partitions) {
+                return Err(
+                    located(Flaw::new(format!("the topic has only {}", count(self.partitions, "partition")))).into()
+                );
+            }
+            if contents.previews.len() < PREVIEWED {
+                let start = |bytes: &Vec<u8>| format!("{:.300}", String::from_utf8_lossy(bytes));
+                contents.previews.push([record.key.as_ref().map(start), record.value.as_ref().map(start)]);
+            }
+
+            if let Some(named) = record.written.key_schema().map_err(located)? {
+                let encoder =
+                    self.encoders.all.iter().find(|encoder| encoder.side == Side::Key && encoder.key == named);
+                encoder.ok_or(Unread::LacksKeySchema(named))?.encode(&mut record, shelf).map_err(located)?;
+            }
+            if let Some(encoder) = self.encoders.of(Side::Value)
+                && record.written != Written::AsStored
+            {
+                encoder.encode(&mut record, shelf).map_err(located)?;
+            }
+
+            bytes += record.size_bytes() as usize + 64 * record.headers.len();
+            contents.records.push(record);
+            if contents.records.len() > UPLOADED_RECORDS_MAX || bytes > RECORDS_BYTES_MAX {
+                let too_many = Flaw::new("The file has more than 200,000 records, or 32 MiB of them.");
+                return Err(too_many.hint("`thalweg produce` reads any size.").into());
+            }
+        }
+        if contents.records.is_empty() {
+            return Err(Flaw::new("The file has no records.").into());
+        }
+        Ok(contents)
+    }
+}
+
+/// A row of a download.
+fn own_row(cells: Vec<String>, now_ms: i64) -> Result<Record, Flaw> {
+    let flaw = |problem: &str| Flaw { problem: problem.to_owned(), hint: None };
+    let [partition, _, time, key, value, headers] =
+        <[String; 6]>::try_from(cells).map_err(|_| flaw("it does not have six cells"))?;
+    let headers = format!(r#"{{"headers":{}}}"#, if headers.is_empty() { "null" } else { &headers });
+    let headers = json::records(headers.as_bytes(), &Options::default()).next().map(|(_, read)| read).transpose()?;
+    let given = |text: &str| Some(text.trim().to_owned()).filter(|text| !text.is_empty());
+    Ok(Record {
+        key: uncell(&key),
+        value: uncell(&value),
+        headers: headers.unwrap_or_default().headers,
+        partition: given(&partition)
+            .map(|it| it.parse::<u16>().map(i32::from))
+            .transpose()
+            .map_err(|_| flaw("its partition is no number"))?,
+        timestamp: given(&time)
+            .map(|it| thalweg_text::time::parse(&it, now_ms).ok_or_else(|| flaw("its timestamp is no time")))
+            .transpose()?,
+        ..Record::default()
+    })
+}

@@ -1,0 +1,52 @@
+//! Collects a schema's text with those that it refers to, for a decoder.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use thalweg_decoder::Source;
+
+use crate::error::{Error, Result};
+use crate::limits::{IMPORTS_BYTES_MAX, IMPORTS_MAX};
+use crate::model::{Definition, Deleted, Reference, State, Subject, Wanted};
+
+/// `subject` is the one from which its references are seen.
+pub(crate) fn stored(state: &State, subject: &Subject, definition: &Definition) -> Result<Source> {
+    let Definition { serial, format, text, references, .. } = definition;
+    let imports = imports(state, subject, references, Deleted::Included)?;
+    Ok(Source { serial: *serial, format: *format, text: Arc::clone(text), imports })
+}
+
+/// The referenced schemas, each after those that it refers to. A name is imported once, which also ends cycles.
+pub(crate) fn imports(
+    state: &State,
+    subject: &Subject,
+    references: &[Reference],
+    deleted: Deleted,
+) -> Result<Vec<(String, Arc<str>)>> {
+    let (mut imports, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
+    let mut stack = vec![(subject.clone(), references.iter(), None)];
+    while let Some((referrer, remaining, import)) = stack.last_mut() {
+        let Some(Reference { name, subject, version }) = remaining.next() else {
+            imports.extend(import.take());
+            stack.pop();
+            continue;
+        };
+        let subject = referrer.sibling(subject);
+        let Some(found) = state.version(&subject, Wanted::Number(*version), deleted) else {
+            let why = format_args!("no schema reference found for subject \"{subject}\" and version {version}");
+            return Err(Error::invalid_schema(why));
+        };
+        if seen.insert(name) {
+            let definition = &found.definition;
+            bytes += definition.text.len();
+            if seen.len() > IMPORTS_MAX || bytes > IMPORTS_BYTES_MAX {
+                let mib = IMPORTS_BYTES_MAX >> 20;
+                return Err(Error::invalid_schema(format_args!(
+                    "its references exceed {IMPORTS_MAX} schemas or {mib} MiB"
+                )));
+            }
+            stack.push((subject, definition.references.iter(), Some((name.clone(), Arc::clone(&definition.text)))));
+        }
+    }
+    Ok(imports)
+}

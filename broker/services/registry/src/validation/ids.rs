@@ -1,0 +1,171 @@
+//! Checks that a record's ids belong to its subjects. It reads no payload, so a reactor can run it.
+
+use thalweg_decoder::{Failure, Pool, Source};
+use thalweg_model::config::{SchemaRule, SchemaRules, SubjectStrategy};
+use thalweg_protocol::records::RecordRef;
+use thalweg_schema::wire::{Framed, MessagePath, SchemaKey, Side};
+use thalweg_schema::{Format, RecordNames};
+
+use crate::jobs::NameRecords;
+use crate::model::{Definition, State, Subject};
+use crate::sources;
+
+#[derive(thiserror::Error, Debug)]
+pub(super) enum Objection {
+    #[error("{0}")]
+    Invalid(String),
+    /// By the part of the topic that this node has read.
+    #[error("{0}")]
+    Unregistered(String),
+    #[error("{0}")]
+    Undecided(#[from] Failure),
+    #[error("a reactor cannot wait for a decoder")]
+    NeedsDecoder,
+}
+
+fn invalid(why: impl ToString) -> Objection {
+    Objection::Invalid(why.to_string())
+}
+
+/// Takes each payload that its rule wants checked, with its schema.
+type Collect<'a> = &'a mut dyn FnMut(Side, &Framed<'_>, &Source);
+
+pub(super) struct Check<'a> {
+    finder: Finder<'a>,
+    key: Option<SideCheck<'a>>,
+    value: Option<SideCheck<'a>>,
+}
+
+struct SideCheck<'a> {
+    side: Side,
+    rule: SchemaRule,
+    /// Usually all records of a batch have one schema.
+    last: Option<Admitted<'a>>,
+    /// The magic byte and an admitted id, if nothing after them needs a check.
+    settled: Option<[u8; 5]>,
+}
+
+struct Admitted<'a> {
+    key: SchemaKey,
+    /// The Protobuf message, if the subject depends on it.
+    message: Option<MessagePath<'a>>,
+    /// Set if payloads are checked.
+    schema: Option<Source>,
+}
+
+impl<'a> Check<'a> {
+    /// A reactor has no decoders.
+    pub(super) fn new(state: &'a State, decoders: Option<&'a Pool>, topic: &'a str, rules: SchemaRules) -> Self {
+        let of = |side, rule| SideCheck { side, rule, last: None, settled: None };
+        Self {
+            finder: Finder { state, decoders, topic },
+            key: rules.key.map(|rule| of(Side::Key, rule)),
+            value: rules.value.map(|rule| of(Side::Value, rule)),
+        }
+    }
+
+    #[inline]
+    pub(super) fn record(&mut self, record: &RecordRef<'a>, collect: Collect<'_>) -> Result<(), (Side, Objection)> {
+        let is_settled = |side: &Option<SideCheck<'_>>, bytes: Option<&[u8]>| match (side, bytes) {
+            (Some(side), Some(bytes)) => side.settled.is_some_and(|start| bytes.first_chunk() == Some(&start)),
+            _ => true,
+        };
+        if !record.has_headers() && is_settled(&self.key, record.key) && is_settled(&self.value, record.value) {
+            return Ok(());
+        }
+        self.examine(record, collect)
+    }
+
+    fn examine(&mut self, record: &RecordRef<'a>, collect: Collect<'_>) -> Result<(), (Side, Objection)> {
+        for (check, bytes) in [(&mut self.key, record.key), (&mut self.value, record.value)] {
+            if let (Some(check), Some(bytes)) = (check, bytes) {
+                let header = record.last_header(check.side.header().as_bytes());
+                check.run(&self.finder, bytes, header, collect).map_err(|objection| (check.side, objection))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl<'a> SideCheck<'a> {
+    #[inline]
+    fn run(
+        &mut self,
+        finder: &Finder<'_>,
+        bytes: &'a [u8],
+        header: Option<&'a [u8]>,
+        collect: Collect<'_>,
+    ) -> Result<(), Objection> {
+        let Some(framed) = Framed::of(bytes, header) else {
+            return Err(invalid("it names no schema; write it with a serializer for the registry"));
+        };
+        let is_same_message = |path| framed.message().is_ok_and(|(own, _)| own == path);
+        if !self.last.as_ref().is_some_and(|last| last.key == framed.key && last.message.is_none_or(is_same_message)) {
+            let admitted = self.last.insert(finder.admit(&framed, self.side, self.rule)?);
+            let is_id_enough = admitted.message.is_none() && admitted.schema.is_none();
+            if is_id_enough && header.is_none() && matches!(framed.key, SchemaKey::Id(_)) {
+                self.settled = bytes.first_chunk().copied();
+            }
+        }
+        if let Some(schema) = self.last.as_ref().and_then(|last| last.schema.as_ref()) {
+            collect(self.side, &framed, schema);
+        }
+        Ok(())
+    }
+}
+
+struct Finder<'a> {
+    state: &'a State,
+    decoders: Option<&'a Pool>,
+    topic: &'a str,
+}
+
+impl Finder<'_> {
+    /// Soft-deleted versions count, so that running producers are not stopped.
+    fn admit<'a>(&self, framed: &Framed<'a>, side: Side, rule: SchemaRule) -> Result<Admitted<'a>, Objection> {
+        let (state, key, topic, default) = (self.state, framed.key, self.topic, Subject::default());
+        // An import can give one GUID several ids.
+        let ids = || {
+            let (id, guid) = match key {
+                SchemaKey::Id(id) => (Some(id), None),
+                SchemaKey::Guid(guid) => (None, Some(guid)),
+            };
+            let of_guid = guid.into_iter().flat_map(|guid| state.ids_of_guid(guid));
+            of_guid.filter(|(context, _)| context.is_in_default_context()).map(|(_, id)| id).chain(id)
+        };
+        let Some((owner, version)) = ids().find_map(|id| state.owner_of_id(&default, id)) else {
+            return Err(Objection::Unregistered(format!("the registry has no schema with {key}")));
+        };
+        let definition = &*version.definition;
+
+        let record_name = || {
+            let name = self.record_names(owner, definition)?.of(framed).map_err(invalid)?;
+            name.ok_or_else(|| invalid(format_args!("schema {key} has no record name")))
+        };
+        let subject = match rule.strategy {
+            SubjectStrategy::TopicName => [topic, "-", side.name()].concat(),
+            SubjectStrategy::RecordName => record_name()?.into_owned(),
+            SubjectStrategy::TopicRecordName => format!("{topic}-{}", record_name()?),
+        };
+        let subject = state.unaliased(&Subject::new(&subject));
+        if !subject.is_in_default_context() || !ids().any(|id| state.uses_in(&subject, id).next().is_some()) {
+            return Err(Objection::Unregistered(format!("schema {key} is not registered under subject {subject}")));
+        }
+
+        let names_message = definition.format == Format::Protobuf && rule.strategy != SubjectStrategy::TopicName;
+        let message = if names_message { Some(framed.message().map_err(invalid)?.0) } else { None };
+        let schema =
+            rule.checks_payload.then(|| sources::stored(state, owner, definition)).transpose().map_err(invalid)?;
+        Ok(Admitted { key, message, schema })
+    }
+
+    fn record_names<'d>(&self, owner: &Subject, definition: &'d Definition) -> Result<&'d RecordNames, Objection> {
+        if let Some(known) = definition.record_names.get() {
+            return Ok(known);
+        }
+        let decoders = self.decoders.ok_or(Objection::NeedsDecoder)?;
+        let job = NameRecords(sources::stored(self.state, owner, definition).map_err(invalid)?);
+        let names = decoders.run(&job, &[], &[])?.map_err(invalid)?;
+        Ok(definition.record_names.get_or_init(|| Box::new(names)))
+    }
+}

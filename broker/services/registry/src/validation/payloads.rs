@@ -1,0 +1,54 @@
+//! Collects the payloads of a batch into jobs for a decoder.
+
+use thalweg_decoder::{Failure, Pool, Source};
+use thalweg_schema::wire::{Framed, Side};
+
+use super::Fault;
+use crate::jobs::{CheckPayloads, Payload};
+use crate::limits::JOB_BYTES_MAX;
+
+const SCHEMAS_MAX: usize = 64;
+
+pub(super) struct Payloads<'a> {
+    decoders: &'a Pool,
+    job: CheckPayloads,
+    bytes: Vec<u8>,
+    schemas: Vec<Source>,
+    /// The record's index and the side, for each payload.
+    places: Vec<(i32, Side)>,
+}
+
+impl<'a> Payloads<'a> {
+    pub(super) fn new(decoders: &'a Pool) -> Self {
+        Self { decoders, job: CheckPayloads::default(), bytes: Vec::new(), schemas: Vec::new(), places: Vec::new() }
+    }
+
+    pub(super) fn add(&mut self, record: i32, side: Side, framed: &Framed<'_>, schema: &Source) {
+        if self.schemas.iter().all(|known| known.serial != schema.serial) {
+            self.schemas.push(schema.clone());
+        }
+        let start = self.bytes.len();
+        framed.put_body(schema.format, &mut self.bytes);
+        self.job.0.push(Payload { key: framed.key, schema: schema.serial, size_bytes: self.bytes.len() - start });
+        self.places.push((record, side));
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes.len() + size_of_val(self.job.0.as_slice()) >= JOB_BYTES_MAX || self.schemas.len() >= SCHEMAS_MAX
+    }
+
+    /// Blocks. Afterwards it has no payloads.
+    pub(super) fn check(&mut self) -> Result<Vec<Fault>, Failure> {
+        let Self { decoders, job, bytes, schemas, places } = std::mem::replace(self, Self::new(self.decoders));
+        if places.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let fault = |(index, why): (usize, String)| {
+            let (record, side) =
+                places.get(index).ok_or_else(|| Failure::Crash(format!("it names payload {index}")))?;
+            Ok(Fault { record: *record, why: format!("the {side}: {why}"), may_heal: false })
+        };
+        decoders.run(&job, &bytes, &schemas)?.into_iter().map(fault).collect()
+    }
+}

@@ -1,0 +1,146 @@
+//! The HTTP server of all listeners: the console's, the registry's and the admin listener. Each runs it on a thread of
+//! its own, so that none holds up another.
+
+pub mod body;
+mod body_memory;
+mod brake;
+mod hosts;
+mod limits;
+mod tls;
+
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::error::Error;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::body::{Body, Incoming};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use thalweg_model::config::Config;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::sleep;
+
+pub use self::body_memory::{BodyMemory, Transfer};
+pub use self::brake::Brake;
+use self::hosts::HostCheck;
+pub use self::hosts::OpenTo;
+pub use self::limits::{Limits, SMALL_BODY_BYTES};
+pub use self::tls::SharedTls;
+use crate::tasks::{spawn_local, unless};
+use crate::{Caller, Occupant, Place, Places};
+
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+
+/// The pages or the API of one listener.
+pub trait Site: 'static {
+    /// For logs and the audit log.
+    const NAME: &'static str;
+    const LIMITS: Limits;
+    /// Responses have `Content-Type` instead of `content-type`.
+    const CAPITALIZES_HEADERS: bool = true;
+    type Body: Body<Error: Into<Box<dyn Error + Send + Sync>>>;
+
+    fn answer(
+        self: &Rc<Self>,
+        request: Request<Incoming>,
+        connection: &Connection,
+    ) -> impl Future<Output = Response<Self::Body>>;
+
+    /// A response with the status 403.
+    fn forbid(&self, why: &'static str) -> Response<Self::Body>;
+}
+
+pub struct Connection {
+    /// With the principal of its certificate, or anonymous.
+    pub peer: Caller,
+    pub occupant: Arc<Occupant>,
+    /// A response that is sent in parts sets it for each.
+    pub has_progressed: Rc<Cell<bool>>,
+}
+
+pub struct HttpServer {
+    socket: TcpListener,
+    places: Arc<Places>,
+    hosts: HostCheck,
+    tls: Option<SharedTls>,
+}
+
+impl HttpServer {
+    pub fn new(socket: TcpListener, places: &Arc<Places>, config: &Config, open_to: OpenTo) -> Self {
+        // On another address, browsers use names that the node cannot know.
+        let is_on_loopback = socket.local_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback());
+        let hosts = HostCheck::new(config, if is_on_loopback { open_to } else { OpenTo::Nobody });
+        Self { socket, places: Arc::clone(places), hosts, tls: None }
+    }
+
+    pub fn with_tls(self, tls: SharedTls) -> Self {
+        Self { tls: Some(tls), ..self }
+    }
+
+    /// Serves until the process ends, within a `LocalSet`.
+    pub async fn serve<S: Site>(self, site: Rc<S>) {
+        let server = Rc::new(self);
+        loop {
+            let (stream, address) = match server.socket.accept().await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    tracing::warn!(%error, "the {} cannot accept a connection", S::NAME);
+                    sleep(ACCEPT_BACKOFF).await;
+                    continue;
+                }
+            };
+            // At the limit, further connections wait in the kernel's queue until a silent one gives way.
+            let place = server.places.take(S::LIMITS.patience).await;
+
+            let server = Rc::clone(&server);
+            let site = Rc::clone(&site);
+            spawn_local(async move {
+                if let Err(why) = server.converse(&site, stream, address, place).await {
+                    tracing::debug!(client = %address, why, "a connection to the {} failed", S::NAME);
+                }
+            });
+        }
+    }
+
+    async fn converse<S: Site>(
+        &self,
+        site: &Rc<S>,
+        stream: TcpStream,
+        address: SocketAddr,
+        place: Place,
+    ) -> Result<(), String> {
+        stream.set_nodelay(true).map_err(|error| error.to_string())?;
+        let occupant = place.occupant();
+        let (stream, peer) = tls::secure(self.tls.as_ref(), S::NAME, place.with(stream), address).await?;
+        let connection = &Connection { peer, occupant, has_progressed: Rc::default() };
+
+        let is_working = &Cell::new(false);
+        let exchange = |request: Request<Incoming>| async move {
+            if !self.hosts.admits(request.headers()) {
+                return Ok(site.forbid(hosts::REFUSAL));
+            }
+            is_working.set(true);
+            let response = site.answer(request, connection).await;
+            is_working.set(false);
+            connection.has_progressed.set(true);
+            Ok::<_, Infallible>(response)
+        };
+        // One timer ends connections that are idle, and those that send a head or read a response too slowly.
+        let idleness = async {
+            sleep(S::LIMITS.idle).await;
+            while connection.has_progressed.take() || is_working.get() {
+                sleep(S::LIMITS.idle).await;
+            }
+        };
+
+        let mut builder = http1::Builder::new();
+        builder.max_buf_size(S::LIMITS.head_bytes_max).title_case_headers(S::CAPITALIZES_HEADERS);
+        let served = unless(idleness, builder.serve_connection(TokioIo::new(stream), service_fn(exchange))).await;
+        served.unwrap_or(Ok(())).map_err(|error| error.to_string())
+    }
+}
