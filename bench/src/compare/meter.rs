@@ -43,6 +43,16 @@ pub(super) fn rss_mib(pid: u32) -> Option<f64> {
     Some(kib / 1024.0)
 }
 
+/// The sum of a figure over a process and its running children, such as a broker's decoders.
+pub(super) fn with_children(pid: u32, figure: fn(u32) -> Option<f64>) -> Option<f64> {
+    let parent_line = format!("\nPPid:\t{pid}\n");
+    let is_child = |other: &u32| {
+        std::fs::read_to_string(format!("/proc/{other}/status")).is_ok_and(|status| status.contains(&parent_line))
+    };
+    let all = std::fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    Some(figure(pid)? + all.filter(is_child).filter_map(figure).sum::<f64>())
+}
+
 /// The CPUs of the comparison.
 #[derive(Clone, Debug)]
 pub(super) struct Cores(pub(super) Vec<usize>);

@@ -5,63 +5,18 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use serde_json::json;
 use thalweg_client::coordinator::{self, Key, retry_while_moving};
-use thalweg_client::{Connection, NewTopics, wall_clock};
+use thalweg_client::{Connection, NewTopics};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::BatchBuilder;
 
 use crate::client::Access;
 use crate::compare::admin;
+use crate::compare::phases::registry::orders::Format;
 use crate::compare::session::Session;
 
 const LIMIT: Duration = Duration::from_secs(300);
 const SEARCHED_PARTITIONS: u64 = 6;
 const PARTITIONS_PER_TOPIC: i32 = 5;
-const NOTE: &str =
-    "Leave the parcel with the neighbour on the second floor, and ring twice. The side door is open until six.";
-
-#[derive(Clone, Copy)]
-pub(super) enum Format {
-    Json,
-    Avro,
-    Protobuf,
-}
-
-impl Format {
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Json => "JSON",
-            Self::Avro => "Avro",
-            Self::Protobuf => "Protobuf",
-        }
-    }
-
-    /// Five fields: about 200 bytes of JSON, or 140 of Avro or Protobuf.
-    fn order(self, number: u64) -> Vec<u8> {
-        let (customer, total) = (format!("customer-{}", number % 9973), number % 100_000);
-        let varint = |number: u64| {
-            let groups = std::iter::successors(Some(number), |rest| Some(rest >> 7).filter(|rest| *rest > 0));
-            groups.map(|rest| rest as u8 & 0x7f | u8::from(rest > 0x7f) << 7).collect::<Vec<_>>()
-        };
-        let long = |number: u64| varint(2 * number);
-        let string = |text: &str| [long(text.len() as u64), text.into()].concat();
-        let whole = |field: u8, number: u64| [vec![field << 3], varint(number)].concat();
-        let text = |field: u8, text: &str| [vec![field << 3 | 2], varint(text.len() as u64), text.into()].concat();
-        match self {
-            Self::Json => {
-                format!(r#"{{"id":{number},"customer":"{customer}","status":"paid","note":"{NOTE}","total":{total}}}"#)
-                    .into()
-            }
-            Self::Avro => {
-                [vec![0, 0, 0, 0, 1], long(number), string(&customer), string("paid"), string(NOTE), long(total)]
-                    .concat()
-            }
-            Self::Protobuf => {
-                let fields = [whole(1, number), text(2, &customer), text(3, "paid"), text(4, NOTE), whole(5, total)];
-                [vec![0, 0, 0, 0, 2, 0], fields.concat()].concat()
-            }
-        }
-    }
-}
 
 fn connect(session: &Session<'_>) -> Result<Connection> {
     Access::default().open(&session.deployment.broker.bootstrap, LIMIT)
@@ -71,24 +26,17 @@ fn new_topics(partitions: i32, config: Vec<(&'static str, &'static str)>) -> New
     NewTopics { partitions, replication: 1, config, timeout: LIMIT }
 }
 
-/// Writes the format's schema to `_schemas`, as a mirror would. Avro's comes first.
-fn register(session: &Session<'_>, connection: &mut Connection, subject: &str, format: Format) -> Result<()> {
-    let types = [("id", "long"), ("customer", "string"), ("status", "string"), ("note", "string"), ("total", "long")];
-    let (id, kind, schema) = match format {
-        Format::Json => return Ok(()),
+/// Writes the format's schema to `_schemas`, as a mirror would. Avro's comes first, and JSON gets none. Returns the id.
+fn register(session: &Session<'_>, connection: &mut Connection, subject: &str, format: Format) -> Result<Option<i32>> {
+    let id = match format {
+        Format::Json => return Ok(None),
         Format::Avro => {
             new_topics(1, vec![("cleanup.policy", "compact")]).create(connection, &["_schemas"], false)?;
-            let fields = types.map(|(name, kind)| json!({ "name": name, "type": kind }));
-            (1, "AVRO", json!({ "type": "record", "name": "Order", "fields": fields }).to_string())
+            1
         }
-        Format::Protobuf => {
-            let field = |(number, (name, kind)): (u8, (&str, &str))| {
-                format!("{} {name} = {number};", kind.replace("long", "int64"))
-            };
-            let fields: String = (1..).zip(types).map(field).collect();
-            (2, "PROTOBUF", format!(r#"syntax = "proto3"; message Order {{ {fields} }}"#))
-        }
+        Format::Protobuf => 2,
     };
+    let (kind, schema) = format.schema();
     let key = format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#);
     let value =
         json!({ "subject": subject, "version": 1, "id": id, "schemaType": kind, "schema": schema, "deleted": false });
@@ -101,20 +49,18 @@ fn register(session: &Session<'_>, connection: &mut Connection, subject: &str, f
     )?;
     let mut batch = BatchBuilder::new();
     batch.push(TimestampMs(0), Some(key.as_bytes()), Some(value.to_string().as_bytes()), &[])?;
-    admin::write_batch(connection, "_schemas", 0, batch)
+    admin::write_batch(connection, "_schemas", 0, batch)?;
+    Ok(Some(id))
 }
 
 /// Returns the topic, and the size of its batches.
 pub(super) fn write_orders(session: &mut Session<'_>, format: Format) -> Result<(String, u64)> {
     session.create(format.name(), SEARCHED_PARTITIONS, &[])?;
     let (topic, mut connection) = (session.topic(format.name()), connect(session)?);
-    register(session, &mut connection, &format!("{topic}-value"), format)?;
+    let schema_id = register(session, &mut connection, &format!("{topic}-value"), format)?;
     let (mut bytes, mut numbers) = (0, 0..);
     for partition in (0..SEARCHED_PARTITIONS as i32).cycle() {
-        let (mut batch, now) = (BatchBuilder::new(), wall_clock());
-        for number in numbers.by_ref().take(500) {
-            batch.push(now, Some(format!("order-{number}").as_bytes()), Some(&format.order(number)), &[])?;
-        }
+        let batch = format.batch(schema_id, numbers.by_ref().take(500))?;
         bytes += batch.size_bytes() as u64;
         admin::write_batch(&mut connection, &topic, partition, batch)?;
         session.bench.interrupt.check()?;

@@ -12,7 +12,8 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use thalweg_protocol::lean::LeanSort as _;
 
 use super::http::Http;
-use crate::compare::meter::rss_mib;
+use super::registry::orders::Format;
+use crate::compare::meter::{rss_mib, with_children};
 use crate::compare::results::{Case, metrics};
 use crate::compare::scenario::plain;
 use crate::compare::session::Session;
@@ -31,7 +32,7 @@ const FILTERS: [(&str, &str); 3] = [("key", "key%3Dnone"), ("text", "nowhere"), 
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let address = session.deployment.broker.service_address().context("the broker serves no console")?;
-    for format in [data::Format::Json, data::Format::Avro, data::Format::Protobuf] {
+    for format in Format::ALL {
         let (topic, bytes) = data::write_orders(session, format)?;
         session.settle()?;
         let mut http = Http::open(&address)?;
@@ -95,11 +96,11 @@ fn watch(http: &mut Http, topic: &str, is_over: &AtomicBool) -> Result<()> {
 fn latency(session: &mut Session<'_>, address: &str) -> Result<Case> {
     session.create("latency", 6, &[])?;
     let scenario = session.scenario("latency", "latency", plain(1024, Some(RATE)));
-    let (searched, watched, pid) = (session.topic(data::Format::Json.name()), session.topic("latency"), session.pid()?);
+    let (searched, watched, pid) = (session.topic(Format::Json.name()), session.topic("latency"), session.pid()?);
     let mut figures = Vec::new();
     for (prefix, visitors) in [("idle_", 0), ("busy_", SEARCHES + LIVE_VIEWS)] {
         session.settle()?;
-        let (is_over, before) = (AtomicBool::new(false), rss_mib(pid).context("the broker has exited")?);
+        let (is_over, before) = (AtomicBool::new(false), with_children(pid, rss_mib).context("the broker has exited")?);
         let visit = |number: usize| {
             let mut http = Http::open(address)?;
             while number < SEARCHES && !is_over.load(Ordering::Relaxed) {
@@ -110,7 +111,8 @@ fn latency(session: &mut Session<'_>, address: &str) -> Result<Case> {
             watch(&mut http, &watched, &is_over)
         };
         let peak = || {
-            let samples = std::iter::repeat_with(|| (thread::sleep(Duration::from_millis(50)), rss_mib(pid)).1);
+            let samples =
+                std::iter::repeat_with(|| (thread::sleep(Duration::from_millis(50)), with_children(pid, rss_mib)).1);
             samples.take_while(|_| !is_over.load(Ordering::Relaxed)).flatten().fold(before, f64::max)
         };
         let (done, peak) = thread::scope(|scope| {

@@ -2,6 +2,8 @@
 
 #![expect(clippy::cast_precision_loss, reason = "approximate figures")]
 
+pub(super) mod orders;
+
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -10,6 +12,7 @@ use serde_json::{Value, json};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchBuilder, Compression};
 
+use self::orders::Format;
 use super::http::Http;
 use crate::client::Access;
 use crate::compare::results::{Case, metrics};
@@ -22,6 +25,7 @@ use crate::result::Role;
 
 const PHASE: &str = "registry";
 const VERSIONS_PER_SUBJECT: u32 = 10;
+const ORDERS_PER_BATCH: u64 = 100;
 const READERS: usize = 16;
 /// Records of 1 KiB per second, beside the busy registry.
 const RATE: u64 = 5_000;
@@ -34,6 +38,11 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.record(PHASE, case)?;
     for (size, compression) in [(1024, Compression::None), (100, Compression::None), (1024, Compression::Lz4)] {
         let case = validation(session, &address, size, compression)?;
+        session.record(PHASE, case)?;
+        session.delete_topics()?;
+    }
+    for format in Format::ALL {
+        let case = payload_validation(session, &address, format)?;
         session.record(PHASE, case)?;
         session.delete_topics()?;
     }
@@ -144,6 +153,31 @@ fn validation(session: &mut Session<'_>, address: &str, size: u32, compression: 
         format!("ids validated, records of {size} B in batches of 16 KiB, codec {}", compression.name()),
         metrics(&figures),
     ))
+}
+
+/// The CPU time of the broker and its decoders, with one batch in flight.
+fn payload_validation(session: &mut Session<'_>, address: &str, format: Format) -> Result<Case> {
+    session.create("plain", 1, &[])?;
+    session.create(format.name(), 1, &[("thalweg.value.payload.validation", "true")])?;
+    let (kind, schema) = format.schema();
+    let subject = format!("{}-value", session.topic(format.name()));
+    let id =
+        register(&mut Http::open(address)?, &subject, &json!({ "schemaType": kind, "schema": schema }).to_string())?;
+
+    let mut connection = Access::default().open(&session.deployment.broker.bootstrap, Duration::from_secs(60))?;
+    let cpu_s = || meter::with_children(session.pid()?, meter::cpu_s).context("the broker has exited");
+    let mut cost = |topic: &str| {
+        let (topic, began, cpu_before) = (session.topic(topic), Instant::now(), cpu_s()?);
+        let mut records = 0;
+        while records == 0 || began.elapsed().as_secs() < session.bench.sizes.measure_s {
+            session.bench.interrupt.check()?;
+            admin::write_batch(&mut connection, &topic, 0, format.batch(Some(id), 0..ORDERS_PER_BATCH)?)?;
+            records += ORDERS_PER_BATCH;
+        }
+        anyhow::Ok((cpu_s()? - cpu_before) * 1e6 / records as f64)
+    };
+    let figures = [("plain_cpu_us_per_record", cost("plain")?), ("checked_cpu_us_per_record", cost(format.name())?)];
+    Ok((format!("payloads of {} validated, in batches of {ORDERS_PER_BATCH}", format.name()), metrics(&figures)))
 }
 
 /// Two clients keep the registry's workers busy with large schemas, and a third registers without a pause.
