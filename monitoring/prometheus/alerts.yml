@@ -251,7 +251,7 @@ groups:
           runbook: monitoring/runbooks.md#thalweggrouplagging
 
       - alert: ThalwegGroupNotCommitting
-        expr: max by (cluster, group, topic) (thalweg_group_uncommitted_records) > 0
+        expr: max by (cluster, group, topic) (thalweg_group_uncommitted_records) > 0 and on (cluster, group) thalweg_group_members > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -259,7 +259,7 @@ groups:
           runbook: monitoring/runbooks.md#thalweggroupnotcommitting
 
       - alert: ThalwegGroupMissedRecords
-        expr: max by (cluster, group, topic) (thalweg_group_deleted_unread_records) > 1
+        expr: max by (cluster, group, topic) (thalweg_group_deleted_unread_records) > 0
         for: 1m
         labels: {severity: warning}
         annotations:

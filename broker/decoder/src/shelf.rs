@@ -1,5 +1,7 @@
 //! Schemas on their way to a decoder, and parsed in it.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -32,24 +34,45 @@ impl Source {
     pub fn size_bytes(&self) -> usize {
         self.text.len() + self.imports.iter().map(|(name, text)| name.len() + text.len()).sum::<usize>()
     }
+
+    fn parse(&self, rigor: Rigor) -> Result<Schema> {
+        let imports: Vec<_> = self.imports.iter().map(|(name, text)| Import { name, text }).collect();
+        Schema::parse(self.format, &self.text, &imports, rigor)
+    }
 }
 
 /// A decoder's parsed schemas. None is ever dropped: a decoder that has grown is replaced.
 #[derive(Default)]
-pub struct Shelf(FxHashMap<Serial, Result<Schema>>);
+pub struct Shelf {
+    schemas: FxHashMap<Serial, Result<Schema>>,
+    /// The jobs of one request mostly follow each other in one decoder.
+    last_parsed: Cell<Option<(Serial, Rc<Schema>)>>,
+}
 
 impl Shelf {
     pub fn get(&self, serial: Serial) -> Result<&Schema> {
-        self.0.get(&serial).expect("a job names only the schemas that it was run with").as_ref().map_err(Error::clone)
+        self.schemas
+            .get(&serial)
+            .expect("a job names only the schemas that it was run with")
+            .as_ref()
+            .map_err(Error::clone)
     }
 
-    /// For a schema that no later job needs.
-    pub fn parse(&self, source: &Source, rigor: Rigor) -> Result<Schema> {
-        let imports: Vec<_> = source.imports.iter().map(|(name, text)| Import { name, text }).collect();
-        Schema::parse(source.format, &source.text, &imports, rigor)
+    /// For a schema that no later request needs.
+    pub fn parse(&self, source: &Source, rigor: Rigor) -> Result<Rc<Schema>> {
+        let schema = match self.last_parsed.take() {
+            Some((serial, last))
+                if serial == source.serial && rigor == Rigor::Stored && last.text() == &*source.text =>
+            {
+                last
+            }
+            _ => Rc::new(source.parse(rigor)?),
+        };
+        self.last_parsed.set(Some((source.serial, Rc::clone(&schema))));
+        Ok(schema)
     }
 
     pub fn add(&mut self, source: &Source) {
-        self.0.insert(source.serial, self.parse(source, Rigor::Stored));
+        self.schemas.insert(source.serial, source.parse(Rigor::Stored));
     }
 }

@@ -52,6 +52,12 @@ impl Encoder<'_> {
 
     fn body(&self, text: &[u8], notation: Notation<'_>) -> Result<Vec<u8>> {
         let Self { schema, message, .. } = *self;
+        if let Some(stored) = undecoded(text).filter(|_| matches!(notation, Notation::Text))
+            && let Some(framed) = Framed::of(&stored, None)
+        {
+            return self.same_body(&framed);
+        }
+
         let text = str::from_utf8(text).map_err(|_| misfit!("it is not UTF-8"))?;
         let value = match notation {
             Notation::Text => schema.read(text, message)?,
@@ -68,6 +74,13 @@ impl Encoder<'_> {
         Ok(body)
     }
 
+    fn same_body(&self, framed: &Framed<'_>) -> Result<Vec<u8>> {
+        if framed.key != self.key {
+            return Err(misfit!("it was not decoded, and has the schema with {}", framed.key));
+        }
+        self.schema.check(framed).map(|()| framed.payload().to_vec())
+    }
+
     fn typed_cells(&self, text: &str, may_group_digits: bool) -> Result<Json> {
         let typed = match text.parse()? {
             row @ Json::Object(_) => self.schema.row(&row, self.message),
@@ -81,6 +94,14 @@ impl Encoder<'_> {
         }
         Ok(typed)
     }
+}
+
+/// The bytes of a key or value that still begins with a schema's id. A line has them as a string if they are UTF-8.
+fn undecoded(text: &[u8]) -> Option<Vec<u8>> {
+    if text.starts_with(br#""\u0000\u0000"#) {
+        return serde_json::from_slice::<String>(text).ok().map(String::into_bytes);
+    }
+    text.starts_with(&[0, 0]).then(|| text.to_vec())
 }
 
 /// Spreadsheets use semicolons where the comma is the decimal mark, and a point then groups thousands.
@@ -132,7 +153,7 @@ impl Schema {
                 _ if cell.is_empty() => return None,
                 _ if cell.eq_ignore_ascii_case("true") => true.into(),
                 _ if cell.eq_ignore_ascii_case("false") => false.into(),
-                _ => cell.parse().unwrap_or_else(|_| cell.into()),
+                _ => cell.trim_start_matches('+').parse().unwrap_or_else(|_| cell.into()),
             };
             Some((name.to_owned(), value))
         });

@@ -7,6 +7,7 @@
 //! the broker parses and decodes only in a decoder (ADR 0067).
 
 mod avro;
+mod conversions;
 mod decimal;
 mod error;
 mod input;
@@ -27,6 +28,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{Room, Steps};
+pub use conversions::Conversions;
 pub use error::{Error, Result};
 use input::Column;
 pub use input::{Encoder, Notation};
@@ -101,6 +103,8 @@ pub enum Policy {
 
 pub struct Schema {
     text: String,
+    /// The CRC-32C of the text.
+    checksum: u32,
     parsed: Parsed,
 }
 
@@ -126,7 +130,7 @@ impl Schema {
                 (schema.text(), Parsed::Json(schema))
             }
         };
-        Ok(Self { text, parsed })
+        Ok(Self { checksum: crc32c::crc32c(text.as_bytes()), text, parsed })
     }
 
     pub const fn format(&self) -> Format {

@@ -20,6 +20,10 @@ pub(crate) type Branches = IndexMap<String, String>;
 #[derive(Clone, PartialEq, Debug)]
 pub struct Origin {
     pub key: SchemaKey,
+    /// Tells whether the id means the same schema in another registry.
+    checksum: Option<u32>,
+    /// The schema's Avro record, or its first Protobuf message.
+    record: Option<String>,
     /// A Protobuf message other than the first.
     message: Option<String>,
     branches: Branches,
@@ -32,11 +36,25 @@ pub struct Origin {
 impl Origin {
     /// Names only the schema.
     pub fn of(key: SchemaKey) -> Self {
-        Self { key, message: None, branches: Branches::new(), body: None, is_null: false }
+        Self { key, checksum: None, record: None, message: None, branches: Branches::new(), body: None, is_null: false }
     }
 
     pub const fn is_null(&self) -> bool {
         self.is_null
+    }
+
+    pub fn may_be_from(&self, schema: &Schema) -> bool {
+        self.checksum.is_none_or(|checksum| checksum == schema.checksum)
+    }
+
+    pub(crate) fn type_name(&self) -> Option<&str> {
+        self.message.as_ref().or(self.record.as_ref()).or(self.branches.get("")).map(String::as_str)
+    }
+
+    /// The Protobuf message that the value becomes in this schema. `None` for the first.
+    pub(crate) fn message_in(&self, schema: &Schema) -> Option<&str> {
+        let Parsed::Protobuf(protobuf) = &schema.parsed else { return None };
+        protobuf.counterpart(self.type_name()?).or(self.message.as_deref())
     }
 
     fn from_json(json: &Json) -> Option<Self> {
@@ -46,6 +64,12 @@ impl Origin {
             None => SchemaKey::Id(given("id")?.as_i64()?.try_into().ok()?),
         });
 
+        if let Some(checksum) = given("checksum") {
+            origin.checksum = Some(checksum.as_i64()?.try_into().ok()?);
+        }
+        if let Some(record) = given("record") {
+            origin.record = Some(record.as_str()?.to_owned());
+        }
         if let Some(message) = given("message") {
             origin.message = Some(message.as_str()?.to_owned());
         }
@@ -69,6 +93,8 @@ impl fmt::Display for Origin {
             SchemaKey::Id(id) => vec![("guid", Json::Null), ("id", i64::from(id).into())],
             SchemaKey::Guid(guid) => vec![("guid", guid.to_string().into()), ("id", Json::Null)],
         };
+        members.extend(self.checksum.map(|checksum| ("checksum", i64::from(checksum).into())));
+        members.extend(self.record.as_deref().map(|record| ("record", record.into())));
         members.extend(self.message.as_deref().map(|message| ("message", message.into())));
         if !self.branches.is_empty() {
             let branches = self.branches.iter().map(|(place, name)| (place.as_str(), name.as_str().into()));
@@ -109,7 +135,7 @@ impl Schema {
 
     /// Encodes a decoded value, which may have been edited, or have had another schema. `message` overrides its own.
     pub(crate) fn encode_again(&self, value: &Json, origin: &Origin, message: Option<&str>) -> Result<Vec<u8>> {
-        let message = message.or(origin.message.as_deref());
+        let message = message.or(origin.message_in(self));
         if let Some(body) = origin.body.as_ref().filter(|body| self.is_encoding_of(body, value, origin, message)) {
             return Ok(body.clone());
         }
@@ -135,14 +161,16 @@ impl Schema {
     }
 
     fn choices(&self, framed: &Framed<'_>, room: Room) -> Result<Origin> {
-        let mut origin = Origin::of(framed.key);
+        let mut origin = Origin { checksum: Some(self.checksum), ..Origin::of(framed.key) };
         match &self.parsed {
-            Parsed::Avro(avro) => origin.branches = avro::branches(avro, framed.payload(), room)?,
+            Parsed::Avro(avro) => {
+                origin.record = avro.record_name().map(str::to_owned);
+                origin.branches = avro::branches(avro, framed.payload(), room)?;
+            }
             Parsed::Protobuf(protobuf) => {
                 let (path, _) = framed.message()?;
-                if path != MessagePath::FIRST {
-                    origin.message = Some(protobuf.message_name(path.indexes())?);
-                }
+                let name = if path == MessagePath::FIRST { &mut origin.record } else { &mut origin.message };
+                *name = Some(protobuf.message_name(path.indexes())?);
             }
             Parsed::Json(_) => {}
         }

@@ -92,13 +92,18 @@ impl Sample for GroupsSample {
     }
 }
 
+/// Beyond this, a group without members is taken to pick its partitions itself.
+const PARTITIONS_PER_COMMIT_MAX: usize = 16;
+
 impl Survey<'_> {
     async fn add(&mut self, mut summary: GroupSummary) -> Group {
         let (image, committed) = (Arc::clone(&self.image), std::mem::take(&mut summary.offsets));
         let mut group = Group { summary, offsets: Vec::new(), omitted: 0 };
         for (topic, offsets) in committed.iter().filter_map(|(name, offsets)| Some((image.topic(name)?, offsets))) {
             offsets.iter().for_each(|(partition, offset)| self.add_offset(&mut group, topic, *partition, offset.0, 0));
-            if group.summary.members > 0 && offsets.len() < topic.partitions.len() {
+            let reads_whole_topic =
+                group.summary.members > 0 || topic.partitions.len() <= PARTITIONS_PER_COMMIT_MAX * offsets.len();
+            if reads_whole_topic && offsets.len() < topic.partitions.len() {
                 let committed: HashSet<_> = offsets.iter().map(|(partition, _)| *partition).collect();
                 let all = (0..).take(topic.partitions.len()).map(PartitionIndex);
                 for partition in all.filter(|partition| !committed.contains(partition)) {

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use thalweg_admin::groups::lag::{unread, waits_at};
+use thalweg_admin::groups::lag::{missed, unread, waits_at};
 use thalweg_cluster::question::lag::{Backlog, Position};
 use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_model::CoreId;
@@ -89,7 +89,7 @@ async fn measure(core: &Core, position: Position, deadline: Instant) -> Option<B
     Some(Backlog {
         records,
         age_ms: u64::try_from(age_ms).unwrap_or(0),
-        deleted: u64::try_from(start.0.saturating_sub(position.offset)).unwrap_or(0),
+        deleted: missed(position.offset, start.0).end.abs_diff(position.offset),
         awaits_transaction: stable < end && waits_at(position.offset, stable.0),
     })
 }

@@ -97,7 +97,7 @@ def test_a_record_with_a_schema_is_exact(page, kind, text, label):
     thalweg(f"produce {kind} --schema {kind}-value --guid-header", ORDER.replace("993", "992"))
     page.goto(f"/topics/{kind}/produce")
     review(page, key="a", value=ORDER.replace("9007199254740993", '"many"'))
-    says(page, f"The value: It does not fit {kind}-value:1", "/id")
+    says(page, f"The value does not fit {kind}-value:1", "/id")
     review(page, value=ORDER)
     apply(page, "The record is in partition 0, at offset 1.")
     assert thalweg(f"consume {kind} -e --decode").splitlines()[1] == ORDER
@@ -244,9 +244,9 @@ def test_events_keep_their_types_in_the_list_in_a_decoded_copy_and_when_sent_aga
         {"type": "record", "name": name, "fields": [{"name": "order", "type": "long"}]}
         for name in ("Paid", "Cancelled")
     ]
-    with_schema("events", "avro", json.dumps(events))
-    thalweg("schema register events-key - --type avro", given='"string"')
-    page.goto("/topics/events/produce")
+    with_schema("typed", "avro", json.dumps(events))
+    thalweg("schema register typed-key - --type avro", given='"string"')
+    page.goto("/topics/typed/produce")
     assert json.loads(page.locator("[name=value]").input_value()) == {"order": 0}
     inspect(page, "produce-sample")
     key = "tenant-eu-west/" * 6 + "17"
@@ -256,17 +256,19 @@ def test_events_keep_their_types_in_the_list_in_a_decoded_copy_and_when_sent_aga
     inspect(page, "records-types")
 
     decoded = download(page, "Download as JSON lines, decoded")
-    assert decoded.decode() == thalweg("consume events -e --decode --json")
+    assert decoded.decode() == thalweg("consume typed -e --decode --json")
     for lines in (decoded, download(page, "Download as JSON lines")):
-        upload(page, "events", "events.jsonl", lines)
+        upload(page, "typed", "typed.jsonl", lines)
         apply(page, "Wrote 1 record")
-    page.goto("/topics/events/records/0/0")
+    upload(page, "typed", "typed.jsonl", decoded, schema="")
+    says(page, "decoded keys and values lose their schemas")
+    page.goto("/topics/typed/records/0/0")
     follow(page, "Send again")
     review(page)
     inspect(page, "send-again")
     shell(command(page))
     apply(page, "at offset 4")
-    first, *copies = [it | {"timestamp": 0} for it in contents("events")]
+    first, *copies = [it | {"timestamp": 0} for it in contents("typed")]
     assert copies == [first] * 4
 
 

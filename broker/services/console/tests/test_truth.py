@@ -28,6 +28,19 @@ def test_a_trim_a_copy_and_a_reset_keep_their_reviewed_offsets(page):
     assert "moving-0 had 5 records deleted unread" in thalweg("group lag movers")
 
 
+def test_a_reset_to_an_offset_that_is_gone_is_reviewed_again(page):
+    fill("shrinking", 1, RECORDS)
+    commit("ahead", "shrinking", [9])
+    opens(page, "/groups/ahead", "beyond the end of shrinking-0")
+    page.goto("/groups/ahead/reset")
+    review(page, to="earliest")
+    says(page, "9 records again")
+    thalweg("topic trim shrinking --before 3")
+    page.get_by_label("to confirm").fill("ahead")
+    press(page, "Reset offsets")
+    says(page, "This is no longer what you reviewed.", "6 records again")
+
+
 def test_a_topic_that_was_created_again_is_reviewed_again(page):
     thalweg("topic create reborn")
     opens(page, "/topics/reborn/delete", "What will happen")

@@ -46,9 +46,10 @@ impl HostCheck {
 
 /// No page can send a change without `Origin`.
 fn is_from_browser(headers: &HeaderMap) -> bool {
+    let names_browser = |agent: &str| agent.starts_with("Mozilla/") && !agent.contains("PowerShell/");
     headers.contains_key(ORIGIN)
         || headers.contains_key(REFERER)
-        || headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
+        || headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok()).is_some_and(names_browser)
 }
 
 fn without_port(host: &str) -> &str {

@@ -7,7 +7,6 @@ use serde::Serialize;
 use thalweg_client::Brokers;
 use thalweg_client::offsets::{Moment, TopicOffsets};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::committed::{self, Offsets};
 use super::members::{self, Described};
@@ -65,6 +64,12 @@ pub fn unread(committed: i64, log: Range<i64>) -> Range<i64> {
     committed.max(log.start).min(log.end)..log.end
 }
 
+/// The offsets that were deleted before a group read them. A single one is taken for a transaction's marker, which
+/// consumers do not commit.
+pub const fn missed(committed: i64, log_start: i64) -> Range<i64> {
+    committed..if log_start.saturating_sub(committed) > 1 { log_start } else { committed }
+}
+
 /// Whether a group stands at the first record of an open transaction, or at another's marker right before it.
 pub const fn waits_at(committed: i64, last_stable_offset: i64) -> bool {
     matches!(last_stable_offset.saturating_sub(committed), 0 | 1)
@@ -107,7 +112,7 @@ impl GroupLag {
                 continue;
             };
 
-            self.deleted_unread.extend(stretch(commit.offset..log.start));
+            self.deleted_unread.extend(stretch(missed(commit.offset, log.start)));
             let stable = logs.stables.get(partition).ok().filter(|stable| commit.offset <= *stable);
             self.after_open_transaction.extend(stable.and_then(|stable| stretch(stable..log.end)));
         }
@@ -153,13 +158,14 @@ impl Meter {
         let committed = committed::of(brokers, &described.group, described.kind == SHARE).await?;
         let mut lag =
             GroupLag { group: described.group.clone(), state: described.state.clone(), ..GroupLag::default() };
-        for (topic, partition) in shown(described, &committed) {
+        for (topic, mut partitions) in shown(described, &committed) {
             if topics.is_empty() || topics.contains(&topic) {
                 let logs = self.logs(brokers, &topic).await?;
-                if lag.partitions.last().is_none_or(|last| last.topic != topic) {
-                    lag.examine(&topic, logs, &committed);
-                }
-                lag.partitions.push(row(described, &committed, topic, partition, logs.extent(partition)));
+                lag.examine(&topic, logs, &committed);
+                // One that does not answer may have records without a commit.
+                partitions.extend(logs.partitions.iter().filter(|partition| logs.extent(**partition).is_err()));
+                let row = |partition| row(described, &committed, topic.clone(), partition, logs.extent(partition));
+                lag.partitions.extend(partitions.into_iter().map(row));
             }
         }
         lag.lag = lag.partitions.iter().filter_map(|row| row.lag).sum();
@@ -187,10 +193,14 @@ impl Meter {
 }
 
 /// The partitions that have a committed offset or are assigned.
-fn shown(described: &Described, committed: &Offsets) -> BTreeSet<(String, i32)> {
+fn shown(described: &Described, committed: &Offsets) -> BTreeMap<String, BTreeSet<i32>> {
     let assigned = described.members.iter().flat_map(|member| &member.assigned);
     let assigned = assigned.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.clone(), *index)));
-    committed.keys().cloned().chain(assigned).lean_collect()
+    let mut by_topic = BTreeMap::<_, BTreeSet<_>>::new();
+    for (topic, partition) in committed.keys().cloned().chain(assigned) {
+        by_topic.entry(topic).or_default().insert(partition);
+    }
+    by_topic
 }
 
 fn row(

@@ -1,6 +1,7 @@
 //! Plans a reset of a group's offsets, and commits it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde::Serialize;
 use thalweg_client::Brokers;
@@ -47,6 +48,8 @@ pub struct Plan {
     group: String,
     is_share: bool,
     pub changes: Vec<Change>,
+    /// The offsets of each change's log.
+    logs: Vec<Range<i64>>,
 }
 
 /// A topic's offsets at its start, at its end, and at the target's time.
@@ -65,8 +68,12 @@ impl Plan {
         if let Some(listed) = listed {
             check_idle(brokers, listed).await?;
         }
-        let mut plan =
-            Self { group: group.to_owned(), is_share: listed.is_some_and(Listed::is_share), changes: Vec::new() };
+        let mut plan = Self {
+            group: group.to_owned(),
+            is_share: listed.is_some_and(Listed::is_share),
+            changes: Vec::new(),
+            logs: Vec::new(),
+        };
         let committed = committed::of(brokers, group, plan.is_share).await?;
         for (name, named) in partitions(group, goal, &committed)? {
             let topic = scope::topic(brokers, &name).await?;
@@ -84,6 +91,13 @@ impl Plan {
             }
         }
         Ok(plan)
+    }
+
+    /// For offsets from an earlier plan. Outside its log, an offset makes a member follow its `auto.offset.reset`.
+    pub fn keep_within_logs(&mut self) {
+        for (change, log) in self.changes.iter_mut().zip(&self.logs) {
+            change.after = change.after.max(log.start).min(log.end);
+        }
     }
 
     pub async fn commit(&self, brokers: &mut impl Brokers) -> Result<()> {
@@ -104,6 +118,7 @@ impl Plan {
         let (topic, group) = (key.0, self.group.clone());
         let Some(target) = target else { return Err(Error::NotListed { topic, partition }) };
         let Ok(moved) = moved(&target, known) else { return Err(Error::NothingToShift { topic, partition }) };
+        self.logs.push(known.earliest..known.latest);
         self.changes.push(Change { group, topic, partition, before, after: moved.offset, wanted: moved.wanted });
         Ok(())
     }

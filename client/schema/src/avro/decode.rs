@@ -7,7 +7,7 @@ use crate::error::misfit;
 use crate::json::{Json, Members};
 use crate::limits::{Room, Steps, Walk};
 use crate::origin::{Branches, Pointer};
-use crate::{Error, Result, decimal};
+use crate::{Error, OPAQUE_MEMBER, Result, decimal};
 
 pub(crate) fn decode(avro: &Avro, bytes: &[u8], room: Room) -> Result<Json> {
     Decoder::new(avro, bytes, room, None).whole::<true>()
@@ -123,18 +123,33 @@ impl<'a> Decoder<'a> {
         std::str::from_utf8(self.sized()?).map_err(|_| misfit!("a string is not UTF-8"))
     }
 
-    /// Reads the blocks of an array or a map.
-    fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
-        loop {
-            let count = self.long()?;
-            if count == 0 {
-                return Ok(());
-            }
-            if count < 0 {
-                self.count()?;
-            }
-            (0..count.unsigned_abs()).try_for_each(|_| item(self))?;
+    /// The number of items in the next block of an array or a map. The last block has none.
+    fn block(&mut self) -> Result<u64> {
+        let count = self.long()?;
+        if count < 0 {
+            self.count()?;
         }
+        Ok(count.unsigned_abs())
+    }
+
+    fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
+        while let count @ 1.. = self.block()? {
+            (0..count).try_for_each(|_| item(self))?;
+        }
+        Ok(())
+    }
+
+    /// Items that take no bytes are all alike, so the first one stands for a short block.
+    fn skip_items(&mut self, item: TypeId) -> Result<()> {
+        const SHORT_BLOCK_ITEMS: u64 = 8192;
+        while let count @ 1.. = self.block()? {
+            let bytes_before = self.bytes.len();
+            self.value::<false>(item)?;
+            if self.bytes.len() < bytes_before || count > SHORT_BLOCK_ITEMS {
+                (1..count).try_for_each(|_| self.value::<false>(item).map(drop))?;
+            }
+        }
+        Ok(())
     }
 
     fn value<const KEEP: bool>(&mut self, id: TypeId) -> Result<Json> {
@@ -163,6 +178,7 @@ impl<'a> Decoder<'a> {
                 }
                 members.map_or(Json::Null, Json::Object)
             }
+            Kind::Array(inner) if !is_counted => self.skip_items(*inner).map(|()| Json::Null)?,
             Kind::Array(inner) => {
                 let mut items = Vec::new();
                 self.blocks(|decoder| decoder.value::<KEEP>(*inner).map(|item| items.extend(KEEP.then_some(item))))?;
@@ -179,7 +195,12 @@ impl<'a> Decoder<'a> {
                 keep::<KEEP>(|| Json::Object(members.into_iter().collect()))
             }
             Kind::String if self.listener.is_some() => {
-                self.string().map(|text| self.tell(text)).map(|()| Json::Null)?
+                let bytes = self.sized()?;
+                match str::from_utf8(bytes) {
+                    Ok(text) => self.tell(text),
+                    Err(_) => opaque(bytes).tell(&mut |word| self.tell(word)),
+                }
+                Json::Null
             }
             _ if self.listener.is_some() => {
                 let scalar = self.leaf::<true>(one)?;
@@ -221,6 +242,7 @@ impl<'a> Decoder<'a> {
                 let name = decoder.string()?;
                 decoder.note_branches(*value, &Pointer::Member(at, name), taken)
             })?,
+            Kind::String => drop(self.sized()?),
             _ => drop(self.leaf::<false>(&avro[id])?),
         }
         self.walk.leave();
@@ -249,7 +271,10 @@ impl<'a> Decoder<'a> {
             }
             Kind::Float => self.array().map(|bytes| keep::<KEEP>(|| Json::from_float(f32::from_le_bytes(bytes)))),
             Kind::Double => self.array().map(|bytes| keep::<KEEP>(|| Json::from_double(f64::from_le_bytes(bytes)))),
-            Kind::String => self.string().map(|text| keep::<KEEP>(|| text.into())),
+            Kind::String if KEEP => {
+                self.sized().map(|bytes| str::from_utf8(bytes).map_or_else(|_| opaque(bytes), Json::from))
+            }
+            Kind::String => self.string().map(|_| Json::Null),
             Kind::Bytes | Kind::Fixed(_) => {
                 let bytes = if let Kind::Fixed(size) = one.kind { self.take(size)? } else { self.sized()? };
                 let value = keep::<KEEP>(|| binary(one, bytes));
@@ -265,6 +290,11 @@ impl<'a> Decoder<'a> {
             _ => Ok(Json::Null),
         }
     }
+}
+
+/// For a string that is not UTF-8.
+fn opaque(bytes: &[u8]) -> Json {
+    Json::object([(OPAQUE_MEMBER, BASE64_STANDARD.encode(bytes).into())])
 }
 
 fn binary(one: &Type, bytes: &[u8]) -> Json {

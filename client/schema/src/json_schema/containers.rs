@@ -63,13 +63,16 @@ impl Rest {
 
 impl Object {
     /// With patterns, an object never counts as open.
-    fn openness(&self, schema: &JsonSchema, name: &str) -> Openness {
-        let matching = self.patterns.iter().find(|(pattern, _)| pattern.matches(name));
-        match (matching, self.rest.openness(schema)) {
-            (Some((_, id)), _) => Openness::Covered(*id),
-            (None, Openness::Open) if !self.patterns.is_empty() => Openness::Closed,
-            (None, other) => other,
+    fn openness(&self, schema: &JsonSchema, name: &str) -> Result<Openness> {
+        for (pattern, id) in &self.patterns {
+            if pattern.matches(name)? {
+                return Ok(Openness::Covered(*id));
+            }
         }
+        Ok(match self.rest.openness(schema) {
+            Openness::Open if !self.patterns.is_empty() => Openness::Closed,
+            other => other,
+        })
     }
 }
 
@@ -171,7 +174,7 @@ impl Comparison<'_> {
         }
         for (name, &written) in writer.properties.iter().filter(|(name, _)| !reader.properties.contains_key(*name)) {
             self.reasons.descend(format_args!("properties/{name}"));
-            self.removed(&PROPERTIES, reader.openness(self.reader, name), written)?;
+            self.removed(&PROPERTIES, reader.openness(self.reader, name)?, written)?;
             self.reasons.ascend();
         }
         self.dependencies(reader, writer)?;
@@ -191,7 +194,7 @@ impl Comparison<'_> {
             return self.nodes(read, written);
         }
         let (missing, free) = ("requires a property that is missing in", "has a schema for a property that is free in");
-        match writer.openness(self.writer, name) {
+        match writer.openness(self.writer, name)? {
             Openness::Open if matches!(self.reader[read].kind, Kind::Anything) => {}
             Openness::Open if must_be_sent => {
                 self.reasons.add("REQUIRED_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL", missing)

@@ -1,5 +1,12 @@
 //! Patterns that only Java takes. Confluent's serializers validate with Java's engine, so stored schemas have them.
 
+use crate::Result;
+use crate::error::invalid;
+
+/// Java's `\p{…}` that are POSIX classes.
+const POSIX_CLASSES: [&str; 12] =
+    ["Alnum", "Alpha", "Blank", "Cntrl", "Digit", "Graph", "Lower", "Print", "Punct", "Space", "Upper", "XDigit"];
+
 #[derive(Clone, Copy)]
 pub(super) enum Dialect {
     EcmaScript,
@@ -8,12 +15,20 @@ pub(super) enum Dialect {
 
 impl Dialect {
     /// The pattern as the validator must get it.
-    pub(super) fn spell(self, pattern: &str) -> String {
+    pub(super) fn spell(self, pattern: &str) -> Result<String> {
         match self {
-            Self::EcmaScript => pattern.to_owned(),
-            Self::Java => from_java(pattern),
+            Self::EcmaScript if would_be_misread(pattern) => {
+                Err(invalid!("the pattern {pattern:.200} is not ECMAScript's"))
+            }
+            Self::EcmaScript => Ok(pattern.to_owned()),
+            Self::Java => Ok(from_java(pattern)),
         }
     }
+}
+
+/// As ECMAScript these compile, with another meaning.
+fn would_be_misread(pattern: &str) -> bool {
+    ["[[:", "&&[", r"\<", r"\>", r"\p{Punct}"].iter().any(|part| pattern.contains(part))
 }
 
 /// In the syntax of `fancy-regex`, whose own `\d`, `\s` and `\w` go beyond ASCII.
@@ -30,6 +45,11 @@ fn from_java(pattern: &str) -> String {
             spelled += class;
             // In `[\w-.]` the dash begins no range.
             spelled.extend(rest.starts_with('-').then_some('\\'));
+        } else if let Some((name, after)) = escaped.strip_prefix("p{").and_then(|named| named.split_once('}'))
+            && POSIX_CLASSES.contains(&name)
+        {
+            spelled += &format!("[[:{}:]]", name.to_lowercase());
+            rest = after;
         } else if first == Some('Q') {
             let (quoted, after) = rest.split_once(r"\E").unwrap_or((rest, ""));
             spelled.extend(quoted.chars().map(literal));

@@ -1,6 +1,6 @@
 //! The targets of `$ref`: the schema and its references, by their names and by every `$id` and anchor in them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
 use crate::Result;
@@ -20,15 +20,31 @@ pub(super) enum Draft {
     Modern,
 }
 
-impl Draft {
-    fn named(url: &str) -> Option<Self> {
-        match url.split_once("://json-schema.org/")?.1.trim_end_matches('#') {
-            "draft-04/schema" => Some(Self::Four),
-            "draft-06/schema" => Some(Self::Six),
-            "draft-07/schema" => Some(Self::Seven),
-            "draft/2019-09/schema" | "draft/2020-12/schema" => Some(Self::Modern),
-            _ => None,
-        }
+/// A draft's own schema.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct MetaSchema {
+    pub(super) url: &'static str,
+    pub(super) draft: Draft,
+}
+
+impl MetaSchema {
+    const DEFAULT: Self = Self { url: "http://json-schema.org/draft-07/schema", draft: Draft::Seven };
+    const ALL: [Self; 5] = [
+        Self { url: "http://json-schema.org/draft-04/schema", draft: Draft::Four },
+        Self { url: "http://json-schema.org/draft-06/schema", draft: Draft::Six },
+        Self::DEFAULT,
+        Self { url: "https://json-schema.org/draft/2019-09/schema", draft: Draft::Modern },
+        Self { url: "https://json-schema.org/draft/2020-12/schema", draft: Draft::Modern },
+    ];
+
+    /// With any scheme.
+    pub(super) fn named(url: &str) -> Option<Self> {
+        let (_, wanted) = url.trim_end_matches('#').split_once("://")?;
+        Self::ALL.into_iter().find(|meta| meta.url.split_once("://").is_some_and(|(_, rest)| rest == wanted))
+    }
+
+    fn of(schema: &Json) -> Option<Self> {
+        Self::named(schema.get("$schema")?.as_str()?)
     }
 }
 
@@ -36,14 +52,22 @@ impl Draft {
 #[derive(Clone)]
 pub(super) struct Located<'a> {
     pub(super) json: &'a Json,
+    /// That of the document, by which schemas are compared.
     pub(super) draft: Draft,
+    /// That of the nearest resource, by which payloads are checked.
+    pub(super) meta: MetaSchema,
     base: Rc<str>,
+    /// The subschema that has that base. Another may have the same.
+    resource: &'a Json,
+    /// Before 2019-09, an id beside `$ref` does not change that reference's base.
+    outer_base: Option<Rc<str>>,
 }
 
 impl<'a> Located<'a> {
-    pub(super) fn document(json: &'a Json, url: &str, fallback: Draft) -> Self {
-        let draft = json.get("$schema").and_then(Json::as_str).and_then(Draft::named).unwrap_or(fallback);
-        Self { json, draft, base: url.into() }.at(json)
+    fn document(json: &'a Json, url: &str, fallback: MetaSchema) -> Self {
+        let meta = MetaSchema::of(json).unwrap_or(fallback);
+        let outside = Self { json, draft: meta.draft, meta, base: url.into(), resource: json, outer_base: None };
+        Self { outer_base: None, ..outside.at(json) }
     }
 
     fn id(&self) -> Option<&'a str> {
@@ -52,15 +76,18 @@ impl<'a> Located<'a> {
     }
 
     pub(super) fn at(&self, json: &'a Json) -> Self {
-        let mut inner = Self { json, ..self.clone() };
+        let mut inner = Self { json, outer_base: None, ..self.clone() };
         if let Some(id) = inner.id() {
             inner.base = self.url_of(id.split('#').next().unwrap_or_default()).into();
+            inner.resource = if inner.base == self.base { self.resource } else { json };
+            inner.meta = MetaSchema::of(json).unwrap_or(self.meta);
+            inner.outer_base = (self.draft < Draft::Modern).then(|| Rc::clone(&self.base));
         }
         inner
     }
 
     /// Resolves a URL without a fragment against the base, as RFC 3986 does.
-    pub(super) fn url_of(&self, relative: &str) -> String {
+    fn url_of(&self, relative: &str) -> String {
         if relative.is_empty() {
             return self.base.to_string();
         }
@@ -80,6 +107,7 @@ impl<'a> Located<'a> {
                 other => segments.push(other),
             }
         }
+        segments.extend(relative.ends_with('/').then_some(""));
         segments.join("/")
     }
 }
@@ -88,17 +116,47 @@ impl<'a> Located<'a> {
 pub(super) struct Documents<'a> {
     /// An anchor's key is its document's URL, `#` and its name.
     by_url: HashMap<String, Located<'a>>,
+    /// The resources that have a `$dynamicAnchor` or a `$recursiveAnchor`.
+    dynamic: HashSet<Rc<str>>,
 }
 
+/// The resources with dynamic anchors that a check has entered, the outermost first.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub(super) struct DynamicScope(Vec<Rc<str>>);
+
 impl<'a> Documents<'a> {
-    pub(super) fn add(&mut self, names: &[&str], document: &Located<'a>) {
+    /// Also returns the root's place.
+    pub(super) fn of(root: &'a Json, imports: &'a [(String, Json)]) -> (Self, Located<'a>) {
+        let root = Located::document(root, "", MetaSchema::DEFAULT);
+        let mut documents = Self::default();
+        documents.add(&[], &root);
+        for (name, json) in imports {
+            let url = root.url_of(name.trim_end_matches('#'));
+            documents.add(&[&url, name], &Located::document(json, &url, root.meta));
+        }
+        (documents, root)
+    }
+
+    fn add(&mut self, names: &[&str], document: &Located<'a>) {
         for name in names.iter().chain([&&*document.base]) {
             self.by_url.entry((*name).to_owned()).or_insert_with(|| document.clone());
         }
-        self.index(document);
+        // The outermost place with a name keeps it, because an inner one may be data, such as an example.
+        let mut unread = VecDeque::from([document.clone()]);
+        while let Some(place) = unread.pop_front() {
+            self.index(&place);
+            let members = place.json.as_object().into_iter().flat_map(|members| members.values());
+            let inner = members.chain(place.json.as_array().into_iter().flatten());
+            unread.extend(
+                inner.filter(|json| matches!(json, Json::Object(_) | Json::Array(_))).map(|json| place.at(json)),
+            );
+        }
     }
 
     fn index(&mut self, place: &Located<'a>) {
+        if place.json.get("$dynamicAnchor").or(place.json.get("$recursiveAnchor")).is_some() {
+            self.dynamic.insert(Rc::clone(&place.base));
+        }
         if place.id().is_some() {
             self.by_url.entry(place.base.to_string()).or_insert_with(|| place.clone());
         }
@@ -107,19 +165,42 @@ impl<'a> Documents<'a> {
         for anchor in anchors.into_iter().chain([in_id]).flatten() {
             self.by_url.entry(format!("{}#{anchor}", place.base)).or_insert_with(|| place.clone());
         }
-        match place.json {
-            Json::Array(items) => items.iter().for_each(|item| self.index(&place.at(item))),
-            Json::Object(members) => members.values().for_each(|member| self.index(&place.at(member))),
-            _ => {}
-        }
+    }
+
+    pub(super) fn enter(&self, scope: &DynamicScope, place: &Located<'a>) -> DynamicScope {
+        let is_further = self.dynamic.contains(&place.base) && !scope.0.contains(&place.base);
+        DynamicScope(scope.0.iter().chain(is_further.then_some(&place.base)).cloned().collect())
+    }
+
+    /// The outermost place that has the same dynamic anchor as a reference's first target.
+    pub(super) fn outermost(&self, scope: &DynamicScope, first: &Located<'a>, fragment: &str) -> Option<Located<'a>> {
+        let (keyword, anchor, suffix) = match fragment {
+            "" => ("$recursiveAnchor", Json::Bool(true), String::new()),
+            name => ("$dynamicAnchor", name.into(), format!("#{name}")),
+        };
+        let has_anchor = |place: &&Located<'a>| place.json.get(keyword) == Some(&anchor);
+        let mut candidates = scope.0.iter().filter_map(|base| self.by_url.get(&format!("{base}{suffix}")));
+        candidates.find(has_anchor).filter(|_| has_anchor(&first)).cloned()
     }
 
     pub(super) fn resolve(&self, from: &Located<'a>, reference: &str) -> Result<Located<'a>> {
+        if let Some(pointer) = reference.strip_prefix("#/")
+            && let Some(found) = follow(&Located { json: from.resource, ..from.clone() }, pointer)
+        {
+            return Ok(found);
+        }
+        // A fragment alone stays within its resource, as bundlers mean it.
+        if let Some(base) = from.outer_base.clone().filter(|_| !reference.starts_with('#'))
+            && let Ok(found) = self.resolve(&Located { base, outer_base: None, ..from.clone() }, reference)
+        {
+            return Ok(found);
+        }
+
         let (relative, fragment) = reference.split_once('#').unwrap_or((reference, ""));
         let url = from.url_of(relative);
         let Some(document) = self.by_url.get(&url).or_else(|| self.by_url.get(relative)) else {
             let missing = || invalid!("$ref {reference:.200} is never fetched: add a reference named {relative:.200}");
-            return Draft::named(&url).map(|_| from.at(&ANYTHING)).ok_or_else(missing);
+            return MetaSchema::named(&url).map(|_| from.at(&ANYTHING)).ok_or_else(missing);
         };
         let found = match fragment.strip_prefix('/') {
             Some(pointer) => follow(document, pointer),

@@ -19,23 +19,17 @@ pub(crate) fn load(text: &str, imports: &[Import<'_>]) -> Result<JsonSchema> {
     document.respell(Number::through_big_decimal);
     let imported = imports.iter().map(|import| {
         json::parse(import.text, Dialect::JSON_SCHEMA)
+            .map(|document| (import.name.to_owned(), document))
             .map_err(|error| invalid!("in reference {:.200}: {error}", import.name))
     });
-    let imported = imported.collect::<Result<Vec<_>>>()?;
+    let imports = imported.collect::<Result<Vec<_>>>()?;
 
-    let root = Located::document(&document, "", Draft::Seven);
-    let mut documents = Documents::default();
-    documents.add(&[], &root);
-    for (import, json) in imports.iter().zip(&imported) {
-        let url = root.url_of(import.name.trim_end_matches('#'));
-        documents.add(&[&url, import.name], &Located::document(json, &url, root.draft));
-    }
+    let (documents, root) = Documents::of(&document, &imports);
     let (loaded, patterns, walk) = (HashMap::new(), HashMap::new(), Walk::of_schema());
     let mut loader = Loader { documents, nodes: Vec::new(), loaded, unresolved: Vec::new(), patterns, walk };
     let root = loader.schema(&root)?;
     loader.link()?;
     let nodes = loader.nodes;
-    let imports = imports.iter().map(|import| import.name.to_owned()).zip(imported).collect();
     Ok(JsonSchema { document, imports, nodes, root, validator: OnceLock::new() })
 }
 

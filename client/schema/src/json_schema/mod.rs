@@ -188,19 +188,8 @@ impl JsonSchema {
         Some(Column { takes_text, takes_null: parts.iter().any(|kind| matches!(kind, Kind::Null)) })
     }
 
-    fn compile(&self) -> Result<Validator> {
-        for node in &self.nodes {
-            if let Kind::Number(numeric) = &node.kind
-                && numeric.multiple_of.as_ref().is_some_and(|divisor| divisor.as_f64() <= 0.0)
-            {
-                return Err(Error::Unchecked("multipleOf must be above 0".to_owned()));
-            }
-        }
-        Validator::compile(&self.document, &self.imports)
-    }
-
     pub(crate) fn check(&self, payload: &[u8]) -> Result<()> {
-        let validator = self.validator.get_or_init(|| self.compile());
+        let validator = self.validator.get_or_init(|| Validator::compile(&self.document, &self.imports));
         let validator = validator.as_ref().map_err(Error::clone)?;
         // The parser of `serde_json` stops at 128 levels, and gives one name of a member a meaning of its own.
         validator.check(&standard::into_value(crate::json_payload(payload)?))

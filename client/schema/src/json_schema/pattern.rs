@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 use regex_syntax::ast::ErrorKind;
 
 use super::validate::Validator;
-use crate::Result;
 use crate::error::invalid;
 use crate::json::Json;
+use crate::{Error, Result};
 
 /// Longer patterns are stored without a check of their syntax.
 const SOURCE_BYTES_MAX: usize = 8192;
@@ -15,7 +15,7 @@ const SOURCE_BYTES_MAX: usize = 8192;
 #[derive(Clone)]
 pub(super) struct Pattern {
     pub(super) source: Arc<str>,
-    compiled: Arc<OnceLock<Option<Validator>>>,
+    compiled: Arc<OnceLock<Result<Validator>>>,
 }
 
 impl Pattern {
@@ -40,9 +40,11 @@ impl Pattern {
         Ok(Self { source: source.into(), compiled: Arc::default() })
     }
 
-    /// A pattern that does not compile matches nothing.
-    pub(super) fn matches(&self, text: &str) -> bool {
-        let compile = || Validator::compile(&Json::object([("pattern", (*self.source).into())]), &[]).ok();
-        self.compiled.get_or_init(compile).as_ref().is_some_and(|pattern| pattern.check(&text.into()).is_ok())
+    pub(super) fn matches(&self, text: &str) -> Result<bool> {
+        let compile = || Validator::compile(&Json::object([("pattern", (*self.source).into())]), &[]);
+        match self.compiled.get_or_init(compile).as_ref().map_err(Error::clone)?.check(&text.into()) {
+            Err(Error::Payload(_)) => Ok(false),
+            checked => checked.map(|()| true),
+        }
     }
 }

@@ -1,61 +1,79 @@
 //! Rewrites a stored schema for the validator, which knows only the specification.
 //!
-//! Confluent's registry also takes any text as the name of a reference, any `$schema`, and `$defs` for `definitions`.
+//! Registries also take any text as an id or as the name of a reference, and `$defs` for `definitions`. So references
+//! are resolved here, as for a comparison. Each target becomes a document that has nothing but rules.
 
-use std::collections::HashSet;
-use std::sync::Arc;
+use std::collections::{HashMap, HashSet};
 
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::{Map, Value, json};
 
 use super::dialect::Dialect;
-use crate::json::Json;
+use super::documents::{Documents, Draft, DynamicScope, Located, MetaSchema};
+use crate::Result;
+use crate::error::invalid;
+use crate::json::{Json, Members};
+use crate::limits::Walk;
 
-/// The base of names that are no URLs.
-const ORIGIN: &str = "json-schema://registry";
-pub(super) const ROOT_URL: &str = "json-schema://registry/.root";
-
-const DRAFT_4: &str = "http://json-schema.org/draft-04/schema";
-const DRAFT_7: &str = "http://json-schema.org/draft-07/schema";
-const DRAFTS: [&str; 5] = [
-    DRAFT_4,
-    "http://json-schema.org/draft-06/schema",
-    DRAFT_7,
-    "https://json-schema.org/draft/2019-09/schema",
-    "https://json-schema.org/draft/2020-12/schema",
-];
-
-/// Generators put these into names, as in `#/definitions/List<Item>`.
-const NOT_IN_URLS: &AsciiSet = &CONTROLS
-    .add(b' ')
-    .add(b'"')
-    .add(b'<')
-    .add(b'>')
-    .add(b'[')
-    .add(b']')
-    .add(b'\\')
-    .add(b'^')
-    .add(b'`')
-    .add(b'{')
-    .add(b'|')
-    .add(b'}');
+/// The member of a `not` that stands for a choice, with the words for its failure.
+pub(super) const COMPLAINT: &str = "title";
 const ANNOTATIONS: [&str; 6] = ["title", "description", "$comment", "deprecated", "examples", "default"];
 
-pub(super) struct Standard {
-    pub(super) root: Arc<Value>,
-    /// By URL.
-    pub(super) imports: Vec<(String, Arc<Value>)>,
+/// The value of a keyword.
+enum Shape {
+    Data,
+    /// A schema, a list of them, or a list of names.
+    Schemas,
+    /// Those by name.
+    Members,
+    Choice,
+    Reference,
 }
 
-pub(super) fn standardize(root: &Json, imports: &[(String, Json)], dialect: Dialect) -> Standard {
-    let mut documents = imports.iter().map(|(_, document)| document).chain([root]);
-    let keeps_branches = documents.any(points_at_a_branch);
-    let of_root = Rewriter { imports, document: root, draft: DRAFT_7, keeps_branches, dialect }.within(root);
-
-    let import = |(name, document): &(String, Json)| {
-        (url_of(name), Rewriter { document, ..of_root }.within(document).document())
+/// `None` for a keyword that is no rule in this draft.
+fn shape_of(keyword: &str, draft: Draft) -> Option<Shape> {
+    let (shape, first_draft) = match keyword {
+        "type" | "enum" | "const" | "pattern" | "multipleOf" | "uniqueItems" => (Shape::Data, Draft::Four),
+        "minimum" | "maximum" | "exclusiveMinimum" | "exclusiveMaximum" => (Shape::Data, Draft::Four),
+        "minLength" | "maxLength" | "minItems" | "maxItems" | "minProperties" | "maxProperties" => {
+            (Shape::Data, Draft::Four)
+        }
+        "minContains" | "maxContains" => (Shape::Data, Draft::Modern),
+        "required" | "allOf" | "not" | "items" | "additionalItems" | "additionalProperties" => {
+            (Shape::Schemas, Draft::Four)
+        }
+        "contains" | "propertyNames" => (Shape::Schemas, Draft::Six),
+        "if" | "then" | "else" => (Shape::Schemas, Draft::Seven),
+        "prefixItems" | "unevaluatedItems" | "unevaluatedProperties" => (Shape::Schemas, Draft::Modern),
+        "properties" | "patternProperties" | "dependencies" => (Shape::Members, Draft::Four),
+        "dependentRequired" | "dependentSchemas" => (Shape::Members, Draft::Modern),
+        "oneOf" | "anyOf" => (Shape::Choice, Draft::Four),
+        "$ref" => (Shape::Reference, Draft::Four),
+        "$dynamicRef" | "$recursiveRef" => (Shape::Reference, Draft::Modern),
+        _ => return None,
     };
-    Standard { root: of_root.document(), imports: imports.iter().map(import).collect() }
+    (draft >= first_draft).then_some(shape)
+}
+
+pub(super) struct Standard {
+    /// A reference to the first document.
+    pub(super) root: Value,
+    /// By URL.
+    pub(super) documents: Vec<(String, Value)>,
+}
+
+pub(super) fn standardize(root: &Json, imports: &[(String, Json)], dialect: Dialect) -> Result<Standard> {
+    let (documents, root) = Documents::of(root, imports);
+    let mut rewriter =
+        Rewriter { documents, dialect, urls: HashMap::new(), unwritten: Vec::new(), walk: Walk::of_schema() };
+    let mut standard = Standard { root: rewriter.link(root, &DynamicScope::default()), documents: Vec::new() };
+    while let Some((url, place, scope)) = rewriter.unwritten.pop() {
+        let mut document = rewriter.schema(&place, &scope)?;
+        if let Value::Object(members) = &mut document {
+            members.insert("$schema".to_owned(), place.meta.url.into());
+        }
+        standard.documents.push((url, document));
+    }
+    Ok(standard)
 }
 
 /// Integers of up to 64 bits stay exact, and other numbers become doubles.
@@ -85,169 +103,165 @@ fn without_repeats(items: &[Json]) -> Value {
     items.iter().filter(|item| seen.insert(item.identity())).map(value_of).collect()
 }
 
-/// Whether `url` can be the import with the URL `own`, seen from another base.
-pub(super) fn is_relative_part(own: &str, url: &str) -> bool {
-    own.strip_prefix(ORIGIN).is_some_and(|path| url.ends_with(path))
-}
-
-fn escaped(url: &str) -> String {
-    utf8_percent_encode(url, NOT_IN_URLS).to_string()
-}
-
-fn url_of(import_name: &str) -> String {
-    let name = escaped(import_name.split('#').next().unwrap_or_default());
-    if name.contains("://") || name.starts_with("urn:") {
-        return name;
-    }
-    // Resolving would drop a leading `..`, and two imports could then have one URL.
-    format!("{ORIGIN}/{}", name.trim_start_matches("./").trim_start_matches('/').replace("../", "_parent_/"))
-}
-
-/// The draft's own spelling of its URL.
-fn draft_named(url: &str) -> Option<&'static str> {
-    let (_, wanted) = url.trim_end_matches('#').split_once("://")?;
-    DRAFTS.into_iter().find(|draft| draft.split_once("://").is_some_and(|(_, rest)| rest == wanted))
-}
-
-fn points_at_a_branch(json: &Json) -> bool {
-    match json {
-        Json::String(text) => text.contains("/oneOf/") || text.contains("/anyOf/"),
-        Json::Array(items) => items.iter().any(points_at_a_branch),
-        Json::Object(members) => members.values().any(points_at_a_branch),
-        _ => false,
-    }
-}
-
-#[derive(Clone, Copy)]
 struct Rewriter<'a> {
-    imports: &'a [(String, Json)],
-    document: &'a Json,
-    /// The URL of a draft, or of an imported meta-schema.
-    draft: &'a str,
-    /// A pointer may count the branches of a `oneOf` or `anyOf`.
-    keeps_branches: bool,
+    documents: Documents<'a>,
     dialect: Dialect,
+    /// By the target's address. Its dynamic references can differ with the scope.
+    urls: HashMap<(*const Json, DynamicScope), String>,
+    unwritten: Vec<(String, Located<'a>, DynamicScope)>,
+    walk: Walk,
 }
 
 impl<'a> Rewriter<'a> {
-    fn import(&self, wanted: &str) -> Option<&'a Json> {
-        self.imports.iter().find(|(name, _)| name.trim_end_matches('#') == wanted).map(|(_, document)| document)
+    /// A reference to the target's document.
+    fn link(&mut self, target: Located<'a>, scope: &DynamicScope) -> Value {
+        let number = self.urls.len();
+        let scope = self.documents.enter(scope, &target);
+        let url = self.urls.entry((target.json, scope.clone())).or_insert_with(|| {
+            let url = format!("json-schema://registry/{number}");
+            self.unwritten.push((url.clone(), target, scope));
+            url
+        });
+        json!({"$ref": url})
     }
 
-    fn within(self, schema: &'a Json) -> Self {
-        let Some(named) = schema.get("$schema").and_then(Json::as_str) else { return self };
-        let other = if self.import(named).is_some() { named } else { self.draft };
-        Self { draft: draft_named(named).unwrap_or(other), ..self }
-    }
+    fn schema(&mut self, place: &Located<'a>, scope: &DynamicScope) -> Result<Value> {
+        let Json::Object(members) = place.json else { return Ok(value_of(place.json)) };
+        self.walk.spend(members.len())?;
+        let draft = place.meta.draft;
+        let scope = &self.documents.enter(scope, place);
+        // Before 2019-09, the keywords beside `$ref` mean nothing.
+        let is_just_a_reference = draft < Draft::Modern && members.contains_key("$ref");
 
-    fn document(self) -> Arc<Value> {
-        let mut document = self.schema(self.document);
-        if let Value::Object(members) = &mut document {
-            members.insert("$schema".to_owned(), self.draft.into());
+        let mut rules = Map::new();
+        let mut further = Vec::new();
+        for (keyword, value) in members.iter().filter(|(keyword, _)| !is_just_a_reference || *keyword == "$ref") {
+            let mut keep = |rule| drop(rules.insert(keyword.clone(), rule));
+            match (shape_of(keyword, draft), value) {
+                (None, _) => {}
+                (Some(Shape::Schemas), _) => keep(self.inner(place, value, scope)?),
+                (Some(Shape::Members), Json::Object(named)) => keep(self.members(place, keyword, named, scope)?),
+                (Some(Shape::Choice), Json::Array(branches)) => {
+                    further.push(choice(keyword, self.alternatives(place, branches, scope)?, draft))
+                }
+                (Some(Shape::Reference), Json::String(text)) => {
+                    further.push(self.reference(place, keyword, text, scope)?)
+                }
+                (Some(_), _) => keep(self.data(keyword, value)?),
+            }
         }
-        Arc::new(document)
+        Ok(joined(rules, further))
     }
 
-    /// An unknown keyword may hold schemas too, because a pointer can lead there.
-    fn schema(self, json: &Json) -> Value {
+    fn inner(&mut self, outer: &Located<'a>, json: &'a Json, scope: &DynamicScope) -> Result<Value> {
+        let place = outer.at(json);
         match json {
             // The validator refuses an object with fewer members than a list of required names has.
-            Json::Array(names) if names.iter().all(|name| name.as_str().is_some()) => without_repeats(names),
-            Json::Array(items) => items.iter().map(|item| self.schema(item)).collect(),
-            Json::Object(members) => {
-                let inner = Rewriter::within(self, json);
-                let mut rewritten = Map::new();
-                for (keyword, value) in members {
-                    rewritten.extend(inner.keyword(keyword, value).map(|value| (keyword.clone(), value)));
-                }
-                Value::Object(rewritten)
-            }
-            scalar => value_of(scalar),
+            Json::Array(names) if names.iter().all(|name| name.as_str().is_some()) => Ok(without_repeats(names)),
+            Json::Array(items) => items.iter().map(|item| self.inner(outer, item, scope)).collect(),
+            _ if place.meta != outer.meta => Ok(self.link(place, scope)),
+            _ => self.schema(&place, scope),
         }
     }
 
-    fn keyword(self, keyword: &str, value: &Json) -> Option<Value> {
-        Some(match (keyword, value) {
-            ("const" | "enum" | "default" | "examples", _) => value_of(value),
-            (
-                "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies" | "dependentSchemas",
-                Json::Object(members),
-            ) => {
-                let spell = |name: &str| {
-                    if keyword == "patternProperties" { self.dialect.spell(name) } else { name.to_owned() }
-                };
-                let mut schemas = Map::new();
-                schemas.extend(members.iter().map(|(name, member)| (spell(name), self.schema(member))));
-                Value::Object(schemas)
-            }
-            ("oneOf" | "anyOf", Json::Array(branches)) if !self.keeps_branches => self.alternatives(branches),
-            ("pattern", Json::String(pattern)) => self.dialect.spell(pattern).into(),
-            ("$schema", Json::String(_)) => self.draft.into(),
-            ("$ref", Json::String(reference)) => self.reference(reference).into(),
-            // Generators repeat a schema's own pointer there.
-            ("$id" | "id", Json::String(id)) if id.starts_with("#/") => return None,
-            ("$id" | "id", Json::String(id)) => escaped(id).into(),
-            _ => self.schema(value),
-        })
+    fn members(
+        &mut self,
+        outer: &Located<'a>,
+        keyword: &str,
+        named: &'a Members,
+        scope: &DynamicScope,
+    ) -> Result<Value> {
+        let mut rewritten = Map::new();
+        for (name, member) in named {
+            let name = if keyword == "patternProperties" { self.dialect.spell(name)? } else { name.clone() };
+            rewritten.insert(name, self.inner(outer, member, scope)?);
+        }
+        Ok(Value::Object(rewritten))
     }
 
-    fn reference(self, reference: &str) -> String {
-        let (name, fragment) = reference.split_once('#').unwrap_or((reference, ""));
-        let (url, target) = match self.import(name) {
-            _ if name.is_empty() => (String::new(), Some(self.document)),
-            Some(import) => (url_of(name), Some(import)),
-            None => (draft_named(name).map_or_else(|| escaped(name), str::to_owned), None),
-        };
-
-        if let Some((target, path)) = target.zip(fragment.strip_prefix("/$defs/")) {
-            let entry = path.split('/').next().unwrap_or_default();
-            let has_entry = |section| target.get(section).and_then(|entries| entries.get(entry)).is_some();
-            if has_entry("definitions") && !has_entry("$defs") {
-                return format!("{url}#/definitions/{}", escaped(path));
+    fn data(&self, keyword: &str, value: &Json) -> Result<Value> {
+        match (keyword, value) {
+            ("pattern", Json::String(pattern)) => self.dialect.spell(pattern).map(Value::from),
+            ("multipleOf", Json::Number(divisor)) if divisor.as_f64() <= 0.0 => {
+                Err(invalid!("multipleOf must be above 0"))
             }
+            _ => Ok(value_of(value)),
         }
-        format!("{url}#{}", escaped(fragment))
+    }
+
+    fn reference(&mut self, from: &Located<'a>, keyword: &str, text: &str, scope: &DynamicScope) -> Result<Value> {
+        let (name, fragment) = text.split_once('#').unwrap_or((text, ""));
+        if let Some(meta) = MetaSchema::named(name) {
+            return Ok(json!({"$ref": format!("{}#{fragment}", meta.url)}));
+        }
+        let first = self.documents.resolve(from, text)?;
+        let dynamic = if keyword == "$ref" { None } else { self.documents.outermost(scope, &first, fragment) };
+        Ok(self.link(dynamic.unwrap_or(first), scope))
     }
 
     /// Joins the branches that are one constant each. The validator tries every branch, but looks an `enum` up.
-    fn alternatives(self, branches: &[Json]) -> Value {
+    fn alternatives(&mut self, outer: &Located<'a>, branches: &'a [Json], scope: &DynamicScope) -> Result<Value> {
         let mut seen = HashSet::new();
         let mut strings = Vec::new();
         let mut numbers = Vec::new();
         let mut rewritten = Vec::new();
         for branch in branches {
             // A repeated constant stays a branch, so that it fails a `oneOf`.
-            match self.constant_of(branch).filter(|constant| seen.insert(constant.identity())) {
+            match constant_of(branch, outer.meta.draft).filter(|constant| seen.insert(constant.identity())) {
                 Some(text @ Json::String(_)) => strings.push(value_of(text)),
                 Some(number) => numbers.push(value_of(number)),
-                None => rewritten.push(self.schema(branch)),
+                None => rewritten.push(self.inner(outer, branch, scope)?),
             }
         }
 
         let lists = [strings, numbers].into_iter().filter(|constants| !constants.is_empty());
-        lists.map(|constants| json!({"enum": constants})).chain(rewritten).collect()
+        Ok(lists.map(|constants| json!({"enum": constants})).chain(rewritten).collect())
     }
+}
 
-    /// The one string or integer that a schema allows, if it has no other rule.
-    fn constant_of(self, schema: &Json) -> Option<&Json> {
-        let constant = match (schema.get("const"), schema.get("enum").and_then(Json::as_array)) {
-            (Some(constant), None) if self.draft != DRAFT_4 => constant,
-            (None, Some([constant])) => constant,
-            _ => return None,
-        };
-        let types: &[&str] = match constant {
-            Json::String(_) => &["string"],
-            _ if constant.as_i64().is_none() => return None,
-            // In draft 4, 1.0 equals 1 but is no integer.
-            _ if self.draft == DRAFT_4 => &["number"],
-            _ => &["number", "integer"],
-        };
-
-        let adds_nothing = |(keyword, value): (&String, &Json)| match keyword.as_str() {
-            "const" | "enum" => true,
-            "type" => value.as_str().is_some_and(|name| types.contains(&name)),
-            other => ANNOTATIONS.contains(&other) || other.starts_with("x-"),
-        };
-        schema.as_object()?.iter().all(adds_nothing).then_some(constant)
+fn joined(mut rules: Map<String, Value>, mut further: Vec<Value>) -> Value {
+    if rules.is_empty() && further.len() == 1 {
+        return further.swap_remove(0);
     }
+    if !further.is_empty() {
+        further.extend(rules.remove_entry("allOf").map(|own| Value::from_iter([own])));
+        rules.insert("allOf".to_owned(), further.into());
+    }
+    Value::Object(rules)
+}
+
+/// A choice that fails with one reason. The validator would list those of every branch, which takes exponential time
+/// in a recursive schema.
+fn choice(keyword: &str, branches: Value, draft: Draft) -> Value {
+    let complaint =
+        if keyword == "oneOf" { "does not fit exactly one branch of oneOf" } else { "fits no branch of anyOf" };
+    let choice = Value::from_iter([(keyword, branches)]);
+    match draft {
+        // Unlike `not`, `if` tells `unevaluatedProperties` what it has seen.
+        Draft::Modern => json!({"if": choice, "else": {"not": {COMPLAINT: complaint}}}),
+        _ => json!({"not": {"not": choice, COMPLAINT: complaint}}),
+    }
+}
+
+/// The one string or integer that a schema allows, if it has no other rule.
+fn constant_of(schema: &Json, draft: Draft) -> Option<&Json> {
+    let constant = match (schema.get("const"), schema.get("enum").and_then(Json::as_array)) {
+        (Some(constant), None) if draft != Draft::Four => constant,
+        (None, Some([constant])) => constant,
+        _ => return None,
+    };
+    let types: &[&str] = match constant {
+        Json::String(_) => &["string"],
+        _ if constant.as_i64().is_none() => return None,
+        // In draft 4, 1.0 equals 1 but is no integer.
+        _ if draft == Draft::Four => &["number"],
+        _ => &["number", "integer"],
+    };
+
+    let adds_nothing = |(keyword, value): (&String, &Json)| match keyword.as_str() {
+        "const" | "enum" => true,
+        "type" => value.as_str().is_some_and(|name| types.contains(&name)),
+        other => ANNOTATIONS.contains(&other) || other.starts_with("x-"),
+    };
+    schema.as_object()?.iter().all(adds_nothing).then_some(constant)
 }

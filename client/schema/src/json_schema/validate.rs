@@ -2,14 +2,14 @@
 //!
 //! `format`, `contentEncoding` and `contentMediaType` are annotations in every draft. Nothing is fetched.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use jsonschema::error::ValidationErrorKind;
-use jsonschema::{PatternCache, PatternOptions, PatternSyntax, Registry, Retrieve, Uri, ValidationError};
-use serde_json::{Value, json};
+use jsonschema::{PatternCache, PatternOptions, PatternSyntax, Registry, ValidationError};
+use serde_json::Value;
 
 use super::dialect::Dialect;
-use super::standard::{self, ROOT_URL, Standard};
+use super::standard::{self, COMPLAINT, Standard};
 use crate::error::misfit;
 use crate::json::Json;
 use crate::limits::PATTERN_COMPILED_BYTES_MAX;
@@ -29,17 +29,14 @@ impl Validator {
     }
 
     fn compile_as(document: &Json, imports: &[(String, Json)], dialect: Dialect) -> Result<Self> {
-        let Standard { root, imports } = standard::standardize(document, imports, dialect);
         let unchecked = |error: &dyn std::fmt::Display| Error::Unchecked(format!("{:.300}", error.to_string()));
+        let Standard { root, documents } =
+            standard::standardize(document, imports, dialect).map_err(|error| unchecked(&error))?;
         let registry = Registry::new()
-            .retriever(Imports(imports.clone()))
-            .extend(imports.into_iter().chain([(ROOT_URL.to_owned(), root)]))
+            .extend(documents)
             .and_then(|documents| documents.prepare())
             .map_err(|error| unchecked(&error))?;
 
-        // The library checks only the outermost schema against its meta-schema. Registries store schemas that fail
-        // that check in harmless ways, such as a name that `required` has twice.
-        let outermost = json!({"$ref": ROOT_URL});
         let syntax = match dialect {
             Dialect::EcmaScript => PatternSyntax::Ecma262,
             Dialect::Java => PatternSyntax::Engine,
@@ -51,11 +48,9 @@ impl Validator {
             .offline()
             .with_registry(&registry)
             .should_validate_formats(false)
-            .without_content_media_type_support("application/json")
-            .without_content_encoding_support("base64")
             .with_pattern_options(limits.syntax(syntax))
             .with_pattern_cache(shared_patterns())
-            .build(&outermost)
+            .build(&root)
             .map(Self)
             .map_err(|error| unchecked(&error))
     }
@@ -77,7 +72,13 @@ fn reason(error: &ValidationError<'_>) -> Error {
     };
     let place = error.instance_path().as_str();
     let separator = if place.is_empty() { "" } else { ": " };
-    let located = format!("{place:.300}{separator}{:.300}", error.masked_with(value).to_string());
+    let complaint = match error.kind() {
+        ValidationErrorKind::Not { schema } => {
+            format!("{value} {}", schema.get(COMPLAINT).and_then(Value::as_str).unwrap_or("fits the schema under not"))
+        }
+        _ => error.masked_with(value).to_string(),
+    };
+    let located = format!("{place:.300}{separator}{complaint:.300}");
     match error.kind() {
         ValidationErrorKind::BacktrackLimitExceeded { .. } | ValidationErrorKind::Referencing(_) => {
             Error::Unchecked(located)
@@ -103,15 +104,4 @@ fn shared_patterns() -> PatternCache {
     let shared = shared.get_or_insert_default();
     shared.schemas += 1;
     shared.patterns.clone()
-}
-
-/// Finds an import with a relative name from any base.
-struct Imports(Vec<(String, Arc<Value>)>);
-
-impl Retrieve for Imports {
-    fn retrieve(&self, url: &Uri<String>) -> std::result::Result<Value, Box<dyn std::error::Error + Send + Sync>> {
-        let named = self.0.iter().filter(|(own, _)| standard::is_relative_part(own, url.as_str()));
-        // The library also asks for the references of unused definitions. The loader has found all others.
-        Ok(named.max_by_key(|(own, _)| own.len()).map_or(Value::Bool(false), |(_, import)| Value::clone(import)))
-    }
 }

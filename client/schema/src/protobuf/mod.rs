@@ -15,6 +15,7 @@ mod pool;
 mod print;
 mod sample;
 mod schemaless;
+mod strings;
 mod syntax;
 mod to_descriptor;
 mod tokens;
@@ -150,6 +151,12 @@ impl Protobuf {
             Some(index)
         });
         indexes.collect::<Option<_>>().ok_or_else(|| misfit!("the schema has no message {message}"))
+    }
+
+    /// The name of a message here, also if it had another package.
+    pub(crate) fn counterpart<'a>(&self, name: &'a str) -> Option<&'a str> {
+        let mut ends = std::iter::successors(Some(name), |name| Some(name.split_once('.')?.1));
+        ends.find(|end| self.path_of(Some(end)).is_ok())
     }
 
     /// The package, with its messages.

@@ -10,6 +10,7 @@ use prost_reflect::{
 };
 use serde_json::ser::{CompactFormatter, Formatter};
 
+use super::strings;
 use super::unmapped;
 use crate::error::misfit;
 use crate::json::{self, Json};
@@ -24,7 +25,10 @@ fn broken(error: impl std::fmt::Display) -> Error {
 
 pub(super) fn decode(descriptor: MessageDescriptor, bytes: &[u8], room: Room) -> Result<Json> {
     { room }.take(bytes.len() * Room::MESSAGE_FACTOR)?;
-    let message = DynamicMessage::decode(descriptor, bytes).map_err(broken)?;
+    let message = DynamicMessage::decode(descriptor.clone(), bytes).or_else(|error| {
+        let readable = strings::made_readable(&descriptor, bytes, 0).ok_or_else(|| broken(error))?;
+        DynamicMessage::decode(descriptor, readable.as_slice()).map_err(broken)
+    })?;
     match to_json(&message, &mut { room }) {
         Err(Error::Payload(_)) => unmapped::to_json(message, room),
         mapped => mapped,
@@ -200,6 +204,7 @@ fn check_field(field: &FieldDescriptor, wire_type: WireType, bytes: &mut &[u8], 
                 bytes.split_off(..length as usize).ok_or_else(|| misfit!("the payload ends too early"))?;
             match &kind {
                 Kind::Message(inner) => check_fields(inner, &mut content, None, walk),
+                Kind::String if strings::takes_any_bytes(field) => Ok(()),
                 Kind::String => std::str::from_utf8(content).map(drop).map_err(|_| misfit!("the string is not UTF-8")),
                 Kind::Bytes => Ok(()),
                 _ => std::iter::from_fn(|| (!content.is_empty()).then(|| skip(&mut content))).collect(),

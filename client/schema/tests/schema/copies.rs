@@ -6,7 +6,7 @@ use rand::{Rng as _, SeedableRng as _};
 use thalweg_schema::Format::{Avro, Json, Protobuf};
 use thalweg_schema::limits::Room;
 use thalweg_schema::wire::{Framed, SchemaKey, Side};
-use thalweg_schema::{Encoder, Notation, Result, Schema};
+use thalweg_schema::{Conversions, Encoder, Notation, Origin, Result, Schema};
 
 use crate::payloads::{encode, samples};
 use crate::{parse, proto};
@@ -126,4 +126,48 @@ fn an_event_becomes_no_other_in_another_schema() {
     }
     let unnamed = produce(&union(&["Paid", "Cancelled"]), r#"{"order":17}"#, r#"{"id":7}"#);
     assert!(unnamed.unwrap_err().to_string().contains("fits both Paid and Cancelled"));
+}
+
+#[test]
+fn a_message_keeps_its_name_in_another_order_and_package() {
+    let source = parse(Protobuf, "package v1; message Paid {} message Cancelled {}").unwrap();
+    let target = parse(Protobuf, "package v2; message Cancelled {} message Paid {}").unwrap();
+    for (before, after) in [(&b"\0"[..], &b"\x02\x02"[..]), (b"\x02\x02", b"\0")] {
+        let (value, origin) = consume(&source, before);
+        assert_eq!(produce(&target, &value, &origin).unwrap(), after);
+        let origin: Origin = origin.parse().unwrap();
+        assert!(origin.may_be_from(&source) && !origin.may_be_from(&target));
+    }
+}
+
+#[test]
+fn two_types_do_not_become_one() {
+    let event = |name: &str| parse(Avro, &format!(r#"{{"type":"record","name":"{name}","fields":[]}}"#)).unwrap();
+    let mut conversions = Conversions::default();
+    let mut admit =
+        |name| conversions.admit(Notation::Decoded { origin: &consume(&event(name), b"").1 }, &event("Payment"), None);
+    assert_eq!(admit("Paid").unwrap().unwrap(), "the type Paid becomes Payment");
+    assert_eq!(admit("v2.Paid"), Ok(None));
+    assert!(admit("Cancelled").unwrap_err().to_string().contains("both Paid and Cancelled"));
+}
+
+#[test]
+fn an_undecoded_part_gets_no_second_id() {
+    let schema = parse(Avro, r#""string""#).unwrap();
+    let encoder = Encoder { schema: &schema, side: Side::Key, key: KEY, message: None };
+    let encode = |text: &[u8]| encoder.encode(text, Notation::Text, &mut Vec::new());
+    assert_eq!(encode(br#""\u0000\u0000\u0000\u0000\u0007\u0004DE""#).unwrap(), b"\0\0\0\0\x07\x04DE");
+    assert!(encode(b"\0\0\0\0\x08\x04DE").is_err());
+}
+
+#[test]
+fn a_string_in_latin_1_costs_only_its_field() {
+    let avro = parse(Avro, r#"{"type":"array","items":"string"}"#).unwrap();
+    assert_eq!(consume(&avro, b"\x04\x02\xe9\x02a\0").0, r#"[{"@bytes":"6Q=="},"a"]"#);
+
+    let proto2 = parse(Protobuf, r#"syntax = "proto2"; message A { repeated string s = 1; }"#).unwrap();
+    let body = b"\0\x0a\x01\xe9\x0a\x01a";
+    let (value, origin) = consume(&proto2, body);
+    assert_eq!(value, "{\"s\":[\"\u{fffd}\",\"a\"]}");
+    assert_eq!(produce(&proto2, &value, &origin).unwrap(), body);
 }

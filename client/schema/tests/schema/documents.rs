@@ -8,6 +8,7 @@ const IMPORTS: [Import<'_>; 2] = [
     Import { name: "../types/count v1.json", text: r#"{"definitions":{"n":{"type":"integer"}}}"# },
     Import { name: "other", text: r#"{"$id":"https://example.com/text.json","type":"string"}"# },
 ];
+const LIST: &str = r##"{"$id":"list","items":{"$dynamicRef":"#T"},"$defs":{"any":{"$dynamicAnchor":"T"}}}"##;
 
 fn check(schema: &Schema, document: &str) -> Result<()> {
     schema.check(&Framed::from_body(SchemaKey::Id(1), document.as_bytes()))
@@ -17,6 +18,10 @@ fn check(schema: &Schema, document: &str) -> Result<()> {
 fn valid_documents_pass_and_others_do_not() {
     let codes: Vec<_> = (0..8000).map(|code| format!(r#"{{"const":"c{code}","title":"t"}}"#)).collect();
     let many = format!("[{}]", ["\"c7999\""; 20_000].join(","));
+    let operator =
+        |name| format!(r##"{{"type":"object","properties":{{"op":{{"const":"{name}"}},"of":{{"$ref":"#"}}}}}}"##);
+    let operators = format!(r#""oneOf":[{{"type":"null"}},{}]"#, ["+", "-", "*", "/"].map(operator).join(","));
+    let tree = |leaf| format!("{}{leaf}{}", r#"{"op":"/","of":"#.repeat(40), "}".repeat(40));
     let mut wrong = Vec::new();
     for (text, valid, invalid) in [
         (r#"{"pattern":"^.{1,255}$"}"#, r#""text""#, r#""""#),
@@ -42,7 +47,24 @@ fn valid_documents_pass_and_others_do_not() {
         (r#"{"maximum":9007199254740992}"#, "9007199254740992", "9007199254740993"),
         (r#"{"multipleOf":0.01}"#, "19.99", "19.995"),
         (r#"{"type":"string","format":"date","contentEncoding":"base64"}"#, r#""?""#, "1"),
+        (&format!("{{{operators}}}"), &tree("null"), &tree("1")),
+        (&format!("{{{MODERN},{operators}}}"), &tree("null"), &tree("1")),
+        (&format!(r#"{{{MODERN},"anyOf":[{{"prefixItems":[{{}}]}}],"unevaluatedItems":false}}"#), "[1]", "[1,2]"),
+        (
+            &format!(r#"{{{MODERN},"$ref":"list","$defs":{{"a":{{"$dynamicAnchor":"T","type":"null"}},"b":{LIST}}}}}"#),
+            "[null]",
+            "[1]",
+        ),
+        (
+            r#"{"examples":[[{"$id":"a"}]],"items":{"$ref":"a"},"definitions":{"a":{"$id":"a","type":"null"}}}"#,
+            "[null]",
+            "[1]",
+        ),
         // Confluent's registry takes all of these.
+        (r#"{"pattern":"^\\<a\\>$"}"#, r#""<a>""#, r#""a""#),
+        (r#"{"not":{"$ref":"s.json"},"$defs":{"s":{"$id":"s.json","type":"null","format":null}}}"#, "1", "null"),
+        (r##"{"$id":"my_app:a","$ref":"#s","definitions":{"100%":{"$anchor":"s","type":"null"}}}"##, "null", "1"),
+        (r#"{"pattern":"^[a-z&&[^b]]\\p{XDigit}$"}"#, r#""aF""#, r#""bF""#),
         (
             r#"{"$schema":"mine","required":["a","a"],"examples":1,"definitions":{"x":{"$ref":"gone.json"}}}"#,
             r#"{"a":1}"#,

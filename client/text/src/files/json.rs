@@ -132,15 +132,17 @@ fn from_envelope(object: &RawValue, options: &Options<'_>) -> Result<Record, Fla
         }
     }
 
+    let is_encoded = options.encodes_keys || options.encodes_values;
     // With a schema for the values, a decoded key gets its own schema back.
-    let key_schema = if options.encodes_keys || options.encodes_values { fields.origin("key") } else { None };
+    let key_schema = if is_encoded { fields.origin("key") } else { None };
     let value_schema = if options.encodes_values { fields.origin("value") } else { None };
+    let loses_schema = !is_encoded && fields.origin("key").or(fields.origin("value")).is_some();
     Ok(Record {
         key: fields
             .bytes("key", options.encodes_keys || key_schema.is_some())?
             .or_else(|| encoded_null(key_schema.as_deref())),
         value: fields.bytes("value", options.encodes_values)?.or_else(|| encoded_null(value_schema.as_deref())),
-        written: Written::AsLine { key_schema, value_schema },
+        written: if loses_schema { Written::AsJsonOnly } else { Written::AsLine { key_schema, value_schema } },
         headers,
         partition,
         timestamp,

@@ -8,7 +8,7 @@ pub mod unicode;
 use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
-use thalweg_schema::wire::{SchemaKey, Side};
+use thalweg_schema::wire::Side;
 use thalweg_schema::{Notation, Origin};
 
 pub type Header = (Vec<u8>, Option<Vec<u8>>);
@@ -36,6 +36,8 @@ pub enum Written {
     AsText,
     /// Encoded already.
     AsStored,
+    /// A part was decoded, and no schema encodes it again.
+    AsJsonOnly,
     AsRow {
         has_semicolons: bool,
     },
@@ -57,9 +59,9 @@ impl Written {
     }
 
     /// The schema with which the key was decoded.
-    pub fn key_schema(&self) -> Result<Option<SchemaKey>, Flaw> {
+    pub fn key_schema(&self) -> Result<Option<Origin>, Flaw> {
         let Notation::Decoded { origin } = self.notation(Side::Key) else { return Ok(None) };
-        origin.parse::<Origin>().map(|origin| Some(origin.key)).map_err(|error| Flaw::new(format!("the key: {error}")))
+        origin.parse::<Origin>().map(Some).map_err(|error| Flaw::new(format!("the key: {error}")))
     }
 }
 

@@ -82,18 +82,18 @@ pub struct OidcSettings {
 
 impl ConsoleSettings {
     pub fn masked_fields(&self, topic: &str) -> Vec<String> {
-        fields_of(&self.masks, topic)
+        matching(&self.masks, topic).flat_map(|mask| mask.fields.iter().cloned()).collect()
     }
 
-    /// Empty if the topic has no such list.
+    /// The list with the topic's own name, or else with its longest prefix. Empty if there is none.
     pub fn allowed_fields(&self, topic: &str) -> Vec<String> {
-        fields_of(&self.allowed, topic)
+        let closest = matching(&self.allowed, topic).max_by_key(|list| (list.topics == topic, list.topics.len()));
+        closest.map(|list| list.fields.clone()).unwrap_or_default()
     }
 }
 
-fn fields_of(masks: &[Mask], topic: &str) -> Vec<String> {
-    let matching = masks.iter().filter(|mask| matches_pattern(&mask.topics, topic));
-    matching.flat_map(|mask| mask.fields.iter().cloned()).collect()
+fn matching<'a>(masks: &'a [Mask], topic: &str) -> impl Iterator<Item = &'a Mask> {
+    masks.iter().filter(|mask| matches_pattern(&mask.topics, topic))
 }
 
 impl Color {

@@ -7,8 +7,7 @@ use crate::config::schema::DefaultValue::{Is, Unset};
 use crate::config::schema::Use::Used;
 use crate::config::schema::{ConfigKey, keys};
 
-const ALL: &str =
-    "login,access,topic,config,acl,user,token,quota,group,partition,transaction,cluster,node,schema,link,backup";
+const ALL: &str = "login,access,topic,config,acl,user,token,quota,group,partition,transaction,cluster,node,schema,link,backup,connector";
 
 pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.audit.categories": List = Is(ALL), OneOf(CATEGORIES), Medium, ClusterWide, Used;
@@ -34,3 +33,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.audit.topic.retention.bytes": Long = Is("1073741824"), AtLeast(-1), Medium, ReadOnly, Used;
         "Retention size of each of the audit topic's two partitions; -1 for no limit."
 };
+
+#[test]
+fn the_default_has_every_category() {
+    assert_eq!(ALL, CATEGORIES.join(","));
+}

@@ -17,6 +17,8 @@ use crate::Console;
 
 /// A browser keeps 4 KiB, with the cookie's name.
 const COOKIE_BYTES_MAX: usize = 4000;
+/// For the renewals ahead, which a hanging provider holds up one after another.
+const WAITING_TIME_MAX: Duration = Duration::from_secs(5);
 const REMEMBERED_FOR: Duration = Duration::from_secs(10);
 const REMEMBERED_MAX: usize = 256;
 
@@ -36,7 +38,7 @@ impl Renewals {
     pub(super) async fn renew(&self, console: &Console, lapsed: &Session, cookie: &str) -> Option<(Session, Cookies)> {
         let refresh_token = open(console, lapsed, cookie)?;
         let _place = console.logins.take_place().ok()?;
-        let mut recent = self.0.lock().await;
+        let mut recent = tokio::time::timeout(WAITING_TIME_MAX, self.0.lock()).await.ok()?;
         recent.retain(|renewal| renewal.at.elapsed() < REMEMBERED_FOR);
         if let Some(renewal) = recent.iter().find(|renewal| renewal.cookie == cookie) {
             return renewal.outcome.clone();

@@ -20,7 +20,7 @@ async fn all(visit: &Visit) -> Result<Vec<LinkStatus>> {
         return Ok(Vec::new());
     }
     let request = AdminRequest::Link(Box::new(LinkRequest::Status { name: None }));
-    if let Some(AdminReply::Link(reply)) = call_admin(&mut visit.client(), &request).await?
+    if let Some(AdminReply::Link(reply)) = call_admin(&mut visit.client().fork(), &request).await?
         && let LinkReply::Status(all) = *reply
     {
         return Ok(all);

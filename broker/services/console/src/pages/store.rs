@@ -18,7 +18,7 @@ fn unexpected() -> Problem {
 }
 
 async fn ask(visit: &Visit, request: StoreRequest) -> Result<StoreReply> {
-    match call_admin(&mut visit.client(), &AdminRequest::Store(Box::new(request))).await? {
+    match call_admin(&mut visit.client().fork(), &AdminRequest::Store(Box::new(request))).await? {
         Some(AdminReply::Store(reply)) => Ok(*reply),
         _ => Err(unexpected()),
     }

@@ -1,17 +1,21 @@
 //! A decoder's work on an uploaded file: it reads, checks and encodes all records.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use thalweg_decoder::{Job, Shelf};
-use thalweg_schema::Origin;
 use thalweg_schema::wire::{SchemaKey, Side};
+use thalweg_schema::{Conversions, Origin};
 use thalweg_text::files::unicode::{self, Content};
 use thalweg_text::files::{self, Flaw, Numbered, Options, Record, Written, csv, json};
 
 use super::download::{CSV_HEADINGS, uncell};
 use super::encode::Encoders;
+use super::masks::MASK;
 use crate::limits::{BODY_BYTES_MAX, UPLOADED_RECORDS_MAX};
 use crate::ui::format::count;
 
+pub(super) const EXACT_COPY: &str = "A download in JSON lines, not decoded, gives an exact copy.";
 pub(super) const PREVIEWED: usize = 5;
 /// Each row of a table repeats the headings.
 const RECORDS_BYTES_MAX: usize = 2 * BODY_BYTES_MAX;
@@ -36,6 +40,8 @@ pub(super) struct Contents {
     pub(super) previews: Vec<[Option<String>; 2]>,
     /// The file is a download in CSV, which the command reads as a table.
     pub(super) is_own_table: bool,
+    /// The ways in which the records will differ from those that the file was made of.
+    pub(super) differences: BTreeSet<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -81,7 +87,12 @@ impl Job for ReadFile {
             let value_schema = of_values.map(|encoder| Origin::of(encoder.key).to_string());
             Ok(Record { written: Written::AsLine { key_schema: None, value_schema }, ..own_row(cells, self.now_ms)? })
         };
-        let contents = self.collect("Row", &mut rows.map(|(number, row)| (number, row.and_then(record))), shelf)?;
+        let mut contents = self.collect("Row", &mut rows.map(|(number, row)| (number, row.and_then(record))), shelf)?;
+        if is_own_table && of_values.is_some() {
+            contents
+                .differences
+                .insert("keys become text, and all values get one type, because CSV names no schemas".to_owned());
+        }
         Ok(Contents { is_own_table, ..contents })
     }
 }
@@ -94,6 +105,7 @@ impl ReadFile {
         shelf: &Shelf,
     ) -> Result<Contents, Unread> {
         let mut contents = Contents::default();
+        let mut conversions = Conversions::default();
         let mut bytes = 0;
         for (number, record) in records {
             let located = |flaw: Flaw| flaw.context(format_args!("Nothing was written. {unit} {number}"));
@@ -108,16 +120,12 @@ impl ReadFile {
                 contents.previews.push([record.key.as_ref().map(start), record.value.as_ref().map(start)]);
             }
 
-            if let Some(named) = record.written.key_schema().map_err(located)? {
-                let encoder =
-                    self.encoders.all.iter().find(|encoder| encoder.side == Side::Key && encoder.key == named);
-                encoder.ok_or(Unread::LacksKeySchema(named))?.encode(&mut record, shelf).map_err(located)?;
-            }
-            if let Some(encoder) = self.encoders.of(Side::Value)
-                && record.written != Written::AsStored
-            {
-                encoder.encode(&mut record, shelf).map_err(located)?;
-            }
+            self.encode(&mut record, shelf, &mut conversions, &mut contents.differences).map_err(
+                |unread| match unread {
+                    Unread::Flawed(flaw) => located(flaw).into(),
+                    other => other,
+                },
+            )?;
 
             bytes += record.size_bytes() as usize + 64 * record.headers.len();
             contents.records.push(record);
@@ -130,6 +138,42 @@ impl ReadFile {
             return Err(Flaw::new("The file has no records.").into());
         }
         Ok(contents)
+    }
+
+    fn encode(
+        &self,
+        record: &mut Record,
+        shelf: &Shelf,
+        conversions: &mut Conversions,
+        differences: &mut BTreeSet<String>,
+    ) -> Result<(), Unread> {
+        if record.written == Written::AsJsonOnly {
+            differences.insert("decoded keys and values lose their schemas, and become JSON text".to_owned());
+        }
+        if record.value.as_deref().is_some_and(|value| String::from_utf8_lossy(value).contains(MASK)) {
+            differences.insert(format!("masked fields are written as {MASK}"));
+        }
+
+        if let Some(origin) = record.written.key_schema()? {
+            let encoder =
+                self.encoders.all.iter().find(|encoder| encoder.side == Side::Key && encoder.key == origin.key);
+            let encoder = encoder.ok_or(Unread::LacksKeySchema(origin.key))?;
+            if shelf.get(encoder.schema).is_ok_and(|schema| !origin.may_be_from(schema)) {
+                let flaw = Flaw::new(format!("the key had another schema than this registry's with {}", origin.key));
+                return Err(flaw.hint("`thalweg produce --key-schema` names the right one.").into());
+            }
+            encoder.encode(record, shelf)?;
+        }
+
+        let Some(encoder) = self.encoders.of(Side::Value).filter(|_| record.written != Written::AsStored) else {
+            return Ok(());
+        };
+        encoder.encode(record, shelf)?;
+        let admit =
+            |schema| conversions.admit(record.written.notation(Side::Value), schema, encoder.message.as_deref());
+        let remark = shelf.get(encoder.schema).and_then(admit);
+        differences.extend(remark.map_err(|problem| Flaw::new(problem.to_string()).hint(EXACT_COPY))?);
+        Ok(())
     }
 }
 

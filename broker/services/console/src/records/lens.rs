@@ -154,7 +154,9 @@ impl<'a> Lens<'a> {
             Part::Decoded { json, by } => (json, by),
             Part::Bytes { bytes, .. } if !is_framed => match part.as_json() {
                 Some(json) => (json, Decoding::Json),
-                None if side == Side::Key && masks.show_whole(side.name(), bytes) => return part,
+                None if side == Side::Key && as_text(bytes).is_some() && masks.show_whole(side.name(), bytes) => {
+                    return part;
+                }
                 None => return Part::Hidden,
             },
             _ => return Part::Hidden,

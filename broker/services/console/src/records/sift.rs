@@ -153,10 +153,7 @@ impl<V: View> Sifting<'_, V> {
             }
             let body = batch.decompressed(BATCH_BYTES_MAX)?;
             (self.room, read.bytes) = (self.room.saturating_sub(body.len()), read.bytes + batch.bytes.len());
-            let fate = match (
-                is_aborted,
-                batch.header.attributes.is_transactional() && batch.header.base_offset.0 >= span.stable,
-            ) {
+            let fate = match (is_aborted, batch.header.base_offset.0 >= span.stable) {
                 (true, _) => Fate::Aborted,
                 (_, true) => Fate::Undecided,
                 _ => Fate::Committed,

@@ -5,7 +5,7 @@ use thalweg_schema::wire::Side;
 use thalweg_text::files::Record;
 
 use super::encode::Encoders;
-use super::file::{Contents, PREVIEWED, ReadFile, Unread};
+use super::file::{Contents, EXACT_COPY, PREVIEWED, ReadFile, Unread};
 use super::write::{Writer, back, schema_fields, take_transfer, with_schemas};
 use crate::http::Reply;
 use crate::pages::topics;
@@ -46,7 +46,7 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
             partitions: topic.partitions.len(),
             now_ms: visit.review.now_ms(),
         };
-        let Contents { records, previews, is_own_table } = read(visit, name, job).await?;
+        let Contents { records, previews, is_own_table, differences } = read(visit, name, job).await?;
 
         let cell = |text: &Option<String>| text.as_ref().map_or_else(Cell::none, Cell::code);
         let table = Table::new("First records", &previews)
@@ -69,6 +69,8 @@ pub(crate) async fn upload(visit: &Visit) -> Result<Reply> {
         Ok(Plan::new(command, apply)
             .effect(effect)
             .effects(is_own_table.then_some(remark))
+            .effects(differences.iter().map(|difference| format!("The records change: {difference}.")))
+            .effects((!differences.is_empty()).then_some(EXACT_COPY))
             .details([table.top(PREVIEWED).html(visit)]))
     };
     Form::new("Upload records", "Write records", back(name))

@@ -26,6 +26,7 @@ struct Layout<'a> {
     /// Shows only so many rows, and no controls.
     top: Option<usize>,
     link: Option<Link>,
+    may_lack_rows: bool,
     empty: Option<(&'a str, &'a str)>,
 }
 
@@ -100,12 +101,13 @@ impl<'a, T> Table<'a, T> {
         self
     }
 
-    /// What stands there without rows, and what to do next.
-    /// Unless it has all rows, an empty table must not claim that there are none. It follows [`Self::empty`].
-    pub(crate) const fn whole(self, is_whole: bool) -> Self {
-        if is_whole { self } else { self.empty("Unknown", "A part of the cluster has not answered.") }
+    /// A table that may lack rows says so.
+    pub(crate) const fn whole(mut self, is_whole: bool) -> Self {
+        self.layout.may_lack_rows = !is_whole;
+        self
     }
 
+    /// What stands there without rows, and what to do next.
     pub(crate) const fn empty(mut self, title: &'a str, advice: &'a str) -> Self {
         self.layout.empty = Some((title, advice));
         self
@@ -207,6 +209,7 @@ impl Layout<'_> {
         let (wanted, noun) = (visit.query.get(&self.name("q")).unwrap_or_default(), self.title.to_lowercase());
         let empty = match self.empty {
             _ if self.count > 0 => (format!("No {noun} match"), prose(&format!("None of them contains `{wanted}`."))),
+            _ if self.may_lack_rows => ("Unknown".to_owned(), prose("A part of the cluster has not answered.")),
             Some((title, advice)) => (title.to_owned(), prose(advice)),
             None => (format!("No {noun}"), prose("")),
         };

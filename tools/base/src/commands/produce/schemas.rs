@@ -7,13 +7,14 @@ use std::collections::hash_map::Entry;
 use clap::{ArgGroup, Args};
 use thalweg_schema::json::Json;
 use thalweg_schema::wire::{SchemaKey, Side};
-use thalweg_schema::{Format, Notation, Schema};
+use thalweg_schema::{Conversions, Format, Notation, Schema};
 use thalweg_text::files::{Header, Record};
 
 use super::Arguments;
 use crate::client::Overrides;
 use crate::failure::Failure;
 use crate::global::Global;
+use crate::progress;
 use crate::registry::{Address, Among, Optional as _, Registry, Selector, Version};
 
 #[derive(Debug, Clone, Args)]
@@ -66,6 +67,7 @@ pub(super) struct Schemas {
     registry: Option<Registry>,
     /// The schemas that the lines of decoded records name for their keys.
     of_lines: RefCell<HashMap<SchemaKey, Encoder>>,
+    conversions: RefCell<Conversions>,
 }
 
 struct Encoder {
@@ -103,7 +105,7 @@ impl Schemas {
             key: encoder(Side::Key, &options.key_schema, options.key_schema_id, &options.key_message)?,
             value: encoder(Side::Value, &options.schema, options.schema_id, &options.message)?,
             registry: Some(registry),
-            of_lines: RefCell::default(),
+            ..Self::default()
         })
     }
 
@@ -131,17 +133,32 @@ impl Schemas {
                 *key = encoder.encode(&encoder.key_of(key, arguments), notation, headers)?;
             } else if let Some((named, registry)) = written.key_schema()?.zip(self.registry.as_ref()) {
                 let mut known = self.of_lines.borrow_mut();
-                let encoder = match known.entry(named) {
+                let encoder = match known.entry(named.key) {
                     Entry::Occupied(known) => known.into_mut(),
-                    Entry::Vacant(place) => place.insert(Encoder::of_line(registry, named)?),
+                    Entry::Vacant(place) => place.insert(Encoder::of_line(registry, named.key)?),
                 };
+                if !named.may_be_from(&encoder.schema) {
+                    let problem = format!("the key had another schema than this registry's with {}", named.key);
+                    return Err(Failure::new(problem).hint("--key-schema names the right one"));
+                }
                 *key = encoder.encode(key, notation, headers)?;
             }
         }
         if let Some((encoder, value)) = self.value.as_ref().zip(value.as_mut()) {
-            *value = encoder.encode(value, written.notation(Side::Value), headers)?;
+            let notation = written.notation(Side::Value);
+            *value = encoder.encode(value, notation, headers)?;
+            self.check_type(encoder, notation)?;
         }
         Ok(record)
+    }
+
+    fn check_type(&self, encoder: &Encoder, notation: Notation<'_>) -> Result<(), Failure> {
+        let advice = "copy without --decode and --schema, or remove value_schema from the lines to merge the types";
+        let admitted = self.conversions.borrow_mut().admit(notation, &encoder.schema, encoder.message.as_deref());
+        if let Some(remark) = admitted.map_err(|problem| Failure::new(problem.to_string()).hint(advice))? {
+            progress::note(format!("warning: {remark}"));
+        }
+        Ok(())
     }
 }
 

@@ -158,6 +158,8 @@ pub(crate) async fn set_password(visit: &Visit) -> Result<Reply> {
 
 pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
     let (name, has) = (visit.name(), named(visit).await?);
+    // A user that was created again has another salt.
+    visit.image().security.scram_of(name).for_each(|(_, credential)| visit.review.depends_on(&credential.salt));
     let apply = async {
         users::delete(&mut visit.client(), name, &has).await?;
         Ok(Done::new(format!("User `{name}` is deleted.")))

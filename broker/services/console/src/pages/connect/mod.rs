@@ -202,5 +202,14 @@ fn details(visit: &Visit, status: &Status, screened: &Screened) -> Html {
         .text("Setting", |(name, _)| Cell::code(name))
         .text("Value", |(_, value)| value.as_ref().map_or_else(|| Cell::badge("Hidden", Tone::Plain), Cell::code))
         .section();
-    Html::joined(errors.take(ERRORS_MAX).chain([settings.html(visit)]))
+    let omitted = status
+        .tasks
+        .iter()
+        .chain([&status.connector])
+        .filter(|instance| instance.trace.is_some())
+        .skip(ERRORS_MAX)
+        .count();
+    let rest =
+        (omitted > 0).then(|| Notice::new(Tone::Plain, &format!("Further errors, not shown: {omitted}.")).html());
+    Html::joined(errors.take(ERRORS_MAX).chain(rest).chain([settings.html(visit)]))
 }

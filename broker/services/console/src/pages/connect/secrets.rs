@@ -4,12 +4,13 @@
 
 use std::collections::BTreeMap;
 
+use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 use thalweg_protocol::lean::LeanSort as _;
 
 const HIDDEN: &str = "••••";
 /// In a name without its punctuation.
-const SECRET_WORDS: [&str; 13] = [
+const SECRET_WORDS: [&str; 16] = [
     "pass",
     "pwd",
     "secret",
@@ -23,6 +24,9 @@ const SECRET_WORDS: [&str; 13] = [
     "accountkey",
     "private",
     "signature",
+    "bearer",
+    "cookie",
+    "webhook",
 ];
 /// The beginnings of the settings that Connect itself reads.
 const OF_CONNECT: [&str; 7] = [
@@ -55,25 +59,21 @@ pub(super) struct Screened {
 impl Screened {
     pub(super) fn of(settings: BTreeMap<String, Option<String>>, declared: &[Declared]) -> Self {
         let mut screened = Self { settings: Vec::new(), secrets: Vec::new() };
+        let mut doubtful = Vec::new();
         for (name, value) in settings {
             let value = value.unwrap_or_default();
-            if is_harmless(&name, &value, declared) {
-                screened.settings.push((name, Some(value)));
-                continue;
+            let secrecy = Secrecy::of(&name, &value, declared);
+            match secrecy {
+                Secrecy::None => {}
+                Secrecy::Unknown => doubtful.extend(quotable_parts(&value)),
+                Secrecy::Likely => screened.secrets.extend(quotable_parts(&value)),
             }
-            // An error may quote only the password of a URL, or one line of a key.
-            let parts = value.split(|character: char| character.is_whitespace() || "\"'=;&:@,?".contains(character));
-            // Oracle's addresses have `USER/PASSWORD@`.
-            let logins = value.rsplit_once('@').into_iter().flat_map(|(login, _)| login.rsplit('/').next());
-            screened.secrets.extend(
-                parts
-                    .chain(logins)
-                    .chain([value.as_str()])
-                    .filter(|part| part.len() >= QUOTED_CHARACTERS_MIN)
-                    .map(str::to_owned),
-            );
-            screened.settings.push((name, None));
+            screened.settings.push((name, (secrecy == Secrecy::None).then_some(value)));
         }
+        // A transform's setting often repeats the name of a topic.
+        let shown = screened.settings.iter().filter_map(|(_, value)| value.as_ref());
+        doubtful.retain(|part| !shown.clone().any(|value| value.contains(part)));
+        screened.secrets.extend(doubtful);
         screened.secrets.lean_sort_by_key(|secret| std::cmp::Reverse(secret.len()));
 
         let mut settings = std::mem::take(&mut screened.settings);
@@ -97,18 +97,49 @@ impl Screened {
     }
 }
 
-fn is_harmless(name: &str, value: &str, declared: &[Declared]) -> bool {
-    if matches!(value, "" | "true" | "false") {
-        return true;
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Secrecy {
+    None,
+    /// Nothing declares the setting, or its value may have a secret in it.
+    Unknown,
+    Likely,
+}
+
+impl Secrecy {
+    fn of(name: &str, value: &str, declared: &[Declared]) -> Self {
+        let kind = declared.iter().find(|setting| setting.name == name).map(|setting| setting.kind.as_str());
+        let has_query = value.split_once("://").is_some_and(|(_, place)| place.contains('?'));
+        match kind {
+            _ if matches!(value, "" | "true" | "false") => Self::None,
+            Some("PASSWORD") => Self::Likely,
+            _ if hints_at_secret(name) || secret_start(value).is_some() => Self::Likely,
+            _ if is_of_connect(name) => Self::None,
+            _ if has_query || hints_at_secret(value) => Self::Unknown,
+            Some(_) => Self::None,
+            None => Self::Unknown,
+        }
     }
-    let is_of_connect = OF_CONNECT.iter().any(|start| name.starts_with(start))
+}
+
+fn is_of_connect(name: &str) -> bool {
+    OF_CONNECT.iter().any(|start| name.starts_with(start))
         || matches!(
             name,
             "name" | "transforms" | "predicates" | "key.converter" | "value.converter" | "header.converter"
         )
-        || (name.starts_with("transforms.") && name.ends_with(".type"));
-    let is_declared = declared.iter().any(|setting| setting.name == name && setting.kind != "PASSWORD");
-    (is_of_connect || is_declared) && !hints_at_secret(name) && secret_start(value).is_none()
+        || (name.starts_with("transforms.") && name.ends_with(".type"))
+}
+
+/// An error may quote only the password of a URL, or one line of a key.
+fn quotable_parts(value: &str) -> impl Iterator<Item = String> {
+    let parts = value.split(|character: char| character.is_whitespace() || "\"'=;&:@,?<>".contains(character));
+    // Oracle's addresses have `USER/PASSWORD@`.
+    let password = value.rsplit_once('@').and_then(|(login, _)| login.rsplit('/').next());
+    parts
+        .chain(password)
+        .chain([value])
+        .flat_map(|part| [part.to_owned(), percent_decode_str(part).decode_utf8_lossy().into_owned()])
+        .filter(|part| part.len() >= QUOTED_CHARACTERS_MIN && !matches!(part.as_str(), "http" | "https" | "jdbc"))
 }
 
 fn hints_at_secret(name: &str) -> bool {
@@ -122,6 +153,10 @@ fn hints_at_secret(name: &str) -> bool {
 
 /// The place after `password=` and its kin, or before the login in an address.
 fn secret_start(text: &str) -> Option<usize> {
+    if text.split_once(" for configuration ").is_some_and(|(_, rest)| rest.split(':').take(1).any(hints_at_secret)) {
+        return Some(text.find("Invalid value ").unwrap_or(0));
+    }
+
     let mut word_start = 0;
     let mut end = 0;
     let mut last_name = "";
@@ -160,6 +195,10 @@ mod tests {
             ("connection.url", Some("STRING"), "jdbc:mysql://db/shop?user=ann&password=hunter2"),
             ("connection.url", Some("STRING"), "jdbc:oracle:thin:ann/hunter2@db"),
             ("connection.uri", Some("STRING"), "mongodb://ann:hunter2@db"),
+            ("connection.uri", Some("STRING"), "mongodb://ann:hunter%32@db"),
+            ("url", Some("STRING"), "https://api/run?code=hunter2"),
+            ("body", Some("STRING"), "<password>hunter2</password>"),
+            ("arguments", Some("STRING"), "--password hunter2"),
             ("headers", Some("LIST"), "Authorization: Bearer hunter2"),
         ] {
             let screened = screened(name, kind, value);

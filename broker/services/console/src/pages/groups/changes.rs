@@ -66,6 +66,7 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
             ));
         }
         visit.review.hold(plan.changes.iter_mut().map(|change| &mut change.after).collect());
+        plan.keep_within_logs();
 
         let shifts =
             || plan.changes.iter().filter_map(|change| Some(i128::from(change.after) - i128::from(change.before?)));

@@ -17,7 +17,7 @@ pub(super) fn is_rebalancing(state: &str) -> bool {
 }
 
 pub(super) fn diagnose(group: &Described, lag: &GroupLag, progress: Option<&Progress>) -> Vec<Diagnosis> {
-    let mut found: Vec<_> = [deleted_unread(lag), without_commit(lag)].into_iter().flatten().collect();
+    let mut found: Vec<_> = [deleted_unread(lag), beyond_end(lag), without_commit(lag)].into_iter().flatten().collect();
     let of_lag = cause_of_lag(group, lag, progress);
     // Good news about the lag would be about a part of the records only.
     if found.is_empty() || !matches!(of_lag, (Tone::Good, ..)) {
@@ -31,6 +31,14 @@ fn deleted_unread(lag: &GroupLag) -> Option<Diagnosis> {
     let cause = format!("The group has missed {records} of {places}: they were deleted before it read them.");
     let advice = "Its members go on where their `auto.offset.reset` says. Compare the topic's retention with the group's pauses.";
     Some((Tone::Bad, cause, advice.to_owned()))
+}
+
+fn beyond_end(lag: &GroupLag) -> Option<Diagnosis> {
+    let ahead =
+        some(lag.partitions.iter().filter(|row| row.end_offset.is_some() && row.committed > row.end_offset).map(name));
+    let advice = "The log has lost records, or the offset was set by hand. Reset it, or the group can skip records.";
+    (!ahead.is_empty())
+        .then(|| (Tone::Bad, format!("The group's offset is beyond the end of {ahead}."), advice.to_owned()))
 }
 
 fn without_commit(lag: &GroupLag) -> Option<Diagnosis> {

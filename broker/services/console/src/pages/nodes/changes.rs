@@ -99,7 +99,8 @@ pub(crate) async fn balance(visit: &Visit) -> Result<Reply> {
 }
 
 async fn planned(visit: &Visit, without: Option<i32>) -> Result<Vec<PlannedMove>> {
-    match nodes::call_admin(&mut visit.client(), &AdminRequest::Plan { without }).await? {
+    // Without a controller this waits, and would hold up the visitor's other pages.
+    match nodes::call_admin(&mut visit.client().fork(), &AdminRequest::Plan { without }).await? {
         Some(AdminReply::Plan(moves)) => Ok(moves),
         _ => Err(Problem::busy("The controller has sent no plan.")),
     }

@@ -15,7 +15,7 @@ pub(crate) use self::node::{alter as alter_node, show as of_node};
 pub(super) use self::topic::with_suggestion;
 pub(crate) use self::topic::{alter as alter_topic, show as of_topic};
 use crate::params::address;
-use crate::problem::Result;
+use crate::problem::{Problem, Result};
 use crate::ui::{Cell, Field, Html, Link, Table, Tone, format};
 use crate::visit::Visit;
 
@@ -52,7 +52,12 @@ async fn describe(visit: &Visit, owner: Owner<'_>) -> Result<Vec<Setting>> {
     let request = DescribeConfigsRequest::default()
         .with_resources(vec![resource.with_configuration_keys(None)])
         .with_include_documentation(true);
-    let result = visit.client().call(to, &request).await?.results.pop().unwrap_or_default();
+    let result = match visit.client().call(to, &request).await {
+        Err(thalweg_client::Error::UnknownBroker { id, .. }) => {
+            return Err(Problem::busy(format!("Node {id} is down.")));
+        }
+        response => response?.results.pop().unwrap_or_default(),
+    };
     check_with_message("cannot read the settings", result.error_code, result.error_message.as_deref())?;
     Ok(result.configs)
 }
@@ -132,11 +137,20 @@ impl<'a> Change<'a> {
     }
 
     fn may_delete_records(self, before: Option<&str>) -> bool {
-        let is_retaining =
-            ["cleanup.policy", "retention.bytes", "retention.ms"].contains(&self.key.trim_start_matches("log."));
         let limit =
             |value: Option<&str>| value?.parse::<i64>().ok().map(|limit| if limit < 0 { i64::MAX } else { limit });
-        is_retaining && limit(self.value).zip(limit(before)).is_none_or(|(after, before)| after < before)
+        match self.key.trim_start_matches("log.") {
+            "thalweg.retention.paused" | "remote.storage.enable" => before == Some("true") && self.value != before,
+            "cleanup.policy" => true,
+            "retention.bytes"
+            | "retention.ms"
+            | "min.compaction.lag.ms"
+            | "cleaner.min.compaction.lag.ms"
+            | "thalweg.remote.cut.retention.ms" => {
+                limit(self.value).zip(limit(before)).is_none_or(|(after, before)| after < before)
+            }
+            _ => false,
+        }
     }
 }
 

@@ -70,7 +70,7 @@ async fn plan(visit: &Visit, id: i32) -> Result<Plan<'_>> {
         ))
         .effect("A value for one node goes before that for all nodes, and both go before the node's file.");
     Ok(if change.may_delete_records(before.as_deref()) {
-        plan.effect("Records that topics then no longer keep are deleted for good.").confirms(key)
+        plan.effect("Records and restore points that are then no longer kept are deleted for good.").confirms(key)
     } else {
         plan
     })

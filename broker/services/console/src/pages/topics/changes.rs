@@ -167,9 +167,8 @@ pub(crate) async fn trim(visit: &Visit) -> Result<Reply> {
         let found = scope::parse(&named).map_err(Problem::invalid)?.look_up(&mut client).await?;
         let mut cuts = trim::plan(&mut client, &found, until).await?;
         visit.review.depends_on(&(found.id, cuts.iter().map(|cut| cut.partition).collect::<Vec<_>>()));
-        visit.review.hold(cuts.iter_mut().map(|cut| &mut cut.after).collect());
-        // Retention may have passed the reviewed offset.
-        cuts.iter_mut().for_each(|cut| cut.after = cut.after.max(cut.before));
+        // Retention may move the starts meanwhile. The trim then only deletes less.
+        visit.review.hold(cuts.iter_mut().flat_map(|cut| [&mut cut.before, &mut cut.after]).collect());
 
         let offsets = count(cuts.iter().map(|cut| i128::from(cut.after - cut.before)).sum::<i128>(), "offset");
         let table = Table::new("First offsets", &cuts)
@@ -217,8 +216,10 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
         let mut readers: Vec<_> = readers.filter(|group| visit.may_see(On::Group(group))).collect();
         readers.lean_sort();
         let loss = match format::some(readers.iter().map(|group| format!("`{group}`"))) {
-            named if !named.is_empty() => Some(format!("These groups lose their offsets in it: {named}.")),
-            _ if has_all_readers(&groups) => None,
+            named if has_all_readers(&groups) => {
+                (!named.is_empty()).then(|| format!("These groups lose their offsets in it: {named}."))
+            }
+            named if !named.is_empty() => Some(format!("At least these groups lose their offsets in it: {named}.")),
             _ => Some("The groups that read it are not known at the moment.".to_owned()),
         };
         Ok(Plan::new(Command::new("topic delete").operand(name), apply)

@@ -2,16 +2,17 @@
 //!
 //! **Invariant:** text that names a masked field is shown only if it was taken apart and masked.
 
+mod disguises;
+
 use std::borrow::Cow;
 
-use base64::prelude::{BASE64_STANDARD_NO_PAD, Engine as _};
-use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use thalweg_model::config::ConsoleSettings;
 use thalweg_schema::OPAQUE_MEMBER;
 use thalweg_schema::json::{Json, Members};
 use thalweg_schema::limits::PAYLOAD_DEPTH_MAX;
 
+use self::disguises::{decodings, has_words, unescaped};
 use crate::limits::DECODED_BYTES_MAX;
 
 pub(super) const MASK: &str = "••••";
@@ -19,8 +20,11 @@ pub(super) const MASK: &str = "••••";
 const LEVELS_PER_STRING: usize = 25;
 /// The layers of escapes that are searched for a name. Text with more is hidden.
 const ESCAPE_LAYERS_MAX: usize = 8;
-const BASE64_CHARACTERS_MIN: usize = 12;
-/// The members that can name the field of their object, as in `{"name": "card", "value": …}`.
+/// The layers of base64 and hexadecimal that are searched for a name.
+const ENCODING_LAYERS: usize = 2;
+/// Random bytes would often spell a shorter name.
+const ENCODED_LETTERS_MIN: usize = 3;
+/// The ends of the members that can name the field of their object, as in `{"name": "card", "value": …}`.
 const NAMING_MEMBERS: [&str; 6] = ["name", "key", "field", "column", "attribute", "path"];
 
 /// The names are as [`letters`] spells them.
@@ -46,7 +50,8 @@ impl Masks {
         let hidden = hidden.iter().map(S::as_ref).flat_map(|path| [path, path.rsplit('.').next().unwrap_or(path)]);
         let mut hidden: Vec<_> = hidden.map(letters).collect();
         hidden.dedup();
-        Self { hidden, allowed: allowed.iter().map(|name| letters(name.as_ref())).collect() }
+        let allowed = allowed.iter().map(S::as_ref);
+        Self { hidden, allowed: allowed.flat_map(|path| path.split('.').chain([path])).map(letters).collect() }
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -88,18 +93,27 @@ impl Masks {
         self.allowed.is_empty() || self.allowed.contains(&letters(name))
     }
 
-    /// `is_allowed` is that of the nearest field around it.
+    fn hides(&self, member: &str) -> bool {
+        member == OPAQUE_MEMBER || !self.is_allowed(member) || self.is_named_in(member)
+    }
+
+    /// A name can stand in a list of names, or in the wrapper of an Avro union.
+    fn is_named_by(&self, json: &Json) -> bool {
+        let candidates = json.as_array().into_iter().flatten().chain(json.get("string")).chain([json]);
+        candidates.filter_map(Json::as_str).any(|text| self.is_named_in(text))
+    }
+
+    /// `is_allowed` is for scalars that are in no field.
     fn value(&self, json: &mut Json, is_allowed: bool, depth: usize) {
         match json {
             _ if depth > PAYLOAD_DEPTH_MAX => *json = MASK.into(),
             Json::Object(members) => self.object(members, depth),
             Json::Array(items) => {
-                // A map can be written as pairs.
-                if let [Json::String(name), value] = items.as_mut_slice()
-                    && self.is_just_a_name(name)
-                {
-                    *value = MASK.into();
-                }
+                // A map or a condition can be written as a list.
+                let is_name =
+                    |item: &Json| item.as_str().is_some_and(|text| !has_content(text) && self.is_named_in(text));
+                let first_name = items.iter().position(is_name).unwrap_or(items.len());
+                items.iter_mut().skip(first_name + 1).for_each(|item| *item = MASK.into());
                 items.iter_mut().for_each(|item| self.value(item, is_allowed, depth + 1));
             }
             Json::String(text) => self.string(text, is_allowed, depth),
@@ -109,21 +123,19 @@ impl Masks {
     }
 
     fn object(&self, members: &mut Members, depth: usize) {
-        let is_naming = |name: &str| NAMING_MEMBERS.iter().any(|naming| naming.eq_ignore_ascii_case(name));
-        let is_masked_field = members
-            .iter()
-            .any(|(name, member)| is_naming(name) && member.as_str().is_some_and(|field| self.is_named_in(field)));
+        let names_field = |name: &str, member: &Json| can_name_field(name) && self.is_named_by(member);
+        let is_masked_field = members.iter().any(|(name, member)| names_field(name, member));
 
         let count = members.len();
-        members.retain(|name, _| !(has_content(name) && self.is_named_in(name)));
+        members.retain(|name, _| !(has_content(name) && self.hides(name)));
         if members.len() < count {
             members.insert(MASK.to_owned(), MASK.into());
         }
         for (name, member) in members {
-            if (is_masked_field && !is_naming(name)) || name == OPAQUE_MEMBER || self.is_named_in(name) {
+            if (is_masked_field && !names_field(name, member)) || self.hides(name) {
                 *member = MASK.into();
             } else {
-                self.value(member, self.is_allowed(name), depth + 1);
+                self.value(member, true, depth + 1);
             }
         }
     }
@@ -145,11 +157,22 @@ impl Masks {
     }
 
     fn may_hold_field(&self, text: &str) -> bool {
-        let is_in_base64 = |word: &str| {
-            word.len() >= BASE64_CHARACTERS_MIN && from_base64(word).is_some_and(|inner| self.is_named_in(&inner))
+        let has_unknown_fields = !self.allowed.is_empty() && text.contains("\":");
+        has_unknown_fields
+            || (self.is_named_in(text) && !self.is_just_a_name(text))
+            || self.is_encoded_in(text, ENCODING_LAYERS)
+    }
+
+    fn is_encoded_in(&self, text: &str, layers: usize) -> bool {
+        let names_field = |inner: String| {
+            let spelt = inner.to_lowercase().replace(['_', '-', '.', ' '], "");
+            let is_spelt = |name: &String| {
+                spelt.contains(name.as_str())
+                    && (name.len() >= ENCODED_LETTERS_MIN || spelt.contains(&format!("\"{name}\"")))
+            };
+            self.hidden.iter().any(is_spelt) || self.is_encoded_in(&inner, layers - 1)
         };
-        let mut words = text.split(|character: char| !character.is_ascii_alphanumeric() && !"+/-_".contains(character));
-        (self.is_named_in(text) && !self.is_just_a_name(text)) || words.any(is_in_base64)
+        layers > 0 && !self.hidden.is_empty() && decodings(&text.replace(['\r', '\n'], "")).any(names_field)
     }
 
     /// Also under the escapes of JSON and of URLs.
@@ -159,7 +182,7 @@ impl Masks {
         }
         let mut text = Cow::from(text);
         for _ in 0..ESCAPE_LAYERS_MAX {
-            if self.has_words(&text) {
+            if self.is_spelt_in(&text) {
                 return true;
             }
             match unescaped(&text) {
@@ -170,64 +193,25 @@ impl Masks {
         true
     }
 
-    /// Whether a run of whole words spells a name: `card` is in `payment.card`, and not in `discard`.
-    fn has_words(&self, text: &str) -> bool {
+    fn is_spelt_in(&self, text: &str) -> bool {
         let is_binary = |character: char| {
             character == char::REPLACEMENT_CHARACTER || (character.is_control() && !character.is_whitespace())
         };
         let spelt = letters(text);
         let mut present = self.hidden.iter().filter(|name| spelt.contains(name.as_str()));
         // In a binary format, a length beside a name can look like a letter.
-        present.any(|name| text.contains(is_binary) || word_starts(text).any(|rest| begins_with_words(rest, name)))
+        present.any(|name| text.contains(is_binary) || has_words(text, name))
     }
 }
 
-/// The text from each character that can begin a word.
-fn word_starts(text: &str) -> impl Iterator<Item = &str> {
-    let before = std::iter::once(' ').chain(text.chars());
-    let starts = text
-        .char_indices()
-        .zip(before)
-        .filter(|((_, first), before)| first.is_alphanumeric() && !before.is_ascii_alphabetic());
-    starts.map(|((start, _), _)| text.split_at(start).1)
-}
-
-fn begins_with_words(text: &str, name: &str) -> bool {
-    let mut rest = text.chars().flat_map(char::to_lowercase);
-    name.chars().all(|letter| rest.find(|character| character.is_alphanumeric()) == Some(letter))
-        && !rest.next().is_some_and(|after| after.is_ascii_alphabetic())
+fn can_name_field(member: &str) -> bool {
+    let member = letters(member);
+    member == "k" || NAMING_MEMBERS.iter().any(|end| member.trim_end_matches('s').ends_with(end))
 }
 
 /// Whether the name of a member or header can have a field's value in it, as the key of a map does.
 fn has_content(name: &str) -> bool {
     name.contains(['=', ':', '"', '{', '%', '\\']) || name.bytes().filter(u8::is_ascii_digit).count() > 2
-}
-
-/// Takes one layer of escapes off. `None` if it has none.
-fn unescaped(text: &str) -> Option<String> {
-    if !text.contains(['\\', '%']) {
-        return None;
-    }
-    let decoded = percent_decode_str(text).decode_utf8_lossy();
-    let mut pieces = decoded.split('\\');
-    let mut plain = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        let digits = piece.strip_prefix('u').and_then(|rest| rest.split_at_checked(4));
-        let digits = digits.or_else(|| piece.strip_prefix('x')?.split_at_checked(2));
-        match digits.and_then(|(digits, rest)| Some((char::from_u32(u32::from_str_radix(digits, 16).ok()?)?, rest))) {
-            Some((character, rest)) => plain.extend(std::iter::once(character).chain(rest.chars())),
-            None => plain.extend([" ", piece.strip_prefix(['n', 'r', 't', 'b', 'f']).unwrap_or(piece)]),
-        }
-    }
-    (plain != text).then_some(plain)
-}
-
-/// `None` unless it decodes to text. It may be cut off, and have either alphabet.
-fn from_base64(word: &str) -> Option<String> {
-    let whole_groups = word.get(..word.len() / 4 * 4)?.replace('-', "+").replace('_', "/");
-    let bytes = BASE64_STANDARD_NO_PAD.decode(whole_groups).ok()?;
-    let text = bytes.utf8_chunks().next()?.valid();
-    (bytes.len() - text.len() < char::MAX.len_utf8()).then(|| text.to_owned())
 }
 
 #[cfg(test)]
@@ -254,6 +238,9 @@ mod tests {
             r"line\ncard: 4111",
             "{'eMail': '4111'}",
             "Struct{card=4111}",
+            r#"{"paymentCard": 4111, "cardNumber": 4111}"#,
+            r#"[["payment.card", 4111], ["id", 1, "card", "=", 4111], {"k": "card", "v": 4111}]"#,
+            r#"[{"columnnames": ["card"], "columnvalues": [4111]}, {"fieldName": {"string": "card"}, "value": 4111}]"#,
             "<card>4111</card>",
             "q=%7B%22card%22%3A4111",
             "\u{1}dcardd4111",
@@ -265,7 +252,15 @@ mod tests {
             assert!(!String::from_utf8_lossy(&header.unwrap()).contains("4111"), "{text}");
             assert!(!masks.show_whole("key", text.as_bytes()), "{text}");
         }
-        assert_eq!(shown(&masks, r#"{"raw":"eyJjYXJkIjo0MTExfQ=="}"#), r##"{"raw":"#"}"##);
+        for encoded in [
+            "eyJjYXJkIjo0MTExfQ==",
+            r"/pay/eyJj\nYXJkIjo0MTExfQ",
+            "gaRjYXJkzRAP",
+            "Z2FSallYSmt6UkFQ",
+            "636172643d34313131",
+        ] {
+            assert_eq!(shown(&masks, &format!(r#"["{encoded}"]"#)), r##"["#"]"##, "{encoded}");
+        }
     }
 
     #[test]
@@ -276,10 +271,14 @@ mod tests {
 
     #[test]
     fn a_list_of_allowed_fields_hides_all_others() {
-        let masks = Masks::new(&["card"], &["id", "user", "card"]);
+        let masks = Masks::new(&["card"], &["user.id", "in", "card"]);
         assert_eq!(
             shown(&masks, r#"{"id":[1],"sum":2,"user":{"ID":3,"name":"Ann"},"in":"{\"id\":4,\"a\":5}","card":6}"#),
             r##"{"id":[1],"sum":"#","user":{"ID":3,"name":"#"},"in":"{\"id\":4,\"a\":\"#\"}","card":"#"}"##
+        );
+        assert_eq!(
+            shown(&masks, r#"{"passport":{"id":1},"user":{"4111":2},"in":"{\"a\":3"}"#),
+            r##"{"passport":"#","user":{"#":"#"},"in":"#"}"##
         );
         assert_eq!(masks.header(b"trace", Some(b"1")).1.as_deref(), Some(MASK.as_bytes()));
         assert!(!masks.show_whole("key", b"order-1"));
