@@ -64,6 +64,9 @@ fn a_cluster_serves_the_released_series_the_whole_table_and_the_lag_of_other_nod
     assert_eq!(
         absent,
         [
+            "group_uncommitted_records",
+            "group_deleted_unread_records",
+            "group_awaited_transactions",
             "transactions",
             "remote_bytes",
             "remote_segments",

@@ -28,12 +28,12 @@ def lagging_group(site: Site) -> None:
 
 def records_beyond_the_lag(site: Site) -> None:
     """One partition has lost its records, one has no commit, and one has an open transaction."""
-    who = {"group": "shipping", "topic": "labels"}
+    who = {"group": "dispatchers", "topic": "labels"}
     alerts = [site.alert(f"Group{name}", **who) for name in ("MissedRecords", "NotCommitting", "AwaitsTransaction")]
     create_topic("labels", [[2, 3, 1]] * 3)
     for partition in (0, 1):
         thalweg(f"produce labels -p {partition} a b c")
-    thalweg("group reset-offsets shipping --topic labels:0,2 --to-earliest --execute")
+    thalweg("group reset-offsets dispatchers --topic labels:0,2 --to-earliest --execute")
     thalweg("topic trim labels:0 --before end")
     producer = Producer(properties("labeller", transactional_id="labeller", transaction_timeout_ms=5000))
     producer.init_transactions(PATIENCE_SECONDS)
@@ -41,13 +41,13 @@ def records_beyond_the_lag(site: Site) -> None:
     producer.produce("labels", b"never committed", partition=2)
     producer.flush(PATIENCE_SECONDS)
 
-    with member("shipping", enable_auto_commit=False) as consumer:
+    with member("dispatchers", enable_auto_commit=False) as consumer:
         consumer.subscribe(["labels"])
         with repeating(lambda: consumer.poll(0.5), 0):
             for alert in alerts:
                 alert.fires()
     thalweg("txn abort labeller")
-    eventually(lambda: thalweg("group delete shipping"))
+    eventually(lambda: thalweg("group delete dispatchers"))
     for alert in alerts:
         alert.ends()
 

@@ -101,7 +101,7 @@ def test_a_record_with_a_schema_is_exact(page, kind, text, label):
     review(page, value=ORDER)
     apply(page, "The record is in partition 0, at offset 1.")
     assert thalweg(f"consume {kind} -e --decode").splitlines()[1] == ORDER
-    says(page, "2 records", label + ORDER, label + ORDER.replace("993", "992"))
+    says(page, "2 records", f"{label} · Order{ORDER}", ORDER.replace("993", "992"))
     search(page, "740992")
     says(page, "1 recordSearched all", "9007199254740992")
     search(page, "value.id = 9007199254740993 and value.price > 12345678901234567890.09")
