@@ -5,16 +5,9 @@
 binaries=$1 debian=$2 work=$3
 shift 3
 cgroups=("$@")
-passed=0
+# shellcheck source=.ci/tally.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../../.ci/tally.sh"
 
-step() { printf '\n== %s (%d s)\n' "$*" "$SECONDS"; }
-pass() { passed=$((passed + 1)); }
-fail() {
-  printf '\nFAILED: %s\n' "$*" >&2
-  echo "${suite:?}: $passed passed, 1 failed"
-  exit 1
-}
-summary() { printf '\n%s: %d passed, 0 failed\n' "$suite" "$passed"; }
 end_of_short_form() { [ -z "$SHORT" ] || { summary; exit; }; }
 
 # Fast, for packages that live for minutes.

@@ -1,14 +1,7 @@
 # The checks of the packages' suites. A suite sets `suite` to its name.
 # shellcheck shell=bash
-passed=0
-step() { printf '\n== %s (%d s)\n' "$*" "$SECONDS"; }
-pass() { passed=$((passed + 1)); }
-fail() {
-  printf '\nFAILED: %s\n' "$*" >&2
-  echo "${suite:?}: $passed passed, 1 failed"
-  exit 1
-}
-summary() { printf '\n%s: %d passed, 0 failed\n' "$suite" "$passed"; }
+# shellcheck source=.ci/tally.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../../.ci/tally.sh"
 
 # says TEXT COMMAND…: it succeeds, and prints the text.
 says() {

@@ -4,6 +4,8 @@ here=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 chart=$(realpath "$here/../../helm/thalweg")
 # shellcheck source=.ci/cache.sh
 . "$here/../../../.ci/cache.sh"
+# shellcheck source=.ci/tally.sh
+. "$here/../../../.ci/tally.sh"
 kept=$THALWEG_CACHE/kubernetes
 export commit_0_3=e52b822
 export chart PATH=$kept/helm/bin:$kept/plane/bin:$kept/runtime/usr/bin:$kept/runtime/usr/sbin:$PATH
@@ -38,16 +40,6 @@ from_debian() {
 }
 
 keep_helm() { keep helm from_conda "kubernetes-helm=${HELM_VERSION:-3}"; }
-
-passed=0
-step() { printf '\n== %s (%d s)\n' "$*" "$SECONDS"; }
-pass() { passed=$((passed + 1)); }
-fail() {
-  printf '\nFAILED: %s\n' "$*" >&2
-  echo "${suite:?}: $passed passed, 1 failed"
-  exit 1
-}
-summary() { printf '\n%s: %d passed, 0 failed\n' "$suite" "$passed"; }
 
 # says PATTERN COMMAND…: the command succeeds, and its output matches the extended regular expression.
 says() {
