@@ -42,7 +42,7 @@ fn rules_and_quotas_see_the_client_behind_either_version_of_the_header() {
     }
     let [text, binary, bare, http] = free_ports().map(|port| format!("127.0.0.1:{port}"));
     let broker = Broker::start(Options::default().with_registry().settings(&[
-        &format!("advertised.listeners=PLAINTEXT://{binary}"),
+        format!("advertised.listeners=PLAINTEXT://{binary}").as_str(),
         "thalweg.load.balancer.addresses=127.0.0.8/30",
         "thalweg.load.balancer.listeners=PLAINTEXT,registry",
         "max.connections.per.ip.overrides=127.0.0.9:0",
@@ -111,7 +111,7 @@ fn one_port_reaches_three_nodes_by_their_names() {
         config = config.replace(&format!("10.0.0.1{id}:9095"), &format!("127.0.0.1:{own_port}"));
         let inside = format!("PLAINTEXT://{}", node.bootstrap());
         *node.options_mut() = node.options_mut().clone().settings(&[
-            &format!("listeners={inside},SSL://127.0.0.1:{own_port}"),
+            format!("listeners={inside},SSL://127.0.0.1:{own_port}").as_str(),
             &format!("advertised.listeners={inside},SSL://{}:{port}", names[id]),
             &format!("ssl.keystore.location={}", operator.path("node.pem").display()),
             "ssl.keystore.type=PEM",

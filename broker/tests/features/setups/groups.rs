@@ -38,7 +38,7 @@ fn rules_for_groups_apply_once_the_claim_is_set() {
     };
     let [open, secured] = free_ports().map(|port| format!("127.0.0.1:{port}"));
     let options = Options::default().cores(1).with_registry().settings(&[
-        &format!("listeners=PLAINTEXT://{open},SASL_PLAINTEXT://{secured}"),
+        format!("listeners=PLAINTEXT://{open},SASL_PLAINTEXT://{secured}").as_str(),
         &format!("sasl.oauthbearer.jwks.endpoint.url={}", provider.url("/keys")),
         &format!("sasl.oauthbearer.expected.issuer={ISSUER}"),
         "sasl.oauthbearer.expected.audience=kafka",
