@@ -182,7 +182,7 @@ fn the_listed_time_of_a_backup_chooses_it() {
 #[test]
 fn a_verification_blocks_no_restore_and_can_be_cancelled() {
     let dir = scratch_dir();
-    let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
+    let (mut node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
     site.run("topic create orders");
     site.write("orders", &numbers(0..3));
     site.run("backup create early");
@@ -208,4 +208,10 @@ fn a_verification_blocks_no_restore_and_can_be_cancelled() {
     });
     assert_eq!(site.read("copy", 0), numbers(0..3));
     site.says("audit", "backup.cancel_job");
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| site.refuses("backup verify late --timeout 5", "the job may go on"));
+        site.says("remote jobs", "backup verify");
+        node.kill9();
+    });
 }

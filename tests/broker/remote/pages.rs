@@ -44,6 +44,15 @@ fn has_folded_head(store: &Path, end: i64) -> bool {
     heads.any(|head| (head.len() as u64) < FOLDED_MAX_BYTES && head.windows(8).any(|field| field == end.to_le_bytes()))
 }
 
+/// On a busy machine, the flat list holds an unoptimised core until the other nodes elect another controller.
+fn restore_through_elections(site: &Site) {
+    let restore = || site.try_run("topic restore long --backup flat --timeout 300");
+    let Err(error) = restore() else { return };
+
+    assert!(error.contains("thalweg remote status"), "{error}");
+    eventually(|| site.try_run("topic describe long").or_else(|_| restore()));
+}
+
 /// Makes the topic `long` out of a flat list, and waits until that is folded.
 fn restore_flat(site: &Site, store: &Path, count: i64) {
     await_cut(site);
@@ -52,7 +61,7 @@ fn restore_flat(site: &Site, store: &Path, count: i64) {
 
     // Unoptimised, one cut of a million flat segments takes several of these tests' intervals, and leaves the fold no time.
     site.run("config set broker default thalweg.remote.upload.interval.ms=3600000");
-    site.run("topic restore long --backup flat --timeout 300");
+    restore_through_elections(site);
     let deadline = Instant::now() + FOLD_TIME_MAX;
     while !has_folded_head(store, count) {
         assert!(Instant::now() < deadline, "the list is not folded");

@@ -10,6 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use thalweg_protocol::ErrorCode;
 use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::remote::{Job, Report, StoreReply, StoreRequest, StoreStatus};
 use thalweg_text::escape::printable;
@@ -97,13 +98,21 @@ fn run_job(global: &Global, job: Job, text: impl FnOnce(&Report) -> String) -> R
     let mut cluster = connect(global)?;
     let StoreReply::Started(job) = ask(&mut cluster, StoreRequest::Start(job))? else { return Err(unexpected()) };
     loop {
-        match ask(&mut cluster, StoreRequest::Poll { job })? {
+        match ask(&mut cluster, StoreRequest::Poll { job }).map_err(explain_failed_poll)? {
             StoreReply::Running(doing) => progress::show(printable(&doing)),
             StoreReply::Report(report) => return emit(global, &report, text),
             _ => return Err(unexpected()),
         }
         thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// An election or a lost connection leaves the job's outcome unknown.
+fn explain_failed_poll(failure: Failure) -> Failure {
+    if failure.code() == Some(ErrorCode::InvalidRequest) {
+        return failure;
+    }
+    failure.and_hint("the job may go on: see `thalweg remote jobs` and `thalweg remote status` before you repeat it")
 }
 
 fn emit(global: &Global, report: &Report, text: impl FnOnce(&Report) -> String) -> Result<(), Failure> {
