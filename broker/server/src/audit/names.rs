@@ -1,29 +1,15 @@
-//! Kafka's names, in the order of their wire codes from 1 on.
+//! The audit log's names for Kafka's wire codes.
 
-const RESOURCE_TYPES: &[&str] = &["any", "topic", "group", "cluster", "transactional_id", "token", "user"];
-pub(crate) const PATTERNS: &[&str] = &["ANY", "MATCH", "LITERAL", "PREFIXED"];
-pub(crate) const PERMISSIONS: &[&str] = &["ANY", "DENY", "ALLOW"];
-pub(crate) const MECHANISMS: &[&str] = &["SCRAM-SHA-256", "SCRAM-SHA-512"];
-const OPERATIONS: &[&str] = &[
-    "ANY",
-    "ALL",
-    "READ",
-    "WRITE",
-    "CREATE",
-    "DELETE",
-    "ALTER",
-    "DESCRIBE",
-    "CLUSTER_ACTION",
-    "DESCRIBE_CONFIGS",
-    "ALTER_CONFIGS",
-    "IDEMPOTENT_WRITE",
-    "CREATE_TOKENS",
-    "DESCRIBE_TOKENS",
-    "TWO_PHASE_COMMIT",
-];
+use thalweg_model::security::acl::words::OPERATIONS;
 
+const UNKNOWN: &str = "unknown";
+const RESOURCE_TYPES: &[&str] = &[UNKNOWN, "any", "topic", "group", "cluster", "transactional_id", "token", "user"];
+pub(crate) const MECHANISMS: &[&str] = &[UNKNOWN, "SCRAM-SHA-256", "SCRAM-SHA-512"];
+
+/// `names` is indexed by wire code. Code 0 is unknown in each of Kafka's enumerations.
 pub(crate) fn name(names: &[&'static str], code: i8) -> &'static str {
-    usize::try_from(i16::from(code) - 1).ok().and_then(|index| names.get(index)).copied().unwrap_or("unknown")
+    let index = usize::try_from(code).ok().filter(|index| *index > 0);
+    index.and_then(|index| names.get(index)).unwrap_or(&UNKNOWN)
 }
 
 pub(crate) fn resource_type_name(code: i8) -> &'static str {

@@ -8,6 +8,7 @@ mod rights;
 mod small_map;
 #[cfg(test)]
 mod tests;
+pub mod words;
 
 pub use authorizer::Authorizer;
 pub use filter::AclFilter;

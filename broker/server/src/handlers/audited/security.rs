@@ -1,19 +1,20 @@
 //! Events of the APIs that change ACLs, users and tokens.
 
+use thalweg_model::security::acl::words::{PATTERN_TYPES, PERMISSIONS};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
     AlterUserScramCredentialsRequest, CreateAclsRequest, CreateDelegationTokenRequest, DeleteAclsRequest,
 };
 
 use super::{Audited, Codes, Entry};
-use crate::audit::names::{MECHANISMS, PATTERNS, PERMISSIONS, name, operation_name, resource_type_name};
+use crate::audit::names::{MECHANISMS, name, operation_name, resource_type_name};
 use crate::request::Context;
 
 fn with_rule(entry: Entry, principal: &str, host: &str, [pattern, operation, permission]: [i8; 3]) -> Entry {
     entry
         .with("principal", principal)
         .with("host", host)
-        .with("pattern", name(PATTERNS, pattern))
+        .with("pattern", name(PATTERN_TYPES, pattern))
         .with("operation", operation_name(operation))
         .with("permission", name(PERMISSIONS, permission))
 }

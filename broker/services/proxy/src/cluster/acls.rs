@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use thalweg_client::{Brokers as _, To, check_with_message, text};
+use thalweg_model::security::acl::words;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -18,26 +19,9 @@ pub(super) struct Words(pub(super) &'static [&'static str]);
 
 const RESOURCE_TYPES: Words =
     Words(&["UNKNOWN", "ANY", "TOPIC", "GROUP", "CLUSTER", "TRANSACTIONAL_ID", "DELEGATION_TOKEN", "USER"]);
-const PATTERN_TYPES: Words = Words(&["UNKNOWN", "ANY", "MATCH", "LITERAL", "PREFIXED"]);
-const PERMISSIONS: Words = Words(&["UNKNOWN", "ANY", "DENY", "ALLOW"]);
-pub(super) const OPERATIONS: Words = Words(&[
-    "UNKNOWN",
-    "ANY",
-    "ALL",
-    "READ",
-    "WRITE",
-    "CREATE",
-    "DELETE",
-    "ALTER",
-    "DESCRIBE",
-    "CLUSTER_ACTION",
-    "DESCRIBE_CONFIGS",
-    "ALTER_CONFIGS",
-    "IDEMPOTENT_WRITE",
-    "CREATE_TOKENS",
-    "DESCRIBE_TOKENS",
-    "TWO_PHASE_COMMIT",
-]);
+const PATTERN_TYPES: Words = Words(words::PATTERN_TYPES);
+const PERMISSIONS: Words = Words(words::PERMISSIONS);
+pub(super) const OPERATIONS: Words = Words(words::OPERATIONS);
 const FILTER_FIELDS: [&str; 7] =
     ["resource_type", "resource_name", "pattern_type", "principal", "host", "operation", "permission"];
 
