@@ -33,7 +33,7 @@ pub struct Participant {
 
 pub struct Joined {
     pub partitions: Partitions,
-    /// This member was in the previous generation, so nobody else has read the partitions that it keeps.
+    /// This member was in the previous generation, so no other member has read the partitions that it keeps.
     pub is_seamless: bool,
     /// For the leader: the numbers of partitions that it has assigned. It must join again when one changes.
     pub counts: BTreeMap<String, i32>,

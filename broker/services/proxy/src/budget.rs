@@ -1,4 +1,4 @@
-//! An amount that the proxy's tasks share. Nobody waits for it: a request that finds no room gets a 503.
+//! An amount that the proxy's tasks share. A request that finds no room gets a 503 without waiting.
 
 use std::cell::Cell;
 use std::rc::Rc;

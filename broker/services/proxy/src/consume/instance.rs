@@ -32,7 +32,7 @@ pub(super) struct Instance {
     /// The number of the latest poll. An earlier one that still waits has lost its client.
     pub(super) polls: Cell<u64>,
     pub(super) bell: Rc<Notify>,
-    /// Nobody waits for records or for a rebalance while holding it.
+    /// The lock is released during a wait for records or for a rebalance.
     state: Mutex<State>,
     _place: Held,
 }
@@ -195,13 +195,8 @@ impl State {
     }
 
     pub(super) async fn commit(&mut self, positions: Positions) -> Result<()> {
-        let commit = |(place, offset): (&Place, &i64)| Commit {
-            topic: place.topic.to_string(),
-            partition: place.partition,
-            offset: *offset,
-            metadata: String::new(),
-        };
-        self.participant()?.commit(&positions.iter().map(commit).collect::<Vec<_>>()).await?;
+        let commits: Vec<_> = positions.iter().map(|(place, offset)| commit_at(place, *offset)).collect();
+        self.participant()?.commit(&commits).await?;
         self.committed.extend(positions);
         Ok(())
     }
@@ -252,6 +247,10 @@ impl State {
         self.page = self.page.saturating_add(1);
         true
     }
+}
+
+fn commit_at(place: &Place, offset: i64) -> Commit {
+    Commit { topic: place.topic.to_string(), partition: place.partition, offset, metadata: String::new() }
 }
 
 pub(super) async fn committed_positions(participant: &Participant, places: &[Place]) -> Result<Positions> {

@@ -17,7 +17,7 @@ const FETCH_VERSION: i16 = 13;
 const WAIT_MS: i32 = 5000;
 /// Many consumers wait at once. A response still has one whole batch.
 const WAITING_BYTES_MAX: usize = 16 << 10;
-/// After this, records that nobody has taken give up their memory, and are fetched again later.
+/// After this, undelivered records are dropped from memory, and fetched again later.
 const SHELF_LIFE: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, PartialEq, Eq)]

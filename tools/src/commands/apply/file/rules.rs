@@ -47,7 +47,7 @@ fn read_role(Member { key: name, node, .. }: &Member) -> Result<Role> {
     Ok(role)
 }
 
-/// As a user's name, a misspelt type would give a rule that applies to nobody.
+/// As a user's name, a misspelt type would give a rule that matches no client.
 fn user_or_group(text: &str) -> Result<String, &'static str> {
     match text.split_once(':') {
         Some(("user" | "USER" | "group" | "GROUP" | "role" | "Role", _)) => {
