@@ -32,6 +32,7 @@ pub mod scram;
 mod shape;
 mod share_fetch_layout;
 pub mod throttle;
+mod topic_name;
 pub mod transaction;
 pub mod types;
 mod wire;
@@ -49,6 +50,7 @@ pub use response::{EncodeError, decode_response, encode_response, encode_small_r
 pub use response_errors::ErrorCodes;
 pub use share_fetch_layout::share_fetch_pieces;
 pub use throttle::{set_throttle_time, throttle_time_ms};
+pub use topic_name::{TOPIC_NAME_LENGTH_MAX, check_topic_name};
 pub use types::{
     KafkaOffset, LeaderEpoch, NodeId, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, parse_uuid, uuid_text,
 };

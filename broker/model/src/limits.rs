@@ -16,9 +16,6 @@ pub const CONNECTION_REQUESTS_IN_FLIGHT_MAX: usize = 64;
 /// Capacity of a mesh queue. Further messages wait in the sender's outbox.
 pub const MESH_QUEUE_MESSAGES_MAX: usize = 1024;
 
-/// Length of a topic name, as Kafka's `Topic.MAX_NAME_LENGTH`.
-pub const TOPIC_NAME_LENGTH_MAX: usize = 249;
-
 /// Total partitions in one CreateTopics or CreatePartitions request.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 20_000;
 

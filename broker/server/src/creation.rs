@@ -6,8 +6,8 @@ use thalweg_cluster::balance::Placer;
 use thalweg_cluster::controller::{ControllerError, LOG_TOPIC, propose};
 use thalweg_cluster::leadership::leaders;
 use thalweg_model::internal_topics::is_internal;
-use thalweg_model::limits::TOPIC_NAME_LENGTH_MAX;
 use thalweg_model::metadata::{ClusterImage, Command, Topic};
+use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::BrokerId;
@@ -31,7 +31,7 @@ pub struct NewTopic {
 
 /// Checks that a topic name is legal and unused, and collides with no other.
 pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
-    check_name(name)
+    check_topic_name(name)
         .map_err(|why| Refused::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {why}")))?;
     // The directory of the controller's log is next to the topics' directories, so the names would clash.
     if name == LOG_TOPIC || name == thalweg_model::metadata::CUTS_TOPIC {
@@ -187,35 +187,4 @@ pub async fn create_dead_letter_queue(core: &Core, name: &str) -> Result<(), Ref
     create(core, vec![topic]).await.pop().transpose()?;
     core.audit(entry);
     Ok(())
-}
-
-/// Validates a topic name, with Kafka's messages (`Topic.validate`).
-pub fn check_name(name: &str) -> Result<(), String> {
-    let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-    if name.is_empty() {
-        Err("the empty string is not allowed".to_owned())
-    } else if name == "." || name == ".." {
-        Err(format!("'{name}' is not allowed"))
-    } else if name.len() > TOPIC_NAME_LENGTH_MAX {
-        Err(format!("the length of '{name}' is longer than the max allowed length {TOPIC_NAME_LENGTH_MAX}"))
-    } else if !name.bytes().all(legal) {
-        Err(format!("'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"))
-    } else {
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::check_name;
-
-    #[test]
-    fn names_are_checked_as_kafka_does() {
-        for good in ["a", "a.b_c-d", "0", "...", &"x".repeat(249)] {
-            assert_eq!(check_name(good), Ok(()), "{good}");
-        }
-        for bad in ["", ".", "..", "a b", "a/b", "ä", "a\0", &"x".repeat(250)] {
-            assert!(check_name(bad).is_err(), "{bad}");
-        }
-    }
 }

@@ -17,10 +17,10 @@ use thalweg_model::config::loggers::{LevelChanges, alter_loggers, kafka_name};
 use thalweg_model::config::{BrokerLayers, Overrides, client_metrics, group};
 use thalweg_model::metadata::{Command, Topic};
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 
 use crate::audit_topic::protect;
-use crate::creation;
 use crate::logging::levels;
 use crate::refused::Refused;
 use crate::request::Context;
@@ -76,7 +76,7 @@ pub fn find(context: &Context, needed: Operation, kind: i8, name: &str) -> Resul
     let config = context.core.config();
     match kind {
         TOPIC => {
-            creation::check_name(name).map_err(|why| {
+            check_topic_name(name).map_err(|why| {
                 Refused::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {why}"))
             })?;
             let topic = context.core.image().topic(name).cloned();

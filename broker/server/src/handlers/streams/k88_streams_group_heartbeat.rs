@@ -11,12 +11,12 @@ use std::collections::BTreeSet;
 use thalweg_coordinator::group::{MissingTopic, Response, StatusCode, StreamsBeat};
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::streams_group_heartbeat_request::Topology;
 use thalweg_protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::creation;
 use crate::handlers::{groups, streams};
 use crate::refused::Refused;
 use crate::request::Context;
@@ -70,7 +70,7 @@ fn check_names(topology: &Topology) -> Result<(), Refused> {
         let names = prohibited.join(",");
         return refused(format!("Use of Kafka internal topics {names} in a Kafka Streams topology is prohibited."));
     }
-    let invalid: Vec<&str> = names.into_iter().filter(|name| creation::check_name(name).is_err()).collect();
+    let invalid: Vec<&str> = names.into_iter().filter(|name| check_topic_name(name).is_err()).collect();
     if invalid.is_empty() {
         return Ok(());
     }

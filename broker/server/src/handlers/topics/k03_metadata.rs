@@ -25,6 +25,7 @@ use thalweg_cluster::leadership::seen::Seen;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -276,7 +277,7 @@ async fn find(
     match image.topic(name.0.as_str()) {
         Some(topic) => describe(context, image, topic, size).await,
         None => {
-            let code = failed.get(name.0.as_str()).copied().unwrap_or_else(|| match creation::check_name(&name.0) {
+            let code = failed.get(name.0.as_str()).copied().unwrap_or_else(|| match check_topic_name(&name.0) {
                 Err(_) => ErrorCode::InvalidTopicException,
                 Ok(()) => ErrorCode::UnknownTopicOrPartition,
             });

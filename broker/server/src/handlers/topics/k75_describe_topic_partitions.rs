@@ -10,6 +10,7 @@ use thalweg_cluster::leadership::seen::Seen;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::VersionRange;
+use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_topic_partitions_response::{
@@ -18,7 +19,6 @@ use thalweg_protocol::messages::describe_topic_partitions_response::{
 use thalweg_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use uuid::Uuid;
 
-use crate::creation;
 use crate::handlers::topics;
 use crate::request::Context;
 
@@ -85,7 +85,7 @@ fn cursor(name: &str, partition: usize) -> Cursor {
 }
 
 fn unknown(name: &str) -> DescribeTopicPartitionsResponseTopic {
-    let code = match creation::check_name(name) {
+    let code = match check_topic_name(name) {
         Ok(()) => ErrorCode::UnknownTopicOrPartition,
         Err(_) => ErrorCode::InvalidTopicException,
     };

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use thalweg_model::security::acl::Operation;
+use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
 use thalweg_protocol::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
@@ -14,7 +15,6 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::yield_if_due;
 
 use crate::cores::Core;
-use crate::creation;
 use crate::handlers::split::{Asked, ask_owners};
 use crate::request::{Answer, Context};
 
@@ -43,7 +43,7 @@ async fn handle(context: &Context, mut request: DescribeProducersRequest) -> Des
 
     let mut answers = ask_owners(context, Some(Operation::Read), &asked, describe).await.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
-        let invalid = creation::check_name(&topic.name.0).err();
+        let invalid = check_topic_name(&topic.name.0).err();
         let partitions = topic.partition_indexes.iter().zip(answers.by_ref()).map(|(index, answer)| {
             let response = PartitionResponse::default().with_partition_index(*index);
             match (&invalid, answer) {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use thalweg_model::metadata::Command;
 use thalweg_protocol::KafkaOffset;
+use thalweg_protocol::TOPIC_NAME_LENGTH_MAX;
 use thalweg_protocol::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage};
 use thalweg_protocol::records::{BatchBuilder, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
 use thalweg_raft_types::{Limit, Rewind};
@@ -14,7 +15,6 @@ use super::Replica;
 use super::scan::Scan;
 use crate::{Error, Result, Site};
 
-const TOPIC_NAME_BYTES_MAX: usize = 249;
 const BATCH_BYTES: usize = 512 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -129,7 +129,7 @@ fn copies(read: &[Bytes], scan: &Scan, partition: i32) -> Result<Vec<Bytes>, Rec
 
 /// Creates the topic if it is missing.
 async fn set_aside_topic(site: &impl Site, mirror: &str) -> Result<String> {
-    let name = format!("{mirror:.*}{SET_ASIDE_SUFFIX}", TOPIC_NAME_BYTES_MAX - SET_ASIDE_SUFFIX.len());
+    let name = format!("{mirror:.*}{SET_ASIDE_SUFFIX}", TOPIC_NAME_LENGTH_MAX - SET_ASIDE_SUFFIX.len());
     let image = site.image();
     if image.topic(&name).is_some() {
         return Ok(name);

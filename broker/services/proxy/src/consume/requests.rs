@@ -8,6 +8,7 @@ use thalweg_client::group::{Commit, Participant};
 use thalweg_client::offsets::Moment;
 use thalweg_model::java_pattern::WholePattern;
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::check_topic_name;
 
 use super::instance::{Cover, Standing, committed_positions};
 use super::membership::{Membership, Subscription, Wanted};
@@ -56,9 +57,7 @@ impl Entry {
 }
 
 fn require_topic_name(name: &str) -> Result<()> {
-    let is_legal = (1..250).contains(&name.len())
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
-    if is_legal { Ok(()) } else { Err(Code::Unprocessable.because(format_args!("No topic can have the name {name}"))) }
+    check_topic_name(name).map_err(|why| Code::Unprocessable.because(format_args!("Invalid topic name: {why}.")))
 }
 
 /// `None` for a request without a body, which changes nothing.

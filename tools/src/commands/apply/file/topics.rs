@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
+use thalweg_protocol::check_topic_name;
 
 use super::node::{Member, Node, without_exponent};
 use super::{Map, Place, Placed, Result, Tree, by_name};
 use crate::commands::apply::site::is_throttle;
 use crate::commands::config::Entry;
-
-const NAME_BYTES_MAX: usize = 249;
 
 /// A part that is `None` gets the broker's default, and is left alone afterwards.
 pub(crate) struct Topic {
@@ -20,11 +19,7 @@ pub(crate) struct Topic {
 }
 
 pub(super) fn read(Member { key: name, place, node }: &Member) -> Result<Topic> {
-    if name.len() > NAME_BYTES_MAX || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
-        return Err(
-            place.fail(format_args!("a topic's name has at most {NAME_BYTES_MAX} letters, digits, `.`, `_` and `-`"))
-        );
-    }
+    check_topic_name(name).map_err(|why| place.fail(format_args!("invalid topic name: {why}")))?;
     let fields = node.fields(&["partitions", "replicas", "config"])?;
     Ok(Topic {
         place: place.clone(),
