@@ -31,7 +31,7 @@ pub(super) struct Sharer {
     pub(super) reads: usize,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum Waits {
     Begin,
     /// With the acknowledged offset at the time of the request.
@@ -68,6 +68,7 @@ impl Sharer {
     }
 
     fn hear(&mut self, waits: Waits, response: &Response) -> Verdict {
+        tracing::debug!(site = self.site, ?waits, ?response, "the share coordinator answers");
         match (waits, response) {
             (Waits::Begin, Response::Written(Ok(())) | Response::Read(Ok(Some(_)))) => self.has_begun = true,
             (Waits::Read(kept), Response::Read(Ok(state))) => {
@@ -109,8 +110,11 @@ impl Sharer {
             (Waits::Write(self.sent + 1), write(self.leader_epoch, self.sent + 1))
         };
         let key = key(self.site, READ_TOPIC_ID);
-        let asked =
-            core.ask(&core.shards.shares, group, move |shard, token, now| shard.handle(&key, &ask, token, now))?;
+        let node = core.birth.node;
+        let asked = core.ask(&core.shards.shares, group, move |shard, token, now| {
+            tracing::debug!(%node, group = %key.group, ?ask, "the share coordinator is asked");
+            shard.handle(&key, &ask, token, now)
+        })?;
         if let Waits::Write(offset) = waits {
             self.sent = offset;
         }

@@ -1,12 +1,39 @@
 //! Merges changes into the stored state.
 
+use std::cmp::Ordering;
+
 use super::partition::{KeptState, StateBatch, StateChange};
 
 impl KeptState {
+    /// The change without the parts that would undo progress. A write that has timed out can arrive after later ones.
+    pub(super) fn without_setbacks(&self, change: &StateChange) -> StateChange {
+        let start_offset = self.start_named_by(change);
+        let delivery_complete_count = match start_offset.cmp(&self.start_offset) {
+            Ordering::Less => self.delivery_complete_count,
+            Ordering::Equal => self.delivery_complete_count.max(change.delivery_complete_count),
+            Ordering::Greater => change.delivery_complete_count,
+        };
+
+        let done: Vec<StateBatch> = self.batches.iter().copied().filter(StateBatch::is_done).collect();
+        let mut batches = Vec::with_capacity(change.batches.len());
+        for batch in &change.batches {
+            if batch.is_done() {
+                batches.push(*batch);
+            } else {
+                keep_uncovered(*batch, &done, &mut batches);
+            }
+        }
+        StateChange { start_offset: start_offset.max(self.start_offset), delivery_complete_count, batches }
+    }
+
+    const fn start_named_by(&self, change: &StateChange) -> i64 {
+        if change.start_offset < 0 { self.start_offset } else { change.start_offset }
+    }
+
     /// The state after a change. Newer batches override older ones, and offsets before the start offset are dropped.
     #[must_use]
     pub fn merged(&self, change: &StateChange) -> Self {
-        let start_offset = if change.start_offset < 0 { self.start_offset } else { change.start_offset };
+        let start_offset = self.start_named_by(change);
         let mut batches: Vec<StateBatch> = Vec::with_capacity(self.batches.len() + change.batches.len());
         let mut newer = change.batches.clone();
         newer.sort_by_key(|batch| batch.first);

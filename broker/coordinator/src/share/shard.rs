@@ -247,6 +247,7 @@ impl ShareStateShard {
     ) -> Result<Record, ErrorCode> {
         self.check_serving()?;
         let state = self.current.get(key).ok_or(ErrorCode::InvalidRequest)?;
+        let change = state.kept.without_setbacks(change);
         if state.kept.batches.len() + change.batches.len() > BATCHES_MAX {
             return Err(ErrorCode::InvalidRequest);
         }
@@ -258,11 +259,11 @@ impl ShareStateShard {
         }
         let leader_epoch = if leader_epoch == ANY_EPOCH { state.leader_epoch } else { leader_epoch };
         if state.updates < self.config.updates_per_snapshot {
-            let update = Update { snapshot_epoch: state.snapshot_epoch, leader_epoch, change: change.clone() };
+            let update = Update { snapshot_epoch: state.snapshot_epoch, leader_epoch, change };
             return Ok(Record::Update(key.clone(), update));
         }
         let snapshot = State {
-            kept: state.kept.merged(change),
+            kept: state.kept.merged(&change),
             snapshot_epoch: state.snapshot_epoch.saturating_add(1),
             leader_epoch,
             updates: 0,

@@ -153,7 +153,7 @@ impl Walk {
                 let first = kept.start_offset + self.dice.random_range(0..8);
                 let change = StateChange {
                     start_offset: kept.start_offset + self.dice.random_range(0..2),
-                    delivery_complete_count: self.dice.random_range(0..9),
+                    delivery_complete_count: kept.delivery_complete_count + self.dice.random_range(0..9),
                     batches: vec![batch(first, first + self.dice.random_range(0..4), 2)],
                 };
                 // One in eight is a leader of the past.
@@ -312,6 +312,35 @@ fn settle(shard: &mut ShareStateShard, effects: Vec<Effect>, end: &mut i64) -> O
         }
     }
     superfluous
+}
+
+/// The stored state after these writes of one leader.
+fn state_after(changes: &[&StateChange]) -> KeptState {
+    let (mut shard, mut end) = (ShareStateShard::new(config()), 0);
+    shard.loaded();
+    let effects = shard.initialize(&key(0), None, 0, 0, ReplyToken(0), NOW);
+    settle(&mut shard, effects, &mut end);
+
+    for change in changes {
+        let effects = shard.write(&key(0), 0, 0, change, ReplyToken(0), NOW);
+        settle(&mut shard, effects, &mut end);
+    }
+    shard.durable[&key(0)].kept.clone()
+}
+
+#[test]
+fn a_late_write_undoes_no_acknowledgement() {
+    let done = vec![batch(8, 9, 2), batch(11, 11, 4)];
+    let second = StateChange { start_offset: 6, delivery_complete_count: 3, batches: done };
+
+    for (start_offset, delivery_complete_count) in [(0, 4), (6, 0), (-1, 0)] {
+        let first = StateChange { start_offset, delivery_complete_count, batches: vec![batch(6, 12, 0)] };
+        let in_order = state_after(&[&first, &second]);
+        assert_eq!((in_order.start_offset, in_order.delivery_complete_count, in_order.batches.len()), (6, 3, 5));
+
+        assert_eq!(state_after(&[&second, &first]), in_order);
+        assert_eq!(state_after(&[&second, &second, &second, &first]), in_order, "as a snapshot");
+    }
 }
 
 #[test]

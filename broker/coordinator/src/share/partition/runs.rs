@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use super::{Holder, Reason, StateBatch};
 use crate::MonotonicMs;
 
-/// Kafka's number of [`RecordState::Archiving`].
+// Kafka's numbers of the stored states.
+const ACKNOWLEDGED: i8 = 2;
 pub(super) const ARCHIVING: i8 = 3;
+const ARCHIVED: i8 = 4;
 
 /// Kafka's `RecordState`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,19 +30,19 @@ impl RecordState {
     pub(super) const fn number(&self) -> i8 {
         match self {
             Self::Available | Self::Acquired { .. } => 0,
-            Self::Acknowledged => 2,
+            Self::Acknowledged => ACKNOWLEDGED,
             Self::Archiving(_) => ARCHIVING,
-            Self::Archived => 4,
+            Self::Archived => ARCHIVED,
         }
     }
 
     /// The reason for archiving is not stored. As in Kafka, it is inferred from the delivery count.
     pub(super) const fn from_kept(batch: &StateBatch, delivery_count_max: i16) -> Self {
         match batch.state {
-            2 => Self::Acknowledged,
+            ACKNOWLEDGED => Self::Acknowledged,
             ARCHIVING if batch.delivery_count >= delivery_count_max => Self::Archiving(Reason::DeliveredTooOften),
             ARCHIVING => Self::Archiving(Reason::Rejected),
-            4 => Self::Archived,
+            ARCHIVED => Self::Archived,
             _ => Self::Available,
         }
     }
@@ -69,6 +71,12 @@ impl RecordState {
 
     const fn is_done(&self) -> bool {
         matches!(self, Self::Acknowledged | Self::Archived)
+    }
+}
+
+impl StateBatch {
+    pub(crate) const fn is_done(&self) -> bool {
+        matches!(self.state, ACKNOWLEDGED | ARCHIVED)
     }
 }
 
