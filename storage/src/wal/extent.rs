@@ -24,6 +24,8 @@ pub(crate) struct Extent {
     pub(crate) next_file_number: u64,
     /// Oldest first. The last one is being written.
     pub(crate) files: Vec<FileExtent>,
+    /// The log keeps at least this many files, with its spares. Recycling changes only their numbers.
+    pub(crate) files_min: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -50,7 +52,17 @@ impl Wal {
                     unsynced.push(Rc::clone(file));
                 }
             }
-            Extent { durable: state.durable, covered: state.covered, next_file_number: state.next_file_number, files }
+
+            // A file that is being recycled is in none of these, but has been counted before.
+            let named_files = state.sealed.len() + 1 + state.spares.len();
+            let files_min = known.files_min.max(named_files.min(self.shared.config.files_max) as u64);
+            Extent {
+                durable: state.durable,
+                covered: state.covered,
+                next_file_number: state.next_file_number,
+                files,
+                files_min,
+            }
         };
 
         for file in unsynced {
@@ -71,8 +83,8 @@ pub(crate) struct Ends {
     /// The newest file that starts with a block of its own number.
     pub(crate) newest_file: Option<u64>,
     pub(crate) last_sequence: WalSequence,
-    /// A file starts at or before the checkpoint.
-    pub(crate) reaches_back: bool,
+    /// The newest file that starts at or before the checkpoint.
+    pub(crate) first_needed_file: Option<u64>,
 }
 
 impl WalFiles {
@@ -93,6 +105,10 @@ impl WalFiles {
         self.files.last().map(|file| file.number)
     }
 
+    pub(crate) fn count(&self) -> u64 {
+        self.files.len() as u64
+    }
+
     pub(crate) fn len_bytes(&self, number: u64) -> Option<u64> {
         self.files.iter().find(|file| file.number == number).map(|file| file.zeroed_bytes.get())
     }
@@ -106,7 +122,7 @@ impl WalFiles {
                 ends.last_sequence = last_sequence_in(file).await?;
             }
             if first.reaches_back_to(covered) {
-                ends.reaches_back = true;
+                ends.first_needed_file = Some(file.number);
                 break;
             }
         }

@@ -310,10 +310,11 @@ async fn check_core(
     if let Some(reach) = reach {
         check_checkpoint(reach, checkpoint)?;
         check_files(&reach.extent, &files, ends, covered)?;
+        check_successor(&reach.extent, &files, ends)?;
     }
 
     let expected = reach.map_or(covered, |reach| reach.extent.durable.max(covered));
-    if ends.last_sequence < expected || !ends.reaches_back || scrutiny.reports_damage {
+    if ends.last_sequence < expected || ends.first_needed_file.is_none() || scrutiny.reports_damage {
         files.read(covered, &mut |_, _| ()).await?;
     }
 
@@ -355,9 +356,10 @@ fn check_files(recorded: &Extent, files: &WalFiles, ends: Ends, covered: WalSequ
 
     for file in &recorded.files {
         let number = file.number;
-        let is_sealed = Some(file) != recorded.files.last() || ends.newest_file > Some(number);
+        // The last file may have taken further records.
+        let is_complete = Some(file) != recorded.files.last() || ends.first_needed_file > Some(number);
         match files.len_bytes(number) {
-            _ if is_sealed && file.last_sequence <= covered => {}
+            _ if is_complete && file.last_sequence <= covered => {}
             None if may_be_renamed => {}
             None => return Err(Finding::NoFile(number)),
             Some(found) if found < file.len_bytes => {
@@ -367,4 +369,13 @@ fn check_files(recorded: &Extent, files: &WalFiles, ends: Ends, covered: WalSequ
         }
     }
     Ok(())
+}
+
+/// The writer may have gone on to a spare after `recorded`. Without that file, the log looks as if it had not.
+fn check_successor(recorded: &Extent, files: &WalFiles, ends: Ends) -> Result<(), Finding> {
+    let Some(last) = recorded.files.last() else { return Ok(()) };
+    let successor = last.number + 1;
+
+    let has_successor = ends.newest_file > Some(last.number) || files.len_bytes(successor).is_some();
+    if has_successor || files.count() >= recorded.files_min { Ok(()) } else { Err(Finding::NoFile(successor)) }
 }

@@ -17,7 +17,7 @@ use crate::store::cores::names_in;
 use crate::types::WalSequence;
 use crate::wal::extent::{EXTENT_FILES_MAX, Extent, FileExtent};
 
-const FIXED_BYTES: usize = 6 * 8 + 2 + 4;
+const FIXED_BYTES: usize = 7 * 8 + 2 + 4;
 const FILE_BYTES: usize = 3 * 8;
 const _: () = assert!(FIXED_BYTES + EXTENT_FILES_MAX * FILE_BYTES <= Slots::VALUE_MAX_BYTES);
 
@@ -60,6 +60,7 @@ impl Reach {
             out.put_u64_le(file.last_sequence.0);
         }
         out.put_u64_le(self.owners_generation);
+        out.put_u64_le(self.extent.files_min);
         out.freeze()
     }
 
@@ -72,7 +73,7 @@ impl Reach {
             durable: WalSequence(reader.u64("durable sequence")?),
             covered: WalSequence(reader.u64("covered sequence")?),
             next_file_number: reader.u64("next file")?,
-            files: Vec::new(),
+            ..Extent::default()
         };
 
         for _ in 0..reader.count(FILE_BYTES, "files")? {
@@ -83,6 +84,7 @@ impl Reach {
             });
         }
         let owners_generation = reader.u64("generation of the owners")?;
+        extent.files_min = reader.u64("least number of files")?;
         Ok(Self { id, has_checkpoint, has_sole_copies, owners_generation, extent })
     }
 }
@@ -168,7 +170,8 @@ mod tests {
     #[test]
     fn the_format_is_frozen() {
         let files = vec![FileExtent { number: 6, len_bytes: 7, last_sequence: WalSequence(8) }];
-        let extent = Extent { durable: WalSequence(3), covered: WalSequence(4), next_file_number: 5, files };
+        let extent =
+            Extent { durable: WalSequence(3), covered: WalSequence(4), next_file_number: 5, files, files_min: 10 };
         let reach = Reach {
             id: WalId { run: 1, random: 2 },
             has_checkpoint: true,
@@ -178,7 +181,8 @@ mod tests {
         };
         let golden = Bytes::from_static(
             b"\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x01\0\x03\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\
-              \x01\0\0\0\x06\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0",
+              \x01\0\0\0\x06\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\
+              \x0a\0\0\0\0\0\0\0",
         );
 
         assert_eq!(reach.encode(), golden);

@@ -6,6 +6,7 @@ use futures::executor::block_on;
 use super::*;
 use crate::io::Disk as _;
 use crate::store::losses::{Examination, Finding, Orphans, ReachWriter, Salvage, Scrutiny, WalId, examine, salvage};
+use crate::wal::extent::Extent;
 
 const CORE: &str = "/data/thalweg/core-0";
 const WAL: &str = "/data/thalweg/core-0/wal";
@@ -121,6 +122,52 @@ fn every_loss_of_a_cores_files_is_found_and_the_flushed_batches_are_kept() {
         // The last batch ends in a fragment, which only memory held.
         assert_eq!(kept(&disks.now), Some(129), "{expected}");
     }
+}
+
+/// A process that goes on to the next file of its log after its last record of the reach. Returns the file that it left.
+fn change_files_unrecorded(sim: &SimDisk, takes_checkpoint: bool) -> u64 {
+    let mut running = Running::open(sim);
+    let store = running.store.clone();
+    let current_file = |running: &mut Running| {
+        let extent = running.run(store.wal().extent(&Extent::default())).unwrap();
+        extent.files.last().unwrap().number
+    };
+
+    append(&mut running, 60);
+    let mut reach = running.run(ReachWriter::begin(&store, WalId { run: 1, random: 1 })).unwrap();
+    running.run(store.checkpoint()).unwrap();
+    running.run(reach.update(None)).unwrap();
+
+    let left = current_file(&mut running);
+    append(&mut running, 25);
+    assert_eq!(current_file(&mut running), left + 1);
+    if takes_checkpoint {
+        running.run(store.checkpoint()).unwrap();
+    }
+    append(&mut running, 1);
+
+    drop(running);
+    sim.kill();
+    assert_eq!(finding(sim), None);
+    left
+}
+
+#[test]
+fn the_loss_of_a_file_that_was_a_spare_at_the_last_record_is_found() {
+    for takes_checkpoint in [false, true] {
+        let sim = SimDisk::new(1);
+        let newest = change_files_unrecorded(&sim, takes_checkpoint) + 1;
+        remove(&sim, format!("{WAL}/{newest:020}.wal"));
+        assert_eq!(finding(&sim), Some(Finding::NoFile(newest)));
+    }
+}
+
+#[test]
+fn the_truncation_of_a_file_that_was_filled_after_the_last_record_is_found() {
+    let sim = SimDisk::new(1);
+    let left = change_files_unrecorded(&sim, false);
+    truncate(&sim, Path::new(&format!("{WAL}/{left:020}.wal")));
+    assert!(matches!(finding(&sim), Some(Finding::ShortFile { number, .. }) if number == left));
 }
 
 #[test]
