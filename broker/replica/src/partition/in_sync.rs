@@ -1,7 +1,9 @@
 //! A leader's knowledge of its replicas: which are in sync, and whether writes can complete.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use thalweg_model::metadata::PartitionInfo;
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft::{Membership, PeerMessage, raft_id};
 use thalweg_raft_types::RaftIndex;
@@ -52,6 +54,19 @@ impl Partition {
     /// The in-sync replicas at the leader's last check.
     pub fn in_sync(&self) -> Vec<i32> {
         self.leadership.in_sync(&self.replicas)
+    }
+
+    /// Shares the image's view. A replica can be elected before it has an image, whose view is then a former leader's.
+    pub(super) fn adopt_leadership(&mut self, info: &PartitionInfo) {
+        let own = std::mem::replace(&mut self.leadership, Arc::clone(&info.leadership));
+        if !self.leads() || Arc::ptr_eq(&own, &self.leadership) {
+            return;
+        }
+
+        self.leadership.learn(self.leader);
+        if self.leadership.leader() == self.leader {
+            self.leadership.set_in_sync(&own.in_sync(&info.replicas));
+        }
     }
 
     /// Recomputes the in-sync replicas from the voters' match indexes. Returns true if they changed.

@@ -207,7 +207,7 @@ impl Partition {
             log_config.min_compaction_lag_ms = log_config.min_compaction_lag_ms.max(settings::ties_kept_ms(config));
         }
         self.log.borrow_mut().set_config(log_config);
-        self.leadership = Arc::clone(&info.leadership);
+        self.adopt_leadership(info);
         self.replicas.clone_from(&info.replicas);
         self.replicas_expected = (info.replicas.len() - info.adding.len()).max(info.kept_of.len());
         self.is_recovering = !info.kept_of.is_empty();
