@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use thalweg_cluster::controller::GROUP;
 use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::KafkaOffset;
-use thalweg_raft_types::RaftIndex;
+use thalweg_raft_types::{Limit, RaftIndex};
 
 use super::client::Client;
 use super::links::Services;
@@ -22,6 +22,12 @@ const WORK_ROUNDS: usize = 120;
 const ROUNDS_MAX: usize = 2000;
 /// The rounds after which an operator looks at a cluster that has not healed.
 const OPERATOR_ROUNDS: usize = 100;
+
+/// With a lowered window, a rebuilt host takes a round trip for each piece or two, and can need thousands of pieces.
+fn rounds_max() -> usize {
+    let has_narrow_window = Limit::Pieces.of(usize::MAX) < usize::MAX;
+    if has_narrow_window { 3 * ROUNDS_MAX } else { ROUNDS_MAX }
+}
 
 impl Run {
     pub(super) fn heal(&mut self) -> Verdict {
@@ -83,7 +89,7 @@ impl Run {
         failure: &str,
         mut is_done: impl FnMut(&mut Self) -> Result<bool, String>,
     ) -> Verdict {
-        for round in 1..=ROUNDS_MAX {
+        for round in 1..=rounds_max() {
             self.calm_round()?;
             if is_done(self)? {
                 return Ok(());
