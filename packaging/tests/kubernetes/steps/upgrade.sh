@@ -4,9 +4,15 @@
 
 step 'Release 0.3.0 is installed'
 enter_namespace upgrade
-mkdir source-0.3.0
+mkdir source-0.3.0 programs-0.3.0
 git -C "$here/../../.." archive "$commit_0_3" packaging/helm monitoring/prometheus | tar --extract --directory source-0.3.0
-make_image 0.3.0 "$THALWEG_RELEASES/$commit_0_3" > /dev/null
+for name in thalwegd thalweg; do
+  program=$THALWEG_RELEASES/$commit_0_3/$name
+  [ -f "$program" ] || program+=.xz
+  xzcat --force "$program" > "programs-0.3.0/$name"
+  chmod +x "programs-0.3.0/$name"
+done
+make_image 0.3.0 programs-0.3.0 > /dev/null
 for n in "${hosts[@]}"; do import_image "$n" thalweg-0.3.0.tar; done
 says deployed helm install thalweg source-0.3.0/packaging/helm/thalweg --values "$here/small.yaml" --set image.tag=0.3.0
 await_pods 3
