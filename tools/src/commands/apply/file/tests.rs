@@ -15,7 +15,7 @@ fn a_mistake_is_told_with_its_line() {
         ("topics:\n  a:\n    partitions: 0", "3: `0`: expected a whole number"),
         ("topics:\n  a: {}\n  a: {}", "3: `a` stands twice"),
         ("topics:\n  a: {}\n\0  b: {}", "3: the file has a zero byte"),
-        ("topics:\n  a b: {}", "2: a topic's name"),
+        ("topics:\n  a b: {}", "2: invalid topic name"),
         ("topics: {}\n---\nusers: {}", "3: a second document"),
         ("topics: !include a.yaml", "1: tags"),
         ("users:\n  ann:\n    password: hunter2", "3: a password never stands in this file"),
