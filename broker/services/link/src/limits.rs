@@ -44,6 +44,7 @@ pub(crate) const PENDING_CUTS_MAX: usize = 16;
 pub(crate) const ROUTINE_HISTORY_OFFSETS_MAX: u64 = 200_000;
 pub(crate) const ROUTINE_CUT_AGE_MAX: Duration = Duration::from_secs(3);
 pub(crate) const LAST_TIES_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const LAST_TIES_RETRIES: usize = 2;
 /// Each settling is a command of the controller, so compaction follows the cuts only this often.
 pub(crate) const SETTLE_INTERVAL: Duration = Duration::from_secs(30);
 

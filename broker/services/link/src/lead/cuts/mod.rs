@@ -15,7 +15,7 @@ use thalweg_model::config::Config;
 use thalweg_model::metadata::{Command, LinkChange};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, CutKind, GroupOffsets, OfferRequest, Problem, Since, Stage};
+use thalweg_protocol::link::{Cut, CutKind, GroupOffsets, Offer, OfferRequest, Problem, Since, Stage};
 use thalweg_service::cut::Covers;
 use thalweg_service::tasks::unless;
 
@@ -25,7 +25,8 @@ use self::pending::Pending;
 use super::{Lead, Standby, plan, positions};
 use crate::digests::KnownGroups;
 use crate::limits::{
-    CUT_RETRY, LAST_TIES_PATIENCE, OFFSETS_INTERVAL, SETTINGS_INTERVAL, SETTLE_INTERVAL, SUPERVISION_INTERVAL,
+    CUT_RETRY, LAST_TIES_PATIENCE, LAST_TIES_RETRIES, OFFSETS_INTERVAL, SETTINGS_INTERVAL, SETTLE_INTERVAL,
+    SUPERVISION_INTERVAL,
 };
 use crate::status::View;
 use crate::{Error, GroupKind, Record, Result, Site, SourceCluster as _, remote};
@@ -194,14 +195,32 @@ pub(super) async fn store_last_ties<S: Site>(lead: &Lead<S>, view: &View) -> Res
         since: Some(Since { is_thorough: false, ..since }),
         ..OfferRequest::default()
     };
-    // Producers wait for the promotion.
-    let offer = unless(lead.site.sleep(LAST_TIES_PATIENCE), remote::offer(&lead.control, request)).await;
-    let offer = offer.ok_or_else(|| Error::Unavailable("the source does not respond".to_owned()))??;
+    let offer = ask_last_ties(lead, &request).await?;
 
     let standby = &mut *lead.standby.lock().await;
     let cuts = loaded(lead, &mut standby.cuts).await?;
     cuts.note_sealed(view, &offer);
     store(lead, cuts).await
+}
+
+/// A coordinator serves one cut at a time. If a backup or another link has it, the offer ties all transactional topics.
+async fn ask_last_ties<S: Site>(lead: &Lead<S>, request: &OfferRequest) -> Result<Offer> {
+    let ask = async || {
+        // Producers wait for the promotion.
+        let offer = unless(lead.site.sleep(LAST_TIES_PATIENCE), remote::offer(&lead.control, request.clone())).await;
+        offer.ok_or_else(|| Error::Unavailable("the source does not respond".to_owned()))?
+    };
+
+    let mut offer = ask().await?;
+    for _ in 0..LAST_TIES_RETRIES {
+        if offer.history.as_ref().is_none_or(|history| history.unread.is_empty()) {
+            break;
+        }
+        lead.site.sleep(SUPERVISION_INTERVAL).await;
+        let Ok(next) = ask().await else { break };
+        offer = next;
+    }
+    Ok(offer)
 }
 
 /// Returns the cut that may be relied on afterwards.
