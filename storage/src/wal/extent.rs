@@ -26,6 +26,20 @@ pub(crate) struct Extent {
     pub(crate) files: Vec<FileExtent>,
     /// The log keeps at least this many files, with its spares. Recycling changes only their numbers.
     pub(crate) files_min: u64,
+    /// The file that the writer takes next.
+    pub(crate) spare: Option<Spare>,
+}
+
+impl Extent {
+    fn names(&self, number: u64) -> bool {
+        self.files.iter().any(|file| file.number == number) || self.spare.is_some_and(|spare| spare.number == number)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Spare {
+    pub(crate) number: u64,
+    pub(crate) len_bytes: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,10 +62,13 @@ impl Wal {
             let mut files = Vec::new();
             for (file, last_sequence) in sealed.chain([(&state.current.file, state.durable)]) {
                 files.push(FileExtent { number: file.number, len_bytes: file.zeroed_bytes.get(), last_sequence });
-                if known.files.iter().all(|known| known.number != file.number) {
+                if !known.names(file.number) {
                     unsynced.push(Rc::clone(file));
                 }
             }
+
+            let spare = state.spares.front();
+            unsynced.extend(spare.filter(|file| !known.names(file.number)).cloned());
 
             // A file that is being recycled is in none of these, but has been counted before.
             let named_files = state.sealed.len() + 1 + state.spares.len();
@@ -62,6 +79,7 @@ impl Wal {
                 next_file_number: state.next_file_number,
                 files,
                 files_min,
+                spare: spare.map(|file| Spare { number: file.number, len_bytes: file.zeroed_bytes.get() }),
             }
         };
 

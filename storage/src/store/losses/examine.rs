@@ -16,7 +16,7 @@ use crate::store::open::{read_annexes, read_checkpoint};
 use crate::store::rehome::{staged_cores, staging_in};
 use crate::store::returned::aside;
 use crate::types::WalSequence;
-use crate::wal::extent::{Ends, Extent, WalFiles};
+use crate::wal::extent::{Ends, Extent, Spare, WalFiles};
 
 /// Each holds a checkpoint in memory.
 const CORES_AT_ONCE: usize = 4;
@@ -371,10 +371,18 @@ fn check_files(recorded: &Extent, files: &WalFiles, ends: Ends, covered: WalSequ
     Ok(())
 }
 
-/// The writer may have gone on to a spare after `recorded`. Without that file, the log looks as if it had not.
+/// The writer may have gone on to a spare after `recorded`. Without its blocks, the log looks as if it had not.
 fn check_successor(recorded: &Extent, files: &WalFiles, ends: Ends) -> Result<(), Finding> {
+    if let Some(Spare { number, len_bytes: expected }) = recorded.spare
+        && ends.first_needed_file <= Some(number)
+        && let Some(found) = files.len_bytes(number)
+        && found < expected
+    {
+        return Err(Finding::ShortFile { number, found, expected });
+    }
+
     let Some(last) = recorded.files.last() else { return Ok(()) };
-    let successor = last.number + 1;
+    let successor = recorded.spare.map_or(last.number + 1, |spare| spare.number);
 
     let has_successor = ends.newest_file > Some(last.number) || files.len_bytes(successor).is_some();
     if has_successor || files.count() >= recorded.files_min { Ok(()) } else { Err(Finding::NoFile(successor)) }

@@ -15,11 +15,14 @@ use crate::io::Disk;
 use crate::store::Store;
 use crate::store::cores::names_in;
 use crate::types::WalSequence;
-use crate::wal::extent::{EXTENT_FILES_MAX, Extent, FileExtent};
+use crate::wal::extent::{EXTENT_FILES_MAX, Extent, FileExtent, Spare};
 
-const FIXED_BYTES: usize = 7 * 8 + 2 + 4;
+const FIXED_BYTES: usize = 9 * 8 + 2 + 4;
 const FILE_BYTES: usize = 3 * 8;
 const _: () = assert!(FIXED_BYTES + EXTENT_FILES_MAX * FILE_BYTES <= Slots::VALUE_MAX_BYTES);
+
+/// Files are numbered from 1.
+const NO_SPARE: Spare = Spare { number: 0, len_bytes: 0 };
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Reach {
@@ -61,6 +64,10 @@ impl Reach {
         }
         out.put_u64_le(self.owners_generation);
         out.put_u64_le(self.extent.files_min);
+
+        let spare = self.extent.spare.unwrap_or(NO_SPARE);
+        out.put_u64_le(spare.number);
+        out.put_u64_le(spare.len_bytes);
         out.freeze()
     }
 
@@ -85,6 +92,9 @@ impl Reach {
         }
         let owners_generation = reader.u64("generation of the owners")?;
         extent.files_min = reader.u64("least number of files")?;
+
+        let spare = Spare { number: reader.u64("spare")?, len_bytes: reader.u64("length of the spare")? };
+        extent.spare = (spare != NO_SPARE).then_some(spare);
         Ok(Self { id, has_checkpoint, has_sole_copies, owners_generation, extent })
     }
 }
@@ -170,8 +180,14 @@ mod tests {
     #[test]
     fn the_format_is_frozen() {
         let files = vec![FileExtent { number: 6, len_bytes: 7, last_sequence: WalSequence(8) }];
-        let extent =
-            Extent { durable: WalSequence(3), covered: WalSequence(4), next_file_number: 5, files, files_min: 10 };
+        let extent = Extent {
+            durable: WalSequence(3),
+            covered: WalSequence(4),
+            next_file_number: 5,
+            files,
+            files_min: 10,
+            spare: Some(Spare { number: 11, len_bytes: 12 }),
+        };
         let reach = Reach {
             id: WalId { run: 1, random: 2 },
             has_checkpoint: true,
@@ -182,7 +198,7 @@ mod tests {
         let golden = Bytes::from_static(
             b"\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x01\0\x03\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\
               \x01\0\0\0\x06\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x08\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\
-              \x0a\0\0\0\0\0\0\0",
+              \x0a\0\0\0\0\0\0\0\x0b\0\0\0\0\0\0\0\x0c\0\0\0\0\0\0\0",
         );
 
         assert_eq!(reach.encode(), golden);

@@ -163,6 +163,17 @@ fn the_loss_of_a_file_that_was_a_spare_at_the_last_record_is_found() {
 }
 
 #[test]
+fn the_truncation_of_a_file_that_was_a_spare_at_the_last_record_is_found() {
+    for kept_bytes in [0, 4096] {
+        let sim = SimDisk::new(1);
+        let newest = change_files_unrecorded(&sim, false) + 1;
+        let path = PathBuf::from(format!("{WAL}/{newest:020}.wal"));
+        block_on(sim.replace_file(&path, sim.content(&path).unwrap()[..kept_bytes].to_vec().into())).unwrap();
+        assert!(matches!(finding(&sim), Some(Finding::ShortFile { number, .. }) if number == newest));
+    }
+}
+
+#[test]
 fn the_truncation_of_a_file_that_was_filled_after_the_last_record_is_found() {
     let sim = SimDisk::new(1);
     let left = change_files_unrecorded(&sim, false);
