@@ -85,10 +85,19 @@ pub fn configure(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) 
 
     let settings = host.settings();
     let resolved = host.replicas().topic_configs.borrow_mut().resolve(&settings, &topic.configs);
-    if host.replicas().with(group, |partition| partition.attach(topic, resolved, &settings)).is_some() {
-        super::ready::evict_if_throttled(host, group);
-        members::note_unless_agreed(host, image, group);
-        host.notify(group, Event::Configured);
+    let attach = |partition: &mut Partition| {
+        // A leader without an image has announced only itself.
+        let announced = partition.leads().then(|| partition.in_sync());
+        partition.attach(topic, resolved, &settings);
+        announced.is_some_and(|announced| announced != partition.in_sync())
+    };
+    let Some(is_notice_outdated) = host.replicas().with(group, attach) else { return };
+
+    super::ready::evict_if_throttled(host, group);
+    members::note_unless_agreed(host, image, group);
+    host.notify(group, Event::Configured);
+    if is_notice_outdated {
+        host.notify(group, Event::NoticeChanged);
     }
 }
 
