@@ -14,14 +14,10 @@ impl KeptState {
             Ordering::Greater => change.delivery_complete_count,
         };
 
-        let done: Vec<StateBatch> = self.batches.iter().copied().filter(StateBatch::is_done).collect();
         let mut batches = Vec::with_capacity(change.batches.len());
         for batch in &change.batches {
-            if batch.is_done() {
-                batches.push(*batch);
-            } else {
-                keep_uncovered(*batch, &done, &mut batches);
-            }
+            let ahead = overlapping(*batch, &self.batches).filter(|stored| stored.is_ahead_of(batch));
+            keep_uncovered(*batch, ahead, &mut batches);
         }
         StateChange { start_offset: start_offset.max(self.start_offset), delivery_complete_count, batches }
     }
@@ -38,7 +34,7 @@ impl KeptState {
         let mut newer = change.batches.clone();
         newer.sort_by_key(|batch| batch.first);
         for old in &self.batches {
-            keep_uncovered(*old, &newer, &mut batches);
+            keep_uncovered(*old, overlapping(*old, &newer), &mut batches);
         }
         batches.extend(newer);
         batches.sort_by_key(|batch| batch.first);
@@ -55,17 +51,22 @@ impl KeptState {
     }
 }
 
-/// Appends the parts of `old` that `newer` does not cover. `newer` must be sorted and free of overlaps.
-fn keep_uncovered(old: StateBatch, newer: &[StateBatch], to: &mut Vec<StateBatch>) {
-    let mut first = old.first;
-    let behind = newer.partition_point(|batch| batch.last < old.first);
-    for batch in newer.iter().skip(behind).take_while(|batch| batch.first <= old.last) {
-        if first < batch.first {
-            to.push(StateBatch { first, last: batch.first - 1, ..old });
+/// The batches that share offsets with `batch`. `all` must be sorted and free of overlaps.
+fn overlapping(batch: StateBatch, all: &[StateBatch]) -> impl Iterator<Item = &StateBatch> {
+    let behind = all.partition_point(|other| other.last < batch.first);
+    all.iter().skip(behind).take_while(move |other| other.first <= batch.last)
+}
+
+/// Appends the parts of `batch` outside `covers`, which are [`overlapping`] it.
+fn keep_uncovered<'a>(batch: StateBatch, covers: impl Iterator<Item = &'a StateBatch>, to: &mut Vec<StateBatch>) {
+    let mut first = batch.first;
+    for cover in covers {
+        if first < cover.first {
+            to.push(StateBatch { first, last: cover.first - 1, ..batch });
         }
-        first = first.max(batch.last + 1);
+        first = first.max(cover.last + 1);
     }
-    if first <= old.last {
-        to.push(StateBatch { first, ..old });
+    if first <= batch.last {
+        to.push(StateBatch { first, ..batch });
     }
 }

@@ -344,6 +344,17 @@ fn a_late_write_undoes_no_acknowledgement() {
 }
 
 #[test]
+fn a_late_write_undoes_no_step_towards_a_dead_letter() {
+    let change = |state| StateChange { start_offset: 0, delivery_complete_count: 0, batches: vec![batch(3, 5, state)] };
+    let (released, rejected, archived) = (change(0), change(3), change(4));
+
+    for (first, second) in [(&released, &rejected), (&rejected, &archived)] {
+        assert_eq!(state_after(&[first, second]).batches, second.batches);
+        assert_eq!(state_after(&[second, first]).batches, second.batches);
+    }
+}
+
+#[test]
 fn what_newer_snapshots_made_superfluous_is_deleted() {
     let (mut shard, mut end) = (ShareStateShard::new(config()), 0);
     shard.loaded();

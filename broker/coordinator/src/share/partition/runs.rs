@@ -75,8 +75,13 @@ impl RecordState {
 }
 
 impl StateBatch {
-    pub(crate) const fn is_done(&self) -> bool {
-        matches!(self.state, ACKNOWLEDGED | ARCHIVED)
+    /// Whether a record in this state never returns to that of `other`.
+    pub(crate) const fn is_ahead_of(&self, other: &Self) -> bool {
+        match other.state {
+            ACKNOWLEDGED | ARCHIVED => false,
+            ARCHIVING => matches!(self.state, ACKNOWLEDGED | ARCHIVED),
+            _ => matches!(self.state, ACKNOWLEDGED | ARCHIVED | ARCHIVING),
+        }
     }
 }
 
