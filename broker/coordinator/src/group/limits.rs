@@ -1,13 +1,12 @@
 //! Limits on the memory that a client can use in a shard. Kafka bounds these only by the request size.
 
+pub(crate) use thalweg_protocol::TOPIC_NAME_LENGTH_MAX;
+
 /// Longest string that the record formats of `__consumer_offsets` can hold: an int16 length.
 pub(crate) const STRING_LENGTH_MAX: usize = i16::MAX as usize;
 
 /// Longest `group.instance.id`. Kafka's clients apply the limit for topic names.
-pub(crate) const INSTANCE_ID_LENGTH_MAX: usize = 249;
-
-/// Longest topic name, as Kafka's `Topic.MAX_NAME_LENGTH`.
-pub(crate) const TOPIC_NAME_LENGTH_MAX: usize = 249;
+pub(crate) const INSTANCE_ID_LENGTH_MAX: usize = TOPIC_NAME_LENGTH_MAX;
 
 /// Longest prefix of a client id in a generated member id.
 pub(crate) const MEMBER_ID_PREFIX_LENGTH_MAX: usize = 1024;

@@ -1,10 +1,9 @@
 //! Limits on the memory that clients can use in a shard. Kafka limits only the size of a request.
 
+pub(super) use thalweg_protocol::TOPIC_NAME_LENGTH_MAX;
+
 /// Longest transactional id: the int16 length of the record's key.
 pub(super) const ID_LENGTH_MAX: usize = i16::MAX as usize;
-
-/// Longest topic name, as Kafka's `Topic.MAX_NAME_LENGTH`.
-pub(super) const TOPIC_NAME_LENGTH_MAX: usize = 249;
 
 /// The maximum number of transactional ids per shard.
 #[cfg(not(test))]
