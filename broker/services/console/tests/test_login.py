@@ -130,12 +130,13 @@ def test_a_real_provider_logs_in_with_pkce_and_renews_the_session(visit, new_pag
         with page.expect_request("**/login/callback*"):
             says(page, "No topics yet")
         says(page, "No topics yet")
+        # While the token is fresh: at its expiry the list reloads, which would abort this navigation.
+        page.goto("/create-topic")
 
         # Both ID tokens expire while the forms are open. Only one user has a refresh token.
         renewed = new_page(console(2))
         renewed.goto("/create-topic")
         log_in_there(renewed, "brief-renewed")
-        page.goto("/create-topic")
         for user in ("brief", "brief-renewed"):
             thalweg(f"acl grant {user} --topic typed --operation create")
         time.sleep(6)
