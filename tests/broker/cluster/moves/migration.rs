@@ -84,14 +84,22 @@ fn an_accepted_loss_of_the_list_of_owners_loses_no_record() {
     }
 }
 
+/// The generation of the list of owners in a slot with a reach: `docs/formats/reach.md`.
+fn owners_generation(slot: &[u8]) -> u64 {
+    const FILE_COUNT_AT: usize = 56;
+    const FILE_BYTES: usize = 24;
+
+    let (file_count, files) = slot[FILE_COUNT_AT..].split_first_chunk().unwrap();
+    let after_files = &files[u32::from_le_bytes(*file_count) as usize * FILE_BYTES..];
+    u64::from_le_bytes(*after_files.first_chunk().unwrap())
+}
+
 /// Kills the node once both cores have recorded a generation of the list, and removes the list.
 fn lose_owners(node: &mut Broker) {
     for core in 0..2 {
         soon(|| {
             let slot = std::fs::read(node.data_dir().join(format!("thalweg/reach-{core}"))).unwrap();
-            // The generation ends the value, whose length ends the slot's head.
-            let end = 14 + u32::from_le_bytes(slot[10..14].try_into().unwrap()) as usize;
-            (slot[end - 8..end] != [0; 8]).then_some(())
+            (owners_generation(&slot) > 0).then_some(())
         });
     }
     node.kill9();
