@@ -74,10 +74,19 @@ await() {
   done
 }
 
+# Some runners show only the end of a long output.
+repeat_panics() {
+  printf '\n== the first panics of failed tests\n'
+  grep --no-filename --no-messages --max-count=6 --after-context=3 ' panicked at ' "$logs"/tests-* | cut --characters=-400 || true
+}
+
 # finish BUDGET: prints each suite's time beside its budget, and exits with 1 if one failed. Time fails nothing.
 finish() {
   local status=0
-  ! has_failed || status=1
+  if has_failed; then
+    status=1
+    repeat_panics
+  fi
   echo "all $SECONDS $1 $status" >> "$logs/times"
   awk 'BEGIN { printf "\n%-14s %7s %7s\n", "suite", "time", "budget" }
     { printf "%-14s %4d:%02d %4d:%02d  %s%s\n", $1, $2 / 60, $2 % 60, $3 / 60, $3 % 60, $4 ? "FAILED" : "ok", ($2 > $3 ? ", over budget" : "") }' "$logs/times"
