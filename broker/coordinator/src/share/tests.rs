@@ -346,7 +346,9 @@ fn a_late_write_undoes_no_acknowledgement() {
 #[test]
 fn a_late_write_undoes_no_step_towards_a_dead_letter() {
     let change = |state| StateChange { start_offset: 0, delivery_complete_count: 0, batches: vec![batch(3, 5, state)] };
-    let (released, rejected, archived) = (change(0), change(3), change(4));
+    let released = change(0);
+    let rejected = change(3);
+    let archived = change(4);
 
     for (first, second) in [(&released, &rejected), (&rejected, &archived)] {
         assert_eq!(state_after(&[first, second]).batches, second.batches);

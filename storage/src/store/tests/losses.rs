@@ -70,8 +70,8 @@ fn remove(sim: &SimDisk, path: impl AsRef<Path>) {
     sim.restore(&SimDisk::new(0), path.as_ref());
 }
 
-fn truncate(sim: &SimDisk, path: &Path) {
-    block_on(sim.replace_file(path, sim.content(path).unwrap()[..8192].to_vec().into())).unwrap();
+fn truncate(sim: &SimDisk, path: &Path, kept_bytes: usize) {
+    block_on(sim.replace_file(path, sim.content(path).unwrap()[..kept_bytes].to_vec().into())).unwrap();
 }
 
 async fn salvage_all(sim: &SimDisk, examination: Examination) {
@@ -106,7 +106,7 @@ fn every_loss_of_a_cores_files_is_found_and_the_flushed_batches_are_kept() {
         (|disks| remove(&disks.now, wal_file(&disks.now, 0)), "NoFile"),
         (|disks| remove(&disks.now, wal_file(&disks.now, 1)), "NoFile"),
         (|disks| remove(&disks.now, wal_file(&disks.now, 2)), "NoFile"),
-        (|disks| truncate(&disks.now, &wal_file(&disks.now, 2)), "ShortFile"),
+        (|disks| truncate(&disks.now, &wal_file(&disks.now, 2), 8192), "ShortFile"),
         (|disks| disks.now.restore(&disks.older, Path::new(WAL)), "NoFile"),
         (|disks| disks.now.restore(&two_runs(Some(2)).now, Path::new(WAL)), "ForeignLog"),
         (|disks| disks.now.restore(&disks.older, Path::new(CHECKPOINT)), "OlderCheckpoint"),
@@ -167,8 +167,7 @@ fn the_truncation_of_a_file_that_was_a_spare_at_the_last_record_is_found() {
     for kept_bytes in [0, 4096] {
         let sim = SimDisk::new(1);
         let newest = change_files_unrecorded(&sim, false) + 1;
-        let path = PathBuf::from(format!("{WAL}/{newest:020}.wal"));
-        block_on(sim.replace_file(&path, sim.content(&path).unwrap()[..kept_bytes].to_vec().into())).unwrap();
+        truncate(&sim, Path::new(&format!("{WAL}/{newest:020}.wal")), kept_bytes);
         assert!(matches!(finding(&sim), Some(Finding::ShortFile { number, .. }) if number == newest));
     }
 }
@@ -177,7 +176,7 @@ fn the_truncation_of_a_file_that_was_a_spare_at_the_last_record_is_found() {
 fn the_truncation_of_a_file_that_was_filled_after_the_last_record_is_found() {
     let sim = SimDisk::new(1);
     let left = change_files_unrecorded(&sim, false);
-    truncate(&sim, Path::new(&format!("{WAL}/{left:020}.wal")));
+    truncate(&sim, Path::new(&format!("{WAL}/{left:020}.wal")), 8192);
     assert!(matches!(finding(&sim), Some(Finding::ShortFile { number, .. }) if number == left));
 }
 
