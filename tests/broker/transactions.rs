@@ -116,7 +116,9 @@ fn copies_with_offsets_in_the_transaction_arrive_once() {
         })
         .collect();
     let mut random = Random(0xbeef);
+    let deadline = Instant::now() + 10 * PATIENCE;
     while copiers.iter().any(|copier| !copier.is_finished()) {
+        assert!(Instant::now() < deadline, "the copiers do not finish");
         kill_again_and_again(&mut broker, 1, &mut random);
         std::thread::sleep(Duration::from_millis(1500));
     }

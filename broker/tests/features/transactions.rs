@@ -1,9 +1,12 @@
 //! Transactions, with a producer that sends its own requests.
 
 mod deposed;
+mod reused_sequences;
 
 use thalweg_client::text;
-use thalweg_protocol::messages::{EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest, TransactionalId};
+use thalweg_protocol::messages::{
+    EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest, ProduceRequest, TransactionalId,
+};
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_testkit::{Broker, Options, await_output, eventually, operate};
@@ -49,13 +52,17 @@ impl Transactor {
 
     /// Begins a transaction with a record in partition 0.
     pub fn write(&mut self, topic: &str, value: &str) {
+        let request = self.first_batch(topic, value);
+        eventually(|| outcome(self.client.ask(12, &request).responses[0].partition_responses[0].error_code));
+    }
+
+    /// A request with one record at sequence 0.
+    fn first_batch(&self, topic: &str, value: &str) -> ProduceRequest {
         let now = TimestampMs(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64);
         let mut batch = BatchBuilder::new().with_producer(self.producer_id, self.epoch, 0).transactional();
         batch.push(now, None, Some(value.as_bytes()), &[]).unwrap();
 
-        let request =
-            records::produce(topic, batch.build().unwrap().to_vec()).with_transactional_id(Some(self.id.clone()));
-        eventually(|| outcome(self.client.ask(12, &request).responses[0].partition_responses[0].error_code));
+        records::produce(topic, batch.build().unwrap().to_vec()).with_transactional_id(Some(self.id.clone()))
     }
 
     pub fn commit(&mut self) {
@@ -66,13 +73,16 @@ impl Transactor {
         self.end(false);
     }
 
-    fn end(&mut self, commits: bool) {
-        let request = EndTxnRequest::default()
+    fn end_request(&self, commits: bool) -> EndTxnRequest {
+        EndTxnRequest::default()
             .with_transactional_id(self.id.clone())
             .with_producer_id(self.producer_id.0.into())
             .with_producer_epoch(self.epoch.0)
-            .with_committed(commits);
+            .with_committed(commits)
+    }
 
+    fn end(&mut self, commits: bool) {
+        let request = self.end_request(commits);
         self.epoch = eventually(|| {
             let response = self.client.ask(5, &request);
             outcome(response.error_code).map(|()| ProducerEpoch(response.producer_epoch))

@@ -134,10 +134,18 @@ impl ProducerEntry {
             TimestampType::CreateTime => batch.timestamp == header.max_timestamp,
             TimestampType::LogAppendTime => header.base_sequence != 0,
         };
-        self.batches.iter().find(|batch| {
+        let original = self.batches.iter().find(|batch| {
             let sequences = (batch.first_sequence(), batch.last_sequence);
             sequences == (header.base_sequence, header.last_sequence()) && is_same_producer(batch)
-        })
+        })?;
+
+        // At an abort, librdkafka drops an unacknowledged batch and gives its sequences to the next transaction.
+        // A success would let that one commit without its records.
+        (!header.attributes.is_transactional() || self.is_in_open_transaction(original)).then_some(original)
+    }
+
+    fn is_in_open_transaction(&self, batch: &ProducerBatch) -> bool {
+        self.transaction_first_offset.is_some_and(|first| first <= batch.last_offset)
     }
 
     /// `ProducerAppendInfo.inSequence`. A producer without batches in this epoch must start at 0.

@@ -203,6 +203,19 @@ fn a_transaction_begins_only_where_the_coordinator_knows_of_it() {
 }
 
 #[test]
+fn a_batch_is_no_duplicate_of_one_in_an_ended_transaction() {
+    let first = transactional(batch(0, 0, 2, 0));
+    let mut state = after(&[first]);
+    state.record(&marker(0, 2), end(0), NOW).unwrap();
+    assert_eq!(state.check(&first, Claim::EXEMPT), OUT_OF_ORDER);
+
+    let second = transactional(batch(0, 2, 1, 3));
+    state.record(&second, None, NOW).unwrap();
+    assert_eq!(state.check(&first, Claim::EXEMPT), OUT_OF_ORDER, "a pipelined batch has opened the next transaction");
+    assert!(matches!(state.check(&second, Claim::EXEMPT), SequenceCheck::Duplicate { .. }));
+}
+
+#[test]
 fn a_later_batch_cannot_overtake_one_that_awaits_verification() {
     let waiting = Claim { lowest_sequence: Some(3), ..Claim::EXEMPT };
     let state = ProducerState::default();
