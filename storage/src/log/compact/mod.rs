@@ -160,6 +160,7 @@ pub(crate) async fn compact(
     tidy(log).await?;
     // Retention may have deleted segments after the log was selected.
     let Some(cleanable) = log.borrow().cleanable(now) else { return Ok(None) };
+    log.borrow_mut().compaction.interrupted_until = None;
     let (parts, repairs) = (Parts::of(log, cleanable), log.borrow().damage.repairs);
     let survey = Survey::take(&parts, &mut pace).await?;
     let end = survey.decisions.first_undecided();

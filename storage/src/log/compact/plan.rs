@@ -2,11 +2,15 @@
 //! (`LogCleanerManager.grabFilthiestCompactedLog`).
 
 use std::ops::Range;
+use std::time::Duration;
 
 use thalweg_protocol::KafkaOffset;
 
 use crate::log::{PartitionLog, Segment};
 use crate::time::Moment;
+
+/// Outlasts the pause between a failed shipment and the next one.
+const INTERRUPTION: Duration = Duration::from_secs(20);
 
 /// The part of a log that may be compacted.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -25,10 +29,16 @@ impl PartitionLog {
     /// needs the Raft entries after the shipment.
     pub(crate) fn cleanable(&self, now: Moment) -> Option<Cleanable> {
         let is_held = self.transient.is_held_until.is_some_and(|until| now.instant < until);
-        if is_held || self.is_being_shipped() {
+        let is_interrupted = self.compaction.interrupted_until.is_some_and(|until| now.instant < until);
+        if is_held || is_interrupted || self.is_being_shipped() {
             return None;
         }
         self.cleanable_when_released(now)
+    }
+
+    /// Ends the running pass at its next replacement, and delays the next pass.
+    pub(in crate::log) fn interrupt_compaction(&mut self) {
+        self.compaction.interrupted_until = Some(self.shared.instant() + INTERRUPTION);
     }
 
     /// As if no upload or shipment kept the cleaner away.

@@ -11,6 +11,7 @@
 use std::io;
 use std::ops::Range;
 use std::rc::Rc;
+use std::time::Instant;
 
 use thalweg_protocol::KafkaOffset;
 
@@ -33,6 +34,8 @@ pub(crate) struct CompactionState {
     /// Counts the replacements.
     swaps: u64,
     pub(super) passes: u64,
+    /// Set when a shipment has lost a file. No pass begins before this time, and the next one clears it.
+    pub(super) interrupted_until: Option<Instant>,
 }
 
 /// The replacements that a checkpoint makes final.
@@ -77,8 +80,13 @@ impl PartitionLog {
         self.segments.iter().any(|segment| segment.rewritten.waiting().is_some())
     }
 
-    /// Replaces `sources` with their compacted form. Returns false if they changed or the log was found damaged.
+    /// Replaces `sources` with their compacted form. Returns false if they changed, the log was found damaged, or the
+    /// pass was interrupted.
     pub(super) fn replace_segments(&mut self, sources: &[Segment], fresh: Segment) -> bool {
+        if self.compaction.interrupted_until.is_some() {
+            return false;
+        }
+
         let first = self.segments.iter().position(|segment| segment.base_offset == fresh.base_offset);
         let Some(first) = first.filter(|_| !self.disk_state.removed) else { return false };
         let has_changed = sources.iter().any(|source| source.identity.is_retired());

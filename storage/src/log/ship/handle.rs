@@ -37,10 +37,26 @@ impl Handle {
         };
         let gone = || StorageError::LogReplaced { dir: shipped.name().into() };
         let log = log.upgrade().ok_or_else(gone)?;
-        let segment = log.borrow().segment_at(shipped.base_offset).cloned().ok_or_else(gone)?;
 
-        let file = find_file(&log, &segment, shipped.kind).await?.ok_or_else(gone)?;
-        // Another file may have taken the name.
-        if identity.is_retired() || log.borrow().disk_state.removed { Err(gone()) } else { Ok(file) }
+        let file = reopen(&log, identity, shipped).await?;
+        if file.is_none() {
+            // A busy log's passes would otherwise end each further shipment, too.
+            log.borrow_mut().interrupt_compaction();
+        }
+        file.ok_or_else(gone)
     }
+}
+
+/// Returns `None` if the segment was deleted or replaced.
+async fn reopen(
+    log: &LogRef,
+    identity: &Identity,
+    shipped: &ShippedFile,
+) -> Result<Option<Rc<dyn DiskFile>>, StorageError> {
+    let Some(segment) = log.borrow().segment_at(shipped.base_offset).cloned() else { return Ok(None) };
+    let file = find_file(log, &segment, shipped.kind).await?;
+
+    // Another file may have taken the name.
+    let is_replaced = identity.is_retired() || log.borrow().disk_state.removed;
+    Ok(file.filter(|_| !is_replaced))
 }

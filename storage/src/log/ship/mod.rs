@@ -1,7 +1,7 @@
 //! Ships segment files to a replica that needs entries which Raft cannot read after compaction.
 //!
 //! The leader keeps the files open up to a limit ([`handle`]), so a transfer survives retention, a move or a removal.
-//! Compaction skips the log during a transfer, so the entries after the shipment stay readable for Raft.
+//! No compaction pass begins during a transfer, so the entries after the shipment stay readable for Raft.
 //!
 //! | the replica crashes | state at its next start |
 //! |---|---|

@@ -85,6 +85,20 @@ impl Pair {
         self.leader.run(store.ship(GroupId(1))).unwrap().unwrap()
     }
 
+    fn rewrites(&self) -> u64 {
+        self.leader_log().borrow().rewrites()
+    }
+
+    /// Runs the leader until its pass has replaced another segment.
+    fn await_rewrite(&mut self) {
+        let before = self.rewrites();
+        let is_rewritten = (0..10_000).any(|_| {
+            self.leader.run(yield_now());
+            self.rewrites() > before
+        });
+        assert!(is_rewritten, "the pass has replaced nothing");
+    }
+
     /// Checks that the follower has the leader's whole state, not only its readable records.
     fn verify(&mut self) {
         let (log, leader) = (self.log(), self.leader_log());
@@ -236,6 +250,41 @@ fn a_delivery_survives_a_power_cut_at_every_step() {
         let [old, new] = outcomes;
         assert!(old > 0 && new > 0, "{old} times the old log, {new} times the new one");
     }
+}
+
+#[test]
+fn compaction_gives_way_after_it_has_ended_a_shipment() {
+    let mut pair = Pair::begin(1, 60);
+    let receiver = pair.follower.store.clone();
+    let shared = Rc::clone(&pair.leader.store.inner.shared);
+    let _files_of_other_shipments = vec![Rc::clone(&shared.shipped_files); shared.limits.shipped_files_max];
+
+    pair.write(400);
+    let pass = Pass::begin(&mut pair.leader, pair.history.now, 0);
+    pair.await_rewrite();
+    let shipment = pair.ship();
+    pair.await_rewrite();
+    let received = pair.follower.run(receive(&receiver, &shipment));
+    assert!(matches!(received, Err(StorageError::LogReplaced { .. })));
+    drop(shipment);
+
+    let rewrites = pair.rewrites();
+    pass.finish(&mut pair.leader);
+    assert_eq!(pair.rewrites(), rewrites, "the running pass goes on");
+    pair.history.pass_time(&mut pair.leader, 10_000);
+    pair.history.compact(&mut pair.leader);
+    assert_eq!(pair.rewrites(), rewrites, "a pass begins before the next shipment");
+
+    let shipment = pair.ship();
+    let delivery = pair.follower.run(receive(&receiver, &shipment)).unwrap();
+    assert_eq!(delivery.end(), shipment.end);
+    drop(shipment);
+
+    pair.history.pass_time(&mut pair.leader, 20_000);
+    pair.history.compact(&mut pair.leader);
+    assert!(pair.rewrites() > rewrites, "compaction does not resume");
+    let log = pair.leader_log();
+    pair.history.verify(&mut pair.leader, &log, &mut pair.random);
 }
 
 #[test]
