@@ -163,13 +163,18 @@ fn read_all(bootstrap: &str) -> BTreeMap<(i32, i64), Vec<u8>> {
     consumer.assign(&assignment).unwrap();
     let mut found = BTreeMap::new();
     let mut left: HashSet<i32> = ends.iter().filter(|(_, end)| **end > 0).map(|(partition, _)| *partition).collect();
-    let deadline = Instant::now() + Duration::from_secs(60);
+    // The load continues, so a slower machine has more records to read.
+    let pause_max = Duration::from_secs(60);
+    let mut advanced = Instant::now();
     while !left.is_empty() {
-        assert!(Instant::now() < deadline, "partitions {left:?} could not be read to their ends {ends:?}");
+        assert!(advanced.elapsed() < pause_max, "partitions {left:?} could not be read to their ends {ends:?}");
         let Some(polled) = consumer.poll(Duration::from_millis(200)) else { continue };
         let message = polled.unwrap();
         let (partition, offset) = (message.partition(), message.offset());
-        found.insert((partition, offset), message.payload().unwrap().to_vec());
+        let earlier = found.insert((partition, offset), message.payload().unwrap().to_vec());
+        if earlier.is_none() && left.contains(&partition) {
+            advanced = Instant::now();
+        }
         if offset + 1 >= ends[&partition] {
             left.remove(&partition);
         }

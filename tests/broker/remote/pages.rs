@@ -50,7 +50,9 @@ fn restore_through_elections(site: &Site) {
     let Err(error) = restore() else { return };
 
     assert!(error.contains("thalweg remote status"), "{error}");
-    eventually(|| site.try_run("topic describe long").or_else(|_| restore()));
+    let describe = || site.try_run("topic describe long");
+    // The first restore can finish while another one waits.
+    eventually(|| describe().or_else(|_| restore()).or_else(|error| describe().map_err(|_| error)));
 }
 
 /// Makes the topic `long` out of a flat list, and waits until that is folded.
