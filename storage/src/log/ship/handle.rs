@@ -39,7 +39,8 @@ impl Handle {
         let log = log.upgrade().ok_or_else(gone)?;
 
         let file = reopen(&log, identity, shipped).await?;
-        if file.is_none() {
+        let is_retained = log.borrow().segments.front().is_some_and(|first| first.base_offset <= shipped.base_offset);
+        if file.is_none() && is_retained {
             // A busy log's passes would otherwise end each further shipment, too.
             log.borrow_mut().interrupt_compaction();
         }

@@ -10,6 +10,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Limit};
 
 /// The pause after a shipment could not be packed or read. Raft would otherwise ask again at once.
+/// Storage's `INTERRUPTION` of compaction must outlast it.
 const FAILURE_PAUSE: Duration = Duration::from_secs(5);
 
 /// The outgoing shipments of one core. `S` holds a shipment's files open.

@@ -11,6 +11,7 @@ const MEMBERS: &[u8] = b"members at the end of what was shipped";
 struct Pair {
     history: History,
     random: SimRandom,
+    leader_disk: SimDisk,
     leader: Running,
     follower_disk: SimDisk,
     follower: Running,
@@ -19,11 +20,13 @@ struct Pair {
 impl Pair {
     /// The follower has the start of the log. The leader then ran twice `steps` more steps, and compacted its log.
     fn begin(seed: u64, steps: u64) -> Self {
+        let leader_disk = SimDisk::new(seed);
         let follower_disk = SimDisk::new(seed ^ 1);
         let mut pair = Self {
             history: History::new(seed),
             random: SimRandom::new(seed ^ 0x5419),
-            leader: Running::try_open(&SimDisk::new(seed), store_config(1 << 20)).unwrap(),
+            leader: Running::try_open(&leader_disk, store_config(1 << 20)).unwrap(),
+            leader_disk,
             follower: Running::try_open(&follower_disk, store_config(1 << 20)).unwrap(),
             follower_disk,
         };
@@ -260,6 +263,7 @@ fn compaction_gives_way_after_it_has_ended_a_shipment() {
     let _files_of_other_shipments = vec![Rc::clone(&shared.shipped_files); shared.limits.shipped_files_max];
 
     pair.write(400);
+    pair.leader_disk.change_faults(|faults| faults.one_at_a_time = true);
     let pass = Pass::begin(&mut pair.leader, pair.history.now, 0);
     pair.await_rewrite();
     let shipment = pair.ship();
