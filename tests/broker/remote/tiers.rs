@@ -17,6 +17,8 @@ fn old_records_are_read_from_the_store_and_expire_there() {
     let (mut node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
     site.run(&format!("topic create orders {TIERED} {FOREVER}"));
     fill(&site, "orders", 0..200);
+    // The objects of an interrupted upload would stay for days.
+    await_local_start(&site, "orders", 170);
     node.restart();
     fill(&site, "orders", 200..400);
     await_local_start(&site, "orders", 370);
