@@ -350,3 +350,30 @@ fn one_nodes_file_does_not_end_the_cuts() {
     assert!(metrics.contains("\nthalweg_remote_cut_age_seconds "), "{metrics}");
     assert!(!stored(dir.path(), "cuts").is_empty());
 }
+
+#[test]
+fn cuts_end_only_when_every_node_has_answered() {
+    let dir = scratch_dir();
+    let (mut cluster, site) = three_with(in_dir(dir.path()));
+    await_cut(&site);
+    await_cut(&site);
+
+    for node in [1, 2, 3] {
+        cluster.node(node).stop();
+        let options = cluster.node(node).options_mut();
+        *options = options.clone().settings(&[NO_CUTS]);
+    }
+    for node in [1, 2] {
+        cluster.node(node).spawn();
+    }
+
+    let site = Site::at(cluster.get(1).bootstrap());
+    site.says("remote status", "the value of node 3 is unknown");
+    assert!(!stored(dir.path(), "cuts").is_empty());
+
+    cluster.node(3).spawn();
+    eventually(|| {
+        let (_, metrics) = cluster.get(1).admin_get("/metrics").unwrap();
+        if metrics.contains("\nthalweg_remote_cut_age_seconds ") { Err("the cuts go on".to_owned()) } else { Ok(()) }
+    });
+}

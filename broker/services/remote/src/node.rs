@@ -133,14 +133,18 @@ impl<S: Site> Shared<S> {
         join_all(nodes.into_iter().map(|node| self.ask(node, NodeRequest::Audit))).await;
     }
 
-    /// The status of each node that is up.
+    pub(crate) async fn status_of(&self, node: i32, topic: Option<&str>) -> Result<NodeStatus> {
+        match self.ask(node, NodeRequest::Status { topic: topic.map(str::to_owned) }).await? {
+            StoreReply::Node(status) => Ok(status),
+            _ => Err(Error::unexpected_reply()),
+        }
+    }
+
+    /// The status of each node that is up. That of a node without an answer is empty, except for this problem.
     pub(crate) async fn statuses(&self, topic: Option<&str>) -> Vec<NodeStatus> {
-        let ask = async |node| match self.ask(node, NodeRequest::Status { topic: topic.map(str::to_owned) }).await {
-            Ok(StoreReply::Node(status)) => status,
-            other => {
-                let problem = format!("no answer: {}", other.err().unwrap_or_else(Error::unexpected_reply));
-                NodeStatus { node, problems: vec![problem], ..NodeStatus::default() }
-            }
+        let ask = async |node| match self.status_of(node, topic).await {
+            Ok(status) => status,
+            Err(error) => NodeStatus { node, problems: vec![format!("no answer: {error}")], ..NodeStatus::default() },
         };
         join_all(self.site.members().await.up.into_iter().map(ask)).await
     }

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
+use futures::future::join_all;
 use thalweg_model::config::RemoteSettings;
 use thalweg_model::metadata::{ClusterImage, Command, RemoteCommand};
 use thalweg_service::cluster::Cluster as _;
@@ -219,16 +220,30 @@ impl<S: Site> Lead<S> {
         if self.shared.site.image().remote.cut_interval_ms().is_none() {
             return Ok(());
         }
-        if let Some(other) = self.shared.statuses(None).await.iter().find(|status| status.wants_cuts) {
-            let problem = "none are taken, because the controller's leader has thalweg.remote.upload.interval.ms=-1";
-            return Err(Error::Invalid(format!(
-                "{problem}, unlike node {}; give all nodes the same value",
-                other.node
-            )));
-        }
+        self.check_no_node_wants_cuts().await?;
 
         let token = self.begin().await?.token;
         Ok(self.shared.site.submit(vec![RemoteCommand::NoteCut { token, cut: None }.into()]).await?)
+    }
+
+    /// After the end of cuts the newest ones expire too, so a node that does not answer counts against it.
+    async fn check_no_node_wants_cuts(&self) -> Result<()> {
+        let site = &self.shared.site;
+        let up = site.members().await.up;
+        let answers = join_all(up.into_iter().map(|node| self.shared.status_of(node, None))).await;
+        let statuses: Vec<_> = answers.into_iter().flatten().collect();
+
+        let problem = "none are taken, because the controller's leader has thalweg.remote.upload.interval.ms=-1";
+        if let Some(node) = statuses.iter().find(|status| status.wants_cuts).map(|status| status.node) {
+            return Err(Error::Invalid(format!("{problem}, unlike node {node}; give all nodes the same value")));
+        }
+
+        let is_silent = |node: &i32| statuses.iter().all(|status| status.node != *node);
+        if let Some(node) = site.image().brokers.keys().copied().find(is_silent) {
+            let advice = "start it with the store's settings, or decommission it";
+            return Err(Error::Unavailable(format!("{problem}, and the value of node {node} is unknown; {advice}")));
+        }
+        Ok(())
     }
 
     /// Gives the cluster a folder, instead of its present one if it has any.
