@@ -505,6 +505,7 @@ impl Process {
         }
         node.outbox.take().into_iter().for_each(|envelope| network.send(envelope));
         self.report(model)?;
+        model.lines.note_member(node.birth.node, node.generations.own());
         if node.tear.get() == Tear::Done {
             return Ok(());
         }

@@ -30,7 +30,7 @@ impl Line {
 #[derive(Clone, Default)]
 pub(crate) struct Lines {
     lines: BTreeMap<Generation, Line>,
-    /// The generation in which each host last applied a command or showed its image.
+    /// The generation of `lines` in which each host ran last.
     hosts: BTreeMap<NodeId, Generation>,
 }
 
@@ -49,6 +49,13 @@ impl Lines {
                 let _outcome = image.apply(command);
                 line.push(image);
             }
+        }
+    }
+
+    /// A host that has only a snapshot of its generation can be the kept one before it applies or shows anything.
+    pub(crate) fn note_member(&mut self, host: NodeId, generation: Generation) {
+        if self.lines.contains_key(&generation) {
+            self.hosts.insert(host, generation);
         }
     }
 
@@ -119,4 +126,18 @@ impl Lines {
     fn histories_of(&self, group: GroupId) -> impl Iterator<Item = History> {
         self.lines.values().flat_map(|line| &line.histories).copied().filter(move |known| known.group == group)
     }
+}
+
+#[test]
+fn a_recovery_continues_the_line_of_a_host_that_has_applied_nothing() {
+    let [joined, recovered] = [1, 2].map(|number| Generation { number, ..Generation::default() });
+    let image = ClusterImage::default();
+    let mut lines = Lines::default();
+    lines.enter(NodeId(1), joined, 0).push(image.clone());
+
+    lines.note_member(NodeId(0), joined);
+    lines.note_member(NodeId(0), recovered);
+
+    assert!(lines.clone().check_image(NodeId(2), recovered, KafkaOffset(1), &image).is_err());
+    assert_eq!(lines.check_image(NodeId(0), recovered, KafkaOffset(1), &image), Ok(()));
 }
