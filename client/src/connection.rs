@@ -235,13 +235,16 @@ impl Connection {
 
     fn authenticate(&mut self) -> Result<()> {
         let Some(login) = self.connector.security.login().cloned() else { return Ok(()) };
-        let (ticket, started) = (login.ticket(&self.peer)?, Instant::now());
-        let mut step = login.start(&self.call(&login.handshake())?, ticket, &nonce(), SystemTime::now())?;
+        let ticket = login.ticket(&self.peer)?;
+        let shaken = self.call(&login.handshake())?;
+        let shaken_at = Instant::now();
+
+        let mut step = login.start(&shaken, ticket, &nonce(), SystemTime::now())?;
         loop {
             match step {
                 Step::Send(request, exchange) => step = exchange.handle(&self.call(&request)?)?,
                 Step::Done { session_lifetime } => {
-                    self.reauthenticate_at = renewal_time(started..Instant::now(), session_lifetime);
+                    self.reauthenticate_at = renewal_time(shaken_at, session_lifetime);
                     return Ok(());
                 }
             }

@@ -197,13 +197,15 @@ impl Writer<'_> {
     /// Returns the time to authenticate again (KIP-368). Earlier requests may still be in flight.
     async fn authenticate(&mut self, versions: &Versions) -> Result<Option<Instant>> {
         let Some(login) = self.line.connector.security.login() else { return Ok(None) };
-        let (ticket, started) = (if login.needs_tickets() { self.ticket(login).await? } else { None }, Instant::now());
+        let ticket = if login.needs_tickets() { self.ticket(login).await? } else { None };
         let shaken = self.call(&login.handshake(), versions).await?;
+        let shaken_at = Instant::now();
+
         let mut step = login.start(&shaken, ticket, &nonce(), SystemTime::now())?;
         loop {
             match step {
                 Step::Send(request, exchange) => step = exchange.handle(&self.call(&request, versions).await?)?,
-                Step::Done { session_lifetime } => return Ok(renewal_time(started..Instant::now(), session_lifetime)),
+                Step::Done { session_lifetime } => return Ok(renewal_time(shaken_at, session_lifetime)),
             }
         }
     }

@@ -1,7 +1,6 @@
 //! SASL authentication with PLAIN, SCRAM, OAUTHBEARER, GSSAPI or AWS_MSK_IAM. Sans-IO, but for [`Login::ticket`].
 
 use std::fmt;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -253,12 +252,14 @@ pub fn nonce() -> String {
     uuid_text(uuid::Uuid::new_v4().as_bytes())
 }
 
-/// The time to authenticate again, after an authentication that took the time `login`.
-pub fn renewal_time(login: Range<Instant>, session_lifetime: Option<Duration>) -> Option<Instant> {
-    let due = login.start.checked_add(session_lifetime?.mul_f64(SESSION_USED_MAX))?;
-    let earliest = login.end + RENEWAL_INTERVAL_MIN;
+/// The time to authenticate again, after a login whose handshake was answered at `shaken_at`.
+///
+/// The broker's interval between renewals begins before that moment, and the session after it, whatever the delays.
+pub fn renewal_time(shaken_at: Instant, session_lifetime: Option<Duration>) -> Option<Instant> {
+    let lifetime = session_lifetime?;
+    let used = lifetime.mul_f64(SESSION_USED_MAX);
     // A shorter session can still have its first renewal, as with a token that is about to expire.
-    Some(if earliest - login.start < session_lifetime? { due.max(earliest) } else { due })
+    shaken_at.checked_add(if lifetime > RENEWAL_INTERVAL_MIN { used.max(RENEWAL_INTERVAL_MIN) } else { used })
 }
 
 /// The value of `option="value"` after a login module's name, as Java's login configuration has it.
@@ -273,9 +274,9 @@ mod tests {
     #[test]
     fn a_session_is_renewed_half_way_but_not_within_a_second() {
         let (start, ms) = (Instant::now(), Duration::from_millis);
-        let after = |lifetime| renewal_time(start..start + ms(100), Some(ms(lifetime))).map(|at| at - start);
-        assert_eq!([60_000, 2000, 1500, 1000].map(after), [30_000, 1100, 1100, 500].map(|at| Some(ms(at))));
-        assert_eq!(renewal_time(start..start, None), None);
+        let after = |lifetime| renewal_time(start, Some(ms(lifetime))).map(|at| at - start);
+        assert_eq!([60_000, 2000, 1500, 1000].map(after), [30_000, 1000, 1000, 500].map(|at| Some(ms(at))));
+        assert_eq!(renewal_time(start, None), None);
     }
 
     #[test]

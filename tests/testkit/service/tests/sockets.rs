@@ -1,9 +1,12 @@
 //! The async client over sockets.
 
+use std::thread;
+use std::time::Duration;
+
 use thalweg_client::Connector;
 use thalweg_client::driver::Client;
 use thalweg_client::security::{Properties, Security};
-use thalweg_testkit::{Broker, OlderVersions, Options, Program, Secured};
+use thalweg_testkit::{Broker, OlderVersions, Options, Program, Secured, Signal};
 
 use crate::commands::Command;
 use crate::{PATIENCE, run, sorted, thalweg};
@@ -47,6 +50,28 @@ fn a_throttled_client_renews_its_login_over_tls() {
     round_trip(broker.bootstrap(), security, &topics, 1000);
     assert!(broker.metric("thalweg_throttled_requests_total") > 0);
     assert!(!broker.log().contains("closing the connection"), "{}", broker.log_tail());
+}
+
+/// The broker refuses two renewals within a second.
+#[test]
+fn a_delayed_renewal_is_not_repeated_at_once() {
+    let lifetime = Duration::from_secs(2);
+    let secured = Secured::new();
+    let options = Options::default().protocol("SASL_SSL").settings(&secured.settings);
+    let broker = Broker::start(options.property("connections.max.reauth.ms", lifetime.as_millis()));
+    let login = secured.scram_login(broker.bootstrap());
+    let security = Security::read(&Properties::load(login.as_ref()).unwrap()).unwrap();
+    let mut connection = Connector::new("test", security).open(broker.bootstrap(), PATIENCE).unwrap();
+
+    broker.pause();
+    thread::sleep(lifetime / 2);
+    assert!(connection.is_session_ending());
+    thread::scope(|scope| {
+        scope.spawn(|| connection.renew_session().unwrap());
+        thread::sleep(lifetime);
+        broker.signal(Signal::Continue);
+    });
+    connection.renew_session().unwrap();
 }
 
 #[test]
