@@ -61,6 +61,19 @@ fn a_stopped_partition_costs_a_healthy_topic_no_transaction() {
 }
 
 #[test]
+fn the_plan_of_a_failover_names_a_mirror_without_a_leader() {
+    let ((_east, east), (mut cluster, west)) = (one(), three_with(|_| Vec::new()));
+    east.run("topic create orders -p 3");
+    west.run(&format!("link create east --from {} --topics orders -r 1", east.bootstrap));
+    await_cut_of(&west, "orders");
+
+    let note = "the cut of `orders` was not checked";
+    becomes(Ok(false), || west.try_run("link failover east --dry-run").map(|plan| plan.contains(note)));
+    cluster.node(3).kill9();
+    west.says("link failover east --dry-run", note);
+}
+
+#[test]
 fn a_purged_repartition_topic_goes_on_after_an_outage() {
     let ((_east, east), (mut node, west)) = (one(), one());
     let topic = "app-words-repartition";

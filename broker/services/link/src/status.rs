@@ -111,6 +111,11 @@ impl Seen<'_> {
         };
         cover.kind == CutKind::Exact && self.status.partitions.iter().enumerate().any(lacks)
     }
+
+    /// Whether [`Self::lacks`] misses the report of a leader.
+    pub(crate) fn may_lack(&self, cover: &Cover<'_>) -> bool {
+        cover.kind == CutKind::Exact && self.status.partitions.iter().any(|partition| partition.end.is_none())
+    }
 }
 
 fn mirror_status(topic: &Topic, mirror: &Mirror, reports: &[Progress]) -> MirrorStatus {

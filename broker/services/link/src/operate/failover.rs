@@ -38,6 +38,7 @@ pub(super) async fn fail_over(
 
     let mut plan = SwitchPlan::default();
     let mut uncut = Vec::new();
+    let mut unconfirmed = Vec::new();
     let mut too_old = None;
     let mut preview = Preview::new(site);
     for seen in selected {
@@ -48,6 +49,9 @@ pub(super) async fn fail_over(
             topic.cut = link.has_cuts.then(|| cut_of(seen, cover, site.date_ms()));
             if link.has_cuts && cover.is_none() && seen.mirror.stage != Stage::Abandoned {
                 uncut.push(topic.name.clone());
+            }
+            if cover.is_some_and(|cover| seen.may_lack(&cover)) {
+                unconfirmed.push(topic.name.clone());
             }
             too_old = too_old.or_else(|| check_age(seen, topic.cut.as_ref(), max_age_ms?));
             if request.is_dry {
@@ -62,6 +66,7 @@ pub(super) async fn fail_over(
         .filter(|_| !request.is_forced)
         .map(|topic| Refusal::NoCut { topic: topic.clone(), others: uncut.len() - 1 });
     plan.left_behind = view.status.left_behind.clone();
+    plan.notes.extend(silence_note(&unconfirmed));
     if let Ok(Some(cut)) = &stored {
         plan.notes.extend(split_note(switching, cut));
     }
@@ -79,6 +84,12 @@ pub(super) async fn fail_over(
     }
     abandon.submit(site, link, ends_link.then_some(LinkState::FailedOver), selection.as_ref()).await?;
     Ok(plan)
+}
+
+fn silence_note(mirrors: &[String]) -> Option<String> {
+    let names = mirrors.join("`, `");
+    (!names.is_empty())
+        .then(|| format!("the cut of `{names:.300}` was not checked beforehand: a partition's leader did not answer"))
 }
 
 /// Names the mirrors that stay, although commits have tied them to one that fails over.
