@@ -30,7 +30,7 @@ use crate::wire;
 const PATIENCE: Duration = Duration::from_secs(90);
 /// A topic whose sealed segments leave the drives at once. A segment holds about 20 records.
 const TIERED: &str = "-c remote.storage.enable=true -c local.retention.bytes=1 -c internal.segment.bytes=20000";
-const NO_CUTS: &str = "thalweg.remote.upload.interval.ms=-1";
+pub const NO_CUTS: &str = "thalweg.remote.upload.interval.ms=-1";
 /// The sentinels of ListOffsets.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -102,7 +102,7 @@ fn await_local_start(site: &Site, topic: &str, least: i64) {
 }
 
 /// The files of one kind in all folders of a store.
-fn stored(root: &Path, kind: &str) -> Vec<PathBuf> {
+pub fn stored(root: &Path, kind: &str) -> Vec<PathBuf> {
     let entries = |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     entries(root.to_owned()).flat_map(|folder| entries(folder.join(kind))).collect()
 }

@@ -376,4 +376,11 @@ fn cuts_end_only_when_every_node_has_answered() {
         let (_, metrics) = cluster.get(1).admin_get("/metrics").unwrap();
         if metrics.contains("\nthalweg_remote_cut_age_seconds ") { Err("the cuts go on".to_owned()) } else { Ok(()) }
     });
+    becomes(0, || stored(dir.path(), "cuts").len());
+
+    // Like a cut from before an upgrade, that of a backup has no noted interval.
+    cluster.node(3).stop();
+    eventually(|| site.try_run("backup create late"));
+    site.says("remote status", "the newest cuts stay");
+    assert!(!stored(dir.path(), "cuts").is_empty());
 }

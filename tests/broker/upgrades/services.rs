@@ -3,6 +3,8 @@
 use thalweg_testkit::{Broker, Cluster, eventually, scratch_dir};
 
 use super::{Release, for_each_release, upgrade};
+use crate::links::becomes;
+use crate::remote::{NO_CUTS, stored};
 
 const SET_UP: [&str; 7] = [
     r#"echo '{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}' > order.avsc"#,
@@ -97,7 +99,7 @@ fn backups_go_on_during_a_rolling_upgrade() {
             let name = format!("upgraded-{node}");
             current.ok(cluster.get(node), &format!("thalweg backup create {name} && thalweg backup verify {name}"));
             if node == 2 {
-                let older = Broker::start(options().settings(&["thalweg.remote.upload.interval.ms=-1"]));
+                let older = Broker::start(options().settings(&[NO_CUTS]));
                 release.ok(&older, &format!("thalweg cluster restore --backup {name}"));
             }
         }
@@ -107,6 +109,46 @@ fn backups_go_on_during_a_rolling_upgrade() {
             let restored = current.ok(cluster.get(1), &format!("thalweg consume c{node} -e"));
             assert_eq!(restored.lines().count(), 3 * node, "{restored}");
         }
+    });
+}
+
+#[test]
+#[ignore = "long form: .ci/full upgrades"]
+fn the_newest_cuts_stay_until_every_node_is_upgraded_and_wants_none() {
+    for_each_release_with_services(|release| {
+        let store = scratch_dir();
+        let count_cuts = || stored(store.path(), "cuts").len();
+        let mut cluster = Cluster::start::<3>(release.options_with_services(store.path()).cores(1));
+        release.ok(cluster.get(1), "thalweg topic create clicks -r 3 && thalweg backup create before");
+
+        let expiry = [NO_CUTS, "thalweg.remote.cut.retention.ms=0", "remote.log.manager.task.interval.ms=500"];
+        let upgrade_without_cuts = |node: &mut Broker| {
+            *node.options_mut() = node.options_mut().clone().settings(&expiry);
+            node.options_mut().program = None;
+            node.spawn();
+        };
+        // Each backup takes a cut, so only a collection brings their number back to two.
+        let assert_two_stay = |node: &Broker, backup: &str| {
+            Release::current().ok(node, &format!("thalweg backup create {backup}"));
+            eventually(|| if count_cuts() > 2 { Err("no cut expires".to_owned()) } else { Ok(()) });
+            assert!(count_cuts() >= 2);
+        };
+
+        for node in &mut cluster.nodes {
+            node.stop();
+        }
+        cluster.nodes[..2].iter_mut().for_each(upgrade_without_cuts);
+        eventually(|| thalweg_testkit::try_operate(cluster.get(1).bootstrap(), "topic create late -r 2"));
+        assert_two_stay(cluster.get(1), "without-node-3");
+
+        cluster.node(3).restart();
+        eventually(|| thalweg_testkit::try_operate(&cluster.bootstrap(), "cluster health"));
+        assert_two_stay(cluster.get(1), "with-node-3");
+        assert_two_stay(cluster.get(1), "with-node-3-again");
+
+        cluster.node(3).stop();
+        upgrade_without_cuts(cluster.node(3));
+        becomes(0, count_cuts);
     });
 }
 

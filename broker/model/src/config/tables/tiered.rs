@@ -45,7 +45,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
         "Interval between the cuts from which the cluster can be restored. With -1, only tiered topics are uploaded, \
          and whatever a backup needs."
     "thalweg.remote.cut.retention.ms": Long = Is("86400000"), AtLeast(0), Medium, ClusterWide, Used;
-        "Time for which earlier cuts are kept, thinned out with age. The newest two always stay."
+        "Time for which earlier cuts are kept, thinned out with age. The newest two stay while cuts are on."
     "thalweg.remote.unnamed.retention.ms": Long = Is("259200000"), AtLeast(0), Low, ClusterWide, Used;
         "Time for which an object is kept that nothing names, and that no deletion has released."
     "thalweg.remote.audit.interval.ms": Long = Is("3600000"), AtLeast(1000), Low, ClusterWide, Used;

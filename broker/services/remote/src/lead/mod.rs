@@ -6,6 +6,7 @@
 mod backup;
 pub(crate) mod check;
 pub(crate) mod collect;
+mod ending;
 pub(crate) mod folders;
 mod jobs;
 pub(crate) mod restore;
@@ -19,7 +20,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
-use futures::future::join_all;
 use thalweg_model::config::RemoteSettings;
 use thalweg_model::metadata::{ClusterImage, Command, RemoteCommand};
 use thalweg_service::cluster::Cluster as _;
@@ -28,6 +28,7 @@ use tokio::sync::{Mutex, MutexGuard, Notify};
 use uuid::Uuid;
 
 use self::collect::{Collector, DeletedBackups};
+use self::ending::Objection;
 use self::signs::Signer;
 use crate::layout::{File, Kind, mark_path};
 use crate::limits::{RETRY_MAX, RETRY_MIN, SCAN_INTERVAL};
@@ -36,8 +37,17 @@ use crate::point::Point;
 use crate::{Error, Result, Site};
 
 /// The problems that only the controller's leader has.
-const SUBJECTS: [&str; 8] =
-    ["cuts", "stale partitions", "backups", schedule::SUBJECT, "collections", "sweeps", "listings", "signs of life"];
+const SUBJECTS: [&str; 9] = [
+    "cuts",
+    "stale partitions",
+    "backups",
+    schedule::SUBJECT,
+    "collections",
+    "expiries",
+    "sweeps",
+    "listings",
+    "signs of life",
+];
 /// Well below the time after which `thalweg remote forget` takes a cluster for dead.
 const SIGN_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
@@ -217,33 +227,16 @@ impl<S: Site> Lead<S> {
     /// Keeps the nodes from reporting an ageing cut once cuts are switched off on all of them.
     async fn note_end_of_cuts(&self) -> Result<()> {
         self.shared.tell("stale partitions", None);
-        if self.shared.site.image().remote.cut_interval_ms().is_none() {
-            return Ok(());
+        let is_noted = self.shared.site.image().remote.cut_interval_ms().is_some();
+        match Objection::find(&self.shared).await {
+            // A node that is down is no problem of a cluster without cuts.
+            None | Some(Objection::Silent { .. }) if !is_noted => Ok(()),
+            Some(objection) => Err(objection.into()),
+            None => {
+                let token = self.begin().await?.token;
+                Ok(self.shared.site.submit(vec![RemoteCommand::NoteCut { token, cut: None }.into()]).await?)
+            }
         }
-        self.check_no_node_wants_cuts().await?;
-
-        let token = self.begin().await?.token;
-        Ok(self.shared.site.submit(vec![RemoteCommand::NoteCut { token, cut: None }.into()]).await?)
-    }
-
-    /// After the end of cuts the newest ones expire too, so a node that does not answer counts against it.
-    async fn check_no_node_wants_cuts(&self) -> Result<()> {
-        let site = &self.shared.site;
-        let up = site.members().await.up;
-        let answers = join_all(up.into_iter().map(|node| self.shared.status_of(node, None))).await;
-        let statuses: Vec<_> = answers.into_iter().flatten().collect();
-
-        let problem = "none are taken, because the controller's leader has thalweg.remote.upload.interval.ms=-1";
-        if let Some(node) = statuses.iter().find(|status| status.wants_cuts).map(|status| status.node) {
-            return Err(Error::Invalid(format!("{problem}, unlike node {node}; give all nodes the same value")));
-        }
-
-        let is_silent = |node: &i32| statuses.iter().all(|status| status.node != *node);
-        if let Some(node) = site.image().brokers.keys().copied().find(is_silent) {
-            let advice = "start it with the store's settings, or decommission it";
-            return Err(Error::Unavailable(format!("{problem}, and the value of node {node} is unknown; {advice}")));
-        }
-        Ok(())
     }
 
     /// Gives the cluster a folder, instead of its present one if it has any.

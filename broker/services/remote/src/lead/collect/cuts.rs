@@ -11,6 +11,7 @@ use super::census::borrows;
 use super::releases::{Census, Lineage, Names, PartitionId, Release, Releases};
 use super::thinning::{Fate, Policy, Summary};
 use crate::layout::{File, Kind};
+use crate::lead::ending::Ending;
 use crate::lead::folders::date_of;
 use crate::node::Shared;
 use crate::point::{Point, SavedTopic};
@@ -43,12 +44,14 @@ impl Cuts {
         let files = shared.bucket.files(owner, Kind::Cuts).await?;
         self.learn(shared, &files).await?;
 
-        let settings = shared.site.settings();
-        let has_cuts = settings.remote.cut_interval.is_some() || shared.site.image().remote.cut_interval_ms().is_some();
-        let newest_kept = if has_cuts { NEWEST_KEPT } else { 0 };
-        let policy = Policy { retention: settings.remote.cut_retention, newest_kept };
-        let summaries: Vec<_> = self.0.values().map(|known| known.summary).collect();
-        let fates = policy.fates(&summaries, shared.site.agreed_date_ms().map(TimestampMs));
+        let ending = if files.is_empty() { Ending::NotDue } else { Ending::of_cuts(shared).await };
+        let newest_kept = if matches!(ending, Ending::Agreed) { 0 } else { NEWEST_KEPT };
+        let fates = self.fates(shared, newest_kept);
+        let overdue = match ending {
+            Ending::Opposed(objection) if self.fates(shared, 0).last() == Some(&Fate::Expired) => Some(objection),
+            _ => None,
+        };
+        shared.tell("expiries", overdue.map(|objection| format!("the newest cuts stay, because {objection}")));
 
         let mut landmarks = self.0.values().filter(|known| known.is_landmark).count();
         let claimed_round = shared.site.image().remote.claimed_round;
@@ -81,6 +84,12 @@ impl Cuts {
         let drops_newest = files.last().is_some_and(|newest| dropped.files.contains(newest));
         assert!(newest_kept == 0 || !drops_newest, "the newest cut would be deleted");
         Ok(dropped)
+    }
+
+    fn fates<S: Site>(&self, shared: &Shared<S>, newest_kept: usize) -> Vec<Fate> {
+        let policy = Policy { retention: shared.site.settings().remote.cut_retention, newest_kept };
+        let summaries: Vec<_> = self.0.values().map(|known| known.summary).collect();
+        policy.fates(&summaries, shared.site.agreed_date_ms().map(TimestampMs))
     }
 
     async fn learn<S: Site>(&mut self, shared: &Shared<S>, files: &[File]) -> Result<()> {
