@@ -18,18 +18,25 @@ fn one_core() -> Options {
     Options::default().property("thalweg.cores", 1)
 }
 
-/// The median of several rounds. Scrapes and idling allocate too, so each round subtracts a pause of its own length.
+/// The median of several rounds. Scrapes and timers allocate too, so each round subtracts an equally long time with few
+/// requests. Without any, the partition would rest and send no heartbeats.
 fn allocations(brokers: &[&Broker], mut request: impl FnMut()) -> u64 {
-    const REQUESTS: u64 = 200;
+    const MANY: u32 = 250;
+    const FEW: u32 = 50;
     let total = || brokers.iter().map(|broker| broker.metric("thalweg_core_allocations_total")).sum::<u64>();
     let mut rounds = [(); 5].map(|()| {
         let before = total();
         let began = Instant::now();
-        (0..REQUESTS).for_each(|_| request());
+        (0..MANY).for_each(|_| request());
         let time = began.elapsed();
-        let after = total();
-        std::thread::sleep(time);
-        (after - before).saturating_sub(total() - after) / REQUESTS
+        let between = total();
+
+        let began = Instant::now();
+        for sent in 1..=FEW {
+            request();
+            std::thread::sleep((time * sent / FEW).saturating_sub(began.elapsed()));
+        }
+        (between - before).saturating_sub(total() - between) / u64::from(MANY - FEW)
     });
     rounds.sort_unstable();
     rounds[2]
@@ -74,7 +81,7 @@ fn a_replicated_append_keeps_its_count_of_allocations() {
     let mut client = Client::connect(cluster.get(metadata.topics[0].partitions[0].leader_id.0).bootstrap());
 
     let count = allocations(&[1, 2, 3].map(|node| cluster.get(node)), || write(&mut client, &asker.name("t"), 0, 100));
-    assert!((1..=72).contains(&count), "{count}");
+    assert!((1..=68).contains(&count), "{count}");
 }
 
 #[test]
