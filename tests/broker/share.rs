@@ -11,6 +11,11 @@ fn dead_letters_wait_for_an_upgrade_of_all_nodes() {
 }
 
 #[test]
+fn dead_letters_outlast_a_late_acceptance() {
+    letters::outlast_a_late_acceptance();
+}
+
+#[test]
 fn histories_survive_kill_9() {
     histories::survive_kill_9();
 }

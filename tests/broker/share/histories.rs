@@ -72,7 +72,7 @@ pub(crate) fn survive_kill_9() {
     broker.kill9();
     broker.restart();
     drain(4);
-    let mut found = letters::violations(&bootstrap, &shared.history());
+    let mut found = letters::violations(&bootstrap, &shared.history(), DELIVERY_COUNT_MAX);
     broker.stop();
     found.extend(violations(&shared.history(), &ends, DELIVERY_COUNT_MAX));
     let first = &found[..found.len().min(5)];

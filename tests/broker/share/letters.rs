@@ -10,7 +10,8 @@ use thalweg_protocol::messages::create_topics_request::{CreatableTopic, Creatabl
 use thalweg_protocol::messages::{CreateTopicsRequest, TopicName};
 use thalweg_testkit::{Broker, Options};
 
-use crate::share::checker::{Answer, History, Kind, Name, Record};
+use crate::share::checker::{Answer, Delivery, History, Kind, Name, Record, Verdict};
+use crate::share::readers::{LOCK_MS, SURE_LOCK};
 use crate::share_member::{Ack, Member, create_group, create_topic, produce, set_group, string};
 use crate::wire::{Client, PATIENCE};
 
@@ -29,13 +30,14 @@ pub(crate) fn begin(bootstrap: &str, group: &str) {
 }
 
 /// Waits until the queue has all that it should; what is wrong with it.
-pub(crate) fn violations(bootstrap: &str, history: &History) -> Vec<String> {
+pub(crate) fn violations(bootstrap: &str, history: &History, delivery_count_max: i16) -> Vec<String> {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let letters = read(bootstrap);
         let wrong = history.records.iter().filter_map(|(name, record)| {
             let found = letters.contains(name);
-            (is_given_up(record)? != found).then(|| format!("{name:?} is in the queue: {found}; {record:?}"))
+            let is_due = is_given_up(record, delivery_count_max)?;
+            (is_due != found).then(|| format!("{name:?} is in the queue: {found}; {record:?}"))
         });
         let wrong: Vec<String> = wrong.collect();
         if wrong.is_empty() || Instant::now() > deadline {
@@ -80,12 +82,73 @@ pub(crate) fn wait_for_an_upgrade() {
     broker.stop();
 }
 
-/// Whether the group gave a record up that it is done with; `None` where an answer was lost that would say so.
-fn is_given_up(record: &Record) -> Option<bool> {
+/// As in Kafka, an acknowledgement of a record before the group's start offset succeeds, and changes nothing.
+pub(crate) fn outlast_a_late_acceptance() {
+    const ACCEPT: i8 = 1;
+    const RELEASE: i8 = 2;
+    let options = Options::default()
+        .property("group.share.min.record.lock.duration.ms", LOCK_MS)
+        .property("group.share.record.lock.duration.ms", LOCK_MS)
+        .property("group.share.delivery.count.limit", 2);
+    let mut broker = Broker::start(options);
+    let bootstrap = broker.bootstrap().to_owned();
+    let topic = create_topic(&bootstrap, "late", 1);
+    create_group(&bootstrap, "late", "late");
+    begin(&bootstrap, "late");
+    assert_eq!(produce(&mut Client::connect(&bootstrap), "late", 0, 1), Some(0));
+
+    let deadline = Instant::now() + PATIENCE;
+    let take = |id| {
+        let mut member = Member::connect(&bootstrap, "late", id, (topic, 1)).unwrap();
+        while member.fetch(1, 1_000, &[]).unwrap().delivered.is_empty() {
+            assert!(Instant::now() < deadline, "no record came");
+        }
+        member
+    };
+    let say = |member: &mut Member, kind| {
+        member.acknowledge(&[Ack { partition: 0, first: 0, last: 0, types: vec![kind] }]).unwrap()[&0]
+    };
+    let mut late = take(2);
+    let mut last = take(3);
+    say(&mut last, RELEASE);
+
+    // The start offset moves when the letter is written.
+    while say(&mut late, ACCEPT) != 0 {
+        assert!(Instant::now() < deadline, "the acceptance is still refused");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    assert_eq!(read(&bootstrap), BTreeSet::from([(0, 0)]));
+    broker.stop();
+}
+
+/// Whether the group gave a record up that it is done with; `None` where the answers do not say.
+fn is_given_up(record: &Record, delivery_count_max: i16) -> Option<bool> {
     let mut decided = record.verdicts.iter().filter(|it| it.kind != Kind::Release && it.answer != Answer::Refused);
     let Some(first) = decided.next() else { return Some(true) };
-    let is_certain = matches!(first.answer, Answer::Done(_)) && decided.next().is_none();
-    is_certain.then_some(first.kind == Kind::Reject)
+    let Answer::Done(answered) = first.answer else { return None };
+    if decided.next().is_some() {
+        return None;
+    }
+    if first.kind == Kind::Reject {
+        return Some(true);
+    }
+
+    // See `outlast_a_late_acceptance`.
+    let may_be_late = record.deliveries.iter().any(|it| it.count == first.count && it.sent + SURE_LOCK < answered);
+    let has_reached_limit = record.deliveries.iter().any(|it| it.count >= delivery_count_max);
+    if may_be_late && has_reached_limit { None } else { Some(false) }
+}
+
+#[test]
+fn only_a_late_acceptance_at_the_limit_allows_a_letter() {
+    let accepted = |count, answered| {
+        let deliveries = vec![Delivery { member: 1, sent: 0, received: 1, count, held_until: 2 }];
+        let verdicts = vec![Verdict { kind: Kind::Accept, count, answer: Answer::Done(answered) }];
+        is_given_up(&Record { deliveries, verdicts }, 4)
+    };
+    assert_eq!(accepted(4, SURE_LOCK), Some(false));
+    assert_eq!(accepted(3, SURE_LOCK + 1), Some(false));
+    assert_eq!(accepted(4, SURE_LOCK + 1), None);
 }
 
 /// The records that the queue tells of. A broker that fell may have written of one twice.

@@ -21,6 +21,8 @@ pub(crate) const PARTITIONS: i32 = 3;
 pub(crate) const LOCK_MS: u64 = 1_000;
 /// The broker looks at its clock now and then; so much earlier may a lock run out than it seems here.
 const LOCK_EARLY_MS: u64 = 200;
+/// A lock lasts at least so long after its request was sent.
+pub(crate) const SURE_LOCK: Time = (LOCK_MS - LOCK_EARLY_MS) * 1_000;
 
 const NONE: i16 = 0;
 const INVALID_RECORD_STATE: i16 = 121;
@@ -257,7 +259,7 @@ impl<'a> Reader<'a> {
 
     fn receive(&mut self, sent: Time, delivered: &[Delivered]) {
         let received = self.shared.now();
-        let held_until = sent + (LOCK_MS - LOCK_EARLY_MS) * 1_000;
+        let held_until = sent + SURE_LOCK;
         let mut history = self.shared.history();
         for Delivered { partition, offset, count } in delivered {
             let record = history.records.entry((*partition, *offset)).or_default();
