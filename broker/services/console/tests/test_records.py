@@ -3,6 +3,7 @@ import io
 import json
 import signal
 import threading
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,8 @@ from cluster import PATIENCE_SECONDS, eventually, shell, thalweg
 
 START_MS = 1_790_000_000_000
 KEPT = "-c retention.ms=-1"
+# `LATER_STEP` in src/records/list.rs.
+STEP_MS = 700
 
 
 def search(page, text):
@@ -23,6 +26,22 @@ def search(page, text):
 
 def keys(page):
     return column(page, "Records", 4)
+
+
+def has_slow_step(page):
+    requests = page.evaluate("performance.getEntriesByType('resource').map(it => [it.name, it.duration])")
+    return any("step=" in address and duration_ms >= STEP_MS for address, duration_ms in requests)
+
+
+def lists_in_order(page, load, numbers):
+    """A step that runs out of time may show its records out of order. Only such an attempt is repeated."""
+    expected = [str(number) for number in numbers]
+    for _ in range(10):
+        load()
+        assert sorted(keys(page)) == sorted(expected)
+        if keys(page) == expected or not has_slow_step(page):
+            break
+    assert keys(page) == expected
 
 
 def download(page, label):
@@ -61,22 +80,26 @@ def test_a_record_is_found_by_its_key_among_a_million(page):
 
 
 def test_pages_follow_the_timestamps_over_all_partitions(page):
+    def page_through():
+        page.goto("/topics/ordered/records")
+        for count in (50, 100):
+            says(page, f"{count} records")
+            follow(page, "More records")
+        says(page, "130 recordsNo more records")
+
+    def finish(query):
+        page.goto(f"/topics/ordered/records?{query}")
+        expect(page.locator("#records")).to_have_attribute("data-state", "finished")
+
     records = [{"key": str(n), "value": "v", "partition": n * n % 7, "timestamp": START_MS + n} for n in range(130)]
     fill("ordered", 8, records, KEPT)
-    page.goto("/topics/ordered/records")
-    for count in (50, 100):
-        says(page, f"{count} records")
-        follow(page, "More records")
-    says(page, "130 recordsNo more records")
-    assert keys(page) == [str(n) for n in reversed(range(130))]
+    lists_in_order(page, page_through, reversed(range(130)))
     for query, expected in [
         (f"from=time&at={START_MS + 120}", range(120, 130)),
         ("from=offset&at=17&partition=0", [119, 126]),
         ("from=oldest&q=key<3", range(3)),
     ]:
-        page.goto(f"/topics/ordered/records?{query}")
-        expect(page.locator("#records")).to_have_attribute("data-state", "finished")
-        assert keys(page) == [str(n) for n in expected]
+        lists_in_order(page, partial(finish, query), expected)
     search(page, "value.a ~ 1")
     says(page, "The filter needs", "at ~ 1")
 
