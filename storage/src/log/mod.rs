@@ -106,7 +106,7 @@ pub(crate) use self::terms::{Stamp, Terms};
 pub use self::transactions::AbortedTransaction;
 use self::transactions::Transactions;
 pub use self::transactions::control::Control;
-pub use self::transactions::lookup::aborted_transactions;
+pub use self::transactions::lookup::{ReadStart, aborted_transactions};
 
 /// A log shared by the partition, the flusher and the readers of its core. Never hold a borrow across an `.await`.
 pub type LogRef = Rc<RefCell<PartitionLog>>;
@@ -161,6 +161,8 @@ pub struct PartitionLog {
     bookmarks: RefCell<read::bookmarks::Bookmarks>,
     pub(crate) damage: damage::Damage,
     rewinding: rewind::Rewinding,
+    /// The number of rewinds after this log was opened.
+    rewinds: u32,
     remote: RemoteList,
     transient: remote::Transient,
 }
@@ -213,6 +215,7 @@ impl PartitionLog {
             bookmarks: RefCell::default(),
             damage: damage::Damage::default(),
             rewinding: rewind::Rewinding::default(),
+            rewinds: 0,
             remote: RemoteList::default(),
             transient: remote::Transient::default(),
         }

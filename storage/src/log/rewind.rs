@@ -124,6 +124,7 @@ impl PartitionLog {
         self.transactions = self.flushed_transactions.clone();
         self.disk_state.incomplete = true;
         self.rewinding = Rewinding::AwaitsCheckpoint(index);
+        self.rewinds += 1;
         self.assert_order();
     }
 }

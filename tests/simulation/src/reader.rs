@@ -9,7 +9,7 @@ use thalweg_protocol::records::BatchView;
 use thalweg_raft_types::GroupId;
 use thalweg_replica::replication::{ReplicaHost as _, log_start};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::{LogRef, aborted_transactions, read};
+use thalweg_storage::log::{LogRef, ReadStart, read};
 
 use super::faults::Fault;
 use super::model::{History, Observation, Read};
@@ -37,6 +37,7 @@ impl SimCore {
     ) -> Result<Option<KafkaOffset>, StorageError> {
         let (history, end) = (History::of(&log.borrow()), log.borrow().high_watermark());
         let last_stable = log.borrow().last_stable_offset().max(from);
+        let start = ReadStart::new(&log.borrow(), from);
         let commit = log.borrow().commit_index();
         let was_open = self.partition(history.group).is_some();
         let mut batches = Vec::new();
@@ -46,11 +47,11 @@ impl SimCore {
                 batches.push(slice.split_to(size));
             }
         }
-        let aborted = aborted_transactions(log, from, last_stable).await?;
+        let Some(aborted) = start.aborted(log, last_stable).await? else { return Ok(None) };
         let next = batches.last().map(|batch| BatchView::first(batch).unwrap().header.last_offset().plus(1));
         let is_current =
             self.partition(history.group).is_some_and(|partition| Rc::ptr_eq(&partition.borrow().log, log));
-        if was_open && is_current && History::of(&log.borrow()) == history && from >= log.borrow().log_start_offset() {
+        if was_open && is_current && History::of(&log.borrow()) == history {
             let read = Read { from: from.0, batches, aborted, last_stable_offset: last_stable.0, commit };
             self.observe(Observation::Read(history, read));
         }

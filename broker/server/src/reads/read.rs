@@ -16,9 +16,7 @@ use thalweg_reactor::within;
 use thalweg_replica::errors;
 use thalweg_replica::partition::{Changes, EpochCheck};
 use thalweg_storage::StorageError;
-use thalweg_storage::log::{
-    Extent, LogRef, MemoryRead, ReadResult, RemoteError, aborted_transactions, read_ahead, read_long,
-};
+use thalweg_storage::log::{Extent, LogRef, MemoryRead, ReadResult, ReadStart, RemoteError, read_ahead, read_long};
 
 use super::closest::closer_replica;
 use super::remote::awaits_store;
@@ -58,6 +56,7 @@ struct Source {
     item: Item,
     offsets: Offsets,
     log: LogRef,
+    start: ReadStart,
     end: KafkaOffset,
     extent: Extent,
 }
@@ -163,7 +162,9 @@ async fn read(
     if let Outcome::Records(records) = &mut outcome
         && let Some(after) = read_committed.then(|| end_of(&records.chunks)).flatten()
     {
-        records.aborted = aborted_transactions(log, from, after.min(source.end)).await?;
+        // The change that has removed the records also fires the watch.
+        let Some(aborted) = source.start.aborted(log, after.min(source.end)).await? else { return Ok(Outcome::AtEnd) };
+        records.aborted = aborted;
     }
     Ok(outcome)
 }
@@ -263,6 +264,7 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
         return Ok(Found::None(offsets, Outcome::AtEnd));
     }
     let extent = partition.log.borrow().long_extent(from, end, wanted.size_max_bytes());
-    let source = |extent| Source { item: *item, offsets, log: Rc::clone(&partition.log), end, extent };
+    let start = ReadStart::new(&partition.log.borrow(), from);
+    let source = |extent| Source { item: *item, offsets, log: Rc::clone(&partition.log), start, end, extent };
     Ok(extent.map(source).map_or(Found::None(offsets, Outcome::AtEnd), Found::Records))
 }

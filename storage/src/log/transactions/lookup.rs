@@ -10,8 +10,43 @@ use crate::log::index::lookup::load_index;
 use crate::log::segment::FileKind;
 use crate::log::{LogRef, PartitionLog, remote};
 
+/// A `read_committed` read that has begun. Its records can leave the log while it waits, and their aborts with them.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadStart {
+    from: KafkaOffset,
+    rewinds: u32,
+}
+
+impl ReadStart {
+    /// Must be called in the step that takes the read's last stable offset.
+    pub const fn new(log: &PartitionLog, from: KafkaOffset) -> Self {
+        Self { from, rewinds: log.rewinds }
+    }
+
+    /// The [`aborted_transactions`] among the records that were read.
+    /// `None` if some of those records may have left the log. The caller must not serve them.
+    ///
+    /// # Errors
+    /// As [`aborted_transactions`].
+    pub async fn aborted(
+        self,
+        log: &LogRef,
+        up_to: KafkaOffset,
+    ) -> Result<Option<Vec<AbortedTransaction>>, StorageError> {
+        let aborted = aborted_transactions(log, self.from, up_to).await?;
+        Ok(self.is_still_in(&log.borrow()).then_some(aborted))
+    }
+
+    fn is_still_in(self, log: &PartitionLog) -> bool {
+        // A rewind replaces an index before it counts.
+        let is_rewound = log.must_rewind() || log.rewinds != self.rewinds;
+        let is_deleted = self.from < log.log_start;
+        !is_rewound && !is_deleted
+    }
+}
+
 /// The aborted transactions that overlap `from..up_to`, in marker order. `up_to` must not exceed the last stable
-/// offset.
+/// offset. Those of records that leave the log meanwhile can be missing, so a consumer's read uses [`ReadStart`].
 ///
 /// # Errors
 /// When the disk fails or a segment is damaged.

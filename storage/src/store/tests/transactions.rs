@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, HashMap};
 
 use thalweg_protocol::records::{Marker, control, stamp};
+use thalweg_raft_types::Rewind;
 
 use super::moving::{move_to, two_dirs};
 use super::reader::committed_records;
 use super::*;
 use crate::log::producers::expire_producers;
-use crate::log::{AbortedTransaction, FlushMode, aborted_transactions, flush};
+use crate::log::{AbortedTransaction, FlushMode, ReadStart, Rewound, aborted_transactions, flush};
 use crate::stride::in_one_step;
 
 const GROUP: GroupId = GroupId(1);
@@ -399,4 +400,57 @@ fn aborts_move_with_their_log() {
     let wanted: Vec<_> = expected.aborted.into_iter().filter(|aborted| aborted.first_offset < up_to).collect();
     assert!(wanted.len() > 10 && found == wanted, "{found:?} instead of {wanted:?}");
     running.close();
+}
+
+/// A read from the start of a log with aborted transactions. It has its records, and has yet to look up their aborts.
+struct BegunRead {
+    harness: Harness,
+    start: ReadStart,
+    up_to: KafkaOffset,
+}
+
+impl BegunRead {
+    fn new() -> Self {
+        let mut random = SimRandom::new(6);
+        let mut harness = Harness::open(&SimDisk::new(6), Model::default(), 1);
+        for _ in 0..300 {
+            harness.step(&mut random);
+        }
+
+        let start = ReadStart::new(&harness.log.borrow(), KafkaOffset::ZERO);
+        let up_to = harness.log.borrow().last_stable_offset();
+        let mut read = Self { harness, start, up_to };
+        assert!(read.aborted().is_some_and(|aborted| !aborted.is_empty()));
+        read
+    }
+
+    fn aborted(&mut self) -> Option<Vec<AbortedTransaction>> {
+        self.harness.running.run(self.start.aborted(&self.harness.log, self.up_to)).unwrap()
+    }
+}
+
+#[test]
+fn a_read_is_dropped_if_a_deletion_overtakes_it() {
+    let mut read = BegunRead::new();
+
+    read.harness.running.store.persist_log_start(GROUP, read.up_to).unwrap();
+
+    assert_eq!(read.aborted(), None);
+}
+
+#[test]
+fn a_read_is_dropped_if_a_rewind_overtakes_it() {
+    let mut read = BegunRead::new();
+    let (store, log) = (read.harness.running.store.clone(), LogRef::clone(&read.harness.log));
+
+    let rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
+    read.harness.append(Written::Noop, rewind.encode(), EntryKind::Rewind);
+    read.harness.running.settle();
+    let last = log.borrow().last_index();
+    log.borrow_mut().commit(last);
+    assert_eq!(read.aborted(), None);
+
+    let outcomes = read.harness.running.run(store.rewind(&[log])).unwrap();
+    assert!(matches!(outcomes[..], [Ok(Rewound::Done)]), "{outcomes:?}");
+    assert_eq!(read.aborted(), None);
 }

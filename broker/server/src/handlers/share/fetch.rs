@@ -14,7 +14,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 use thalweg_replica::errors;
 use thalweg_replica::shards::share_partitions::Hosted;
-use thalweg_storage::log::{AbortedTransaction, Extent, LogRef, aborted_transactions, read_within};
+use thalweg_storage::log::{AbortedTransaction, Extent, LogRef, ReadStart, read_within};
 
 use crate::clients::fetch::watch::Watch;
 use crate::cores::Core;
@@ -201,30 +201,27 @@ async fn read(
     if extent.memory_min_bytes() > memory_bytes {
         return Ok(Reading::Unread(extent));
     }
+    let start = ReadStart::new(&log.borrow(), from);
     let read = read_within(&log, from, end, size_max_bytes.min(memory_bytes), memory_bytes).await;
     let read = read.map_err(|error| errors::of_storage(&error))?;
     if let Some(first_batch_bytes) = read.oversized_bytes {
         return Ok(Reading::Unread(Extent { first_batch_bytes, ..extent }));
     }
+    // The records were removed during the read. The empty result must not pass for a gap up to the end.
+    let removed = Found { chunks: Vec::new(), window_bytes: 0, from, until: from, visible: Vec::new() };
     if read.out_of_range {
-        // The log start moved during the read. The empty result must not pass for a gap up to the end.
-        return Ok(Reading::Found(Found {
-            chunks: Vec::new(),
-            window_bytes: 0,
-            from,
-            until: from,
-            visible: Vec::new(),
-        }));
+        return Ok(Reading::Found(removed));
     }
     begin_read_ahead(core, &log, &read);
     let window_bytes = if extent.window_bytes > 0 { read.held_bytes } else { 0 };
     let batches = headers(&read.batches);
     let until = batches.last().map_or(end, |batch| batch.next_offset().min(end));
     let aborted = if read_committed {
-        aborted_transactions(&log, from, until).await.map_err(|error| errors::of_storage(&error))?
+        start.aborted(&log, until).await.map_err(|error| errors::of_storage(&error))?
     } else {
-        Vec::new()
+        Some(Vec::new())
     };
+    let Some(aborted) = aborted else { return Ok(Reading::Found(removed)) };
     Ok(Reading::Found(Found { chunks: read.batches, window_bytes, from, until, visible: visible(&batches, &aborted) }))
 }
 
