@@ -271,7 +271,11 @@ impl Replay {
     /// Starts from a checkpoint's logs. A leader may have replaced entries after the checkpoint's sequence and before
     /// its logs were encoded. The first records may then be replaced entries of an earlier term, which do not continue
     /// the log.
-    fn start_from(&mut self, logs: BTreeMap<GroupId, Box<PartitionLog>>) {
+    fn start_from(&mut self, mut logs: BTreeMap<GroupId, Box<PartitionLog>>) {
+        // A log may have been encoded between that leader's first entry and its hard state.
+        for log in logs.values_mut() {
+            log.adopt_last_term();
+        }
         self.without_entries.extend(logs.keys());
         self.logs = logs;
     }
@@ -570,6 +574,16 @@ mod tests {
         assert_eq!(again(&[(5, 1), (6, 1), (3, 2), (4, 2)]).unwrap(), [2, 2]);
         assert!(again(&[(3, 2), (5, 2)]).is_err(), "a hole behind what hangs together");
         assert!(again(&[(5, 2)]).is_err(), "of the term that the group is in");
+    }
+
+    #[test]
+    fn replaced_entries_are_skipped_if_the_checkpoint_lacks_the_term_of_its_last_entry() {
+        let mut replay = from_checkpoint([1, 2]);
+        let mut logs = std::mem::take(&mut replay.logs);
+        logs.get_mut(&GROUP).unwrap().hard_state.term = Term(1);
+        replay.start_from(logs);
+
+        assert_eq!(terms_after(replay, &[(5, 1), (3, 2)]).unwrap(), [2]);
     }
 
     #[test]
