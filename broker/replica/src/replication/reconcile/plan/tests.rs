@@ -180,6 +180,20 @@ fn a_log_whose_group_id_the_recovered_metadata_gave_to_another_partition_is_set_
     }
 }
 
+#[test]
+fn a_log_with_other_founders_is_set_aside_although_the_image_lacks_its_fork() {
+    let mut node = Node::new(2);
+    node.logs.insert(GROUP, Incarnation::ZERO);
+
+    let (name, configs) = ("t".to_owned(), BTreeMap::new());
+    let create = Command::CreateTopic { name, id: TOPIC, internal: false, assignments: vec![vec![3, 2, 1]], configs };
+    let generation = Generation { number: 2, node: 1 };
+    let second_recovery = Command::GoOnAlone { generation, voted: Vec::new(), agreed_group: Some(GROUP.0) };
+
+    let (changes, _) = node.after([create, second_recovery]);
+    assert_eq!(changes, [Change::SetAside(Aside::Stray)]);
+}
+
 /// Node 2, after a lost line of the metadata has recovered the partition from it.
 fn with_lost_incarnation() -> Node {
     let mut node = Node::with_replica(2);
