@@ -213,3 +213,28 @@ fn a_command_may_come_right_behind_a_change_of_members() {
     run.calm_rounds(20).unwrap();
     assert!(leader.controller.image().version > version);
 }
+
+/// The other nodes discard their metadata once they hear of the generation, so a crash must not shorten the kept log.
+#[test]
+fn a_recovery_begins_only_from_a_durable_log() {
+    let mut run = Run::new(1, Fault::None);
+    run.await_controller();
+    run.until("the cluster level is not raised", Run::upgrade).unwrap();
+    for at in 1..run.machines.len() {
+        run.machines[at].is_away = true;
+        run.end_process(at, false).unwrap();
+    }
+    run.calm_rounds(100).unwrap();
+
+    let process = run.machines[0].live.as_mut().unwrap();
+    let kept = process.first().clone();
+    let hard_state = kept.store.log(GROUP).unwrap().borrow().hard_state();
+    let unwritten = kept.store.persist_hard_state(GROUP, hard_state);
+
+    let host = kept.clone();
+    kept.spawn(async move { drop(recovery::keep_here(&host).await) });
+    process.go_on(None);
+
+    assert!(!kept.stored_lineage.get().generation.is_first());
+    assert!(kept.store.wal().durable() >= unwritten);
+}

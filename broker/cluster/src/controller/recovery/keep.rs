@@ -115,6 +115,7 @@ pub async fn keep_here(host: &impl MetadataHost) -> Result<(), String> {
         }
         // Read first, so that a concurrent request cannot start a second generation.
         let known = generations.heard();
+        make_durable(host).await?;
         let (answers, _) = ask_all(host).await;
         survey::check_needed(&answers, generations.own())?;
         let heard = answers.values().flatten().map(|there| there.generation).max().unwrap_or_default();
@@ -135,6 +136,19 @@ pub async fn keep_here(host: &impl MetadataHost) -> Result<(), String> {
         true => Err(format!("node {me} is not the leader yet and keeps trying: check its log")),
         false => Ok(()),
     }
+}
+
+/// A follower's image can be ahead of its drive. After a crash, the recovery would continue from less than was chosen.
+async fn make_durable(host: &impl MetadataHost) -> Result<(), String> {
+    let problem = match host.within(ELECTIONS_TIME_MAX, host.store().sync()).await {
+        Some(Ok(())) => return Ok(()),
+        Some(Err(error)) => error.to_string(),
+        None => "its drive is full or hangs".to_owned(),
+    };
+    Err(format!(
+        "node {} cannot write its metadata ({problem}): mend that, or choose another node",
+        host.replicas().node
+    ))
 }
 
 /// Agrees to a recovery. This guards against concurrent recoveries from different nodes.
