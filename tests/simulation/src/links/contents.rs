@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use serde_json::Value;
 use thalweg_raft_types::remote::{Extent, ObjectId, SegmentList};
 use thalweg_remote::{Listing, PageToken, Stored};
 
+use super::TOPICS;
 use crate::clock::BEGIN;
 
 /// Small enough for most listings of objects to have several pages.
@@ -31,6 +33,19 @@ struct File {
 pub(super) struct StoredCut {
     pub(super) taken_ms: i64,
     pub(super) written: WriteNumber,
+    /// Each of [`TOPICS`] has records in it.
+    pub(super) has_records: bool,
+}
+
+fn head_of_cut(bytes: &[u8]) -> Value {
+    let opening = br#"{"cluster":"#;
+    let start = bytes.windows(opening.len()).position(|window| window == opening).unwrap();
+    serde_json::Deserializer::from_slice(&bytes[start..]).into_iter().next().unwrap().unwrap()
+}
+
+fn has_records(topic: &Value) -> bool {
+    let partition = &topic["partitions"][0];
+    partition["start"].as_i64() < partition["end"].as_i64()
 }
 
 pub(super) fn is_object(path: &str) -> bool {
@@ -88,15 +103,18 @@ impl Contents {
     /// A folder's cuts that have the topic, oldest first. Without keys, their JSON is plain.
     pub(super) fn cuts(&self, owner: u64, topic: &str) -> Vec<StoredCut> {
         let prefix = format!("{owner:016x}/cuts/");
-        let mention = format!(r#""name":"{topic}""#);
 
         let mut cuts = Vec::new();
         for (_, file) in self.files.range(prefix.clone()..).take_while(|(path, _)| path.starts_with(&prefix)) {
-            let text = String::from_utf8_lossy(&file.bytes);
-            let (_, rest) = text.split_once(r#""taken_ms":"#).unwrap();
-            let (date, _) = rest.split_once(',').unwrap();
-            if text.contains(&mention) {
-                cuts.push(StoredCut { taken_ms: date.parse().unwrap(), written: file.written });
+            let head = head_of_cut(&file.bytes);
+            let saved = |name: &str| head["topics"].as_array().unwrap().iter().find(|saved| saved["name"] == name);
+            if saved(topic).is_some() {
+                let has_records = TOPICS.into_iter().all(|name| saved(name).is_some_and(has_records));
+                cuts.push(StoredCut {
+                    taken_ms: head["taken_ms"].as_i64().unwrap(),
+                    written: file.written,
+                    has_records,
+                });
             }
         }
         cuts

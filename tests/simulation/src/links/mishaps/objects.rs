@@ -77,7 +77,9 @@ pub(super) fn lagging_bucket(sites: &mut Sites) -> Verdict {
 
     let mut cuts = sites.cuts(EAST);
     cuts.pop();
-    let whole = sites.runs[EAST].any(&cuts).unwrap();
+    // A restore refuses to fall back on a cut without records.
+    let with_records: Vec<_> = cuts.iter().copied().filter(|cut| cut.has_records).collect();
+    let Some(whole) = sites.runs[EAST].any(&with_records) else { return Ok(()) };
     sites.store().contents.borrow_mut().remove_objects_after(whole.written);
 
     let dates_ms = sites.restore_at(EAST, None)?.dates_ms;
