@@ -11,6 +11,7 @@ use super::*;
 use crate::links::site::transact;
 
 const MAX_TIMESTAMP: i64 = -3;
+const BLOCK_BYTES: u64 = 4096;
 /// A list of 200 segments is larger.
 const FOLDED_MAX_BYTES: u64 = 16_000;
 const FOLD_TIME_MAX: Duration = Duration::from_secs(600);
@@ -31,9 +32,14 @@ fn newest_cut_bytes(site: &Site, store: &Path) -> u64 {
 }
 
 /// A node of one core writes it as it stops.
+///
+/// The size leaves out the metadata log's last, incomplete block. Each cut adds to that log, so the block has any
+/// length, and can exceed the rest of the checkpoint.
 fn checkpoint_bytes(node: &mut Broker) -> u64 {
     node.stop();
-    let size_bytes = node.data_dir().join("thalweg/core-0/checkpoint").metadata().unwrap().len();
+    let size_of = |file: &str| node.data_dir().join(file).metadata().unwrap().len();
+    let fragment_bytes = size_of("__cluster_metadata-0/00000000000000000000.log") % BLOCK_BYTES;
+    let size_bytes = size_of("thalweg/core-0/checkpoint") - fragment_bytes;
     node.restart();
     size_bytes
 }

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError, mpsc};
 use std::thread;
 
 use thalweg_protocol::TimestampMs;
@@ -23,6 +23,7 @@ pub(super) struct Directory {
     root: PathBuf,
     names_per_page: usize,
     paused: Mutex<Paused>,
+    rescanner: Rescanner,
 }
 
 #[derive(Default)]
@@ -44,16 +45,18 @@ struct Scan {
 
 impl Directory {
     pub(super) fn new(root: PathBuf) -> Self {
-        Self { root, names_per_page: NAMES_PER_PAGE, paused: Mutex::default() }
+        Self { root, names_per_page: NAMES_PER_PAGE, paused: Mutex::default(), rescanner: Rescanner::default() }
     }
 
     /// Blocks.
     pub(super) fn list(&self, folder: &str, from: Option<&PageToken>) -> io::Result<Listing> {
         let dir = self.root.join(folder);
         let after = from.and_then(|token| token.0.split_once('/')).map_or("", |(_, name)| name);
-        let mut scan = match from.and_then(|token| self.resume(token)) {
-            Some(scan) => scan,
-            None => Scan::on_own_thread(&dir, after, self.names_per_page * PAGES_PER_SCAN)?,
+        let count_max = self.names_per_page * PAGES_PER_SCAN;
+        let mut scan = match from.map(|token| self.resume(token)) {
+            None => Scan::on_own_thread(&dir, after, count_max)?,
+            Some(None) => self.rescanner.scan(&dir, after, count_max)?,
+            Some(Some(scan)) => scan,
         };
 
         let names = scan.take(self.names_per_page);
@@ -92,6 +95,30 @@ impl Directory {
         let mut paused = self.paused.lock().unwrap_or_else(PoisonError::into_inner);
         let position = paused.scans.iter().position(|(paused_at, _)| paused_at == token)?;
         paused.scans.remove(position).map(|(_, scan)| scan)
+    }
+}
+
+/// One thread for all further scans of large folders. Each fresh thread would touch other pages of the allocator, so the
+/// resident memory would grow with the number of scans. It ends with the [`Directory`].
+#[derive(Default)]
+struct Rescanner(OnceLock<mpsc::Sender<Box<dyn FnOnce() + Send>>>);
+
+impl Rescanner {
+    fn scan(&self, dir: &Path, after: &str, count_max: usize) -> io::Result<Scan> {
+        let (answer, answered) = mpsc::channel();
+        let (own_dir, own_after) = (dir.to_owned(), after.to_owned());
+        let job = move || drop(answer.send(Scan::of(&own_dir, &own_after, count_max)));
+        drop(self.0.get_or_init(Self::start).send(Box::new(job)));
+
+        // Without the thread, the job was dropped.
+        answered.recv().unwrap_or_else(|_| Scan::on_own_thread(dir, after, count_max))
+    }
+
+    fn start() -> mpsc::Sender<Box<dyn FnOnce() + Send>> {
+        let (sender, jobs) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
+        let thread = thread::Builder::new().name("remote-scan".to_owned());
+        drop(thread.spawn(move || jobs.into_iter().for_each(|job| job())));
+        sender
     }
 }
 
