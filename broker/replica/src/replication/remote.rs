@@ -125,6 +125,10 @@ pub async fn execute(host: &impl ReplicaHost, group: GroupId, term: Term, order:
         }
         Order::Uncommitted(offset) => {
             let transactions = uncommitted_at(host, &log, offset).await?;
+            // A deletion may have taken abort markers with it.
+            if log.borrow().log_start_offset() > offset {
+                return Err(OrderError::Moved);
+            }
             return check().map(|()| Done::Uncommitted(transactions));
         }
         Order::Record(change) => propose(host, group, &change)?,
