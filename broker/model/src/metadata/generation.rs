@@ -117,7 +117,14 @@ impl ClusterImage {
 
     /// Whether a lost line may have given out this group id.
     pub fn may_be_lost_group(&self, group: GroupId) -> bool {
-        self.forks.iter().any(|fork| fork.may_have_lost(group))
+        let is_before = |fork: &Fork| group.0 <= fork.resume(fork.group);
+        let may_be_of_unknown_fork = !self.has_all_forks() && self.forks.last().is_some_and(is_before);
+        may_be_of_unknown_fork || self.forks.iter().any(|fork| fork.may_have_lost(group))
+    }
+
+    /// The kept log of a recovery lacks an earlier one if its node had missed that, or was still rejoining.
+    fn has_all_forks(&self) -> bool {
+        self.forks.len() as u64 == u64::from(self.generation.number)
     }
 
     /// Whether a lost line may have started this incarnation.
@@ -140,8 +147,7 @@ impl ClusterImage {
     pub fn may_have_been_removed(&self, info: &PartitionInfo, node: i32) -> bool {
         let is_before = |fork: &Fork| info.group.0 <= fork.group && info.recovery.incarnation.0 <= fork.version;
         // The kept node has seen no lost command of its own recovery, unless its log lacked an earlier one.
-        let has_all_forks = self.forks.len() as u64 == u64::from(self.generation.number);
-        let own_forks = usize::from(self.generation.node == node && has_all_forks);
+        let own_forks = usize::from(self.generation.node == node && self.has_all_forks());
         self.forks.iter().rev().skip(own_forks).any(is_before)
     }
 
@@ -228,6 +234,15 @@ mod tests {
 
         let groups = [5, 6, higher.next_group + 1].map(GroupId);
         assert_eq!(groups.map(|group| higher.may_be_lost_group(group)), [false, true, false]);
+    }
+
+    #[test]
+    fn any_earlier_group_may_be_lost_if_a_fork_is_missing() {
+        let mut image = image_at(ClusterLevel::IDENTITIES);
+        image.go_on_alone(generation(2, 1), &[], Some(5));
+
+        let groups = [5, 6, image.next_group + 1].map(GroupId);
+        assert_eq!(groups.map(|group| image.may_be_lost_group(group)), [true, true, false]);
     }
 
     #[test]

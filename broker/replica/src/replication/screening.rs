@@ -35,8 +35,7 @@ pub(super) fn judge(image: &ClusterImage, group: GroupId, log: &LogDescriptor) -
     let info = topic.and_then(|topic| topic.partition(log.partition));
     let Some(info) = info.filter(|info| info.group == group) else { return Some(Foreign::Partition) };
 
-    // Both lines may have added this partition to its topic, on different nodes. The image may lack their fork, if it
-    // was recovered from a node that was still rejoining.
+    // Both lines may have added this partition to its topic, on different nodes.
     let founders = info.founders.iter().map(|node| raft_id(NodeId(*node)));
     if !founders.eq(log.voters.iter().copied()) {
         return Some(Foreign::Partition);
