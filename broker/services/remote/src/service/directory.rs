@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock, PoisonError, mpsc};
+use std::sync::{Mutex, PoisonError, mpsc};
 use std::thread;
 
 use thalweg_protocol::TimestampMs;
@@ -23,7 +23,7 @@ pub(super) struct Directory {
     root: PathBuf,
     names_per_page: usize,
     paused: Mutex<Paused>,
-    rescanner: Rescanner,
+    rescanners: Rescanners,
 }
 
 #[derive(Default)]
@@ -45,7 +45,7 @@ struct Scan {
 
 impl Directory {
     pub(super) fn new(root: PathBuf) -> Self {
-        Self { root, names_per_page: NAMES_PER_PAGE, paused: Mutex::default(), rescanner: Rescanner::default() }
+        Self { root, names_per_page: NAMES_PER_PAGE, paused: Mutex::default(), rescanners: Rescanners::default() }
     }
 
     /// Blocks.
@@ -55,7 +55,7 @@ impl Directory {
         let count_max = self.names_per_page * PAGES_PER_SCAN;
         let mut scan = match from.map(|token| self.resume(token)) {
             None => Scan::on_own_thread(&dir, after, count_max)?,
-            Some(None) => self.rescanner.scan(&dir, after, count_max)?,
+            Some(None) => self.rescanners.scan(&dir, after, count_max)?,
             Some(Some(scan)) => scan,
         };
 
@@ -98,24 +98,35 @@ impl Directory {
     }
 }
 
-/// One thread for all further scans of large folders. Each fresh thread would touch other pages of the allocator, so the
-/// resident memory would grow with the number of scans. It ends with the [`Directory`].
-#[derive(Default)]
-struct Rescanner(OnceLock<mpsc::Sender<Box<dyn FnOnce() + Send>>>);
+type Job = Box<dyn FnOnce() + Send>;
 
-impl Rescanner {
+/// The idle threads for the further scans of large folders. Each fresh thread would touch other pages of the allocator,
+/// so the resident memory would grow with the number of scans. No scan waits for another, which may hang.
+#[derive(Default)]
+struct Rescanners(Mutex<Vec<mpsc::Sender<Job>>>);
+
+impl Rescanners {
     fn scan(&self, dir: &Path, after: &str, count_max: usize) -> io::Result<Scan> {
+        let idle = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let thread = idle().pop();
+        let thread = thread.unwrap_or_else(Self::start);
+
         let (answer, answered) = mpsc::channel();
         let (own_dir, own_after) = (dir.to_owned(), after.to_owned());
-        let job = move || drop(answer.send(Scan::of(&own_dir, &own_after, count_max)));
-        drop(self.0.get_or_init(Self::start).send(Box::new(job)));
+        drop(thread.send(Box::new(move || drop(answer.send(Scan::of(&own_dir, &own_after, count_max))))));
+        // The job was dropped if the process is at its limit on threads.
+        let Ok(scan) = answered.recv() else { return Scan::of(dir, after, count_max) };
 
-        // Without the thread, the job was dropped.
-        answered.recv().unwrap_or_else(|_| Scan::on_own_thread(dir, after, count_max))
+        let mut idle = idle();
+        if idle.len() < SCANS_KEPT_MAX {
+            idle.push(thread);
+        }
+        scan
     }
 
-    fn start() -> mpsc::Sender<Box<dyn FnOnce() + Send>> {
-        let (sender, jobs) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
+    /// The thread ends with its sender.
+    fn start() -> mpsc::Sender<Job> {
+        let (sender, jobs) = mpsc::channel::<Job>();
         let thread = thread::Builder::new().name("remote-scan".to_owned());
         drop(thread.spawn(move || jobs.into_iter().for_each(|job| job())));
         sender
