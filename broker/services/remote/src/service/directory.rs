@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use thalweg_protocol::TimestampMs;
@@ -23,7 +23,6 @@ pub(super) struct Directory {
     root: PathBuf,
     names_per_page: usize,
     paused: Mutex<Paused>,
-    rescanners: Rescanners,
 }
 
 #[derive(Default)]
@@ -45,18 +44,16 @@ struct Scan {
 
 impl Directory {
     pub(super) fn new(root: PathBuf) -> Self {
-        Self { root, names_per_page: NAMES_PER_PAGE, paused: Mutex::default(), rescanners: Rescanners::default() }
+        Self { root, names_per_page: NAMES_PER_PAGE, paused: Mutex::default() }
     }
 
     /// Blocks.
     pub(super) fn list(&self, folder: &str, from: Option<&PageToken>) -> io::Result<Listing> {
         let dir = self.root.join(folder);
         let after = from.and_then(|token| token.0.split_once('/')).map_or("", |(_, name)| name);
-        let count_max = self.names_per_page * PAGES_PER_SCAN;
-        let mut scan = match from.map(|token| self.resume(token)) {
-            None => Scan::on_own_thread(&dir, after, count_max)?,
-            Some(None) => self.rescanners.scan(&dir, after, count_max)?,
-            Some(Some(scan)) => scan,
+        let mut scan = match from.and_then(|token| self.resume(token)) {
+            Some(scan) => scan,
+            None => Scan::on_own_thread(&dir, after, self.names_per_page * PAGES_PER_SCAN)?,
         };
 
         let names = scan.take(self.names_per_page);
@@ -95,41 +92,6 @@ impl Directory {
         let mut paused = self.paused.lock().unwrap_or_else(PoisonError::into_inner);
         let position = paused.scans.iter().position(|(paused_at, _)| paused_at == token)?;
         paused.scans.remove(position).map(|(_, scan)| scan)
-    }
-}
-
-type Job = Box<dyn FnOnce() + Send>;
-
-/// The idle threads for the further scans of large folders. Each fresh thread would touch other pages of the allocator,
-/// so the resident memory would grow with the number of scans. No scan waits for another, which may hang.
-#[derive(Default)]
-struct Rescanners(Mutex<Vec<mpsc::Sender<Job>>>);
-
-impl Rescanners {
-    fn scan(&self, dir: &Path, after: &str, count_max: usize) -> io::Result<Scan> {
-        let idle = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let thread = idle().pop();
-        let thread = thread.unwrap_or_else(Self::start);
-
-        let (answer, answered) = mpsc::channel();
-        let (own_dir, own_after) = (dir.to_owned(), after.to_owned());
-        drop(thread.send(Box::new(move || drop(answer.send(Scan::of(&own_dir, &own_after, count_max))))));
-        // The job was dropped if the process is at its limit on threads.
-        let Ok(scan) = answered.recv() else { return Scan::of(dir, after, count_max) };
-
-        let mut idle = idle();
-        if idle.len() < SCANS_KEPT_MAX {
-            idle.push(thread);
-        }
-        scan
-    }
-
-    /// The thread ends with its sender.
-    fn start() -> mpsc::Sender<Job> {
-        let (sender, jobs) = mpsc::channel::<Job>();
-        let thread = thread::Builder::new().name("remote-scan".to_owned());
-        drop(thread.spawn(move || jobs.into_iter().for_each(|job| job())));
-        sender
     }
 }
 
