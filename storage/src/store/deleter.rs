@@ -11,7 +11,7 @@ use thalweg_protocol::KafkaOffset;
 use super::Inner;
 use super::move_log::{FUTURE_SUFFIX, UnfinishedMove};
 use super::open::listings::{Listing, Listings};
-use super::set_aside::FencedDir;
+use super::set_aside::{FencedDir, kept_name};
 use crate::Stride;
 use crate::error::StorageError;
 use crate::event::Gate;
@@ -123,12 +123,19 @@ impl Deleter {
             self.renamed.borrow_mut().push(group);
             return Ok(());
         }
-        let to = dir.with_file_name(name_aside(&dir, group, "delete"));
-        // An earlier removal of the same group may have left a directory with this name.
-        remove_dir(inner.shared.disk.as_ref(), &to).await?;
-        if is_done(inner.shared.disk.rename(&dir, &to).await).map_err(StorageError::io("rename", &dir))? {
+        let disk = inner.shared.disk.as_ref();
+        if let Some(kept) = kept_name(disk, &dir, group).await? {
+            disk.rename(&dir, &kept).await.map_err(StorageError::io("rename", &dir))?;
             self.renamed_in.borrow_mut().extend(dir.parent().map(Path::to_path_buf));
-            self.doom(inner, to, true, delay_ms);
+            self.fenced.borrow_mut().extend(FencedDir::parse(&kept));
+        } else {
+            let to = dir.with_file_name(name_aside(&dir, group, "delete"));
+            // An earlier removal of the same group may have left a directory with this name.
+            remove_dir(disk, &to).await?;
+            if is_done(disk.rename(&dir, &to).await).map_err(StorageError::io("rename", &dir))? {
+                self.renamed_in.borrow_mut().extend(dir.parent().map(Path::to_path_buf));
+                self.doom(inner, to, true, delay_ms);
+            }
         }
         self.renamed.borrow_mut().push(group);
         Ok(())

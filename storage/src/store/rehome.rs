@@ -17,6 +17,7 @@ use super::cores::{
 };
 use super::open::{Replay, Replayed, Scope};
 use super::returned::{forget_taken, take_wanted};
+use super::set_aside::kept_name;
 use super::space::reserve_bytes;
 use super::{Owners, StoreConfig};
 use crate::dirs::{Renames, commit_paths, record_paths, stage_paths};
@@ -119,8 +120,12 @@ pub async fn rehome(disk: Rc<dyn Disk>, log_dirs: &[PathBuf], cores: usize, lost
         logs.iter().any(|log| log.borrow().descriptor().dir == *dir)
             || lost.dirs.iter().any(|lost| dir.starts_with(lost))
     };
-    for dir in removed.iter().map(|log| log.borrow().descriptor().dir.clone()).filter(|dir| !is_done(dir)) {
-        remove_dir(disk.as_ref(), &dir).await?;
+    let places = removed.iter().map(|log| (log.borrow().group(), log.borrow().descriptor().dir.clone()));
+    for (group, dir) in places.filter(|(_, dir)| !is_done(dir)) {
+        match kept_name(disk.as_ref(), &dir, group).await? {
+            Some(kept) => disk.rename(&dir, &kept).await.map_err(StorageError::io("rename", &dir))?,
+            None => remove_dir(disk.as_ref(), &dir).await?,
+        }
         // A directory that has left `log.dirs` may be gone altogether.
         if let Some(parent) = dir.parent().filter(|parent| log_dirs.iter().any(|log_dir| log_dir == parent)) {
             disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;

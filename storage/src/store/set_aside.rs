@@ -1,5 +1,9 @@
 //! Sets aside a replica that must go, but may hold the only copy of some records. Its files get another name.
+//!
+//! **Invariant:** a replica has its directory until its removal is durable. A mark in the directory tells the removal
+//! to keep it, also after a crash.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -7,11 +11,13 @@ use bytes::Bytes;
 use super::Store;
 use super::deleter::name_aside;
 use crate::error::StorageError;
-use crate::io::OpenMode;
+use crate::io::{Disk, OpenMode};
 use crate::log::{FileKind, FlushMode, LogRef, file_path, flush};
 use crate::types::{EntryKind, GroupId, Incarnation};
 
 const MODE: OpenMode = OpenMode { write: true, create_new: false, durable_writes: false };
+/// The file that holds a directory's [`Aside::fate`].
+const MARK: &str = "aside";
 
 /// The reason why a replica is set aside.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -20,6 +26,22 @@ pub enum Aside {
     Stray,
     /// A replica of this incarnation replaces it. Its `-fenced` directory stays until [`Store::delete_fenced`].
     Fenced(Incarnation),
+}
+
+impl Aside {
+    /// The end of the directory's name.
+    fn fate(self) -> String {
+        match self {
+            Self::Stray => "stray".to_owned(),
+            Self::Fenced(incarnation) => format!("{}-fenced", incarnation.0),
+        }
+    }
+
+    /// A damaged mark means a stray, which nothing deletes.
+    fn of_mark(content: &[u8]) -> Self {
+        let incarnation = str::from_utf8(content).ok().and_then(|fate| fate.strip_suffix("-fenced")?.parse().ok());
+        incarnation.map_or(Self::Stray, |incarnation| Self::Fenced(Incarnation(incarnation)))
+    }
 }
 
 /// A `-fenced` directory.
@@ -39,18 +61,43 @@ impl FencedDir {
     }
 }
 
+/// The name under which a removed replica's directory is kept, or `None` if it is to be deleted.
+pub(super) async fn kept_name(disk: &dyn Disk, dir: &Path, group: GroupId) -> Result<Option<PathBuf>, StorageError> {
+    let mark = dir.join(MARK);
+    let content = match disk.read_file(&mark).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(StorageError::io("read", &mark))?,
+    };
+    Ok(Some(unused_name(disk, dir, group, Aside::of_mark(&content)).await))
+}
+
+/// A group that is set aside repeatedly gets numbered directories.
+async fn unused_name(disk: &dyn Disk, dir: &Path, group: GroupId, reason: Aside) -> PathBuf {
+    let fate = reason.fate();
+    let (mut aside, mut number) = (dir.with_file_name(name_aside(dir, group, &fate)), 1);
+    while disk.read_dir(&aside).await.is_ok() {
+        number += 1;
+        aside = dir.with_file_name(name_aside(dir, group, &format!("{number}-{fate}")));
+    }
+    aside
+}
+
 impl Store {
     /// Removes replicas like [`Self::remove`], but keeps their files, which other programs can read. The uncommitted
     /// batches form a last segment, because the group may have committed them. The caller must have stopped appending.
     ///
-    /// Each replica's result is its new directory, or `None` if it has no records or is not on this core. After an
-    /// error, such as a full disk, the replica stays in the store.
+    /// Each replica's result is its directory after [`Self::finish_removals`], or `None` if it has no records or is not
+    /// on this core. After an error, such as a full disk, the replica stays in the store.
     pub async fn set_aside(&self, replicas: &[(GroupId, Aside)]) -> Vec<Result<Option<PathBuf>, StorageError>> {
+        // The mark must be in the directory that the checkpoint names.
+        for log in replicas.iter().filter_map(|(group, _)| self.log(*group)) {
+            log.borrow_mut().disk_state.moving = None;
+        }
         // Completing the files overwrites blocks, so a checkpoint must hold the fragments first.
         let checkpointed = self.inner.checkpoint().await;
         let mut results = Vec::with_capacity(replicas.len());
         for (group, reason) in replicas {
-            results.push(self.rename_aside(*group, *reason, checkpointed.clone()).await);
+            results.push(self.mark_and_remove(*group, *reason, checkpointed.clone()).await);
         }
         results
     }
@@ -64,17 +111,17 @@ impl Store {
         }
     }
 
-    async fn rename_aside(
+    async fn mark_and_remove(
         &self,
         group: GroupId,
         reason: Aside,
         checkpointed: Result<(), StorageError>,
     ) -> Result<Option<PathBuf>, StorageError> {
         let Some(log) = self.log(group) else { return Ok(None) };
-        let (dir, is_empty, gate) = {
+        let (dir, is_empty) = {
             let log = log.borrow();
             let is_empty = log.next_offset() == log.log_start_offset() || log.is_on_dead_drive();
-            (log.descriptor().dir.clone(), is_empty, log.writing.clone())
+            (log.descriptor().dir.clone(), is_empty)
         };
         let disk = &self.inner.shared.disk;
         if is_empty || disk.read_dir(&dir).await.is_err() {
@@ -86,15 +133,13 @@ impl Store {
         flush(&log, FlushMode::Shutdown).await.or_else(|error| if error.is_damage() { Ok(()) } else { Err(error) })?;
         self.write_uncommitted(&log).await?;
         self.sync_all_files(&dir).await?;
-        let aside = self.unused_name(&dir, group, reason).await;
-        let _guard = gate.pass().await;
-        self.inner.shared.files.close_dir(&dir);
-        disk.rename(&dir, &aside).await.map_err(StorageError::io("rename", &dir))?;
-        if let Some(parent) = dir.parent() {
-            disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
+
+        let (aside, mark) = (unused_name(disk.as_ref(), &dir, group, reason).await, dir.join(MARK));
+        disk.replace_file(&mark, reason.fate().into()).await.map_err(StorageError::io("write", &mark))?;
+        if log.borrow().descriptor().dir != dir {
+            return Err(StorageError::io("keep", &dir)(io::Error::other("the replica has moved to another directory")));
         }
         self.remove(group);
-        self.inner.deleter.fenced.borrow_mut().extend(FencedDir::parse(&aside));
         Ok(Some(aside))
     }
 
@@ -111,20 +156,6 @@ impl Store {
             return Ok(());
         }
         self.inner.shared.disk.replace_file(&path, batches.into()).await.map_err(StorageError::io("write", &path))
-    }
-
-    /// A group that is set aside repeatedly gets numbered directories.
-    async fn unused_name(&self, dir: &Path, group: GroupId, reason: Aside) -> PathBuf {
-        let fate = match reason {
-            Aside::Stray => "stray".to_owned(),
-            Aside::Fenced(incarnation) => format!("{}-fenced", incarnation.0),
-        };
-        let (mut aside, mut number) = (dir.with_file_name(name_aside(dir, group, &fate)), 1);
-        while self.inner.shared.disk.read_dir(&aside).await.is_ok() {
-            number += 1;
-            aside = dir.with_file_name(name_aside(dir, group, &format!("{number}-{fate}")));
-        }
-        aside
     }
 
     /// Syncs all files in `dir`, because later checkpoints will not hold their fragments.

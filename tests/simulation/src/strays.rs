@@ -35,6 +35,10 @@ impl SimCore {
                 continue;
             }
 
+            if self.store.finish_removals().await.is_err() {
+                // The drive has failed, and the next start renames the directory.
+                return;
+            }
             let dir = log.borrow().descriptor().dir.clone();
             let stray = dir.with_extension(format!("{:032x}-stray", history.group.0));
             match self.disk.disk().read_dir(&stray).await {

@@ -152,11 +152,11 @@ fn a_replica_removed_from_a_dead_drive_does_not_prevent_a_start() {
     again.run(again.store.clone().finish_removals()).unwrap();
 }
 
-/// After a power cut at any time, either the replica exists or its records are in the stray directory.
+/// After a power cut at any time, either the replica exists with its files, or its records are in the stray directory.
 #[test]
 fn a_replica_that_is_set_aside_leaves_its_records() {
     let aside = format!("/data/t-1.{:032x}-stray", 1);
-    for turns in 0..100 {
+    for turns in 0..200 {
         let sim = SimDisk::new(turns);
         let mut running = Running::open(&sim);
         running.filled(2, 20);
@@ -165,12 +165,17 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
         let expected = [running.run(read_all(&log)), uncommitted.data.to_vec()].concat();
         store.persist_entry(GroupId(1), uncommitted);
         running.settle();
-        running.begin(turns, async move { drop(store.set_aside(&[(GroupId(1), Aside::Stray)]).await) });
+        sim.set_faults(SimFaults { one_at_a_time: true, ..SimFaults::default() });
+        running.begin(turns, async move {
+            drop(store.set_aside(&[(GroupId(1), Aside::Stray)]).await);
+            store.finish_removals().await.unwrap_or_default();
+        });
         drop((running, log));
         sim.power_cut();
         let mut again = Running::open(&sim);
         let store = again.store.clone();
         assert!(store.log(GroupId(1)).is_none_or(|log| log.borrow().commit_index() <= RaftIndex(20)), "{turns} turns");
+        assert!(store.log(GroupId(1)).is_none() || exists(&sim, "/data/t-1"), "{turns} turns: a log without files");
         again.run(store.set_aside(&[(GroupId(1), Aside::Stray)])).remove(0).unwrap();
         again.settle();
         again.run(store.tick(TimestampMs(i64::MAX / 2))).unwrap();
@@ -182,6 +187,38 @@ fn a_replica_that_is_set_aside_leaves_its_records() {
     }
 }
 
+/// The power fails between the removal's record and the rename.
+#[test]
+fn a_start_keeps_the_directory_of_a_replica_that_was_set_aside() {
+    for (cores, is_mark_damaged, fate) in [(1, false, "7-fenced"), (2, false, "7-fenced"), (1, true, "stray")] {
+        let sim = SimDisk::new(1);
+        let mut running = Running::open(&sim);
+        let log = running.filled(1, 20);
+        let (store, expected) = (running.store.clone(), running.run(read_all(&log)));
+        let writing = log.borrow().writing.clone();
+        let busy = running.run(async {
+            store.set_aside(&[(GroupId(1), Aside::Fenced(Incarnation(7)))]).await.remove(0).unwrap();
+            writing.pass().await
+        });
+        running.run(store.sync()).unwrap();
+        drop((running, store, log, busy));
+        sim.power_cut();
+        assert!(exists(&sim, "/data/t-1"));
+        if is_mark_damaged {
+            let mark = Path::new("/data/t-1/aside");
+            futures::executor::block_on(sim.disk().replace_file(mark, vec![0xff].into())).unwrap();
+        }
+
+        futures::executor::block_on(rehome(sim.disk(), &config().log_dirs, cores, &Lost::default())).unwrap();
+        let mut again = Running::try_open(&sim, StoreConfig { cores, ..config() }).unwrap();
+        again.run(again.store.clone().finish_removals()).unwrap();
+        again.run(again.store.clone().tick(TimestampMs(i64::MAX / 2))).unwrap();
+        let aside = PathBuf::from(format!("/data/t-1.{:032x}-{fate}", 1));
+        assert!(again.recovered.is_empty() && !exists(&sim, "/data/t-1"));
+        assert!(sim.content(&file_path(&aside, KafkaOffset::ZERO, FileKind::Log)) == Some(expected), "{cores} cores");
+    }
+}
+
 #[test]
 fn fenced_directories_outlast_a_restart_until_they_are_obsolete() {
     let (sim, replaced) = (SimDisk::new(1), [(GroupId(1), Aside::Fenced(Incarnation(7)))]);
@@ -189,7 +226,9 @@ fn fenced_directories_outlast_a_restart_until_they_are_obsolete() {
     let mut set_aside = || {
         running.filled(1, 20);
         let store = running.store.clone();
-        running.run(store.set_aside(&replaced)).remove(0).unwrap().unwrap().to_str().unwrap().to_owned()
+        let dir = running.run(store.set_aside(&replaced)).remove(0).unwrap().unwrap();
+        running.run(store.finish_removals()).unwrap();
+        dir.to_str().unwrap().to_owned()
     };
     let dirs = [set_aside(), set_aside()];
     assert_eq!(dirs, ["7-fenced", "2-7-fenced"].map(|fate| format!("/data/t-1.{:032x}-{fate}", 1)));
