@@ -115,9 +115,10 @@ pub async fn keep_here(host: &impl MetadataHost) -> Result<(), String> {
         }
         // Read first, so that a concurrent request cannot start a second generation.
         let known = generations.heard();
-        make_durable(host).await?;
+        let durable = make_durable(host).await;
         let (answers, _) = ask_all(host).await;
         survey::check_needed(&answers, generations.own())?;
+        durable?;
         let heard = answers.values().flatten().map(|there| there.generation).max().unwrap_or_default();
         let generation = heard.max(known).next(me);
         promise(host, generation)?;
