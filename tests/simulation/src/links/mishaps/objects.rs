@@ -1,6 +1,7 @@
 //! An object is deleted only by a committed decision, and what a cut names is there.
 
 use crate::draw::{Draw, Feature};
+use crate::links::contents::StoredCut;
 use crate::links::sites::{Sites, seed_of};
 use crate::links::{EAST, TOPICS, WEST, leader_of};
 use crate::machine::Machine;
@@ -10,6 +11,8 @@ use crate::model::Verdict;
 const RIVALRY_ROUNDS: usize = 100;
 /// Enough for elections, an audit and an upload.
 const AUDIT_ROUNDS_MAX: usize = 400;
+/// Retention can empty a topic for a while.
+const EMPTY_CUTS_MAX: usize = 8;
 
 /// Earlier snapshots of all drives are started beside the cluster. The copy lacks the later objects, and deletes the
 /// records of the earlier ones.
@@ -69,17 +72,27 @@ pub(super) fn lost_object(sites: &mut Sites) -> Verdict {
     sites.restore_whole_cut(EAST, cut)
 }
 
+/// The cuts before the newest, once one of them has records. A restore refuses to fall back on a cut without any.
+fn earlier_cuts(sites: &mut Sites) -> Result<Vec<StoredCut>, String> {
+    for _ in 0..EMPTY_CUTS_MAX {
+        sites.fresh_cut(EAST)?;
+        sites.await_upload(TOPICS[0])?;
+        sites.fresh_cut(EAST)?;
+
+        let mut cuts = sites.cuts(EAST);
+        cuts.pop();
+        if cuts.iter().any(|cut| cut.has_records) {
+            return Ok(cuts);
+        }
+    }
+    Err("no cut has records of both topics".to_owned())
+}
+
 /// The cluster is gone. The replica of its bucket has the last cuts, and lacks their objects.
 pub(super) fn lagging_bucket(sites: &mut Sites) -> Verdict {
-    sites.fresh_cut(EAST)?;
-    sites.await_upload(TOPICS[0])?;
-    sites.fresh_cut(EAST)?;
-
-    let mut cuts = sites.cuts(EAST);
-    cuts.pop();
-    // A restore refuses to fall back on a cut without records.
+    let cuts = earlier_cuts(sites)?;
     let with_records: Vec<_> = cuts.iter().copied().filter(|cut| cut.has_records).collect();
-    let Some(whole) = sites.runs[EAST].any(&with_records) else { return Ok(()) };
+    let whole = sites.runs[EAST].any(&with_records).unwrap();
     sites.store().contents.borrow_mut().remove_objects_after(whole.written);
 
     let dates_ms = sites.restore_at(EAST, None)?.dates_ms;
