@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use thalweg_model::limits::{EARLY_MESSAGE_MAX_BYTES, EARLY_MESSAGES_MAX};
 use thalweg_raft::{PeerMessage, PeerMessageKind, RaftError};
-use thalweg_raft_types::{EntryKind, GroupId, Incarnation, Limit};
+use thalweg_raft_types::{EntryKind, GroupId, Incarnation, Limit, RaftIndex};
 
 use super::{ReplicaHost, forgetting, in_sync, lifecycle, shipments, snapshots};
 
@@ -54,7 +54,11 @@ pub fn receive(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) ->
 ///
 /// # Errors
 /// As [`receive`].
-pub fn admit(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) -> Result<Option<PeerMessage>, RaftError> {
+pub fn admit(
+    host: &impl ReplicaHost,
+    group: GroupId,
+    mut message: PeerMessage,
+) -> Result<Option<PeerMessage>, RaftError> {
     if !forgetting::admits(host, group, message.from) {
         return Ok(None);
     }
@@ -71,7 +75,12 @@ pub fn admit(host: &impl ReplicaHost, group: GroupId, message: PeerMessage) -> R
     if group == GroupId::CONTROLLER && asks_for_vote(&message) && may_have_forgotten_vote(host) {
         return Ok(None);
     }
-    if lacks_room_for(host, group, &message) {
+    if lacks_memory_for(host, group, &message) {
+        // Only appends tell a follower what a later leader has committed or replaced, which frees that memory.
+        let Some(last) = stalled_end(host, group) else { return Ok(None) };
+        message.entries.retain(|entry| entry.index <= last);
+    }
+    if lacks_space_for(host, group, &message) {
         return Ok(None);
     }
     match snapshots::offer_in(group, &message)? {
@@ -156,14 +165,29 @@ fn may_have_forgotten_vote(host: &impl ReplicaHost) -> bool {
     status.applied < host.first_members(group, log.borrow().descriptor()).1
 }
 
-/// Whether a message carries records that cannot be stored. The leader will resend them. A full drive's remaining space
-/// is reserved for metadata and deletions, and appends to an unwritable log or a slow drive would pile up in memory.
-fn lacks_room_for(host: &impl ReplicaHost, group: GroupId, message: &PeerMessage) -> bool {
+/// Whether a message counts against the budgets. If it is dropped, the leader sends it again.
+fn has_records(group: GroupId, message: &PeerMessage) -> bool {
+    group != GroupId::CONTROLLER && message.entries.iter().any(|entry| entry.kind == EntryKind::Batch)
+}
+
+/// Appends to a slow drive would pile up in memory.
+fn lacks_memory_for(host: &impl ReplicaHost, group: GroupId, message: &PeerMessage) -> bool {
+    has_records(group, message) && !host.store().has_room_for_leaders()
+}
+
+/// The last index of a log whose uncommitted entries hold memory.
+fn stalled_end(host: &impl ReplicaHost, group: GroupId) -> Option<RaftIndex> {
+    let log = host.store().log(group)?;
+    let log = log.borrow();
+    host.store().is_stalled(&log).then(|| log.last_index())
+}
+
+/// A full drive's remaining space is reserved for metadata and deletions, and appends to an unwritable log would pile
+/// up in memory.
+fn lacks_space_for(host: &impl ReplicaHost, group: GroupId, message: &PeerMessage) -> bool {
     let store = host.store();
-    group != GroupId::CONTROLLER
-        && message.entries.iter().any(|entry| entry.kind == EntryKind::Batch)
-        && (!store.has_room_for_leaders()
-            || store.log(group).is_some_and(|log| log.borrow().is_unwritable())
+    has_records(group, message)
+        && (store.log(group).is_some_and(|log| log.borrow().is_unwritable())
             || store.is_disk_full() && !claim_room_to_leave(host, group, message))
 }
 

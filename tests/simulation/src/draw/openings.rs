@@ -5,11 +5,11 @@ use std::ops::Range;
 
 use thalweg_cluster::controller::GROUP;
 use thalweg_model::metadata::{ClusterLevel, Command};
-use thalweg_raft_types::GroupId;
+use thalweg_raft_types::{GroupId, Limit};
 use thalweg_replica::replication::repair;
 use uuid::Uuid;
 
-use super::Draw;
+use super::{Draw, Features};
 use crate::client::Client;
 use crate::disturbances::Hazards;
 use crate::faults;
@@ -290,4 +290,39 @@ fn the_broker_survives_every_opening() {
             assert_eq!(run(&Draw::plain(1, fault.needs().features), opening), Ok(()), "the opening of {fault:?}");
         }
     }
+}
+
+/// A follower's whole budget holds one uncommitted batch, which the next leader's heartbeats cannot commit.
+fn budget_of_uncommitted_records(run: &mut Run) -> Verdict {
+    let mut subject = Subject::create(run, &REPLICAS, Cleanup::Never.configs(SEGMENT_BYTES))?;
+    let (leader, follower) = (subject.leader(run), subject.follower(run, 1));
+    let store = |run: &Run| run.machines[follower].live.as_ref().unwrap().owner(subject.group).store.clone();
+
+    run.calm_rounds(ELECTION_ROUNDS)?;
+    // No follower writes, so nothing is committed.
+    for _ in 0..10 {
+        run.produce(&mut subject.clients[1])?;
+        run.write(leader, None)?;
+        while run.network.len() > 0 {
+            run.network.take_first().map_or(Ok(()), |envelope| run.deliver(envelope))?;
+        }
+    }
+    run.network.isolate(&HOSTS, &[HOSTS[follower]]);
+    run.write(follower, None)?;
+    run.end_process(leader, false)?;
+    run.machines[leader].start();
+    for _ in 0..4 * ELECTION_ROUNDS {
+        run.produce(&mut subject.clients[1])?;
+        run.calm_round()?;
+    }
+    assert!(!store(run).has_room_for_leaders());
+
+    run.network.heal();
+    run.until("the follower has no room", |run| Ok(store(run).has_room_for_leaders()))
+}
+
+#[test]
+fn a_follower_that_is_full_of_uncommitted_records_catches_up_with_the_next_leader() {
+    Limit::UnflushedBytes.set(Some(32));
+    assert_eq!(run(&Draw::plain(1, Features::of(&[])), budget_of_uncommitted_records), Ok(()));
 }
