@@ -441,7 +441,8 @@ impl Store {
         // A deleted topic of the same name may still have its directory here.
         self.finish_removals().await?;
         let dir = descriptor.dir.clone();
-        self.inner.deleter.remove_stale_directories(&self.inner, &dir, group).await?;
+        let user = deleter::PathUser { group, topic_id: descriptor.topic_id };
+        self.inner.deleter.remove_stale_directories(&self.inner, &dir, user).await?;
         let created = self.inner.shared.disk.create_dir_all(&dir).await;
         created.map_err(StorageError::io("create", &dir)).inspect_err(|error| self.inner.note_error(error))?;
         self.inner.wal.append(&WalRecord::Create { group, descriptor: descriptor.encode() });

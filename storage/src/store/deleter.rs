@@ -11,7 +11,7 @@ use thalweg_protocol::KafkaOffset;
 use super::Inner;
 use super::move_log::{FUTURE_SUFFIX, UnfinishedMove};
 use super::open::listings::{Listing, Listings};
-use super::set_aside::{FencedDir, kept_name};
+use super::set_aside::{FencedDir, kept_name, rescue};
 use crate::Stride;
 use crate::error::StorageError;
 use crate::event::Gate;
@@ -47,6 +47,20 @@ struct Doomed {
     path: PathBuf,
     is_directory: bool,
     due: Instant,
+}
+
+/// The replica that has a directory's name now.
+#[derive(Clone, Copy)]
+pub(super) struct PathUser {
+    pub(super) group: GroupId,
+    pub(super) topic_id: [u8; 16],
+}
+
+impl PathUser {
+    pub(super) fn of(log: &LogRef) -> Self {
+        let log = log.borrow();
+        Self { group: log.group(), topic_id: log.descriptor().topic_id }
+    }
 }
 
 /// The limit on a file name's length. `UnifiedLog.logDeleteDirName` also shortens the topic to fit.
@@ -239,8 +253,7 @@ impl Deleter {
             for log in inner.all_logs().into_iter().chain(self.pending()) {
                 stride.advance().await;
                 if let Some(path) = self.unused_copy(inner, &log, log_dir, &names) {
-                    let group = log.borrow().group();
-                    self.remove_directory(inner, &path, group).await?;
+                    self.remove_directory(inner, &path, PathUser::of(&log)).await?;
                 }
             }
         }
@@ -266,10 +279,13 @@ impl Deleter {
         (is_held && !is_used && log.borrow().disk_state.moving.is_none()).then_some(path)
     }
 
-    /// Renames an unused directory, and schedules its removal.
-    pub(super) async fn remove_directory(&self, inner: &Inner, dir: &Path, group: GroupId) -> Result<(), StorageError> {
+    /// Renames an unused directory, and schedules its removal, unless it becomes a stray.
+    pub(super) async fn remove_directory(&self, inner: &Inner, dir: &Path, user: PathUser) -> Result<(), StorageError> {
         let _guard = self.gate.pass().await;
-        let (disk, to) = (inner.shared.disk.as_ref(), dir.with_file_name(name_aside(dir, group, "delete")));
+        let (disk, to) = (inner.shared.disk.as_ref(), dir.with_file_name(name_aside(dir, user.group, "delete")));
+        if !rescue(disk, dir, user.topic_id).await? {
+            return Ok(());
+        }
         let mut renamed = is_done(disk.rename(dir, &to).await);
         if renamed.is_err() {
             // An earlier move of the same replica may have left a directory with this name.
@@ -288,12 +304,12 @@ impl Deleter {
         &self,
         inner: &Inner,
         dir: &Path,
-        group: GroupId,
+        user: PathUser,
     ) -> Result<(), StorageError> {
         let others = inner.config.log_dirs.iter().filter_map(|log_dir| Some(log_dir.join(dir.file_name()?)));
         let twins: Vec<PathBuf> = others.filter(|other| other != dir).collect();
         for place in [dir].into_iter().chain(twins.iter().map(PathBuf::as_path)) {
-            self.remove_directory(inner, place, group).await?;
+            self.remove_directory(inner, place, user).await?;
         }
         Ok(())
     }

@@ -10,6 +10,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::deleter::PathUser;
 use super::space::reserve_bytes;
 use super::{Inner, Store};
 use crate::error::StorageError;
@@ -131,7 +132,7 @@ impl Store {
             return Ok(true);
         }
         if inner.try_checkpoint().await? {
-            inner.deleter.remove_directory(inner, &old, group).await?;
+            inner.deleter.remove_directory(inner, &old, PathUser::of(&log)).await?;
         }
         Ok(true)
     }
@@ -192,8 +193,7 @@ impl Inner {
         let _checkpoints = self.checkpointing.pass().await;
         // An interrupted move or a deleted topic may have left a directory at the destination. Remove it before taking
         // the log's gate, because the deleter takes its own gate first and a log's gate second.
-        let group = log.borrow().group();
-        self.deleter.remove_directory(self, dir, group).await?;
+        self.deleter.remove_directory(self, dir, PathUser::of(log)).await?;
         let writing = log.borrow().writing.clone();
         let _writing = writing.pass().await;
         if self.closing.get() {

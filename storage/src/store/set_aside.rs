@@ -10,8 +10,10 @@ use bytes::Bytes;
 
 use super::Store;
 use super::deleter::name_aside;
+use super::losses::{Orphans, orphans};
 use crate::error::StorageError;
 use crate::io::{Disk, OpenMode};
+use crate::log::forgotten::topic_id_in;
 use crate::log::{FileKind, FlushMode, LogRef, file_path, flush};
 use crate::types::{EntryKind, GroupId, Incarnation};
 
@@ -71,6 +73,28 @@ pub(super) async fn kept_name(disk: &dyn Disk, dir: &Path, group: GroupId) -> Re
     Ok(Some(unused_name(disk, dir, group, Aside::of_mark(&content)).await))
 }
 
+async fn is_missing(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageError> {
+    match disk.read_dir(dir).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
+        names => names.map(|_| false).map_err(StorageError::io("list", dir)),
+    }
+}
+
+/// Makes a stray of an unused directory that is marked, or belongs to another topic: its drive may have been dead while
+/// its replica was set aside. Returns whether anything remains at that path.
+pub(super) async fn rescue(disk: &dyn Disk, dir: &Path, topic_id: [u8; 16]) -> Result<bool, StorageError> {
+    let names = match disk.read_dir(dir).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Ok(true),
+        names => names.map_err(StorageError::io("list", dir))?,
+    };
+    let is_marked = names.iter().any(|name| name == Path::new(MARK));
+    if is_marked || topic_id_in(disk, dir).await.is_some_and(|id| id != topic_id) {
+        return Ok(!orphans::set_aside(disk, dir, Orphans::LeftAside).await?);
+    }
+    Ok(true)
+}
+
 /// A group that is set aside repeatedly gets numbered directories.
 async fn unused_name(disk: &dyn Disk, dir: &Path, group: GroupId, reason: Aside) -> PathBuf {
     let fate = reason.fate();
@@ -90,14 +114,13 @@ impl Store {
     /// on this core. After an error, such as a full disk, the replica stays in the store.
     pub async fn set_aside(&self, replicas: &[(GroupId, Aside)]) -> Vec<Result<Option<PathBuf>, StorageError>> {
         // The mark must be in the directory that the checkpoint names.
-        for log in replicas.iter().filter_map(|(group, _)| self.log(*group)) {
-            log.borrow_mut().disk_state.moving = None;
-        }
+        let dir_of = |group| Some(self.log(group)?.borrow().descriptor().dir.clone());
+        let dirs: Vec<_> = replicas.iter().map(|(group, _)| dir_of(*group)).collect();
         // Completing the files overwrites blocks, so a checkpoint must hold the fragments first.
         let checkpointed = self.inner.checkpoint().await;
         let mut results = Vec::with_capacity(replicas.len());
-        for (group, reason) in replicas {
-            results.push(self.mark_and_remove(*group, *reason, checkpointed.clone()).await);
+        for ((group, reason), dir) in replicas.iter().zip(dirs) {
+            results.push(self.mark_and_remove(*group, dir, *reason, checkpointed.clone()).await);
         }
         results
     }
@@ -114,17 +137,22 @@ impl Store {
     async fn mark_and_remove(
         &self,
         group: GroupId,
+        dir: Option<PathBuf>,
         reason: Aside,
         checkpointed: Result<(), StorageError>,
     ) -> Result<Option<PathBuf>, StorageError> {
-        let Some(log) = self.log(group) else { return Ok(None) };
-        let (dir, is_empty) = {
-            let log = log.borrow();
-            let is_empty = log.next_offset() == log.log_start_offset() || log.is_on_dead_drive();
-            (log.descriptor().dir.clone(), is_empty)
+        let Some((log, dir)) = self.log(group).zip(dir) else { return Ok(None) };
+        let check_place = || match log.borrow().descriptor().dir == dir {
+            true => Ok(()),
+            false => {
+                Err(StorageError::io("keep", &dir)(io::Error::other("the replica has moved to another directory")))
+            }
         };
+        let is_empty = log.borrow().next_offset() == log.borrow().log_start_offset();
         let disk = &self.inner.shared.disk;
-        if is_empty || disk.read_dir(&dir).await.is_err() {
+        // A dead drive keeps its directories.
+        if is_empty || log.borrow().is_on_dead_drive() || is_missing(disk.as_ref(), &dir).await? {
+            check_place()?;
             self.remove(group);
             return Ok(None);
         }
@@ -136,9 +164,7 @@ impl Store {
 
         let (aside, mark) = (unused_name(disk.as_ref(), &dir, group, reason).await, dir.join(MARK));
         disk.replace_file(&mark, reason.fate().into()).await.map_err(StorageError::io("write", &mark))?;
-        if log.borrow().descriptor().dir != dir {
-            return Err(StorageError::io("keep", &dir)(io::Error::other("the replica has moved to another directory")));
-        }
+        check_place()?;
         self.remove(group);
         Ok(Some(aside))
     }

@@ -11,7 +11,7 @@
 
 mod examine;
 mod identity;
-mod orphans;
+pub(super) mod orphans;
 mod ownership;
 mod reach;
 mod salvage;

@@ -57,11 +57,14 @@ pub async fn strays_in(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<PathBuf>, 
     Ok(strays)
 }
 
-/// Gives a directory with segments a name that no replica takes.
-pub(super) async fn set_aside(disk: &dyn Disk, dir: &Path, fate: Orphans) -> Result<(), StorageError> {
-    let names = disk.read_dir(dir).await.unwrap_or_default();
+/// Gives a directory with segments a name that no replica takes. Returns whether it had any.
+pub(in crate::store) async fn set_aside(disk: &dyn Disk, dir: &Path, fate: Orphans) -> Result<bool, StorageError> {
+    let names = match disk.read_dir(dir).await {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Vec::new(),
+        names => names.map_err(StorageError::io("list", dir))?,
+    };
     if !names.iter().any(|name| parse_file_name(name).is_some()) {
-        return Ok(());
+        return Ok(false);
     }
     if fate == Orphans::Reclaimed {
         let mark = dir.join(RECLAIMABLE);
@@ -79,7 +82,8 @@ pub(super) async fn set_aside(disk: &dyn Disk, dir: &Path, fate: Orphans) -> Res
     tracing::warn!(dir = %aside.display(), "no log names these records, so they are kept aside; read them with `thalweg log dump`");
     disk.rename(dir, &aside).await.map_err(StorageError::io("rename", dir))?;
     let parent = dir.parent().unwrap_or(dir);
-    disk.sync_dir(parent).await.map_err(StorageError::sync(parent))
+    disk.sync_dir(parent).await.map_err(StorageError::sync(parent))?;
+    Ok(true)
 }
 
 impl PartitionLog {
@@ -157,7 +161,7 @@ impl Store {
         check_room(disk, stray, &bases, dir.parent().unwrap_or(dir)).await?;
 
         if !segments_in(disk, dir).await?.is_empty() {
-            // A failed listing has kept the orphan from being set aside.
+            // No copy may overwrite an orphan.
             return Err(StorageError::io("create", dir)(io::Error::from(io::ErrorKind::AlreadyExists)));
         }
         disk.create_dir_all(dir).await.map_err(StorageError::io("create", dir))?;

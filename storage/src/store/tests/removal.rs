@@ -219,6 +219,60 @@ fn a_start_keeps_the_directory_of_a_replica_that_was_set_aside() {
     }
 }
 
+/// The directory of the same topic is an outdated copy.
+#[test]
+fn the_directory_of_another_topic_becomes_a_stray_when_its_drive_returns() {
+    let both = || StoreConfig { log_dirs: vec!["/data".into(), "/spare".into()], ..config() };
+    for (is_same_topic, is_created_before_return) in [(false, false), (false, true), (true, false), (true, true)] {
+        let sim = SimDisk::new(1);
+        futures::executor::block_on(sim.disk().create_dir_all(Path::new("/spare"))).unwrap();
+        let mut running = Running::try_open(&sim, both()).unwrap();
+        let (store, lost) = (running.store.clone(), LogDescriptor { dir: "/spare/t-1".into(), ..descriptor(1) });
+        running.run(store.create(GroupId(1), lost, log_config())).unwrap();
+        let log = running.filled(1, 20);
+        let expected = running.run(read_all(&log));
+        running.run(store.close()).unwrap();
+        drop((running, store, log));
+
+        let topic_id = if is_same_topic { descriptor(1).topic_id } else { [0xee; 16] };
+        let create = |running: &mut Running| {
+            let (store, next) = (running.store.clone(), LogDescriptor { topic_id, ..descriptor(1) });
+            running.run(store.create(GroupId(2), next, log_config())).unwrap();
+        };
+        let mut without =
+            Running::try_open(&sim, StoreConfig { lost_dirs: vec!["/spare".into()], ..config() }).unwrap();
+        let store = without.store.clone();
+        assert_eq!(without.run(store.set_aside(&[(GroupId(1), Aside::Stray)])).remove(0).unwrap(), None);
+        if is_created_before_return {
+            create(&mut without);
+        }
+        without.run(store.close()).unwrap();
+        drop((without, store));
+
+        let mut again = Running::try_open(&sim, both()).unwrap();
+        let store = again.store.clone();
+        again.run(store.inner.deleter.find_misplaced(&store.inner)).unwrap();
+        if !is_created_before_return {
+            create(&mut again);
+        }
+        let stray = PathBuf::from(format!("/spare/t-1.{:032x}-stray", 0));
+        let kept = sim.content(&file_path(&stray, KafkaOffset::ZERO, FileKind::Log));
+        assert!(!exists(&sim, "/spare/t-1") && kept == (!is_same_topic).then_some(expected));
+    }
+}
+
+#[test]
+fn a_replica_whose_directory_cannot_be_listed_is_not_taken_for_empty() {
+    let sim = SimDisk::new(1);
+    let mut running = Running::open(&sim);
+    running.filled(1, 20);
+    let store = running.store.clone();
+    sim.change_faults(|faults| faults.dead = Some("/data/t-1".into()));
+
+    assert!(running.run(store.set_aside(&[(GroupId(1), Aside::Stray)])).remove(0).is_err());
+    assert!(store.log(GroupId(1)).is_some());
+}
+
 #[test]
 fn fenced_directories_outlast_a_restart_until_they_are_obsolete() {
     let (sim, replaced) = (SimDisk::new(1), [(GroupId(1), Aside::Fenced(Incarnation(7)))]);
