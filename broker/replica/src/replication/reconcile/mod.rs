@@ -130,8 +130,11 @@ pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
     for (topic, index) in plan.lost.iter().filter_map(|group| image.groups.get(group)) {
         tracing::warn!(%topic, partition = index.0, "this replica was lost with its data directory");
     }
-    // A stopping core may have left a log that was to be set aside.
     for group in plan.creations.iter().copied().filter(|group| host.store().log(*group).is_none()) {
+        if host.is_stopping() {
+            // Any core may have left a log that was to be set aside, in this replica's directory.
+            return;
+        }
         if let Err(error) = create_replica(host, image, group).await {
             postpone_for_space(host, image, group, &error);
         }
