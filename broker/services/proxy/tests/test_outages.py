@@ -37,6 +37,10 @@ def await_records(instance):
     return eventually(poll)
 
 
+def is_rebalancing(instance):
+    return "rebalancing" in instance.api.post(f"{instance.path}/offsets", {}).text
+
+
 def first_poll(instance, topic):
     instance.tell("assignments", partitions=place(topic))
     return instance.poll(timeout=1)
@@ -78,6 +82,27 @@ def test_a_start_at_the_end_waits_for_the_group(nodes, api):
         eventually(lambda: instance.poll(timeout=1).ok)
 
         api.fill(topic, ["next"])
+        assert await_records(instance) == ["next"]
+
+
+def test_a_topic_that_is_added_during_a_rebalance_waits_for_the_group(nodes, api):
+    first, added = api.new_topic_on(1), api.new_topic_on(1)
+    with api.instance(settings=LATEST) as instance:
+        with nodes[0].kafka.consumer(instance.group) as slow:
+            slow.subscribe([api.new_topic()])
+            instance.tell("subscription", topics=[first])
+            eventually(lambda: slow.poll(0.05) or (slow.assignment() and instance.poll(timeout=1).ok))
+
+            with nodes[0].kafka.consumer(instance.group) as late:
+                late.subscribe([first])
+                eventually(lambda: late.poll(0.05) or is_rebalancing(instance))
+                instance.tell("subscription", topics=[first, added])
+                assert refusal(instance.poll(timeout=1)) == 50301
+                slow.unsubscribe()
+                slow.poll(1)
+        eventually(lambda: instance.poll(timeout=1).ok)
+
+        api.fill(added, ["next"])
         assert await_records(instance) == ["next"]
 
 

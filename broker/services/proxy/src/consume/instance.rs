@@ -166,7 +166,7 @@ impl Instance {
     /// Until the member has joined again.
     pub(super) async fn stop_reading(&self, state: &mut State, standing: Standing) {
         self.try_automatic_commit(state, state.usual_cover()).await;
-        if matches!(state.standing, Standing::Settled(_)) {
+        if matches!(state.standing, Standing::Settled(_) | Standing::Rebalancing) {
             state.standing = standing;
         }
     }
