@@ -48,3 +48,29 @@ impl SimCore {
         }
     }
 }
+
+/// A stopping node gives up setting replicas aside, and a creation would take their directories.
+#[test]
+fn a_stopping_node_creates_no_replica() {
+    use thalweg_model::metadata::Command;
+    use thalweg_replica::replication::{ReplicaHost as _, reconcile};
+    use thalweg_storage::StorageError;
+
+    let mut run = super::run::Run::new(1, Fault::None);
+    run.await_controller();
+    run.until("the node is not registered", |run| Ok(run.model.image().brokers.contains_key(&0))).unwrap();
+    run.calm_rounds(10).unwrap();
+
+    let process = run.machines[0].live.as_mut().unwrap();
+    let mut image = ClusterImage::clone(&process.first().metadata());
+    let (name, id, assignments) = ("later".to_owned(), uuid::Uuid::max(), vec![vec![0]]);
+    image.apply(Command::CreateTopic { name, id, internal: false, assignments, configs: [].into() }).unwrap();
+    let group = image.last_group();
+    let core = process.owner(group).clone();
+    let plan = process.finish(reconcile::plan(&core, image.into()));
+    assert!(plan.creates_replicas());
+
+    core.failure.replace(Some(StorageError::WalClosed));
+    process.finish(reconcile::create(&core, &plan));
+    assert!(core.store.log(group).is_none());
+}

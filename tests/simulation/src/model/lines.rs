@@ -103,9 +103,11 @@ impl Lines {
         self.lines.get(&generation).is_some_and(|line| !line.histories.contains(&history))
     }
 
-    /// Whether this generation has deleted the history's topic.
-    pub(super) fn has_deleted(&self, generation: Generation, history: History) -> bool {
-        self.lines.get(&generation).is_some_and(|line| {
+    /// Whether the image's generation has deleted the history's topic. The uncommitted end of a kept log belongs to its
+    /// host's line, although its images still name the former generation.
+    pub(super) fn has_deleted(&self, host: NodeId, generation: Generation, history: History) -> bool {
+        let kept_here = self.hosts.get(&host).filter(|own| **own > generation && own.node == host.0);
+        [&generation].into_iter().chain(kept_here).filter_map(|generation| self.lines.get(generation)).any(|line| {
             let existed =
                 line.histories.iter().any(|known| known.group == history.group && known.origin == history.origin);
             existed && line.images.last().is_some_and(|image| !image.groups.contains_key(&history.group))

@@ -177,7 +177,7 @@ impl Model {
                 self.removed.insert((host, history), created);
             }
             Observation::Discarded(history, generation) => {
-                if self.lines.is_foreign(generation, history) && !self.lines.has_deleted(generation, history) {
+                if self.lines.is_foreign(generation, history) && !self.lines.has_deleted(host, generation, history) {
                     return Err(format!("host {host} deletes the records of a lost line, in {history:?}"));
                 }
             }
