@@ -1,7 +1,7 @@
 //! Background deletion. As in Kafka, a file is renamed at once and removed after `file.delete.delay.ms`.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -35,6 +35,8 @@ pub(super) struct Deleter {
     renamed: RefCell<Vec<GroupId>>,
     /// The sequence of the last `Cleared` record.
     cleared: Cell<WalSequence>,
+    /// The directories that moved replicas have left. Each goes after a checkpoint, or else with its replica.
+    vacated: RefCell<BTreeMap<GroupId, PathBuf>>,
     doomed: RefCell<Vec<Doomed>>,
     /// Those that this core has made. The first core also has those from before the start.
     pub(super) fenced: RefCell<Vec<FencedDir>>,
@@ -57,7 +59,7 @@ pub(super) struct PathUser {
 }
 
 impl PathUser {
-    pub(super) fn of(log: &LogRef) -> Self {
+    fn of(log: &LogRef) -> Self {
         let log = log.borrow();
         Self { group: log.group(), topic_id: log.descriptor().topic_id }
     }
@@ -124,8 +126,9 @@ impl Deleter {
 
     async fn rename_directory(&self, inner: &Inner, log: &LogRef) -> Result<(), StorageError> {
         let gate = log.borrow().writing.clone();
-        // A flush in progress ends first.
+        // A flush in progress ends first, and so does a move's switch.
         let _guard = gate.pass().await;
+        self.discard_vacated(inner, log).await?;
         let (group, dir, delay_ms, is_lost) = {
             let log = log.borrow();
             (log.group(), log.descriptor().dir.clone(), log.config().file_delete_delay_ms, log.disk_state.lost)
@@ -253,7 +256,7 @@ impl Deleter {
             for log in inner.all_logs().into_iter().chain(self.pending()) {
                 stride.advance().await;
                 if let Some(path) = self.unused_copy(inner, &log, log_dir, &names) {
-                    self.remove_directory(inner, &path, PathUser::of(&log)).await?;
+                    self.remove_twin(inner, &path, &log).await?;
                 }
             }
         }
@@ -279,9 +282,38 @@ impl Deleter {
         (is_held && !is_used && log.borrow().disk_state.moving.is_none()).then_some(path)
     }
 
-    /// Renames an unused directory, and schedules its removal, unless it becomes a stray.
-    pub(super) async fn remove_directory(&self, inner: &Inner, dir: &Path, user: PathUser) -> Result<(), StorageError> {
+    /// Removes an unused directory with the log's name, unless a later topic may have that name by now.
+    pub(super) async fn remove_twin(&self, inner: &Inner, dir: &Path, log: &LogRef) -> Result<(), StorageError> {
         let _guard = self.gate.pass().await;
+        let group = log.borrow().group();
+        let is_live = inner.logs.borrow().get(&group).is_some_and(|live| LogRef::ptr_eq(live, log));
+        let is_pending = self.removals.borrow().iter().any(|(removed, _)| LogRef::ptr_eq(removed, log));
+        if is_live || is_pending { self.discard(inner, dir, PathUser::of(log)).await } else { Ok(()) }
+    }
+
+    pub(super) fn note_vacated(&self, group: GroupId, dir: PathBuf) {
+        self.vacated.borrow_mut().insert(group, dir);
+    }
+
+    /// Removes the directory that a move has left, after a checkpoint names the other one.
+    pub(super) async fn remove_vacated(&self, inner: &Inner, log: &LogRef) -> Result<(), StorageError> {
+        let _guard = self.gate.pass().await;
+        self.discard_vacated(inner, log).await
+    }
+
+    /// The caller holds the gate.
+    async fn discard_vacated(&self, inner: &Inner, log: &LogRef) -> Result<(), StorageError> {
+        let user = PathUser::of(log);
+        let vacated = self.vacated.borrow().get(&user.group).cloned();
+        if let Some(dir) = vacated.filter(|dir| *dir != log.borrow().descriptor().dir) {
+            self.discard(inner, &dir, user).await?;
+        }
+        self.vacated.borrow_mut().remove(&user.group);
+        Ok(())
+    }
+
+    /// Renames an unused directory, and schedules its removal, unless it becomes a stray. The caller holds the gate.
+    async fn discard(&self, inner: &Inner, dir: &Path, user: PathUser) -> Result<(), StorageError> {
         let (disk, to) = (inner.shared.disk.as_ref(), dir.with_file_name(name_aside(dir, user.group, "delete")));
         if !rescue(disk, dir, user.topic_id).await? {
             return Ok(());
@@ -308,8 +340,9 @@ impl Deleter {
     ) -> Result<(), StorageError> {
         let others = inner.config.log_dirs.iter().filter_map(|log_dir| Some(log_dir.join(dir.file_name()?)));
         let twins: Vec<PathBuf> = others.filter(|other| other != dir).collect();
+        let _guard = self.gate.pass().await;
         for place in [dir].into_iter().chain(twins.iter().map(PathBuf::as_path)) {
-            self.remove_directory(inner, place, user).await?;
+            self.discard(inner, place, user).await?;
         }
         Ok(())
     }

@@ -10,7 +10,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::deleter::PathUser;
 use super::space::reserve_bytes;
 use super::{Inner, Store};
 use crate::error::StorageError;
@@ -127,12 +126,13 @@ impl Store {
             }
         }
         tracing::info!(%group, from = %old.display(), to = %dir.display(), "a replica moved to another directory");
+        inner.deleter.note_vacated(group, old);
         if inner.closing.get() {
             // The shutdown's checkpoint records the new directory, and the next start removes the old one.
             return Ok(true);
         }
         if inner.try_checkpoint().await? {
-            inner.deleter.remove_directory(inner, &old, PathUser::of(&log)).await?;
+            inner.deleter.remove_vacated(inner, &log).await?;
         }
         Ok(true)
     }
@@ -193,7 +193,7 @@ impl Inner {
         let _checkpoints = self.checkpointing.pass().await;
         // An interrupted move or a deleted topic may have left a directory at the destination. Remove it before taking
         // the log's gate, because the deleter takes its own gate first and a log's gate second.
-        self.deleter.remove_directory(self, dir, PathUser::of(log)).await?;
+        self.deleter.remove_twin(self, dir, log).await?;
         let writing = log.borrow().writing.clone();
         let _writing = writing.pass().await;
         if self.closing.get() {

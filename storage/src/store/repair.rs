@@ -4,7 +4,6 @@
 
 use std::path::PathBuf;
 
-use super::deleter::PathUser;
 use super::{Inner, Store};
 use crate::error::StorageError;
 use crate::event::GateGuard;
@@ -92,7 +91,7 @@ impl Store {
                 inner.wait_durable(inner.wal.last_appended()).await?;
                 let _checkpoints = inner.checkpointing.pass().await;
                 // Files of an earlier move or of a deleted topic would be taken for this log's.
-                inner.deleter.remove_directory(inner, &dir, PathUser::of(&log)).await?;
+                inner.deleter.remove_twin(inner, &dir, &log).await?;
                 continue_in(&log, &dir).await?;
             }
             log.borrow().check_drive()?;

@@ -67,7 +67,11 @@ impl FencedDir {
 pub(super) async fn kept_name(disk: &dyn Disk, dir: &Path, group: GroupId) -> Result<Option<PathBuf>, StorageError> {
     let mark = dir.join(MARK);
     let content = match disk.read_file(&mark).await {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+            return Ok(None);
+        }
+        // Such a directory can be renamed, and not deleted.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Bytes::new(),
         read => read.map_err(StorageError::io("read", &mark))?,
     };
     Ok(Some(unused_name(disk, dir, group, Aside::of_mark(&content)).await))

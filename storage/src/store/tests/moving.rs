@@ -124,6 +124,38 @@ fn an_interrupted_move_resumes_after_a_restart() {
     }
 }
 
+/// The topic is deleted and created again at any step of the move, in either directory.
+#[test]
+fn a_move_leaves_a_later_topic_of_the_same_name_alone() {
+    for (turns, dir) in (0..400).step_by(3).flat_map(|turns| ["/data/t-1", "/more/t-1"].map(|dir| (turns, dir))) {
+        let sim = SimDisk::new(turns);
+        let mut running = Running::try_open(&sim, two_dirs()).unwrap();
+        running.filled(1, 20);
+        let store = running.store.clone();
+        running.run(store.checkpoint()).unwrap();
+        let MoveAsked::Begun(token) = store.ask_move(GroupId(1), Path::new("/more")) else { panic!("not begun") };
+        sim.set_faults(SimFaults { one_at_a_time: true, ..SimFaults::default() });
+        let mut moving = Box::pin(store.execute_move(GroupId(1), token));
+        let steps = futures::future::select(moving.as_mut(), Box::pin(crate::io::sim::polls(turns)));
+        let is_done = matches!(running.run(steps), futures::future::Either::Left(_));
+
+        store.remove(GroupId(1));
+        let later = LogDescriptor { topic_id: [0xee; 16], dir: dir.into(), ..descriptor(1) };
+        let mut creation = Box::pin(store.create(GroupId(2), later, log_config()));
+        // The creation goes first, unless it waits for the move.
+        let steps = futures::future::select(creation.as_mut(), Box::pin(crate::io::sim::polls(200)));
+        let is_created = matches!(running.run(steps), futures::future::Either::Left(_));
+        running.run(futures::future::join(async { is_done || moving.await.is_ok() }, async {
+            is_created || creation.await.is_ok()
+        }));
+
+        let found = ["/data", "/more"]
+            .map(|parent| names(&sim, parent).into_iter().map(move |name| format!("{parent}/{name}")));
+        let found: Vec<_> = found.into_iter().flatten().filter(|path| !path.ends_with("-delete")).collect();
+        assert_eq!(found, [dir], "{turns} turns");
+    }
+}
+
 #[test]
 fn another_request_or_a_removal_cancels_a_move() {
     let sim = SimDisk::new(2);
