@@ -196,6 +196,14 @@ pub async fn recover_sole_copies(host: impl ReplicaHost, disk: Rc<dyn Disk>) {
         }
     }
 
+    // Without the acceptance, the next start would leave the remaining orphans aside.
+    let is_uncopied = |info: &PartitionInfo| {
+        info.is_recovered_from(replicas.node.0, host.directory_id()) && host.store().log(info.group).is_none()
+    };
+    while sole_copies(&host, &host.metadata()).any(is_uncopied) {
+        host.sleep(INTERVAL).await;
+    }
+
     // The acceptance must not cover a later loss.
     if witness.note_core_recovered()
         && let Err(error) = remove(disk.as_ref(), &witness.beginning.home, ACCEPTED).await
