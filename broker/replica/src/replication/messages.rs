@@ -76,8 +76,7 @@ pub fn admit(
         return Ok(None);
     }
     if lacks_memory_for(host, group, &message) {
-        // Only appends tell a follower what a later leader has committed or replaced, which frees that memory.
-        let Some(last) = stalled_end(host, group) else { return Ok(None) };
+        let Some(last) = needed_up_to(host, group, &message) else { return Ok(None) };
         message.entries.retain(|entry| entry.index <= last);
     }
     if lacks_space_for(host, group, &message) {
@@ -175,11 +174,14 @@ fn lacks_memory_for(host: &impl ReplicaHost, group: GroupId, message: &PeerMessa
     has_records(group, message) && !host.store().has_room_for_leaders()
 }
 
-/// The last index of a log whose uncommitted entries hold memory.
-fn stalled_end(host: &impl ReplicaHost, group: GroupId) -> Option<RaftIndex> {
-    let log = host.store().log(group)?;
+/// The part of an append without which a stalled log could never free its memory. Only appends tell a follower what a
+/// later leader has committed or replaced. That leader may also need this log for its first commit, which follows all
+/// its uncommitted entries of earlier terms.
+fn needed_up_to(host: &impl ReplicaHost, group: GroupId, append: &PeerMessage) -> Option<RaftIndex> {
+    let log = host.store().log(group).filter(|log| host.store().is_stalled(&log.borrow()))?;
     let log = log.borrow();
-    host.store().is_stalled(&log).then(|| log.last_index())
+    let awaits_first_commit = log.last_term() < append.term && append.commit <= log.commit_index();
+    if awaits_first_commit { append.entries.last().map(|entry| entry.index) } else { Some(log.last_index()) }
 }
 
 /// A full drive's remaining space is reserved for metadata and deletions, and appends to an unwritable log would pile

@@ -292,10 +292,12 @@ fn the_broker_survives_every_opening() {
     }
 }
 
-/// A follower's whole budget holds one uncommitted batch, which the next leader's heartbeats cannot commit.
-fn budget_of_uncommitted_records(run: &mut Run) -> Verdict {
-    let mut subject = Subject::create(run, &REPLICAS, Cleanup::Never.configs(SEGMENT_BYTES))?;
-    let (leader, follower) = (subject.leader(run), subject.follower(run, 1));
+/// A follower's whole budget holds one uncommitted batch, which the next leader's heartbeats cannot commit. That leader
+/// has further batches of the earlier term.
+fn budget_of_uncommitted_records(run: &mut Run, replicas: &[i32]) -> Verdict {
+    let mut subject = Subject::create(run, replicas, Cleanup::Never.configs(SEGMENT_BYTES))?;
+    let leader = subject.leader(run);
+    let follower = (leader + 1) % replicas.len();
     let store = |run: &Run| run.machines[follower].live.as_ref().unwrap().owner(subject.group).store.clone();
 
     run.calm_rounds(ELECTION_ROUNDS)?;
@@ -309,6 +311,11 @@ fn budget_of_uncommitted_records(run: &mut Run) -> Verdict {
     }
     run.network.isolate(&HOSTS, &[HOSTS[follower]]);
     run.write(follower, None)?;
+    for _ in 0..10 {
+        let mut client = run.new_client(subject.clients[0].history);
+        run.produce(&mut client)?;
+        run.write(leader, None)?;
+    }
     run.end_process(leader, false)?;
     run.machines[leader].start();
     for _ in 0..4 * ELECTION_ROUNDS {
@@ -324,5 +331,11 @@ fn budget_of_uncommitted_records(run: &mut Run) -> Verdict {
 #[test]
 fn a_follower_that_is_full_of_uncommitted_records_catches_up_with_the_next_leader() {
     Limit::UnflushedBytes.set(Some(32));
-    assert_eq!(run(&Draw::plain(1, Features::of(&[])), budget_of_uncommitted_records), Ok(()));
+    let draw = Draw::plain(1, Features::of(&[]));
+    assert_eq!(run(&draw, |run| budget_of_uncommitted_records(run, &REPLICAS)), Ok(()));
+    assert_eq!(
+        run(&draw, |run| budget_of_uncommitted_records(run, &REPLICAS[..2])),
+        Ok(()),
+        "without another majority"
+    );
 }
