@@ -307,6 +307,10 @@ impl Sites {
         self.request(WEST, &LinkRequest::Switch(switch(SwitchKind::Failover { max_age_ms: None })), |_| false)?;
         self.await_promoted(WEST)?;
         self.runs[WEST].model.seen.note(Count::Failovers);
+
+        // A coordinator that is down does not delay the failover.
+        let link = self.runs[WEST].model.image().links.get(LINK).unwrap().id;
+        self.until("a group does not get the cut's offsets", |sites| !sites.wire.owes_offsets(link))?;
         self.check_cut(WEST, TOPICS[0], TOPICS.map(|topic| self.records(WEST, topic)))
     }
 

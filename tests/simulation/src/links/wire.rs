@@ -108,6 +108,14 @@ impl Wire {
         self.records.borrow().get(&(link, Record::Cut)).map(|bytes| serde_json::from_slice(bytes).unwrap())
     }
 
+    /// Whether a failover has stored offsets that it could not commit yet.
+    pub(super) fn owes_offsets(&self, link: Uuid) -> bool {
+        self.records.borrow().get(&(link, Record::Positions)).is_some_and(|bytes| {
+            let books: serde_json::Value = serde_json::from_slice(bytes).unwrap();
+            !books["consumers"]["owed"].as_object().unwrap().is_empty()
+        })
+    }
+
     fn separates(&self, from: usize, to: usize) -> bool {
         from != to && (self.is_cut.get() || self.isolated.get().is_some_and(|site| site == from || site == to))
     }
