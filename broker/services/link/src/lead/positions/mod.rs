@@ -127,9 +127,9 @@ async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, 
     if !lead.link.spec.follows.offsets || !with_mirrors && !has_served() {
         return Ok(());
     }
-    let read = read(source, &lead.link, &KINDS).await?;
+    let mut read = read(source, &lead.link, &KINDS).await?;
     lead.tell(Problem::SourceGroups, read.problem());
-    let echoed = echoes.find(lead, source, &read).await?;
+    let echoed = echoes.find(lead, source, &mut read).await?;
 
     // The view comes after the offsets, so that they are clamped as little as possible.
     let positions = &mut lead.standby.lock().await.positions;
