@@ -59,8 +59,14 @@ def test_charts_have_units_and_show_their_values(page):
     expect(page.locator(".marker")).to_contain_text("UTCIn ")
     page.mouse.move(0, 0)
     expect(page.locator(".marker")).to_be_hidden()
-    throughput.get_by_role("img").press("ArrowLeft")
-    expect(page.locator(".marker")).to_contain_text("B/s")
+
+    def step_back():
+        page.reload()
+        throughput.get_by_role("img").press("ArrowLeft")
+        assert "B/s" in page.locator(".marker").inner_text()
+
+    # The point before the newest is a gap if a node was down at that time.
+    eventually(step_back)
 
 
 def test_a_node_goes_into_maintenance_and_back(page):
