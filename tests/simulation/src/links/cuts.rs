@@ -111,8 +111,13 @@ impl Sites {
 
     /// The store must have all that the cut names, so the restore may take no other.
     pub(super) fn restore_cut(&mut self, site: usize, cut: StoredCut) -> Result<[Records; 2], String> {
+        // A date stands for the newest cut up to it. That is a later one if this cut was dated by a clock that was ahead.
+        let is_later_with_earlier_date =
+            |other: &StoredCut| other.written > cut.written && other.taken_ms < cut.taken_ms;
+        let expected = self.cuts(site).into_iter().rfind(is_later_with_earlier_date).unwrap_or(cut);
+
         let RestoredCut { dates_ms, records } = self.restore_at(site, Some(cut.taken_ms))?;
-        if dates_ms != [cut.taken_ms; 2] {
+        if dates_ms != [expected.taken_ms; 2] {
             return Err(format!(
                 "the restore of {cut:?} has taken the cuts of {dates_ms:?}, among {:?}",
                 self.cuts(site)
