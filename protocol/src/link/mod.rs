@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 pub use self::cut::{Bounds, Cut, CutKind, CutStep, CutTopic, End, GroupOffset, GroupOffsets, Quorum, Survey};
 pub use self::offer::{
-    Digests, History, LinkMark, LinkMarks, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie,
+    Digests, GroupPosition, History, LinkMark, LinkMarks, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie,
 };
 pub use self::problem::Problem;
 pub use self::status::{

@@ -16,6 +16,17 @@ pub struct OfferRequest {
     pub known_groups: Digests,
     /// Asks for [`Offer::history`].
     pub since: Option<Since>,
+    /// The link's own cluster. Positions that came from there are not offered back.
+    pub cluster: Option<String>,
+}
+
+/// A group's offset in one partition.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct GroupPosition {
+    pub group: String,
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
 }
 
 /// A digest of the groups' offsets in each bucket. That of an empty one is 0, and may be absent.
@@ -63,6 +74,9 @@ pub struct Offer {
     /// Those of the buckets in `changed`, or all without it.
     pub groups: GroupOffsets,
     pub changed: Option<Digests>,
+    /// The share groups' positions that came from the link's own cluster. The link reads those groups itself.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub brought_shares: BTreeSet<GroupPosition>,
     /// The number of partitions of `__consumer_offsets`.
     pub coordinators: u32,
     /// Those whose offsets are unknown, or may lack a commit.

@@ -199,6 +199,54 @@ fn in_active_active_a_group_finds_both_positions_and_none_comes_back() {
 }
 
 #[test]
+fn in_active_active_a_deleted_group_stays_deleted() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create orders");
+    east.write("orders", &numbers(0..10));
+    west.run(&format!("link create east --from {} --topics .* --prefix east.", east.bootstrap));
+    east.commit("deleted", "orders", 9);
+    becomes(Some(9), || west.committed("deleted", "east.orders"));
+    east.run("group delete deleted");
+    east.commit("later", "orders", 1);
+    becomes(Some(1), || west.committed("later", "east.orders"));
+
+    // This link never sees the group in a cut. It has had two rounds when both positions have arrived.
+    east.run(&format!("link create west --from {} --topics .* --prefix west.", west.bootstrap));
+    for offset in [4, 5] {
+        west.commit("other", "east.orders", offset);
+        becomes(Some(offset), || east.committed("other", "orders"));
+    }
+    assert_eq!([east.committed("deleted", "orders"), west.committed("deleted", "east.orders")], [None, Some(9)]);
+}
+
+#[test]
+fn in_active_active_a_group_keeps_a_reset_or_a_deletion_in_its_mirror() {
+    let ((_east, east), (mut west_node, west)) = (one(), one());
+    for (site, name, other) in [(&east, "east", &west), (&west, "west", &east)] {
+        site.run("topic create orders");
+        site.write("orders", &numbers(0..10));
+        other.run(&format!("link create {name} --from {} --topics .* --prefix {name}.", site.bootstrap));
+    }
+    becomes(10, || west.read("east.orders", 0).len());
+    let groups = ["reset", "deleted"];
+    groups.iter().for_each(|group| west.commit(group, "east.orders", 9));
+    becomes([Some(9); 2], || groups.map(|group| east.committed(group, "orders")));
+    west.commit("reset", "east.orders", 1);
+    west.run("group delete deleted");
+
+    // After a start the link writes all positions again, as it does each 30 s.
+    west_node.stop();
+    west_node.restart();
+    east.commit("later", "orders", 3);
+    becomes(Some(3), || west.committed("later", "east.orders"));
+    assert_eq!(groups.map(|group| west.committed(group, "east.orders")), [Some(1), None]);
+
+    // The group has moved east.
+    east.commit("reset", "orders", 10);
+    becomes(Some(10), || west.committed("reset", "east.orders"));
+}
+
+#[test]
 fn of_a_failback_and_a_follow_at_the_same_moment_one_is_refused() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);

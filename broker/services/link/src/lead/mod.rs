@@ -105,6 +105,11 @@ impl<S: Site> Lead<S> {
         self.site.image().links.get(self.name()).filter(|link| link.id == self.link.id).cloned()
     }
 
+    /// The links of active-active have one.
+    fn has_prefix(&self) -> bool {
+        !self.link.spec.prefix.is_empty()
+    }
+
     fn has_mirror(&self, is_wanted: impl Fn(Stage) -> bool) -> bool {
         self.site.image().mirrors(self.name()).any(|(_, mirror)| is_wanted(mirror.stage))
     }

@@ -12,8 +12,9 @@ use thalweg_service::cut::ask;
 use uuid::Uuid;
 
 pub(crate) use self::offer::{offer, whole_cut};
+use crate::lead::positions;
 use crate::limits::NAME_BYTES_MAX;
-use crate::{Record, Result, Site};
+use crate::{Result, Site};
 
 pub(crate) fn roles(image: &ClusterImage, with_ends: bool) -> Roles {
     let mut roles = Roles::new();
@@ -43,8 +44,8 @@ pub(crate) fn roles(image: &ClusterImage, with_ends: bool) -> Roles {
 pub(crate) async fn copied_offsets(site: &impl Site, cluster: &str) -> Result<Cut> {
     let mut copied = Cut::default();
     for link in site.image().links.values().filter(|link| link.source_cluster == cluster) {
-        let Some(cut) = Record::Cut.load::<Cut>(site, link.id).await? else { continue };
-        for (all, more) in [(&mut copied.groups, cut.groups), (&mut copied.shares, cut.shares)] {
+        let [consumers, shares] = positions::copied(site, link).await?;
+        for (all, more) in [(&mut copied.groups, consumers), (&mut copied.shares, shares)] {
             more.into_iter().for_each(|(group, topics)| all.entry(group).or_default().extend(topics));
         }
     }

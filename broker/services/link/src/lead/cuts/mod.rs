@@ -80,7 +80,9 @@ impl Asker {
             return Ok(());
         }
 
+        let earlier = cuts.stored().unwrap_or_default();
         if let Some(cut) = store_arrived(lead, cuts, &view).await? {
+            positions.note_orphans(lead, &earlier, &cut).await;
             positions.follow_cut(lead, &view, &cut).await;
             self.settle(lead, &view, &cut).await?;
         }
@@ -103,6 +105,7 @@ impl Asker {
             groups: spec.follows.offsets.then(|| spec.groups.clone()),
             known_groups: self.groups.digests.clone(),
             since: image.version_for_links().map(|_| since),
+            cluster: spec.follows.offsets.then(|| lead.site.cluster_id()),
         };
         pending.offer = remote::offer(&lead.control, request).await?;
         self.offers += 1;
@@ -111,6 +114,9 @@ impl Asker {
         }
 
         pending.groups = self.groups.update(std::mem::take(&mut pending.offer.groups), pending.offer.changed.take());
+        if let Some(shares) = self.shares.as_mut().filter(|_| !pending.offer.brought_shares.is_empty()) {
+            positions::withhold(Rc::make_mut(shares), &pending.offer.brought_shares);
+        }
         pending.shares = self.shares.clone().unwrap_or_default();
         Ok(pending)
     }

@@ -11,7 +11,8 @@ use thalweg_raft_types::Limit;
 use thalweg_replica::replication::cut::coordinator_of;
 use thalweg_service::cluster::TopicOffsets;
 
-use super::decide::{self, Rule, Targets};
+use super::Brought;
+use super::decide::{self, Rule, Target, Targets};
 use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL};
 use crate::{Error, GroupKind, Result, Site, SourceCluster as _};
 
@@ -74,7 +75,7 @@ impl Book {
         self.served.extend(later.served);
         self.overruns.extend(later.overruns);
         for (all, later) in [(&mut self.carried, later.carried), (&mut self.owed, later.owed)] {
-            later.into_iter().for_each(|(group, offsets)| remember(all, &group, offsets));
+            remember_all(all, later);
         }
     }
 }
@@ -90,7 +91,7 @@ impl Carrier {
 
     /// These positions are not written, unless the source changes them.
     pub(super) fn note_carried(&mut self, positions: GroupOffsets) {
-        positions.into_iter().for_each(|(group, topics)| remember(&mut self.book.carried, &group, topics));
+        remember_all(&mut self.book.carried, positions);
     }
 
     /// Forgets the topics that are deleted, or that are copied again.
@@ -137,6 +138,31 @@ impl Carrier {
             }
         }
         outcome
+    }
+
+    /// Notes what [`Self::carry`] will write into this cluster's own topics. Returns whether there is anything.
+    pub(super) async fn announce(
+        &mut self,
+        site: &impl Site,
+        source: &GroupOffsets,
+        targets: &Targets,
+        brought: &mut Brought,
+    ) -> bool {
+        let mut due = self.due(source, targets);
+        for topics in due.values_mut() {
+            topics.retain(|topic, _| targets.topics.get(topic).is_some_and(Target::is_original));
+        }
+        due.retain(|_, topics| !topics.is_empty());
+
+        let mut has_changes = false;
+        for (group, wanted, present) in visit(site, self.kind, due, async |_, _, present| Ok(present)).await {
+            // The write fails likewise, and tells of it.
+            let Ok(present) = present else { continue };
+            let changes = decide::changes(&wanted, &present, &|_| Rule::Raising);
+            has_changes |= !changes.is_empty();
+            brought.announce(self.kind, &group, &present, &changes);
+        }
+        has_changes
     }
 
     /// The positions that have changed at the source, by group.
@@ -221,6 +247,10 @@ impl Carrier {
     }
 }
 
+pub(super) fn remember_all(memory: &mut GroupOffsets, groups: GroupOffsets) {
+    groups.into_iter().for_each(|(group, topics)| remember(memory, &group, topics));
+}
+
 fn remember(memory: &mut GroupOffsets, group: &str, topics: TopicOffsets) {
     for (topic, offsets) in topics {
         memory.entry(group.to_owned()).or_default().entry(topic).or_default().extend(offsets);
@@ -233,26 +263,38 @@ async fn write_all(
     due: GroupOffsets,
     rule_of: &dyn Fn(&str) -> Rule,
 ) -> Vec<(String, TopicOffsets, Result<Written>)> {
+    let merge = async |group: &str, wanted: &TopicOffsets, present: TopicOffsets| {
+        let changes = decide::changes(wanted, &present, rule_of);
+        if changes.is_empty() { Ok(Written::Stored) } else { write(site, kind, group, &changes).await }
+    };
+    visit(site, kind, due, merge).await
+}
+
+/// Runs `step` with each group's name, its wanted positions and its present ones.
+async fn visit<T>(
+    site: &impl Site,
+    kind: GroupKind,
+    due: GroupOffsets,
+    step: impl AsyncFn(&str, &TopicOffsets, TopicOffsets) -> Result<T>,
+) -> Vec<(String, TopicOffsets, Result<T>)> {
     if due.is_empty() {
         return Vec::new();
     }
     let image = site.image();
     let up = site.members().await.up;
 
-    let merge = async |group: &str, wanted: &TopicOffsets| {
+    let attempt = async |group: &str, wanted: &TopicOffsets| {
         // Each such group would wait for its whole timeout.
         let is_down =
             coordinator_of(&image, group).is_some_and(|info| !info.replicas.iter().any(|node| up.contains(node)));
         if is_down {
             return Err(Error::Unavailable("its coordinator is down".to_owned()));
         }
-
-        let changes = decide::changes(wanted, &site.own().positions(kind, group).await?, rule_of);
-        if changes.is_empty() { Ok(Written::Stored) } else { write(site, kind, group, &changes).await }
+        step(group, wanted, site.own().positions(kind, group).await?).await
     };
     let one = async |(group, wanted): (String, TopicOffsets)| {
-        let written = merge(&group, &wanted).await;
-        (group, wanted, written)
+        let result = attempt(&group, &wanted).await;
+        (group, wanted, result)
     };
 
     let at_once = Limit::GroupCommits.for_demand(due.len(), GROUPS_IN_FLIGHT_MAX);

@@ -32,6 +32,13 @@ pub(super) struct Target {
     ends: Vec<Option<i64>>,
 }
 
+impl Target {
+    /// Whether it is this cluster's own topic in active-active.
+    pub(super) fn is_original(&self) -> bool {
+        self.rule == Rule::Raising && !self.is_promoted
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Targets {
     /// By the name in this cluster.

@@ -18,7 +18,12 @@ pub(super) struct Echoes {
 impl Echoes {
     /// Those of the source's positions that no consumer has committed there, under this cluster's names.
     /// Those that may be such copies leave `read`, until a later round can tell.
-    pub(super) async fn find<S: Site>(&mut self, lead: &Lead<S>, source: &S::Source, read: &mut Read) -> Result<Read> {
+    pub(super) async fn separate<S: Site>(
+        &mut self,
+        lead: &Lead<S>,
+        source: &S::Source,
+        read: &mut Read,
+    ) -> Result<Read> {
         let cluster = lead.site.cluster_id();
         let own_names: BTreeMap<String, String> = {
             let (image, roles) = (lead.site.image(), lead.roles.borrow());

@@ -1,14 +1,17 @@
 //! Follows the positions of groups: as the source has them now, or as of the stored cut.
 
+mod brought;
 mod carrier;
 mod decide;
 mod echoes;
+mod orphans;
 mod rewind;
 mod roll_call;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+use futures::future::join;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use thalweg_model::metadata::Link;
@@ -16,14 +19,17 @@ use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 
-use self::carrier::{Book, Carrier, Outcome};
-use self::decide::{Rule, Targets};
+pub(crate) use self::brought::{Brought, withhold};
+use self::carrier::{Book, Carrier, Outcome, remember_all};
+use self::decide::{Rule, Target, Targets};
 use self::echoes::Echoes;
+use self::orphans::Orphans;
+pub(crate) use self::orphans::copied;
 pub(super) use self::rewind::lower;
 use self::rewind::{Deferred, defer};
 use self::roll_call::RollCall;
 use super::{Lead, Pace};
-use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_INTERVAL, WATCH_INTERVAL};
+use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL, OFFSETS_INTERVAL, WATCH_INTERVAL};
 use crate::status::View;
 use crate::{Error, GroupKind, Record, Result, Site, SourceCluster, remote};
 
@@ -46,6 +52,8 @@ pub(super) struct Positions {
     /// `None` until the record is loaded.
     stored: Option<Books>,
     deferred: Deferred,
+    orphans: Orphans,
+    brought: Brought,
     roll_call: RollCall,
 }
 
@@ -56,6 +64,10 @@ struct Books {
     shares: Book,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     deferred: Deferred,
+    #[serde(default, skip_serializing_if = "Orphans::is_empty")]
+    orphans: Orphans,
+    #[serde(default, skip_serializing_if = "Brought::is_empty")]
+    brought: Brought,
 }
 
 impl Read {
@@ -94,8 +106,35 @@ pub(crate) async fn read(source: &impl SourceCluster, link: &Link, kinds: &[Grou
     Ok(read)
 }
 
-/// Follows the mirrors of a link without cuts, and the topics that this cluster serves.
 pub(super) async fn run<S: Site>(lead: &Lead<S>) {
+    join(follow(lead), prune(lead)).await;
+}
+
+/// Forgets the orphans and the brought positions that this cluster no longer has.
+async fn prune<S: Site>(lead: &Lead<S>) {
+    if !lead.has_prefix() {
+        return;
+    }
+    loop {
+        lead.site.sleep(OFFSETS_CHECK_INTERVAL).await;
+        let (orphans, brought) = {
+            let positions = &lead.standby.lock().await.positions;
+            (positions.orphans.clone(), positions.brought.clone())
+        };
+        if orphans.is_empty() && brought.is_empty() {
+            continue;
+        }
+
+        let own = read(&lead.site.own(), &lead.link, &KINDS).await;
+        let Some(own) = own.ok().filter(Read::is_whole) else { continue };
+        let positions = &mut lead.standby.lock().await.positions;
+        positions.brought.prune(&brought, &own);
+        positions.orphans.prune(&orphans, own, &lead.link);
+    }
+}
+
+/// Follows the mirrors of a link without cuts, and the topics that this cluster serves.
+async fn follow<S: Site>(lead: &Lead<S>) {
     let mut echoes = Echoes::default();
     // Each round reads all offsets. Within the cuts' share of the bandwidth, that would make them rare.
     let own = lead.link.has_cuts.then(|| {
@@ -129,7 +168,7 @@ async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, 
     }
     let mut read = read(source, &lead.link, &KINDS).await?;
     lead.tell(Problem::SourceGroups, read.problem());
-    let echoed = echoes.find(lead, source, &mut read).await?;
+    let echoed = echoes.separate(lead, source, &mut read).await?;
 
     // The view comes after the offsets, so that they are clamped as little as possible.
     let positions = &mut lead.standby.lock().await.positions;
@@ -142,6 +181,7 @@ async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, 
         positions.consumers.note_carried(echoed.consumers);
         positions.shares.note_carried(echoed.shares);
         targets.add_served(&view, &lead.site.cluster_id(), lead.roles.borrow().as_ref());
+        positions.announce(lead, &read, &targets).await?;
     }
 
     let outcome = positions.carry(lead, &read.consumers, &read.shares, &targets).await;
@@ -176,12 +216,22 @@ impl Default for Positions {
             shares: Carrier::new(GroupKind::Share),
             stored: None,
             deferred: Deferred::new(),
+            orphans: Orphans::default(),
+            brought: Brought::default(),
             roll_call: RollCall::default(),
         }
     }
 }
 
 impl Positions {
+    pub(super) async fn note_orphans<S: Site>(&mut self, lead: &Lead<S>, earlier: &Cut, cut: &Cut) {
+        if lead.has_prefix() {
+            self.orphans.follow(earlier, cut);
+            // The next payment of debts saves them again, and tells of a failure.
+            let _ = self.save(lead).await;
+        }
+    }
+
     pub(super) async fn follow_cut<S: Site>(&mut self, lead: &Lead<S>, view: &View, cut: &Cut) {
         let mut targets = Targets::default();
         targets.add_mirrors(view, Some(&Covers::new(cut, &view.link)), &Stage::is_copying);
@@ -220,6 +270,17 @@ impl Positions {
         let Some(group) = outcome.active.first() else { return Ok(()) };
         self.roll_call.repeat_if_due(&lead.site, lead.began, returned.topics.into_keys().collect()).await;
         Err(Error::Unavailable(format!("for the members of group `{group:.100}` here to leave")))
+    }
+
+    async fn announce<S: Site>(&mut self, lead: &Lead<S>, read: &Read, targets: &Targets) -> Result<()> {
+        if !targets.topics.values().any(Target::is_original) {
+            return Ok(());
+        }
+        let mut has_changes = false;
+        for (carrier, source) in [(&mut self.consumers, &read.consumers), (&mut self.shares, &read.shares)] {
+            has_changes |= carrier.announce(&lead.site, source, targets, &mut self.brought).await;
+        }
+        if has_changes { self.save(lead).await } else { Ok(()) }
     }
 
     async fn carry<S: Site>(
@@ -264,6 +325,8 @@ impl Positions {
             self.consumers.book.add_earlier(books.consumers.clone());
             self.shares.book.add_earlier(books.shares.clone());
             books.deferred.iter().for_each(|(index, ends)| defer(&mut self.deferred, *index, ends));
+            self.orphans.add_earlier(books.orphans.clone());
+            self.brought.extend(books.brought.clone());
             self.stored = Some(books);
         }
         Ok(())
@@ -274,6 +337,8 @@ impl Positions {
             stored.consumers == self.consumers.book
                 && stored.shares == self.shares.book
                 && stored.deferred == self.deferred
+                && stored.orphans == self.orphans
+                && stored.brought == self.brought
         };
         if is_unchanged(self.stored.as_ref().unwrap_or(&Books::default())) {
             return Ok(());
@@ -284,6 +349,8 @@ impl Positions {
             consumers: self.consumers.book.clone(),
             shares: self.shares.book.clone(),
             deferred: self.deferred.clone(),
+            orphans: self.orphans.clone(),
+            brought: self.brought.clone(),
         };
         Record::Positions.store(&lead.site, lead.link.id, &books).await?;
         self.stored = Some(books);
@@ -297,7 +364,7 @@ fn tell_active<S: Site>(lead: &Lead<S>, kind: GroupKind, outcome: &Outcome) {
         GroupKind::Share => Problem::ActiveShareGroups,
     };
     // Under a prefix, a group usually runs in both clusters.
-    let is_told = !outcome.active.is_empty() && lead.link.spec.prefix.is_empty();
+    let is_told = !outcome.active.is_empty() && !lead.has_prefix();
     let groups: Vec<&str> = outcome.active.iter().map(String::as_str).collect();
     lead.tell(problem, is_told.then(|| format!("{:.500}", groups.join(", "))));
 }

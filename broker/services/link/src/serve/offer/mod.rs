@@ -17,6 +17,7 @@ use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, partitio
 use thalweg_service::tasks::unless;
 
 use super::relay::{self, Relay};
+use crate::lead::positions::{Brought, withhold};
 use crate::{Error, Record, Result, Site, digests};
 
 /// The reason why a topic has no bounds in an offer.
@@ -79,6 +80,9 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     }
     if let Some(since) = &request.since {
         relay::add_lost_links(&mut draft.offer, &image, since);
+    }
+    if let Some(cluster) = &request.cluster {
+        draft.withhold_brought(site, cluster).await;
     }
     Ok(draft.finish(&request.known_groups))
 }
@@ -219,6 +223,14 @@ impl Draft<'_> {
                     selection.has(group) && !active_groups.contains(group)
                 });
             }
+        }
+    }
+
+    /// A link notes a position before it writes it, so the notes are read after the offsets. Their failure stops no cut.
+    async fn withhold_brought(&mut self, site: &impl Site, cluster: &str) {
+        if let Some(Ok(brought)) = unless(site.sleep(NODE_ANSWER_TIME_MAX), Brought::load(site, cluster)).await {
+            withhold(&mut self.groups, &brought.consumers);
+            self.offer.brought_shares = brought.shares;
         }
     }
 
