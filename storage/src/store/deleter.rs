@@ -274,12 +274,9 @@ impl Deleter {
         }
 
         let path = log_dir.join(name);
-        let mut held = inner.all_logs();
-        held.extend(self.pending());
-        // Once the log has left this core, another core may use its name.
-        let is_held = held.iter().any(|other| LogRef::ptr_eq(other, log));
-        let is_used = held.iter().any(|other| other.borrow().descriptor().dir == path);
-        (is_held && !is_used && log.borrow().disk_state.moving.is_none()).then_some(path)
+        let mut held = inner.all_logs().into_iter().chain(self.pending());
+        let is_used = held.any(|other| other.borrow().descriptor().dir == path);
+        (!is_used && log.borrow().disk_state.moving.is_none()).then_some(path)
     }
 
     /// Removes an unused directory with the log's name, unless a later topic may have that name by now.

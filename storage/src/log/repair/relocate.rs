@@ -8,7 +8,7 @@ use crate::error::StorageError;
 use crate::io::{BLOCK_SIZE_BYTES, OpenMode, yield_now};
 use crate::log::read::piece::SegmentView;
 use crate::log::segment::block_tail::BlockTail;
-use crate::log::{CoreShared, FileKind, LogRef, file_path};
+use crate::log::{CoreShared, FileKind, LogRef, PartitionLog, file_path};
 
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -58,6 +58,8 @@ pub(super) async fn extend_active_file(log: &LogRef) -> Result<(), StorageError>
 pub(crate) async fn continue_in(log: &LogRef, dir: &Path) -> Result<(), StorageError> {
     let gate = log.borrow().writing.clone();
     let _guard = gate.pass().await;
+    // A later topic may have a removed log's name.
+    check_not_removed(&log.borrow())?;
     let (shared, views) = {
         let log = log.borrow();
         let readable = log.segments.iter().filter(|_| !log.disk_state.lost);
@@ -69,9 +71,7 @@ pub(crate) async fn continue_in(log: &LogRef, dir: &Path) -> Result<(), StorageE
     }
     shared.disk.sync_dir(dir).await.map_err(StorageError::sync(dir))?;
     let mut log = log.borrow_mut();
-    if log.disk_state.removed {
-        return Err(StorageError::LogReplaced { dir: log.descriptor.dir.clone() });
-    }
+    check_not_removed(&log)?;
     let problem = format!("its files in {} are unreachable", log.descriptor.dir.display());
     log.change_directory(dir);
     (log.disk_state.lost, log.disk_state.unwritable) = (false, false);
@@ -81,6 +81,10 @@ pub(crate) async fn continue_in(log: &LogRef, dir: &Path) -> Result<(), StorageE
     shared.damages.forget(log.group);
     log.note_damage(&StorageError::SegmentDamaged { file: dir.to_path_buf(), position: 0, problem });
     Ok(())
+}
+
+fn check_not_removed(log: &PartitionLog) -> Result<(), StorageError> {
+    if log.disk_state.removed { Err(StorageError::LogReplaced { dir: log.descriptor.dir.clone() }) } else { Ok(()) }
 }
 
 /// Copies a segment's file, with zeros for its unreadable blocks.
