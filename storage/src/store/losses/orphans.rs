@@ -23,7 +23,7 @@ use crate::rope::Rope;
 use crate::store::cores::names_in;
 use crate::store::deleter::name_aside;
 use crate::store::space::reserve_bytes;
-use crate::store::{ParkedLog, Store};
+use crate::store::{Listings, ParkedLog, Store};
 use crate::types::{GroupId, RaftIndex, Term};
 
 /// The empty file that marks a stray from which its partition may continue. Other strays belong to other histories.
@@ -50,7 +50,7 @@ pub async fn strays_in(disk: &dyn Disk, log_dir: &Path) -> Result<Vec<PathBuf>, 
     let mut stride = Stride::default();
     for name in names_in(disk, log_dir).await? {
         stride.advance().await;
-        if name.to_string_lossy().ends_with("-stray") {
+        if is_stray(&name) {
             strays.push(log_dir.join(name));
         }
     }
@@ -125,12 +125,27 @@ impl Store {
         }
         let Some(stray) = self.reclaimable_stray(descriptor).await? else { return Ok(false) };
         self.continue_from_stray(group, descriptor, &stray).await?;
-
-        // The mark must not outlast the partition's next records: a later loss would return to this stray.
-        if let Err(error) = remove_mark(disk, &stray).await {
-            tracing::error!(%error, "delete the file `{RECLAIMABLE}` of this stray");
-        }
+        spend_mark(disk, &stray).await;
         Ok(true)
+    }
+
+    /// Removes the marks that a crash has left after their copies, before those partitions take records.
+    pub(in crate::store) async fn remove_spent_marks(&self, listings: &Listings) -> Result<(), StorageError> {
+        let disk = self.inner.shared.disk.as_ref();
+        for log_dir in &self.inner.config.log_dirs {
+            let names = listings.of(disk, log_dir).await?;
+            for stray in names.others().filter(|name| is_stray(name)).map(|name| log_dir.join(name)) {
+                let Some(topic_id) = reclaiming_topic(disk, &stray).await else { continue };
+                let is_copy = |log: &LogRef| {
+                    let log = log.borrow();
+                    log.descriptor().topic_id == topic_id && log.descriptor().dir.file_name() == stray.file_stem()
+                };
+                if self.inner.logs.borrow().values().any(is_copy) {
+                    spend_mark(disk, &stray).await;
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn reclaimable_stray(&self, descriptor: &LogDescriptor) -> Result<Option<PathBuf>, StorageError> {
@@ -138,8 +153,7 @@ impl Store {
         for log_dir in &self.inner.config.log_dirs {
             for stray in strays_in(disk, log_dir).await? {
                 if stray.file_stem() == descriptor.dir.file_name()
-                    && disk.read_file(&stray.join(RECLAIMABLE)).await.is_ok()
-                    && topic_id_in(disk, &stray).await == Some(descriptor.topic_id)
+                    && reclaiming_topic(disk, &stray).await == Some(descriptor.topic_id)
                 {
                     return Ok(Some(stray));
                 }
@@ -254,6 +268,23 @@ async fn check_room(disk: &dyn Disk, stray: &Path, bases: &[KafkaOffset], log_di
 
 fn no_room_for(stray: &Path) -> StorageError {
     StorageError::io("copy", stray)(io::Error::from(io::ErrorKind::StorageFull))
+}
+
+fn is_stray(name: &Path) -> bool {
+    name.to_string_lossy().ends_with("-stray")
+}
+
+/// The id of the topic that may continue from this stray.
+async fn reclaiming_topic(disk: &dyn Disk, stray: &Path) -> Option<[u8; 16]> {
+    disk.read_file(&stray.join(RECLAIMABLE)).await.ok()?;
+    topic_id_in(disk, stray).await
+}
+
+/// The mark must not outlast the partition's next records: a later loss would return to this stray.
+async fn spend_mark(disk: &dyn Disk, stray: &Path) {
+    if let Err(error) = remove_mark(disk, stray).await {
+        tracing::error!(%error, "delete the file `{RECLAIMABLE}` of this stray");
+    }
 }
 
 async fn remove_mark(disk: &dyn Disk, stray: &Path) -> Result<(), StorageError> {

@@ -277,6 +277,21 @@ fn an_interrupted_copy_of_an_orphan_is_repeated() {
 }
 
 #[test]
+fn a_start_removes_the_mark_of_a_stray_only_after_its_copy() {
+    let sim = orphaned();
+    let mark = PathBuf::from(format!("/data/t-1.{:032}-stray/reclaimable", 0));
+    let mut running = Running::open(&sim);
+    assert!(sim.content(&mark).is_some() && reclaim(&mut running, &descriptor(1)));
+
+    // As after a crash between the copy's checkpoint and the mark's removal.
+    block_on(sim.write_file(&mark, Bytes::new())).unwrap();
+    drop(running);
+    sim.kill();
+    drop(Running::open(&sim));
+    assert!(sim.content(&mark).is_none());
+}
+
+#[test]
 fn the_checkpoint_of_an_older_release_vouches_for_its_log() {
     let Disks { now, older } = two_runs(None);
     let newer = now.snapshot();
