@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use thalweg_testkit::{Broker, Cluster, Options, eventually, scratch_dir, soon, try_operate};
+use thalweg_testkit::{Broker, Cluster, Options, SmallDisk, eventually, scratch_dir, soon, try_operate};
 
 use crate::cluster::client::{create_topic, leader, producer, read, send};
 use crate::cluster::metadata::{create_many, is_cut};
@@ -204,6 +204,41 @@ fn a_single_node_starts_only_with_its_log_or_after_the_loss_is_accepted() {
     assert_values(node.bootstrap(), &["early", "late", "last", "anew"]);
     assert!(node.data_dir().join(format!("a-0.{:032}-stray/{:020}.log", 0, 0)).exists());
     soon(|| try_operate(node.bootstrap(), "cluster health").ok().filter(|health| health.contains("stray replicas")));
+}
+
+#[test]
+fn a_copy_that_waits_for_room_keeps_no_acceptance_for_a_later_loss() {
+    if !thalweg_testkit::have("full-disk", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let (drive, home) = (SmallDisk::mount(dir.path(), "size=300m"), dir.path().join("data/thalweg"));
+    let mut node = Broker::start(options().cores(1).property("log.dirs", dir.path().join("data").display()));
+    fill(node.bootstrap(), 1);
+    create_topic(node.bootstrap(), "large", 1, 1);
+    let (writer, value) = (producer(node.bootstrap()), "x".repeat(900_000));
+    (0..80).for_each(|_| _ = send(&writer, "large", 0, &value));
+    node.stop();
+
+    fs::remove_dir_all(&home).unwrap();
+    drive.remount("remount,size=140m");
+    accept_loss(&node);
+    node.restart();
+    write(node.bootstrap(), "late");
+    soon(|| (!home.join("loss-accepted").exists()).then_some(()));
+    assert!(home.join("reclaiming").exists());
+    node.kill9();
+
+    let (wal, away) = (home.join("core-0/wal"), dir.path().join("away"));
+    fs::rename(&wal, &away).unwrap();
+    assert_refuses(&mut node, "core-0: the write-ahead log is missing or empty");
+    fs::rename(&away, &wal).unwrap();
+    drive.remount("remount,size=300m");
+    node.restart();
+    soon(|| (!home.join("reclaiming").exists()).then_some(()));
+    assert_values(node.bootstrap(), &["early", "late"]);
+    leader(node.bootstrap(), "large", 0, -1);
+    assert_eq!(read(node.bootstrap(), "large", 0).len(), 80);
 }
 
 #[test]

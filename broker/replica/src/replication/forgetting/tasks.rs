@@ -17,7 +17,7 @@ use thalweg_storage::io::Disk;
 use thalweg_storage::store::losses::ReachWriter;
 
 use super::runs::Memory;
-use super::start::{ACCEPTED, OUTDATED, encode, remove};
+use super::start::{OUTDATED, RECLAIMING, encode, remove, spend_acceptance};
 use super::witness::{Told, Witness};
 use super::{WitnessHost, has_forgotten};
 use crate::replication::{ReplicaHost, lifecycle, recovery};
@@ -174,40 +174,52 @@ pub async fn keep_memory(host: impl WitnessHost, disk: Rc<dyn Disk>) {
 /// After an accepted loss, continues each partition without another replica from what this core has left of it.
 pub async fn recover_sole_copies(host: impl ReplicaHost, disk: Rc<dyn Disk>) {
     let replicas = host.replicas();
-    let Some(witness) = replicas.gate.witness().filter(|witness| witness.beginning.is_accepted) else { return };
+    let Some(witness) = replicas.gate.witness().filter(|witness| witness.beginning.is_reclaiming) else { return };
+    let home = &witness.beginning.home;
     while !replicas.is_reconciled() {
         host.sleep(RETRY_INTERVAL).await;
     }
 
-    // A missing log may return with a dead drive.
-    let is_gone = |group| host.store().log(group).is_none() && host.settings().lost_dirs.is_empty();
-    loop {
-        let image = host.metadata();
-        let lost = sole_copies(&host, &image).filter(|info| image.is_lost(info, replicas.node)).map(|info| info.group);
-        let groups: Vec<GroupId> =
-            lost.filter(|group| has_forgotten(&host, *group) || is_gone(*group)).take(MEMBER_COMMANDS_MAX).collect();
-        if groups.is_empty() {
-            break;
-        }
-
-        let commands: Vec<_> = groups.iter().filter_map(|group| recovery::keep_here(&host, &image, *group)).collect();
-        if commands.is_empty() || host.submit(commands).await.is_err() {
-            host.sleep(INTERVAL).await;
+    if witness.beginning.is_accepted {
+        keep_sole_copies(&host).await;
+        // The acceptance must not cover a later loss, however long the copies take.
+        if witness.note_core_recovered()
+            && let Err(error) = spend_acceptance(disk.as_ref(), home).await
+        {
+            return host.fail_storage(error);
         }
     }
 
-    // Without the acceptance, the next start would leave the remaining orphans aside.
+    // Without the mark, the next start would leave the remaining orphans aside.
     let is_uncopied = |info: &PartitionInfo| {
         info.is_recovered_from(replicas.node.0, host.directory_id()) && host.store().log(info.group).is_none()
     };
     while sole_copies(&host, &host.metadata()).any(is_uncopied) {
         host.sleep(INTERVAL).await;
     }
-
-    // The acceptance must not cover a later loss.
-    if witness.note_core_recovered()
-        && let Err(error) = remove(disk.as_ref(), &witness.beginning.home, ACCEPTED).await
+    if witness.note_core_reclaimed()
+        && let Err(error) = remove(disk.as_ref(), home, RECLAIMING).await
     {
         host.fail_storage(error);
+    }
+}
+
+/// Has the controller recover each of this core's lost sole copies from this node.
+async fn keep_sole_copies(host: &impl ReplicaHost) {
+    // A missing log may return with a dead drive.
+    let is_gone = |group| host.store().log(group).is_none() && host.settings().lost_dirs.is_empty();
+    loop {
+        let image = host.metadata();
+        let lost = sole_copies(host, &image).filter(|info| image.is_lost(info, host.replicas().node));
+        let due = lost.map(|info| info.group).filter(|group| has_forgotten(host, *group) || is_gone(*group));
+        let groups: Vec<GroupId> = due.take(MEMBER_COMMANDS_MAX).collect();
+        if groups.is_empty() {
+            return;
+        }
+
+        let commands: Vec<_> = groups.iter().filter_map(|group| recovery::keep_here(host, &image, *group)).collect();
+        if commands.is_empty() || host.submit(commands).await.is_err() {
+            host.sleep(INTERVAL).await;
+        }
     }
 }

@@ -25,6 +25,8 @@ pub(super) struct Beginning {
     pub(super) is_blank: bool,
     pub(super) is_copy: bool,
     pub(super) is_accepted: bool,
+    /// Orphans of an accepted loss may still wait to be copied back.
+    pub(super) is_reclaiming: bool,
 }
 
 /// Shared by all cores.
@@ -34,6 +36,8 @@ pub struct Witness {
     sequences: Vec<AtomicU64>,
     /// The cores that have yet to recover their sole copies after an accepted loss.
     recovering_cores: AtomicUsize,
+    /// The cores that have yet to copy their orphans back.
+    reclaiming_cores: AtomicUsize,
     proof: OnceLock<String>,
     peers: Mutex<Peers>,
 }
@@ -52,6 +56,7 @@ impl Witness {
             beginning,
             sequences: (0..cores).map(|_| AtomicU64::new(0)).collect(),
             recovering_cores: AtomicUsize::new(cores),
+            reclaiming_cores: AtomicUsize::new(cores),
             proof: OnceLock::new(),
             peers: Mutex::new(peers),
         }
@@ -152,6 +157,11 @@ impl Witness {
     pub(super) fn note_core_recovered(&self) -> bool {
         self.recovering_cores.fetch_sub(1, Ordering::AcqRel) == 1
     }
+
+    /// Returns whether this was the last core.
+    pub(super) fn note_core_reclaimed(&self) -> bool {
+        self.reclaiming_cores.fetch_sub(1, Ordering::AcqRel) == 1
+    }
 }
 
 /// A live peer's knowledge of this node's progress.
@@ -185,6 +195,11 @@ impl Gate {
     /// Whether an operator has accepted a loss before this start.
     pub fn is_loss_accepted(&self) -> bool {
         self.witness().is_some_and(|witness| witness.beginning.is_accepted)
+    }
+
+    /// Whether sole copies without a log continue from their segments.
+    pub(crate) fn reclaims_orphans(&self) -> bool {
+        self.witness().is_some_and(|witness| witness.beginning.is_reclaiming)
     }
 
     pub(super) fn is_open_to(&self, member: u64) -> bool {

@@ -257,7 +257,7 @@ async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
     };
     if is_kept {
         // No log survived. An operator has accepted that loss, or chose to continue without records.
-        let orphans = if host.replicas().gate.is_loss_accepted() { Orphans::Reclaimed } else { Orphans::LeftAside };
+        let orphans = if host.replicas().gate.reclaims_orphans() { Orphans::Reclaimed } else { Orphans::LeftAside };
         if !host.store().reclaim_orphan(group, &descriptor, orphans).await? {
             lifecycle::create(host, group, descriptor).await?;
         }
