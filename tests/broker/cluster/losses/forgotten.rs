@@ -377,6 +377,27 @@ fn a_sole_copy_stays_one_until_its_added_replica_has_caught_up() {
 }
 
 #[test]
+fn a_sole_copy_that_is_being_reassigned_is_recovered_from_its_segments() {
+    let mut cluster = cluster_with_sole_copies(options());
+    cluster.node(2).stop();
+    let node = cluster.node(1);
+    soon(|| (reassign_topic(node, "a", Some(&[1, 2])) == 0).then_some(()));
+    node.stop();
+    for core in 0..2 {
+        fs::remove_dir_all(node.data_dir().join(format!("thalweg/core-{core}"))).unwrap();
+    }
+    accept_loss(node);
+    cluster.node(2).restart();
+    cluster.node(1).restart();
+
+    let node = cluster.get(1);
+    eventually(|| try_operate(node.bootstrap(), "cluster recover a:0 --keep 1 --execute"));
+    write(node.bootstrap(), "late");
+    assert_values(node.bootstrap(), &["early", "late"]);
+    await_health(node);
+}
+
+#[test]
 fn sole_copies_that_no_checkpoint_names_continue_with_their_segments() {
     let mut cluster = cluster_with_sole_copies(options());
     let node = cluster.node(1);

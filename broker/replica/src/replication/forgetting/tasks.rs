@@ -85,7 +85,7 @@ impl SoleCopies {
     }
 }
 
-fn is_sole_copy(info: &PartitionInfo, node: NodeId) -> bool {
+pub(crate) fn is_sole_copy(info: &PartitionInfo, node: NodeId) -> bool {
     let complete = info.replicas.iter().copied().filter(|replica| !info.adding.contains(replica));
     complete.eq([node.0])
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{RaftError, node_id};
 use thalweg_reactor::Signal;
-use thalweg_storage::store::losses::WalId;
+use thalweg_storage::store::losses::{Orphans, WalId};
 use thalweg_storage::types::WalSequence;
 
 use super::runs::{Contradiction, Memory, Runs, vouch_for_copy};
@@ -197,9 +197,10 @@ impl Gate {
         self.witness().is_some_and(|witness| witness.beginning.is_accepted)
     }
 
-    /// Whether sole copies without a log continue from their segments.
-    pub(crate) fn reclaims_orphans(&self) -> bool {
-        self.witness().is_some_and(|witness| witness.beginning.is_reclaiming)
+    /// The fate of the segments of sole copies without a log.
+    pub(crate) fn orphans(&self) -> Orphans {
+        let is_reclaiming = self.witness().is_some_and(|witness| witness.beginning.is_reclaiming);
+        if is_reclaiming { Orphans::Reclaimed } else { Orphans::LeftAside }
     }
 
     pub(super) fn is_open_to(&self, member: u64) -> bool {

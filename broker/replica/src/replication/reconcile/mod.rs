@@ -9,19 +9,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{SoleVoter, raft_id};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
-use thalweg_storage::store::losses::Orphans;
 use uuid::Uuid;
 
 pub use self::plan::Plan;
 pub(super) use self::plan::Reconciler;
 use self::plan::{Change, Local};
+use super::forgetting::is_sole_copy;
 use super::{ReplicaHost, in_sync, lifecycle, members, messages, screening, walk};
 use crate::partition::remote::{first_point, is_unseeded};
 
@@ -130,6 +130,11 @@ pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
     for (topic, index) in plan.lost.iter().filter_map(|group| image.groups.get(group)) {
         tracing::warn!(%topic, partition = index.0, "this replica was lost with its data directory");
     }
+    for group in plan.lost.iter().copied().filter(|group| host.store().log(*group).is_none()) {
+        if let Err(error) = reclaim_reassigned(host, image, group).await {
+            postpone_for_space(host, image, group, &error);
+        }
+    }
     for group in plan.creations.iter().copied().filter(|group| host.store().log(*group).is_none()) {
         if host.is_stopping() {
             // Any core may have left a log that was to be set aside, in this replica's directory.
@@ -237,13 +242,16 @@ async fn reopen(host: &impl ReplicaHost, image: &ClusterImage, groups: Vec<Group
     }
 }
 
-async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Result<(), StorageError> {
-    let (me, directory) = (host.replicas().node.0, host.directory_id());
-    let Some((name, partition)) = image.groups.get(&group) else { return Ok(()) };
-    let (Some(topic), Some(info)) = (image.topic(name), image.partition_of_group(group)) else { return Ok(()) };
-    let Some(votes_from) = info.may_open(me, directory) else { return Ok(()) };
-    let is_kept = info.is_recovered_from(me, directory);
-    let descriptor = LogDescriptor {
+/// The descriptor of a log that may vote from this index on.
+fn describe(
+    host: &impl ReplicaHost,
+    image: &ClusterImage,
+    info: &PartitionInfo,
+    votes_from: RaftIndex,
+) -> Option<LogDescriptor> {
+    let (name, partition) = image.groups.get(&info.group)?;
+    let topic = image.topic(name)?;
+    Some(LogDescriptor {
         topic_id: *topic.id.as_bytes(),
         topic: name.to_string(),
         partition: *partition,
@@ -253,11 +261,30 @@ async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
         start: first_point(topic.origin.as_deref(), *partition),
         votes_from,
         lost_log_term: Term::ZERO,
-        incarnation: if is_kept { Incarnation::ZERO } else { info.recovery.incarnation },
-    };
-    if is_kept {
+        incarnation: info.recovery.incarnation,
+    })
+}
+
+/// Gives a lost sole copy that is being reassigned a closed log from its segments. An added replica may have more
+/// records, so a recovery chooses between them.
+async fn reclaim_reassigned(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Result<(), StorageError> {
+    // The missing log may return with a dead drive.
+    let is_gone = host.settings().lost_dirs.is_empty() && !host.is_stopping();
+    let is_due = |info: &&PartitionInfo| is_gone && info.is_reassigning() && is_sole_copy(info, host.replicas().node);
+    let Some(info) = image.partition_of_group(group).filter(is_due) else { return Ok(()) };
+    let Some(descriptor) = describe(host, image, info, LogDescriptor::NEVER_VOTES) else { return Ok(()) };
+    host.store().reclaim_orphan(group, &descriptor, host.replicas().gate.orphans()).await.map(drop)
+}
+
+async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Result<(), StorageError> {
+    let (me, directory) = (host.replicas().node.0, host.directory_id());
+    let Some(info) = image.partition_of_group(group) else { return Ok(()) };
+    let Some(votes_from) = info.may_open(me, directory) else { return Ok(()) };
+    let Some(descriptor) = describe(host, image, info, votes_from) else { return Ok(()) };
+    if info.is_recovered_from(me, directory) {
         // No log survived. An operator has accepted that loss, or chose to continue without records.
-        let orphans = if host.replicas().gate.reclaims_orphans() { Orphans::Reclaimed } else { Orphans::LeftAside };
+        let descriptor = LogDescriptor { incarnation: Incarnation::ZERO, ..descriptor };
+        let orphans = host.replicas().gate.orphans();
         if !host.store().reclaim_orphan(group, &descriptor, orphans).await? {
             lifecycle::create(host, group, descriptor).await?;
         }
