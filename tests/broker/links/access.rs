@@ -56,6 +56,33 @@ fn a_login_over_tls_works_on_every_node_and_is_stored_only_encrypted() {
 }
 
 #[test]
+fn without_cuts_no_position_returns_in_active_active() {
+    let open = || one_with(guarded().property("super.users", "").property("allow.everyone.if.no.acl.found", true));
+    let ((_east, east), (_west, west)) = (open(), open());
+    for site in [&east, &west] {
+        site.run("topic create orders");
+        site.write("orders", &numbers(0..10));
+        site.run("acl grant ANONYMOUS --cluster --operation all");
+        site.run("acl deny ANONYMOUS --cluster --operation cluster-action");
+    }
+    for (site, name, other) in [(&east, "east", &west), (&west, "west", &east)] {
+        other.run(&format!("link create {name} --from {} --topics .* --prefix {name}.", site.bootstrap));
+    }
+    east.commit("deleted", "orders", 9);
+    becomes(Some(9), || west.committed("deleted", "east.orders"));
+    east.run("group delete deleted");
+    east.commit("later", "orders", 1);
+    becomes(Some(1), || west.committed("later", "east.orders"));
+
+    // The rounds that copy these would bring the deleted group back.
+    for offset in [4, 5] {
+        west.commit("other", "orders", offset);
+        becomes(Some(offset), || east.committed("other", "west.orders"));
+    }
+    assert_eq!(east.committed("deleted", "orders"), None);
+}
+
+#[test]
 fn rules_quotas_and_schemas_are_followed_on_request() {
     let ((source, east), (node, west)) = (one_with(guarded().with_registry()), one_with(guarded().with_registry()));
     let file = source.dir().join("schema.avsc");

@@ -105,7 +105,7 @@ async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkRep
         RemoteRequest::Offer(request) => LinkReply::Offer(serve::offer(site, &request).await?),
         RemoteRequest::Cut { topics, groups } => LinkReply::Cut(serve::whole_cut(site, topics, groups).await?),
         RemoteRequest::Roles { with_ends } => LinkReply::Roles(serve::roles(&site.image(), with_ends)),
-        RemoteRequest::CopiedOffsets { cluster } => LinkReply::Cut(serve::copied_offsets(site, &cluster).await?),
+        RemoteRequest::CopiedOffsets { cluster } => serve::copied_offsets(site, &cluster).await?,
         RemoteRequest::CopiedEntries { cluster } => LinkReply::Entries(copied_entries(site, &cluster).await?),
         RemoteRequest::Claim(request) => serve::claim(site, request).await?,
         RemoteRequest::Announce { topics } => serve::note_follower(site, topics).await?,

@@ -41,15 +41,19 @@ pub(crate) fn roles(image: &ClusterImage, with_ends: bool) -> Roles {
     roles
 }
 
-pub(crate) async fn copied_offsets(site: &impl Site, cluster: &str) -> Result<Cut> {
+/// A link without cuts stores nothing about what it has copied.
+pub(crate) async fn copied_offsets(site: &impl Site, cluster: &str) -> Result<LinkReply> {
     let mut copied = Cut::default();
     for link in site.image().links.values().filter(|link| link.source_cluster == cluster) {
+        if !link.has_cuts {
+            return Ok(LinkReply::Unsupported);
+        }
         let [consumers, shares] = positions::copied(site, link).await?;
         for (all, more) in [(&mut copied.groups, consumers), (&mut copied.shares, shares)] {
             more.into_iter().for_each(|(group, topics)| all.entry(group).or_default().extend(topics));
         }
     }
-    Ok(copied)
+    Ok(LinkReply::Cut(copied))
 }
 
 fn fence_of(site: &impl Site, link: &str) -> Fence {

@@ -37,7 +37,13 @@ impl Echoes {
         let copied = match source.ask(RemoteRequest::CopiedOffsets { cluster }).await {
             Ok(LinkReply::Cut(copied)) => copied,
             Err(error) if !remote::is_forbidden(&error) => return Err(error),
-            _ => Cut::default(),
+            _ => {
+                // Any position may be a copy.
+                for topics in read.consumers.values_mut().chain(read.shares.values_mut()) {
+                    topics.retain(|topic, _| !own_names.contains_key(topic));
+                }
+                return Ok(Read::default());
+            }
         };
         let earlier = std::mem::replace(&mut self.earlier, copied);
         Ok(Read {
