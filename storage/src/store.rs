@@ -3,6 +3,7 @@
 //! This file defines the store's state and its basic operations. Each other flow has its own file in `store/`.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -221,6 +222,8 @@ struct Inner {
     moving: Gate,
     /// Moves that the last shutdown or crash interrupted, until they are resumed.
     unfinished_moves: RefCell<Vec<UnfinishedMove>>,
+    /// The ids of the topics that may have marked strays. Other topics create their logs without a search.
+    marked_topics: RefCell<BTreeSet<[u8; 16]>>,
 }
 
 /// The bytes appended between two checks of the write-ahead log's usage.
@@ -440,6 +443,7 @@ impl Store {
         assert!(self.log(group).is_none() && !self.inner.parked.borrow().contains_key(&group), "group {group} exists");
         // A deleted topic of the same name may still have its directory here.
         self.finish_removals().await?;
+        self.give_up_strays(&descriptor).await?;
         let dir = descriptor.dir.clone();
         let user = deleter::PathUser { group, topic_id: descriptor.topic_id };
         self.inner.deleter.remove_stale_directories(&self.inner, &dir, user).await?;

@@ -105,6 +105,7 @@ impl Store {
             moves: Cell::new(0),
             moving: Gate::default(),
             unfinished_moves: RefCell::default(),
+            marked_topics: RefCell::default(),
         };
         inner.deleter.find_leftovers(&inner, listings.clone()).await?;
         for log in replayed.removed {

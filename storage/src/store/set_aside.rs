@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::Store;
 use super::deleter::name_aside;
-use super::losses::{Orphans, orphans};
+use super::losses::orphans::{self, Orphans};
 use crate::error::StorageError;
 use crate::io::{Disk, OpenMode};
 use crate::log::forgotten::topic_id_in;

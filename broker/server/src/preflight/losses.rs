@@ -82,7 +82,14 @@ pub fn accept_loss(config: &Config, identity: &Identity) -> Result<String, Strin
         None if inquiry.is_copy() => {
             "These files are a copy. The next start votes without waiting for the peers that are down.".to_owned()
         }
-        None => return Ok("Nothing is missing, so there is no loss to accept.".to_owned()),
+        None => {
+            return Ok(
+                "Nothing is missing since the last start, so there is no loss to accept. If an earlier loss has \
+                       left a partition without a leader, start the node and run `thalweg cluster recover`: the \
+                       partition then continues from this node's segments."
+                    .to_owned(),
+            );
+        }
     };
 
     let accepted = run_alone(async move { inquiry.accept(direct_disk().as_ref()).await })?;

@@ -19,7 +19,7 @@ mod slots;
 
 pub use self::examine::{CoreReport, Examination, Finding, Scrutiny, examine, had_sole_copies};
 pub use self::identity::WalId;
-pub use self::orphans::{Orphans, strays_in};
+pub use self::orphans::strays_in;
 pub use self::ownership::derive_lost_owners;
 pub use self::reach::ReachWriter;
 pub use self::salvage::{Salvage, salvage};

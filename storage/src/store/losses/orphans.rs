@@ -1,9 +1,12 @@
-//! An orphan is a partition's directory whose log is lost. It becomes a stray. After an accepted loss, its partition
-//! continues from a copy of its batches: a flush in place would truncate the batches that it has not reached.
+//! An orphan is a partition's directory whose log is lost. It becomes a stray. A partition that continues from this node
+//! gets a copy of its batches: a flush in place would truncate the batches that it has not reached.
 //!
 //! **Invariant:** a stray's segments never change, so a crash only repeats the copy.
+//!
+//! **Invariant:** a stray loses its mark before its partition takes records in any log of this node.
 
 use std::cell::RefCell;
+use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -23,10 +26,11 @@ use crate::rope::Rope;
 use crate::store::cores::names_in;
 use crate::store::deleter::name_aside;
 use crate::store::space::reserve_bytes;
-use crate::store::{Listings, ParkedLog, Store};
+use crate::store::{Listings, ParkedLog, Store, with_returned};
 use crate::types::{GroupId, RaftIndex, Term};
 
-/// The empty file that marks a stray from which its partition may continue. Other strays belong to other histories.
+/// The file that marks a stray from which its partition may continue. Other strays belong to other histories. It holds
+/// the orphan's name if the stray's name is too short for that, and is otherwise empty, which needs no free space.
 const RECLAIMABLE: &str = "reclaimable";
 /// The entry that stands for the records before a stray's first file.
 const STRAY_START_INDEX: RaftIndex = RaftIndex(1);
@@ -35,10 +39,29 @@ const OPEN_FILES_MAX: usize = 8;
 
 /// The fate of orphans after they have become strays.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Orphans {
+pub(in crate::store) enum Orphans {
     /// Their partitions continue with their batches.
     Reclaimed,
     LeftAside,
+}
+
+/// The replica that may continue from a stray.
+struct Mark {
+    topic_id: [u8; 16],
+    directory_name: String,
+}
+
+impl Mark {
+    async fn read(disk: &dyn Disk, stray: &Path) -> Option<Self> {
+        let content = disk.read_file(&stray.join(RECLAIMABLE)).await.ok()?;
+        let name = if content.is_empty() { stray.file_stem()?.as_encoded_bytes() } else { &content };
+        let directory_name = String::from_utf8_lossy(name).into_owned();
+        Some(Self { topic_id: topic_id_in(disk, stray).await?, directory_name })
+    }
+
+    fn is_for(&self, descriptor: &LogDescriptor) -> bool {
+        self.topic_id == descriptor.topic_id && descriptor.dir.file_name() == Some(OsStr::new(&self.directory_name))
+    }
 }
 
 /// The `-stray` directories of a data directory.
@@ -66,10 +89,6 @@ pub(in crate::store) async fn set_aside(disk: &dyn Disk, dir: &Path, fate: Orpha
     if !names.iter().any(|name| parse_file_name(name).is_some()) {
         return Ok(false);
     }
-    if fate == Orphans::Reclaimed {
-        let mark = dir.join(RECLAIMABLE);
-        disk.replace_file(&mark, Bytes::new()).await.map_err(StorageError::io("write", &mark))?;
-    }
 
     // The group is unknown, so its place in the name serves as a counter.
     let named = |number| dir.with_file_name(name_aside(dir, GroupId(number), "stray"));
@@ -78,6 +97,14 @@ pub(in crate::store) async fn set_aside(disk: &dyn Disk, dir: &Path, fate: Orpha
         number += 1;
     }
     let aside = named(number);
+
+    if fate == Orphans::Reclaimed {
+        let name = dir.file_name().unwrap_or_default();
+        let is_shortened = aside.file_stem() != Some(name);
+        let content = if is_shortened { Bytes::copy_from_slice(name.as_encoded_bytes()) } else { Bytes::new() };
+        let mark = dir.join(RECLAIMABLE);
+        disk.replace_file(&mark, content).await.map_err(StorageError::io("write", &mark))?;
+    }
 
     tracing::warn!(dir = %aside.display(), "no log names these records, so they are kept aside; read them with `thalweg log dump`");
     disk.rename(dir, &aside).await.map_err(StorageError::io("rename", dir))?;
@@ -97,69 +124,129 @@ impl PartitionLog {
 impl Store {
     /// Keeps the segments that a lost log has left under the descriptor's name, which [`Self::create`] would delete.
     /// Returns whether the group now has a durable log with their batches. That log votes only in a later incarnation.
+    /// It may be on another drive than the descriptor names.
     ///
     /// # Errors
-    /// When the disk fails or lacks room for the copy. The call may be repeated.
+    /// When the disk fails, or no drive has room for the copy. The call may be repeated.
     ///
     /// # Panics
     /// When the group exists.
-    pub async fn reclaim_orphan(
-        &self,
-        group: GroupId,
-        descriptor: &LogDescriptor,
-        fate: Orphans,
-    ) -> Result<bool, StorageError> {
+    pub async fn reclaim_orphan(&self, group: GroupId, descriptor: &LogDescriptor) -> Result<bool, StorageError> {
         assert!(self.log(group).is_none(), "group {group} has a log, so its directory is no orphan");
         let disk = self.inner.shared.disk.as_ref();
+        let name = descriptor.dir.file_name().unwrap_or_default();
         self.finish_removals().await?;
+        self.inner.marked_topics.borrow_mut().insert(descriptor.topic_id);
 
-        // A directory beside a reclaimable stray is an interrupted copy.
-        let fate = if self.reclaimable_stray(descriptor).await?.is_some() { Orphans::LeftAside } else { fate };
+        // A directory beside a marked stray is an interrupted copy.
+        let is_first_attempt = self.marked_strays(descriptor).await?.is_empty();
+        let fate = if is_first_attempt { Orphans::Reclaimed } else { Orphans::LeftAside };
         for log_dir in &self.inner.config.log_dirs {
-            set_aside(disk, &log_dir.join(descriptor.dir.file_name().unwrap_or_default()), fate).await?;
+            set_aside(disk, &log_dir.join(name), fate).await?;
         }
 
         // A restored partition gets its remote segments only while its log is empty.
         if descriptor.start != LogPoint::default() {
             return Ok(false);
         }
-        let Some(stray) = self.reclaimable_stray(descriptor).await? else { return Ok(false) };
-        self.continue_from_stray(group, descriptor, &stray).await?;
-        spend_mark(disk, &stray).await;
+        let strays = self.marked_strays(descriptor).await?;
+        let Some(stray) = self.longest_of(&strays).await? else { return Ok(false) };
+
+        let dir = self.drive_for_copy(stray).await?.join(name);
+        self.continue_from_stray(group, &LogDescriptor { dir, ..descriptor.clone() }, stray).await?;
+        for stray in &strays {
+            spend_mark(disk, stray).await;
+        }
         Ok(true)
     }
 
-    /// Removes the marks that a crash has left after their copies, before those partitions take records.
+    /// Removes the marks of a partition that gets an empty log here. It has continued without those strays.
+    pub(in crate::store) async fn give_up_strays(&self, descriptor: &LogDescriptor) -> Result<(), StorageError> {
+        if self.inner.marked_topics.borrow().contains(&descriptor.topic_id) {
+            for stray in self.marked_strays(descriptor).await? {
+                spend_mark(self.inner.shared.disk.as_ref(), &stray).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the marks that a crash or a dead drive has left beside logs, before those partitions take records.
     pub(in crate::store) async fn remove_spent_marks(&self, listings: &Listings) -> Result<(), StorageError> {
         let disk = self.inner.shared.disk.as_ref();
         for log_dir in &self.inner.config.log_dirs {
             let names = listings.of(disk, log_dir).await?;
             for stray in names.others().filter(|name| is_stray(name)).map(|name| log_dir.join(name)) {
-                let Some(topic_id) = reclaiming_topic(disk, &stray).await else { continue };
-                let is_copy = |log: &LogRef| {
-                    let log = log.borrow();
-                    log.descriptor().topic_id == topic_id && log.descriptor().dir.file_name() == stray.file_stem()
-                };
-                if self.inner.logs.borrow().values().any(is_copy) {
+                let Some(mark) = Mark::read(disk, &stray).await else { continue };
+                let has_log = self.inner.logs.borrow().values().any(|log| mark.is_for(log.borrow().descriptor()));
+                if has_log {
                     spend_mark(disk, &stray).await;
+                } else {
+                    self.inner.marked_topics.borrow_mut().insert(mark.topic_id);
                 }
             }
         }
         Ok(())
     }
 
-    async fn reclaimable_stray(&self, descriptor: &LogDescriptor) -> Result<Option<PathBuf>, StorageError> {
+    async fn marked_strays(&self, descriptor: &LogDescriptor) -> Result<Vec<PathBuf>, StorageError> {
         let disk = self.inner.shared.disk.as_ref();
+        let name = descriptor.dir.file_name().unwrap_or_default().as_encoded_bytes();
+
+        let mut marked = Vec::new();
         for log_dir in &self.inner.config.log_dirs {
             for stray in strays_in(disk, log_dir).await? {
-                if stray.file_stem() == descriptor.dir.file_name()
-                    && reclaiming_topic(disk, &stray).await == Some(descriptor.topic_id)
-                {
-                    return Ok(Some(stray));
+                let has_name = name.starts_with(stray.file_stem().unwrap_or_default().as_encoded_bytes());
+                if has_name && Mark::read(disk, &stray).await.is_some_and(|mark| mark.is_for(descriptor)) {
+                    marked.push(stray);
                 }
             }
         }
-        Ok(None)
+        Ok(marked)
+    }
+
+    /// The stray that reaches furthest. A loss during a copy, or during a move between drives, leaves two.
+    async fn longest_of<'a>(&self, strays: &'a [PathBuf]) -> Result<Option<&'a Path>, StorageError> {
+        let disk = self.inner.shared.disk.as_ref();
+        let mut longest = None;
+        for stray in strays {
+            let last_base = segments_in(disk, stray).await?.pop();
+            let end = match last_base {
+                Some(base) => Some((base, segment_bytes(disk, stray, base).await?)),
+                None => None,
+            };
+            if longest.is_none_or(|(_, longest_end)| end > longest_end) {
+                longest = Some((stray.as_path(), end));
+            }
+        }
+        Ok(longest.map(|(stray, _)| stray))
+    }
+
+    /// The stray's own data directory, or else the first with room. A copy that filled its drive would stop the writes
+    /// of all other partitions.
+    async fn drive_for_copy<'a>(&'a self, stray: &'a Path) -> Result<&'a Path, StorageError> {
+        let disk = self.inner.shared.disk.as_ref();
+        let mut copy_bytes = 0;
+        for base in segments_in(disk, stray).await? {
+            copy_bytes += segment_bytes(disk, stray, base).await?;
+        }
+
+        let all = self.inner.config.log_dirs.iter().map(PathBuf::as_path);
+        for log_dir in stray.parent().into_iter().chain(all) {
+            let space = disk.space(log_dir).await.map_err(StorageError::io("measure", log_dir))?;
+            if copy_bytes + reserve_bytes(space) <= space.free_bytes {
+                return Ok(log_dir);
+            }
+        }
+        Err(no_room_for(stray))
+    }
+
+    /// Whether a drive has returned with the state of a core, from which the node may yet restore replicas.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub async fn has_returned_cores(&self) -> Result<bool, StorageError> {
+        let returned = with_returned(Rc::clone(&self.inner.shared.disk), &self.inner.config.log_dirs).await?;
+        Ok(!returned.is_empty())
     }
 
     /// The log is built outside the store, and joins it as after a migration.
@@ -172,7 +259,6 @@ impl Store {
         let disk = self.inner.shared.disk.as_ref();
         let dir = descriptor.dir.as_path();
         let bases = segments_in(disk, stray).await?;
-        check_room(disk, stray, &bases, dir.parent().unwrap_or(dir)).await?;
 
         if !segments_in(disk, dir).await?.is_empty() {
             // No copy may overwrite an orphan.
@@ -254,16 +340,10 @@ async fn segments_in(disk: &dyn Disk, dir: &Path) -> Result<Vec<KafkaOffset>, St
     Ok(files.filter(|(_, kind)| *kind == FileKind::Log).map(|(base, _)| base).collect())
 }
 
-/// A copy that filled the drive would stop the writes of all other partitions.
-async fn check_room(disk: &dyn Disk, stray: &Path, bases: &[KafkaOffset], log_dir: &Path) -> Result<(), StorageError> {
-    let space = disk.space(log_dir).await.map_err(StorageError::io("measure", log_dir))?;
-    let mut needed_bytes = reserve_bytes(space);
-    for base in bases {
-        let path = file_path(stray, *base, FileKind::Log);
-        let file = disk.open(&path, OpenMode::default()).await.map_err(StorageError::io("open", &path))?;
-        needed_bytes += file.len().await.map_err(StorageError::io("measure", &path))?;
-    }
-    if needed_bytes <= space.free_bytes { Ok(()) } else { Err(no_room_for(stray)) }
+async fn segment_bytes(disk: &dyn Disk, dir: &Path, base: KafkaOffset) -> Result<u64, StorageError> {
+    let path = file_path(dir, base, FileKind::Log);
+    let file = disk.open(&path, OpenMode::default()).await.map_err(StorageError::io("open", &path))?;
+    file.len().await.map_err(StorageError::io("measure", &path))
 }
 
 fn no_room_for(stray: &Path) -> StorageError {
@@ -272,12 +352,6 @@ fn no_room_for(stray: &Path) -> StorageError {
 
 fn is_stray(name: &Path) -> bool {
     name.to_string_lossy().ends_with("-stray")
-}
-
-/// The id of the topic that may continue from this stray.
-async fn reclaiming_topic(disk: &dyn Disk, stray: &Path) -> Option<[u8; 16]> {
-    disk.read_file(&stray.join(RECLAIMABLE)).await.ok()?;
-    topic_id_in(disk, stray).await
 }
 
 /// The mark must not outlast the partition's next records: a later loss would return to this stray.

@@ -5,7 +5,7 @@ use futures::executor::block_on;
 
 use super::*;
 use crate::io::Disk as _;
-use crate::store::losses::{Examination, Finding, Orphans, ReachWriter, Salvage, Scrutiny, WalId, examine, salvage};
+use crate::store::losses::{Examination, Finding, ReachWriter, Salvage, Scrutiny, WalId, examine, salvage};
 use crate::wal::extent::Extent;
 
 const CORE: &str = "/data/thalweg/core-0";
@@ -225,7 +225,7 @@ fn orphaned() -> SimDisk {
 
 fn reclaim(running: &mut Running, descriptor: &LogDescriptor) -> bool {
     let store = running.store.clone();
-    running.run(store.reclaim_orphan(GroupId(1), descriptor, Orphans::Reclaimed)).unwrap()
+    running.run(store.reclaim_orphan(GroupId(1), descriptor)).unwrap()
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn an_interrupted_copy_of_an_orphan_is_repeated() {
     for turns in [1, 10, 30, 100, 300] {
         let sim = harmed.snapshot();
         let running = Running::open(&sim);
-        interrupt(&sim, turns, running.store.reclaim_orphan(GroupId(1), &descriptor(1), Orphans::Reclaimed));
+        interrupt(&sim, turns, running.store.reclaim_orphan(GroupId(1), &descriptor(1)));
         drop(running);
         sim.kill();
 
@@ -289,6 +289,65 @@ fn a_start_removes_the_mark_of_a_stray_only_after_its_copy() {
     sim.kill();
     drop(Running::open(&sim));
     assert!(sim.content(&mark).is_none());
+}
+
+#[test]
+fn a_partition_that_has_continued_without_its_stray_never_returns_to_it() {
+    let sim = orphaned();
+    let mut running = Running::open(&sim);
+    append(&mut running, 9);
+    let store = running.store.clone();
+    running.run(store.checkpoint()).unwrap();
+    drop((running, store));
+    sim.kill();
+
+    remove(&sim, CORE);
+    let mut running = Running::open(&sim);
+    assert!(reclaim(&mut running, &descriptor(1)));
+    let end = running.store.log(GroupId(1)).unwrap().borrow().next_offset();
+    assert!((16..=18).contains(&end.0), "{end}");
+}
+
+#[test]
+fn a_second_loss_during_a_copy_continues_from_the_longer_stray_and_spends_both_marks() {
+    let sim = orphaned();
+    let stray = |number: u64| PathBuf::from(format!("/data/t-1.{number:032}-stray"));
+    block_on(sim.rename(&stray(0), &stray(1))).unwrap();
+    block_on(sim.create_dir_all(&stray(0))).unwrap();
+    for name in [&format!("{:020}.log", 0), "partition.metadata", "reclaimable"] {
+        let content = sim.content(&stray(1).join(name)).unwrap();
+        block_on(sim.replace_file(&stray(0).join(name), content.into())).unwrap();
+    }
+
+    let mut running = Running::open(&sim);
+    assert!(reclaim(&mut running, &descriptor(1)));
+    assert_eq!(running.store.log(GroupId(1)).unwrap().borrow().next_offset(), KafkaOffset(258));
+    assert!((0..2).all(|number| sim.content(&stray(number).join("reclaimable")).is_none()));
+}
+
+#[test]
+fn the_copy_of_an_orphan_stays_on_its_drive() {
+    let sim = orphaned();
+    block_on(sim.create_dir_all(Path::new("/more"))).unwrap();
+    let config = StoreConfig { log_dirs: vec!["/data".into(), "/more".into()], ..config() };
+    let mut running = Running::try_open(&sim, config).unwrap();
+
+    assert!(reclaim(&mut running, &LogDescriptor { dir: "/more/t-1".into(), ..descriptor(1) }));
+    assert_eq!(running.store.log(GroupId(1)).unwrap().borrow().descriptor().dir, Path::new("/data/t-1"));
+}
+
+#[test]
+fn an_orphan_with_the_longest_name_is_reclaimed_only_by_its_own_partition() {
+    let sim = two_runs(Some(1)).now;
+    let topic = "t".repeat(249);
+    let of_partition = |index| LogDescriptor { dir: format!("/data/{topic}-{index}").into(), ..descriptor(1) };
+    block_on(sim.rename(&descriptor(1).dir, &of_partition(1).dir)).unwrap();
+    remove(&sim, CHECKPOINT);
+    block_on(salvage_all(&sim, examined(&sim)));
+
+    let mut running = Running::open(&sim);
+    assert!(!reclaim(&mut running, &of_partition(2)));
+    assert!(reclaim(&mut running, &of_partition(1)));
 }
 
 #[test]

@@ -24,6 +24,12 @@ fn write(bootstrap: &str, value: &str) {
     }
 }
 
+/// In 80 records.
+fn write_72_megabytes(bootstrap: &str, topic: &str) {
+    let (writer, value) = (producer(bootstrap), "x".repeat(900_000));
+    (0..80).for_each(|_| _ = send(&writer, topic, 0, &value));
+}
+
 fn fill(bootstrap: &str, replicas: i32) {
     TOPICS.iter().for_each(|topic| create_topic(bootstrap, topic, 1, replicas));
     write(bootstrap, "early");
@@ -216,8 +222,7 @@ fn a_copy_that_waits_for_room_keeps_no_acceptance_for_a_later_loss() {
     let mut node = Broker::start(options().cores(1).property("log.dirs", dir.path().join("data").display()));
     fill(node.bootstrap(), 1);
     create_topic(node.bootstrap(), "large", 1, 1);
-    let (writer, value) = (producer(node.bootstrap()), "x".repeat(900_000));
-    (0..80).for_each(|_| _ = send(&writer, "large", 0, &value));
+    write_72_megabytes(node.bootstrap(), "large");
     node.stop();
 
     fs::remove_dir_all(&home).unwrap();
@@ -226,7 +231,7 @@ fn a_copy_that_waits_for_room_keeps_no_acceptance_for_a_later_loss() {
     node.restart();
     write(node.bootstrap(), "late");
     soon(|| (!home.join("loss-accepted").exists()).then_some(()));
-    assert!(home.join("reclaiming").exists());
+    assert!(!dir.path().join("data/large-0").exists());
     node.kill9();
 
     let (wal, away) = (home.join("core-0/wal"), dir.path().join("away"));
@@ -235,10 +240,50 @@ fn a_copy_that_waits_for_room_keeps_no_acceptance_for_a_later_loss() {
     fs::rename(&away, &wal).unwrap();
     drive.remount("remount,size=300m");
     node.restart();
-    soon(|| (!home.join("reclaiming").exists()).then_some(()));
     assert_values(node.bootstrap(), &["early", "late"]);
     leader(node.bootstrap(), "large", 0, -1);
     assert_eq!(read(node.bootstrap(), "large", 0).len(), 80);
+}
+
+#[test]
+fn a_copy_that_waits_for_room_also_waits_for_a_dead_drive_until_the_next_recovery() {
+    if !thalweg_testkit::have("dead-drive", SmallDisk::NEEDS) {
+        return;
+    }
+    let dirs = [scratch_dir(), scratch_dir()];
+    let [first, second] = dirs.each_ref().map(|dir| SmallDisk::mount(dir.path(), "size=300m"));
+    let [first_dir, second_dir] = dirs.each_ref().map(|dir| dir.path().join("data"));
+    let log_dirs = format!("{},{}", first_dir.display(), second_dir.display());
+    let mut node = Broker::start(options().cores(1).property("log.dirs", log_dirs));
+
+    let mut topics = vec!["a", "b", "c", "d"];
+    topics.iter().for_each(|topic| create_topic(node.bootstrap(), topic, 1, 1));
+    topics.retain(|topic| second_dir.join(format!("{topic}-0")).exists());
+    let [awaited, given_up] = topics[..] else { panic!("the second drive has {topics:?}") };
+    topics.iter().for_each(|topic| write_72_megabytes(node.bootstrap(), topic));
+    node.stop();
+
+    fs::remove_dir_all(first_dir.join("thalweg/core-0")).unwrap();
+    first.remount("remount,size=68m");
+    second.remount("remount,size=200m");
+    accept_loss(&node);
+    node.restart();
+    soon(|| (!first_dir.join("thalweg/loss-accepted").exists()).then_some(()));
+    node.stop();
+
+    second.remount("remount,ro");
+    node.restart();
+    eventually(|| try_operate(node.bootstrap(), &format!("cluster recover {given_up}:0 --keep 1 --execute")));
+    send(&producer(node.bootstrap()), given_up, 0, "anew");
+    node.stop();
+
+    // Only the first drive has room for the copy.
+    first.remount("remount,size=300m");
+    second.remount("remount,rw");
+    node.restart();
+    leader(node.bootstrap(), awaited, 0, -1);
+    assert_eq!(read(node.bootstrap(), awaited, 0).len(), 80);
+    assert_eq!(read(node.bootstrap(), given_up, 0), ["anew"]);
 }
 
 #[test]
@@ -395,6 +440,63 @@ fn a_sole_copy_that_is_being_reassigned_is_recovered_from_its_segments() {
     write(node.bootstrap(), "late");
     assert_values(node.bootstrap(), &["early", "late"]);
     await_health(node);
+}
+
+#[test]
+fn a_recovery_continues_from_the_segments_without_an_accepted_loss() {
+    let mut cluster = cluster_with_sole_copies(options());
+    cluster.node(2).stop();
+    let node = cluster.node(1);
+    soon(|| (reassign_topic(node, "a", Some(&[1, 2])) == 0).then_some(()));
+    node.stop();
+    // No file is left that knows of the sole copies.
+    fs::remove_dir_all(node.data_dir().join("thalweg")).unwrap();
+    cluster.node(2).restart();
+    cluster.node(1).restart();
+
+    let node = cluster.get(1);
+    for topic in TOPICS {
+        eventually(|| try_operate(node.bootstrap(), &format!("cluster recover {topic}:0 --keep 1 --execute")));
+    }
+    write(node.bootstrap(), "late");
+    assert_values(node.bootstrap(), &["early", "late"]);
+    await_health(node);
+}
+
+#[test]
+fn a_reassigned_sole_copy_that_waits_for_room_is_not_listed_as_missing() {
+    if !thalweg_testkit::have("full-disk", SmallDisk::NEEDS) {
+        return;
+    }
+    let dir = scratch_dir();
+    let (drive, data) = (SmallDisk::mount(dir.path(), "size=300m"), dir.path().join("data"));
+    let mut cluster = Cluster::prepare::<3>(options().cores(1));
+    cluster.node(1).options_mut().properties.push(("log.dirs".to_owned(), data.display().to_string()));
+    cluster.nodes.iter_mut().for_each(Broker::spawn);
+    cluster.await_ready();
+    create_topic(&cluster.bootstrap(), "large", 1, 1);
+    assert_eq!(reassign_topic(cluster.node(1), "large", Some(&[1])), 0);
+    await_replicas_of(cluster.node(1), "large", &[1]);
+    write_72_megabytes(&cluster.bootstrap(), "large");
+
+    cluster.node(2).stop();
+    let node = cluster.node(1);
+    soon(|| (reassign_topic(node, "large", Some(&[1, 2])) == 0).then_some(()));
+    node.stop();
+    fs::remove_dir_all(data.join("thalweg/core-0")).unwrap();
+    drive.remount("remount,size=140m");
+    accept_loss(node);
+    cluster.node(2).restart();
+    cluster.node(1).restart();
+
+    let node = cluster.get(1);
+    node.await_log("no disk space for this replica");
+    let listing = soon(|| try_operate(node.bootstrap(), "cluster recover").ok().filter(|text| text.contains("large")));
+    assert!(!listing.lines().any(|line| line.contains(" 1 ") && line.ends_with("missing")), "{listing}");
+
+    drive.remount("remount,size=300m");
+    eventually(|| try_operate(node.bootstrap(), "cluster recover large:0 --keep 1 --execute"));
+    assert_eq!(read(node.bootstrap(), "large", 0).len(), 80);
 }
 
 #[test]

@@ -28,9 +28,7 @@ const RUN_SLOTS: usize = 2;
 const PEERS: &str = "peers";
 /// Holds a peer's proof, or [`Finding::NoOwners`], until the salvage is complete.
 pub(super) const OUTDATED: &str = "outdated";
-const ACCEPTED: &str = "loss-accepted";
-/// What is left of an acceptance until the sole copies are copied back. It covers no further loss.
-pub(super) const RECLAIMING: &str = "reclaiming";
+pub(super) const ACCEPTED: &str = "loss-accepted";
 
 /// A write-ahead log of the default size covers less. Without an accepted loss, other nodes have the batches.
 const ACCEPTED_READ_ON_MAX_BYTES: usize = 512 << 20;
@@ -230,7 +228,6 @@ impl Inquiry {
         }
         remove(disk.as_ref(), &self.home, OUTDATED).await?;
 
-        let is_reclaiming = self.is_accepted || read(disk.as_ref(), &self.home.join(RECLAIMING)).await?.is_some();
         let beginning = Beginning {
             home: self.home,
             memory_file: self.memory_file,
@@ -239,7 +236,6 @@ impl Inquiry {
             is_blank,
             is_copy,
             is_accepted: self.is_accepted,
-            is_reclaiming,
         };
         Ok(Witness::new(beginning, self.memory, new.cores))
     }
@@ -294,16 +290,6 @@ async fn read(disk: &dyn Disk, path: &Path) -> Result<Option<Bytes>, StorageErro
     match disk.read_file(path).await {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(StorageError::io("read", path)),
-    }
-}
-
-/// A rename needs no free space.
-pub(super) async fn spend_acceptance(disk: &dyn Disk, home: &Path) -> Result<(), StorageError> {
-    let path = home.join(ACCEPTED);
-    match disk.rename(&path, &home.join(RECLAIMING)).await {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(StorageError::io("rename", &path)(error)),
-        Ok(()) => disk.sync_dir(home).await.map_err(StorageError::sync(home)),
     }
 }
 

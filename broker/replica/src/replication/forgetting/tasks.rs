@@ -17,7 +17,7 @@ use thalweg_storage::io::Disk;
 use thalweg_storage::store::losses::ReachWriter;
 
 use super::runs::Memory;
-use super::start::{OUTDATED, RECLAIMING, encode, remove, spend_acceptance};
+use super::start::{ACCEPTED, OUTDATED, encode, remove};
 use super::witness::{Told, Witness};
 use super::{WitnessHost, has_forgotten};
 use crate::replication::{ReplicaHost, lifecycle, recovery};
@@ -85,15 +85,10 @@ impl SoleCopies {
     }
 }
 
+/// Whether the partition's only complete replica is on this node.
 pub(crate) fn is_sole_copy(info: &PartitionInfo, node: NodeId) -> bool {
     let complete = info.replicas.iter().copied().filter(|replica| !info.adding.contains(replica));
     complete.eq([node.0])
-}
-
-/// The partitions whose only replica belongs on this core.
-fn sole_copies<'a>(host: &'a impl ReplicaHost, image: &'a ClusterImage) -> impl Iterator<Item = &'a PartitionInfo> {
-    let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
-    partitions.filter(|info| info.replicas == [host.replicas().node.0] && host.owns(info.group))
 }
 
 /// Tells each live peer of this node's runs, and then of its progress.
@@ -174,31 +169,15 @@ pub async fn keep_memory(host: impl WitnessHost, disk: Rc<dyn Disk>) {
 /// After an accepted loss, continues each partition without another replica from what this core has left of it.
 pub async fn recover_sole_copies(host: impl ReplicaHost, disk: Rc<dyn Disk>) {
     let replicas = host.replicas();
-    let Some(witness) = replicas.gate.witness().filter(|witness| witness.beginning.is_reclaiming) else { return };
-    let home = &witness.beginning.home;
+    let Some(witness) = replicas.gate.witness().filter(|witness| witness.beginning.is_accepted) else { return };
     while !replicas.is_reconciled() {
         host.sleep(RETRY_INTERVAL).await;
     }
 
-    if witness.beginning.is_accepted {
-        keep_sole_copies(&host).await;
-        // The acceptance must not cover a later loss, however long the copies take.
-        if witness.note_core_recovered()
-            && let Err(error) = spend_acceptance(disk.as_ref(), home).await
-        {
-            return host.fail_storage(error);
-        }
-    }
-
-    // Without the mark, the next start would leave the remaining orphans aside.
-    let is_uncopied = |info: &PartitionInfo| {
-        info.is_recovered_from(replicas.node.0, host.directory_id()) && host.store().log(info.group).is_none()
-    };
-    while sole_copies(&host, &host.metadata()).any(is_uncopied) {
-        host.sleep(INTERVAL).await;
-    }
-    if witness.note_core_reclaimed()
-        && let Err(error) = remove(disk.as_ref(), home, RECLAIMING).await
+    keep_sole_copies(&host).await;
+    // The acceptance must not cover a later loss. The copies of the segments do not need it.
+    if witness.note_core_recovered()
+        && let Err(error) = remove(disk.as_ref(), &witness.beginning.home, ACCEPTED).await
     {
         host.fail_storage(error);
     }
@@ -206,11 +185,16 @@ pub async fn recover_sole_copies(host: impl ReplicaHost, disk: Rc<dyn Disk>) {
 
 /// Has the controller recover each of this core's lost sole copies from this node.
 async fn keep_sole_copies(host: &impl ReplicaHost) {
+    let me = host.replicas().node;
     // A missing log may return with a dead drive.
     let is_gone = |group| host.store().log(group).is_none() && host.settings().lost_dirs.is_empty();
+    // An added replica may have more records, so an operator chooses between them.
+    let has_no_rival = |info: &&PartitionInfo| is_sole_copy(info, me) && info.adding.is_empty();
+
     loop {
         let image = host.metadata();
-        let lost = sole_copies(host, &image).filter(|info| image.is_lost(info, host.replicas().node));
+        let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
+        let lost = partitions.filter(has_no_rival).filter(|info| host.owns(info.group) && image.is_lost(info, me));
         let due = lost.map(|info| info.group).filter(|group| has_forgotten(host, *group) || is_gone(*group));
         let groups: Vec<GroupId> = due.take(MEMBER_COMMANDS_MAX).collect();
         if groups.is_empty() {

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{RaftError, node_id};
 use thalweg_reactor::Signal;
-use thalweg_storage::store::losses::{Orphans, WalId};
+use thalweg_storage::store::losses::WalId;
 use thalweg_storage::types::WalSequence;
 
 use super::runs::{Contradiction, Memory, Runs, vouch_for_copy};
@@ -25,8 +25,6 @@ pub(super) struct Beginning {
     pub(super) is_blank: bool,
     pub(super) is_copy: bool,
     pub(super) is_accepted: bool,
-    /// Orphans of an accepted loss may still wait to be copied back.
-    pub(super) is_reclaiming: bool,
 }
 
 /// Shared by all cores.
@@ -36,8 +34,6 @@ pub struct Witness {
     sequences: Vec<AtomicU64>,
     /// The cores that have yet to recover their sole copies after an accepted loss.
     recovering_cores: AtomicUsize,
-    /// The cores that have yet to copy their orphans back.
-    reclaiming_cores: AtomicUsize,
     proof: OnceLock<String>,
     peers: Mutex<Peers>,
 }
@@ -56,7 +52,6 @@ impl Witness {
             beginning,
             sequences: (0..cores).map(|_| AtomicU64::new(0)).collect(),
             recovering_cores: AtomicUsize::new(cores),
-            reclaiming_cores: AtomicUsize::new(cores),
             proof: OnceLock::new(),
             peers: Mutex::new(peers),
         }
@@ -157,11 +152,6 @@ impl Witness {
     pub(super) fn note_core_recovered(&self) -> bool {
         self.recovering_cores.fetch_sub(1, Ordering::AcqRel) == 1
     }
-
-    /// Returns whether this was the last core.
-    pub(super) fn note_core_reclaimed(&self) -> bool {
-        self.reclaiming_cores.fetch_sub(1, Ordering::AcqRel) == 1
-    }
 }
 
 /// A live peer's knowledge of this node's progress.
@@ -195,12 +185,6 @@ impl Gate {
     /// Whether an operator has accepted a loss before this start.
     pub fn is_loss_accepted(&self) -> bool {
         self.witness().is_some_and(|witness| witness.beginning.is_accepted)
-    }
-
-    /// The fate of the segments of sole copies without a log.
-    pub(crate) fn orphans(&self) -> Orphans {
-        let is_reclaiming = self.witness().is_some_and(|witness| witness.beginning.is_reclaiming);
-        if is_reclaiming { Orphans::Reclaimed } else { Orphans::LeftAside }
     }
 
     pub(super) fn is_open_to(&self, member: u64) -> bool {

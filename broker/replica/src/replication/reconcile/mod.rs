@@ -4,6 +4,7 @@
 //! finished their removals.
 
 mod plan;
+mod reclaim;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,7 +22,6 @@ use uuid::Uuid;
 pub use self::plan::Plan;
 pub(super) use self::plan::Reconciler;
 use self::plan::{Change, Local};
-use super::forgetting::is_sole_copy;
 use super::{ReplicaHost, in_sync, lifecycle, members, messages, screening, walk};
 use crate::partition::remote::{first_point, is_unseeded};
 
@@ -59,6 +59,11 @@ impl<H: ReplicaHost> Local for H {
 pub fn is_pending(host: &impl ReplicaHost) -> bool {
     let replicas = host.replicas();
     replicas.reconciler.borrow().has_postponed() || !replicas.restarts.borrow().is_empty()
+}
+
+/// Whether the group may yet get a log from the segments of its lost one.
+pub(super) fn is_reclaiming(host: &impl ReplicaHost, group: GroupId) -> bool {
+    host.replicas().reconciler.borrow().reclaims.is_due(group)
 }
 
 pub async fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
@@ -127,23 +132,24 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
 /// Creates the missing replicas, and waits until the partitions without other replicas serve.
 pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
     let image = &plan.image;
-    for (topic, index) in plan.lost.iter().filter_map(|group| image.groups.get(group)) {
+    let newly_lost = plan.lost.iter().filter(|group| !is_reclaiming(host, **group));
+    for (topic, index) in newly_lost.filter_map(|group| image.groups.get(group)) {
         tracing::warn!(%topic, partition = index.0, "this replica was lost with its data directory");
     }
-    for group in plan.lost.iter().copied().filter(|group| host.store().log(*group).is_none()) {
-        if let Err(error) = reclaim_reassigned(host, image, group).await {
-            postpone_for_space(host, image, group, &error);
-        }
-    }
-    for group in plan.creations.iter().copied().filter(|group| host.store().log(*group).is_none()) {
+
+    reclaim::schedule(host, plan);
+    for group in plan.lost.iter().chain(&plan.creations).copied().filter(|group| host.store().log(*group).is_none()) {
         if host.is_stopping() {
             // Any core may have left a log that was to be set aside, in this replica's directory.
             return;
         }
-        if let Err(error) = create_replica(host, image, group).await {
+        if let Err(error) = create_replica(host, image, group).await
+            && !host.is_stopping()
+        {
             postpone_for_space(host, image, group, &error);
         }
     }
+
     let at_start = plan.changes.iter().filter(|_| plan.before.version == 0).map(|(group, _)| *group);
     let mut alone = Vec::new();
     walk(plan.creations.iter().copied().chain(at_start).collect(), &mut |group| {
@@ -265,28 +271,23 @@ fn describe(
     })
 }
 
-/// Gives a lost sole copy that is being reassigned a closed log from its segments. An added replica may have more
-/// records, so a recovery chooses between them.
-async fn reclaim_reassigned(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Result<(), StorageError> {
-    // The missing log may return with a dead drive.
-    let is_gone = host.settings().lost_dirs.is_empty() && !host.is_stopping();
-    let is_due = |info: &&PartitionInfo| is_gone && info.is_reassigning() && is_sole_copy(info, host.replicas().node);
-    let Some(info) = image.partition_of_group(group).filter(is_due) else { return Ok(()) };
-    let Some(descriptor) = describe(host, image, info, LogDescriptor::NEVER_VOTES) else { return Ok(()) };
-    host.store().reclaim_orphan(group, &descriptor, host.replicas().gate.orphans()).await.map(drop)
-}
-
+/// A lost replica gets at most a closed copy of its segments.
 async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Result<(), StorageError> {
     let (me, directory) = (host.replicas().node.0, host.directory_id());
     let Some(info) = image.partition_of_group(group) else { return Ok(()) };
+    if host.replicas().reconciler.borrow().reclaims.is_held(info) {
+        return Ok(());
+    }
+    if is_reclaiming(host, group) {
+        reclaim::copy(host, image, group).await?;
+    }
+
     let Some(votes_from) = info.may_open(me, directory) else { return Ok(()) };
     let Some(descriptor) = describe(host, image, info, votes_from) else { return Ok(()) };
     if info.is_recovered_from(me, directory) {
-        // No log survived. An operator has accepted that loss, or chose to continue without records.
-        let descriptor = LogDescriptor { incarnation: Incarnation::ZERO, ..descriptor };
-        let orphans = host.replicas().gate.orphans();
-        if !host.store().reclaim_orphan(group, &descriptor, orphans).await? {
-            lifecycle::create(host, group, descriptor).await?;
+        if host.store().log(group).is_none() {
+            // Nothing survived. An operator has accepted that loss, or chose to continue without records.
+            lifecycle::create(host, group, LogDescriptor { incarnation: Incarnation::ZERO, ..descriptor }).await?;
         }
         begin_incarnation(host, image, group);
         reopen(host, image, vec![group]).await;

@@ -13,6 +13,7 @@ use thalweg_storage::log::LogDescriptor;
 use thalweg_storage::store::Aside;
 use uuid::Uuid;
 
+use super::reclaim::Reclaims;
 use crate::replication::screening::{Foreign, judge};
 use crate::replication::walk;
 
@@ -90,6 +91,7 @@ pub(in crate::replication) struct Reconciler {
     lacks_space: bool,
     /// Missing replicas that may have existed before a recovery of the metadata. Each waits for another seat.
     distrusted: BTreeMap<GroupId, (Seat, Incarnation)>,
+    pub(super) reclaims: Reclaims,
 }
 
 impl Reconciler {
@@ -191,9 +193,14 @@ impl Reconciler {
         self.distrusted.keys().filter_map(report).collect()
     }
 
-    /// Includes the group in the next plan. Returns whether the shortage is new.
-    pub(super) fn postpone_for_space(&mut self, group: GroupId) -> bool {
+    /// Includes the group in the next plan.
+    pub(super) fn postpone(&mut self, group: GroupId) {
         self.postponed.insert(group);
+    }
+
+    /// Postpones the group. Returns whether the shortage is new.
+    pub(super) fn postpone_for_space(&mut self, group: GroupId) -> bool {
+        self.postpone(group);
         !std::mem::replace(&mut self.lacks_space, true)
     }
 

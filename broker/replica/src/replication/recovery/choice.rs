@@ -15,7 +15,7 @@ use crate::orders::remote::may_be_uploaded;
 /// What a node has of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Holding {
-    /// The node did not respond.
+    /// The node did not respond, or cannot tell yet.
     Unknown,
     Nothing,
     Log(LogEnd),
@@ -52,7 +52,7 @@ pub enum Refusal {
     Level,
     #[error("node {0} has no replica of the partition")]
     NoReplicaOn(i32),
-    #[error("node {0} does not respond: choose a node that is up")]
+    #[error("node {0} does not respond, or is still copying this replica back: wait, or choose a node that is up")]
     Unreachable(i32),
     #[error("no replica of the partition is reachable")]
     NoReplica,

@@ -37,7 +37,10 @@ const STORE_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// What this core has of a group. A fenced replica counts.
 pub fn holding(host: &impl ReplicaHost, group: GroupId) -> Holding {
-    let Some(log) = host.store().log(group) else { return Holding::Nothing };
+    let Some(log) = host.store().log(group) else {
+        // Its segments may have more records than any other replica.
+        return if reconcile::is_reclaiming(host, group) { Holding::Unknown } else { Holding::Nothing };
+    };
     if host.replicas().screening.foreign(group) == Some(Foreign::Partition) {
         // The log is about to be set aside.
         return Holding::Unknown;
