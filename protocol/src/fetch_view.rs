@@ -6,11 +6,12 @@
 use uuid::Uuid;
 
 use crate::fetch_response::{FLEXIBLE_FROM, TOPIC_IDS_FROM};
-use crate::types::{KafkaOffset, PartitionIndex, ProducerId};
+use crate::types::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerId};
 use crate::wire::{Reader, WireError};
 
 /// The versions that can be read.
 const VERSIONS: std::ops::RangeInclusive<i16> = 4..=18;
+const DIVERGING_EPOCH_TAG: u32 = 0;
 
 /// A fetch response: the bytes of a frame after its size.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +48,8 @@ pub struct FetchedPartition<'a> {
     pub aborted: AbortedTransactions<'a>,
     /// Whole batches, and possibly the beginning of one more.
     pub records: &'a [u8],
+    /// The last epoch that the log shares with the consumer, and its end, if the log lacks the consumer's last record.
+    pub divergence: Option<(LeaderEpoch, KafkaOffset)>,
 }
 
 impl<'a> FetchView<'a> {
@@ -143,9 +146,7 @@ impl<'a> FetchedPartitions<'a> {
             reader.i32()?; // The preferred read replica, which nobody here reads from.
         }
         let records = reader.bytes(flexible)?;
-        if flexible {
-            reader.skip_tags()?;
-        }
+        let divergence = if flexible { divergence_in_tags(reader)? } else { None };
         Ok(FetchedPartition {
             topic: self.topic,
             index,
@@ -155,8 +156,22 @@ impl<'a> FetchedPartitions<'a> {
             log_start_offset,
             aborted,
             records,
+            divergence,
         })
     }
+}
+
+fn divergence_in_tags(reader: &mut Reader<'_>) -> Result<Option<(LeaderEpoch, KafkaOffset)>, WireError> {
+    let mut divergence = None;
+    for _ in 0..reader.unsigned_varint()? {
+        let tag = reader.unsigned_varint()?;
+        let size = reader.unsigned_varint()?;
+        let mut field = Reader::new(reader.take(size as usize)?);
+        if tag == DIVERGING_EPOCH_TAG {
+            divergence = Some((LeaderEpoch(field.i32()?), KafkaOffset(field.i64()?)));
+        }
+    }
+    Ok(divergence)
 }
 
 impl<'a> Iterator for FetchedPartitions<'a> {
@@ -204,7 +219,9 @@ mod tests {
     #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
     use bytes::Bytes;
-    use kafka_protocol::messages::fetch_response::{AbortedTransaction, LeaderIdAndEpoch, PartitionData};
+    use kafka_protocol::messages::fetch_response::{
+        AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData,
+    };
     use kafka_protocol::messages::{BrokerId, ProducerId as MessageProducerId, TopicName};
     use kafka_protocol::protocol::StrBytes;
 
@@ -225,6 +242,7 @@ mod tests {
             data.aborted_transactions = Some(vec![aborted(5, 17), aborted(6, 18)]);
             if version >= 12 {
                 data.current_leader = LeaderIdAndEpoch::default().with_leader_id(BrokerId(2)).with_leader_epoch(8);
+                data.diverging_epoch = EpochEndOffset::default().with_epoch(3).with_end_offset(40);
             }
         }
         let records = if records.is_empty() { Vec::new() } else { vec![Bytes::from_static(records)] };
@@ -258,6 +276,8 @@ mod tests {
                 |name, id| if version >= 13 { TopicView::Id(Uuid::from_u128(id)) } else { TopicView::Name(name) };
             assert_eq!(partitions[1].topic, topic(b"a", 1));
             assert_eq!(partitions[2].topic, topic(b"b", 3));
+            assert_eq!(partitions[0].divergence, None);
+            assert_eq!(partitions[1].divergence, (version >= 12).then_some((LeaderEpoch(3), KafkaOffset(40))));
             assert_eq!((partitions[2].error_code, partitions[2].high_watermark.0), (2, 1002));
             assert_eq!(partitions[2].last_stable_offset.0, 900);
             assert_eq!(partitions[0].log_start_offset.0, if version >= 5 { 7 } else { -1 });

@@ -256,6 +256,10 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
         return Ok(Found::None(offsets, Outcome::Redirected(node)));
     }
     if let Some((epoch, end)) = partition.divergence(LeaderEpoch(wanted.last_fetched_epoch), from) {
+        // A response cannot name an unknown epoch, so it would look empty.
+        if epoch == LeaderEpoch::NONE {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
         return Ok(Found::None(offsets, Outcome::Diverged(epoch, end)));
     }
     partition.check_offset(from)?;
