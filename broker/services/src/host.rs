@@ -14,6 +14,7 @@ use thalweg_protocol::ErrorCode;
 
 use crate::hooks::Hooks;
 use crate::http::Brake;
+use crate::http::LoginError;
 use crate::schemas::Schemas;
 use crate::{Caller, Sockets};
 
@@ -51,7 +52,13 @@ pub trait Host: Send + Sync {
     fn principal_of(&self, listener: usize, certificate: Option<&CertificateDer<'_>>) -> Result<Principal, String>;
 
     /// Checks credentials by the listener's SASL mechanisms, and audits the result. Blocks.
-    fn log_in(&self, service: &str, listener: usize, address: SocketAddr, credentials: &Credentials) -> Option<Login>;
+    fn log_in(
+        &self,
+        service: &str,
+        listener: usize,
+        address: SocketAddr,
+        credentials: &Credentials,
+    ) -> Result<Login, LoginError>;
 
     /// Keys for signing a user's sessions, which all nodes share. They change with the user's password, and there are
     /// none for an unknown user. The first one signs.

@@ -15,6 +15,7 @@ use thalweg_protocol::audit::Actor;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_service::hooks::Hooks;
 use thalweg_service::http::Brake;
+use thalweg_service::http::LoginError;
 use thalweg_service::schemas::Schemas;
 use thalweg_service::{Caller, Credentials, Denial, Event, Host, Login, Sockets};
 
@@ -71,15 +72,21 @@ impl Host for Shared {
         self.tls.of(listener).map_or(Ok(Principal::anonymous()), |tls| tls.principal(certificate))
     }
 
-    fn log_in(&self, service: &str, listener: usize, address: SocketAddr, credentials: &Credentials) -> Option<Login> {
+    fn log_in(
+        &self,
+        service: &str,
+        listener: usize,
+        address: SocketAddr,
+        credentials: &Credentials,
+    ) -> Result<Login, LoginError> {
         let login = login::check(self, listener, credentials);
         let (scheme, claimed) = match credentials {
             Credentials::Password { user, .. } => ("basic", user.as_str()),
             Credentials::Bearer(_) => ("bearer", ""),
         };
         let (principal, entry) = match &login {
-            Some(Login { principal, .. }) => (principal.clone(), Entry::login("login.http", principal)),
-            None => {
+            Ok(Login { principal, .. }) => (principal.clone(), Entry::login("login.http", principal)),
+            Err(_) => {
                 self.metrics.authentications_failed.add(1);
                 let entry = Entry::new("login.http", "user", claimed).result(ErrorCode::SaslAuthenticationFailed);
                 (Principal::anonymous(), entry)

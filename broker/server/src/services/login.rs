@@ -6,22 +6,24 @@ use thalweg_model::security::Principal;
 use thalweg_model::security::sasl::{ListenerSasl, Mechanism};
 use thalweg_model::security::secrets::SecretKeys;
 use thalweg_protocol::scram::{self, Credential};
+use thalweg_service::http::LoginError;
 use thalweg_service::{Credentials, Login};
 
 use crate::cores::Shared;
 use crate::security::sasl::check_token;
 
-pub(super) fn check(shared: &Shared, listener: usize, credentials: &Credentials) -> Option<Login> {
+pub(super) fn check(shared: &Shared, listener: usize, credentials: &Credentials) -> Result<Login, LoginError> {
     let (config, image) = (shared.services.config.load_full(), shared.services.image.load_full());
-    let sasl = config.sasl.of(listener)?;
+    let sasl = config.sasl.of(listener).ok_or(LoginError::Invalid)?;
     match credentials {
         Credentials::Password { user, password } => knows(sasl, &image, &config.secret_keys, user, password)
-            .then(|| Login { principal: Principal::user(user.as_str()), expires_ms: None }),
+            .then(|| Login { principal: Principal::user(user.as_str()), expires_ms: None })
+            .ok_or(LoginError::Invalid),
         Credentials::Bearer(token) => {
-            sasl.session_of(Mechanism::OAuthBearer)?;
+            sasl.session_of(Mechanism::OAuthBearer).ok_or(LoginError::Invalid)?;
             let now_ms = shared.clock.date().0;
             let claims = check_token(&sasl.bearer, token, &shared.provider_keys, now_ms)?;
-            Some(Login { principal: claims.principal, expires_ms: Some(claims.expires_ms) })
+            Ok(Login { principal: claims.principal, expires_ms: Some(claims.expires_ms) })
         }
     }
 }

@@ -144,7 +144,7 @@ impl From<BodyError> for Error {
 impl From<LoginError> for Error {
     fn from(error: LoginError) -> Self {
         match error {
-            LoginError::Starting => Code::Unavailable.because(error),
+            LoginError::Starting | LoginError::NoKeys => Code::Unavailable.because(error),
             LoginError::Braked { .. } => Code::TooManyRequests.because(error),
             LoginError::Missing | LoginError::Malformed | LoginError::Invalid => Code::Unauthenticated.because(error),
         }

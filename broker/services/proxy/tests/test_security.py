@@ -95,6 +95,19 @@ def test_a_request_needs_tls_and_a_password_or_a_token(nodes, keys, topic):
     assert topic in ok(stranger.get("/topics", headers=bearer("alice", 3600)))
 
 
+def test_a_token_is_not_called_invalid_before_the_providers_keys_are_loaded(keys):
+    provider = {
+        "sasl.enabled.mechanisms": "OAUTHBEARER",
+        "sasl.oauthbearer.jwks.endpoint.url": "http://127.0.3.4:9901/nobody-listens",
+        "sasl.oauthbearer.expected.issuer": "provider",
+        "sasl.oauthbearer.expected.audience": "kafka",
+    }
+    with single("127.0.3.4", secured(keys, "SASL_SSL") | provider) as node:
+        assert refusal(over_tls(node, keys).get("/topics", headers=bearer("alice", 3600))) == 50301
+        registry = Api(f"https://{node.host}:8081", verify=str(keys / "ca.pem"))
+        assert registry.get("/subjects", headers=bearer("alice", 3600)).status_code == 503
+
+
 def test_a_certificate_names_its_user(keys):
     with single("127.0.3.4", secured(keys, "SSL") | {"ssl.client.auth": "required"}) as node:
         node.thalweg("acl grant User:CN=carol --topic own --operation all")

@@ -124,7 +124,7 @@ impl From<Failure> for Error {
 impl From<LoginError> for Error {
     fn from(error: LoginError) -> Self {
         match error {
-            LoginError::Starting => Code::Busy.because(error),
+            LoginError::Starting | LoginError::NoKeys => Code::Busy.because(error),
             LoginError::Braked { .. } => Code::TooManyLogins.because(error),
             LoginError::Missing | LoginError::Malformed | LoginError::Invalid => Code::Unauthenticated.because(error),
         }

@@ -20,6 +20,8 @@ const LOGIN_LIFETIME: Duration = Duration::from_secs(60);
 pub enum LoginError {
     #[error("This node is starting. Try again, or another node.")]
     Starting,
+    #[error("This node has not loaded the keys that verify tokens. Try again, or another node.")]
+    NoKeys,
     #[error("Unauthorized: send a user and password by HTTP basic, or a bearer token.")]
     Missing,
     #[error("Unauthorized: the header Authorization is neither Basic nor Bearer.")]
@@ -88,15 +90,15 @@ impl Logins {
         }
 
         let login = host.log_in(self.service, self.listener, *address, credentials);
-        if let (Some(_), Some((name, from))) = (&login, &braked) {
+        if let (Ok(_), Some((name, from))) = (&login, &braked) {
             host.brake().succeed(name, *from);
         }
         if verdicts.len() >= 2 * LOGINS_CACHED_MAX {
             let valid = verdicts.drain().filter(|(_, is_valid)| *is_valid).take(LOGINS_CACHED_MAX).collect();
             *verdicts = valid;
         }
-        verdicts.insert((*digest, address.ip()), login.is_some());
-        login.ok_or(LoginError::Invalid)
+        verdicts.insert((*digest, address.ip()), login.is_ok());
+        login
     }
 
     fn recent(&self) -> MutexGuard<'_, HashMap<(HeaderDigest, IpAddr), Recent>> {

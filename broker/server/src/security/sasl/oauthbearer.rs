@@ -8,6 +8,7 @@ mod provider;
 
 use thalweg_model::security::Principal;
 use thalweg_model::security::sasl::{BearerRules, Provider, Refusal};
+use thalweg_service::http::LoginError;
 use thalweg_service::jwt::Token;
 
 pub use self::provider::ProviderKeys;
@@ -63,8 +64,16 @@ pub(super) fn authenticate(
 }
 
 /// The claims of a valid token that came without a SASL exchange.
-pub(crate) fn check_token(rules: &BearerRules, token: &str, keys: &ProviderKeys, now_ms: i64) -> Option<Claims> {
-    check(rules, token, keys, now_ms).inspect_err(|flaw| tracing::info!(?flaw, "a token is refused")).ok()
+pub(crate) fn check_token(
+    rules: &BearerRules,
+    token: &str,
+    keys: &ProviderKeys,
+    now_ms: i64,
+) -> Result<Claims, LoginError> {
+    check(rules, token, keys, now_ms).map_err(|flaw| {
+        tracing::info!(?flaw, "a token is refused");
+        if flaw == Flaw::Unknown { LoginError::NoKeys } else { LoginError::Invalid }
+    })
 }
 
 fn check(rules: &BearerRules, token: &str, keys: &ProviderKeys, now_ms: i64) -> Result<Claims, Flaw> {

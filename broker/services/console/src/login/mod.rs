@@ -197,7 +197,7 @@ async fn check_password(visit: &Visit, user: &str, password: &str) -> Result<Str
     let credentials = Credentials::Password { user: user.to_owned(), password: password.to_owned() };
     let (host, listener, address) = (broker.clone(), settings.security_listener, visit.caller.address);
     let login = logins.passwords.run(move || host.host().log_in(crate::NAME, listener, address, &credentials)).await;
-    if let Some(cookie) = login.and(cookie) {
+    if let Some(cookie) = login.ok().and(cookie) {
         return Ok(cookie);
     }
     tokio::time::sleep(broker.host().config().sasl.failure_delay).await;
