@@ -27,6 +27,6 @@ pub(crate) const INSTANCE_PARTITIONS_MAX: usize = 10_000;
 /// An event's id has an offset for each.
 pub(crate) const STREAM_PARTITIONS_MAX: usize = 1000;
 
-/// Requests for metadata, settings, groups and ACLs that run at once.
+/// Reads of metadata, settings, groups and ACLs that run at once. As many changes run beside them.
 pub(crate) const CLUSTER_CALLS_MAX: usize = 8;
 pub(crate) const TENDING_INTERVAL: Duration = Duration::from_secs(1);

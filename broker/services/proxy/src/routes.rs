@@ -38,6 +38,13 @@ pub(crate) enum Kind {
     Cluster,
 }
 
+impl Route {
+    /// For an instance: whether it changes the partitions or the positions to read, or ends the instance.
+    pub(crate) fn redirects(&self) -> bool {
+        self.method != "GET" && !self.path.ends_with("/offsets")
+    }
+}
+
 impl Kind {
     pub(crate) const fn has_records(self) -> bool {
         matches!(self, Self::Records | Self::RecordStream | Self::AnyBody)

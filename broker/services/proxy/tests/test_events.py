@@ -1,5 +1,7 @@
 """Server-sent events."""
 
+from datetime import UTC, datetime, timedelta
+
 from api import ok, refusal, unique
 from waiting import PATIENCE_SECONDS
 
@@ -40,6 +42,23 @@ def test_a_stream_begins_at_a_time(api):
         assert events.values(1) == ["in\n\n2022"]
 
 
+def test_a_stream_that_begins_at_a_time_gets_an_open_transaction(api, kafka, topic):
+    producer = kafka.producer({"transactional.id": unique()})
+    producer.list_topics(topic, PATIENCE_SECONDS)
+    producer.init_transactions(PATIENCE_SECONDS)
+    producer.begin_transaction()
+    producer.produce(topic, "1")
+    producer.flush(PATIENCE_SECONDS)
+    api.fill(topic, [2])
+
+    earlier = datetime.now(UTC) - timedelta(hours=1)
+    with api.events(topic, f"from={earlier:%Y-%m-%dT%H:%M:%SZ}") as events:
+        producer.commit_transaction(PATIENCE_SECONDS)
+        api.fill(topic, [3])
+        assert events.values(1) == [1]
+        assert events.values(2) == [2, 3]
+
+
 def test_aborted_transactions_are_hidden(api, kafka, topic):
     producer = kafka.producer({"transactional.id": unique()})
     producer.list_topics(topic, PATIENCE_SECONDS)
@@ -75,5 +94,5 @@ def test_a_stream_follows_its_topic_from_growth_to_deletion(api, topic):
 
 def test_a_bad_request_opens_no_stream(api, topic):
     assert refusal(api.get(f"/topics/{unique()}/events")) == 40403
-    for query in ["from=sideways", "format=xml", "last_event_id=17"]:
+    for query in ["from=sideways", "format=xml", "last_event_id=17", "last_event_id=17:3.-1"]:
         assert refusal(api.get(f"/topics/{topic}/events?{query}")) == 400

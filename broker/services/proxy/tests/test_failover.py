@@ -108,6 +108,22 @@ def test_a_frozen_node_gives_up_an_instance_that_was_created_again():
         eventually(lambda: first.api.get(f"{original.path}/assignments").json() == {"partitions": []})
 
 
+def test_a_change_that_waits_at_a_frozen_node_reaches_the_successor():
+    with three("127.0.5", {}) as (first, second, _):
+        topic = second.api.new_topic()
+        original = Instance(first.api, unique(), "one")
+        ok(original.create({}))
+
+        first.process.send_signal(signal.SIGSTOP)
+        successor = original.through(second.api)
+        eventually(lambda: successor.poll().status_code == 404)
+        ok(successor.create({}))
+        threading.Timer(1, first.process.send_signal, [signal.SIGCONT]).start()
+        original.tell("subscription", topics=[topic])
+
+        assert ok(second.api.get(f"{successor.path}/subscription")) == {"topics": [topic]}
+
+
 def test_an_offline_partition_leaves_memory_for_other_topics():
     with three("127.0.6", {"thalweg.proxy.memory.bytes": 128 << 20}) as (first, _, third):
         api = first.api

@@ -1,10 +1,11 @@
 """The manual's limits, and the metrics that show their use."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from api import Instance, ok, place, refusal, unique
+from api import MANUAL_COMMITS, Instance, ok, place, refusal, unique
 from nodes import single
 from waiting import eventually
 
@@ -76,6 +77,20 @@ def test_large_records_come_alone_and_a_huge_one_is_omitted(node, api):
         instance.take(3 - len(first))
         assert list(map(len, instance.values(1))) == [2 * MIB]
         assert instance.values(2) == [{"@omitted": 17 * MIB}, 1]
+
+
+def test_a_full_budget_does_not_look_like_the_end_of_a_topic():
+    with single("127.0.2.2", {"thalweg.proxy.memory.bytes": 128 * MIB}) as node:
+        topic = node.api.new_topic()
+        node.kafka.store(topic, *[b"x" * 900_000] * 2)
+        instances = [Instance(node.api, unique(), "one") for _ in range(60)]
+        for instance in instances:
+            ok(instance.create({"format": "binary"} | MANUAL_COMMITS))
+            instance.tell("assignments", partitions=place(topic))
+
+        with ThreadPoolExecutor(len(instances)) as pool:
+            for response in pool.map(lambda instance: instance.poll(timeout=1), instances):
+                assert response.json() if response.ok else refusal(response) == 50301
 
 
 def test_an_idle_instance_ends_without_committing_its_last_page():

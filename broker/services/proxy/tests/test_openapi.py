@@ -139,6 +139,10 @@ def change_acls(contract, topic):
     contract.call("post", path, rule | {"operation": "READ"})
     contract.call("post", path + ":batch", {"data": [rule | {"operation": "WRITE"}]})
     eventually(lambda: len(contract.call("get", path, params=rule)["data"]) == 2)
+    assert (
+        contract.api.delete(f"{contract.api.v3}/acls", params=rule | {"operation": "READ", "principal": ""}).status_code
+        == 400
+    )
     assert column(contract.call("delete", path, params=rule | {"operation": "READ"})["data"], "operation") == ["READ"]
 
 

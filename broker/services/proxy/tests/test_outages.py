@@ -131,3 +131,18 @@ def test_a_lasting_outage_holds_up_no_other_partition_and_its_report_ends(api, t
             instance.tell("positions", offsets=place(healthy, offset=0))
             assert instance.values(2, timeout=10_000) == ["old", "next"]
         eventually(lambda: instance.poll(timeout=100).ok)
+
+
+def test_a_lost_quorum_fails_a_last_commit_and_the_list_of_groups(nodes, api):
+    with api.instance(api.new_topic_on(1)) as instance:
+        assert await_records(instance) == ["old"]
+        for node in nodes[1:]:
+            node.kill()
+        try:
+            assert refusal(api.delete(instance.path)) == 50301
+
+            eventually(lambda: "no coordinator" in api.get(f"{api.v3}/consumer-groups").text)
+        finally:
+            for node in nodes[1:]:
+                node.start()
+    eventually(lambda: instance.group in api.get(f"{api.v3}/consumer-groups").text)

@@ -169,6 +169,12 @@ async fn create_all(call: &Call, acls: &[Acl<String>]) -> Result<Reply> {
 
 /// The query must spell out each enumeration, so a bare request deletes nothing.
 pub(crate) async fn delete(call: &Call) -> Result<Reply> {
+    // A script's unset variable would widen the filter.
+    if let Some(field) = FILTER_FIELDS.iter().find(|field| call.query_values(field).any(|value| value.is_empty())) {
+        return Err(
+            Code::BadRequest.because(format_args!("{field} is empty. Give it a value, or leave it out to match all."))
+        );
+    }
     let request = DeleteAclsRequest::default().with_filters(vec![filter_in(call, "")?]);
     let mut listing = Listing::list(call, "KafkaAcl");
     for result in call.client().call(To::Any, &request).await?.filter_results {

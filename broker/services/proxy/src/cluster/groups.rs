@@ -7,11 +7,14 @@ use thalweg_admin::groups::{all, of_node};
 use thalweg_client::Brokers as _;
 use thalweg_client::coordinator::Key;
 use thalweg_client::driver::Client;
+use thalweg_model::internal_topics::OFFSETS_TOPIC;
 
 use super::listing::{Address, Listing, not_found};
 use super::partitions;
+use crate::NAME;
 use crate::error::{Code, Error, Result, retrying};
 use crate::http::{Call, Reply};
+use crate::limits::NODE_TIMEOUT;
 
 fn address(call: &Call, group: &Described) -> Address {
     Address::of_cluster(call).child("consumer-group", &group.group)
@@ -27,10 +30,27 @@ async fn group_in(call: &Call, client: &mut Client) -> Result<Described> {
     Ok(membership::describe(client, &listed).await?)
 }
 
+/// No node lists the groups that have no coordinator. The caller need not have a right to their topic.
+async fn require_coordinators(call: &Call) -> Result<()> {
+    let broker = &call.proxy.broker;
+    if broker.host().image().topic(OFFSETS_TOPIC).is_none() {
+        return Ok(());
+    }
+    let topic = broker.own_client(NAME, NODE_TIMEOUT).topic(OFFSETS_TOPIC).await?;
+    if topic.partitions.iter().any(|partition| partition.leader.is_none()) {
+        return Err(
+            Code::Unavailable.because("Some groups have no coordinator, so the list would lack them. Try again.")
+        );
+    }
+    Ok(())
+}
+
 /// Those that the caller may describe.
-async fn all_groups(client: &mut Client) -> Result<Vec<Described>> {
+async fn all_groups(call: &Call, client: &mut Client) -> Result<Vec<Described>> {
+    let all = all(client).await?;
+    require_coordinators(call).await?;
     let mut groups = Vec::new();
-    for listed in all(client).await? {
+    for listed in all {
         match membership::describe(client, &listed).await.map_err(Error::from) {
             Err(error) if matches!(error.code, Code::Denied | Code::NotFound) => {}
             described => groups.push(described?),
@@ -49,8 +69,11 @@ fn constant(word: &str) -> String {
 
 pub(crate) async fn get(call: &Call) -> Result<Reply> {
     let client = &mut call.client();
-    let groups =
-        if call.given("group").is_some() { vec![group_in(call, client).await?] } else { all_groups(client).await? };
+    let groups = if call.given("group").is_some() {
+        vec![group_in(call, client).await?]
+    } else {
+        all_groups(call, client).await?
+    };
     let mut listing = Listing::new(call, "KafkaConsumerGroup", "group");
     for group in &groups {
         let address = address(call, group);

@@ -5,6 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use thalweg_client::fetch::Position;
+use thalweg_client::metadata::known;
 use thalweg_client::offsets::Moment;
 use thalweg_model::metadata::Topic;
 use thalweg_model::security::acl::{Operation, ResourceType};
@@ -18,16 +20,16 @@ use super::{Place, Positions, render};
 use crate::error::{Code, Error, Result, retrying};
 use crate::formats::{Format, json, parse_time};
 use crate::http::{Call, Outlet, Reply};
-use crate::limits::{PAGE_BYTES_MAX, PAGE_RECORDS_MAX, STREAM_PARTITIONS_MAX};
+use crate::limits::{PAGE_BYTES_MAX, PAGE_RECORDS_MAX, RETRYING_TIME_MAX, STREAM_PARTITIONS_MAX};
 
 /// It keeps load balancers from closing a quiet stream. The login is checked as often.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-const OFFSET_TEXT_BYTES_MAX: usize = 20;
+const POSITION_TEXT_BYTES_MAX: usize = 31;
 
-/// `TOPIC:OFFSET,OFFSET,…`: the start of the topic's id, and the next offset of each partition.
+/// `TOPIC:OFFSET.EPOCH,…`: the start of the topic's id, and each partition's position. An unknown epoch is left out.
 struct EventId {
     topic: u32,
-    offsets: Vec<i64>,
+    positions: Vec<Position>,
 }
 
 struct Stream {
@@ -39,19 +41,28 @@ struct Stream {
 
 impl EventId {
     fn parse(text: &str) -> Option<Self> {
-        let (topic, offsets) = text.split_once(':')?;
-        let offsets = offsets.split(',').map(|offset| offset.parse().ok().filter(|offset| *offset >= 0));
-        Some(Self { topic: u32::from_str_radix(topic, 16).ok()?, offsets: offsets.collect::<Option<_>>()? })
+        let (topic, positions) = text.split_once(':')?;
+        let positions = positions.split(',').map(parse_position).collect::<Option<_>>()?;
+        Some(Self { topic: u32::from_str_radix(topic, 16).ok()?, positions })
     }
+}
+
+fn parse_position(text: &str) -> Option<Position> {
+    let (offset, epoch) = match text.split_once('.') {
+        Some((offset, epoch)) => (offset, Some(known(epoch.parse::<i32>().ok()?)?)),
+        None => (text, None),
+    };
+    Some(Position { offset: known(offset.parse::<i64>().ok()?)?, epoch })
 }
 
 impl Display for EventId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:08x}", self.topic)?;
-        self.offsets
-            .iter()
-            .enumerate()
-            .try_for_each(|(index, offset)| write!(f, "{}{offset}", if index == 0 { ':' } else { ',' }))
+        for (index, Position { offset, epoch }) in self.positions.iter().enumerate() {
+            write!(f, "{}{offset}", if index == 0 { ':' } else { ',' })?;
+            epoch.map_or(Ok(()), |epoch| write!(f, ".{epoch}"))?;
+        }
+        Ok(())
     }
 }
 
@@ -114,7 +125,7 @@ impl Stream {
             format: call.query("format")?.unwrap_or(Format::Json),
             reader: Reader::new(&call.proxy, &call.caller, Start::At(Moment::Earliest), read_committed),
             // All records of a topic that was created again are unread.
-            id: last.filter(|last| last.topic == topic).unwrap_or(EventId { topic, offsets: Vec::new() }),
+            id: last.filter(|last| last.topic == topic).unwrap_or(EventId { topic, positions: Vec::new() }),
         };
         stream.follow_topic()?;
         if !is_resumed {
@@ -128,14 +139,15 @@ impl Stream {
         places.iter().for_each(|place| self.reader.seek(place, Start::At(moment)));
         let look_up = async || {
             self.reader.route().await?;
-            let known = self.reader.positions();
-            if known.len() == places.len() {
-                Ok(known)
-            } else {
-                Err(Code::Unavailable.because("A partition has no leader. Try again."))
+            let found = self.reader.positions();
+            if found.len() == places.len() {
+                return Ok(found);
             }
+            let unknown = || Code::Unavailable.because("No leader has reported a partition's offset. Try again.");
+            Err(self.reader.hindrance().unwrap_or_else(unknown))
         };
-        self.id.offsets = retrying(look_up).await?.into_values().collect();
+        let offsets = retrying(look_up).await?.into_values();
+        self.id.positions = offsets.map(|offset| Position { offset, epoch: None }).collect();
         Ok(())
     }
 
@@ -153,10 +165,11 @@ impl Stream {
         if self.reader.places().count() == topic.partitions.len() {
             return Ok(());
         }
-        self.id.offsets.resize(topic.partitions.len(), 0);
-        let positions: Positions =
-            (0..).zip(&self.id.offsets).map(|(index, offset)| (Place::new(&topic.name, index), *offset)).collect();
-        self.reader.assign(positions.keys().cloned().collect(), &positions)
+        self.id.positions.resize(topic.partitions.len(), Position { offset: 0, epoch: None });
+        let places: Vec<_> = (0..).take(topic.partitions.len()).map(|index| Place::new(&topic.name, index)).collect();
+        self.reader.assign(places.clone(), &Positions::new())?;
+        places.iter().zip(&self.id.positions).for_each(|(place, position)| self.reader.resume(place, *position));
+        Ok(())
     }
 
     async fn run(&mut self, outlet: &Outlet) -> Result<()> {
@@ -184,9 +197,10 @@ impl Stream {
     }
 
     async fn next_events(&mut self) -> Result<Vec<u8>> {
-        let records = PAGE_RECORDS_MAX.min(PAGE_BYTES_MAX / (OFFSET_TEXT_BYTES_MAX * self.id.offsets.len()));
+        let records = PAGE_RECORDS_MAX.min(PAGE_BYTES_MAX / (POSITION_TEXT_BYTES_MAX * self.id.positions.len()));
         let page = self.reader.peek(Room { bytes: PAGE_BYTES_MAX / 4, records })?;
-        if let Some(error) = self.reader.lasting_hindrance().filter(|_| page.is_empty()) {
+        let outage = self.reader.lasting_hindrance().or_else(|| self.reader.starvation(RETRYING_TIME_MAX));
+        if let Some(error) = outage.filter(|_| page.is_empty()) {
             return Err(error);
         }
 
@@ -195,8 +209,8 @@ impl Stream {
         let mut events = Vec::new();
         for (found, line) in page.iter().zip(lines) {
             self.reader.advance(&found.place, found.next);
-            if let Some(offset) = self.id.offsets.get_mut(found.place.partition.unsigned_abs() as usize) {
-                *offset = found.next;
+            if let Some(position) = self.id.positions.get_mut(found.place.partition.unsigned_abs() as usize) {
+                *position = found.next;
             }
             events.extend_from_slice(format!("id: {}\ndata: ", self.id).as_bytes());
             events.extend_from_slice(&line);

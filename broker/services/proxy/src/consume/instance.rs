@@ -1,9 +1,11 @@
 //! A consumer instance: its partitions, the pages that it has delivered, and its commits.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use thalweg_client::fetch::Position;
 use thalweg_client::group::{Commit, Participant};
 use thalweg_client::offsets::Moment;
 use thalweg_protocol::relay::{Birth, OfferId};
@@ -67,7 +69,7 @@ pub(super) enum Standing {
 struct Offer {
     /// Its page's number, so a late acceptance for an earlier instance matches no offer.
     id: OfferId,
-    ends: Positions,
+    ends: BTreeMap<Place, Position>,
 }
 
 /// The pages that a commit covers.
@@ -153,19 +155,25 @@ impl Instance {
     }
 
     /// For partitions that are given up. A failure leaves their records to be read again.
-    pub(super) async fn try_automatic_commit(&self, state: &mut State, cover: Cover) {
-        if let Err(error) = self.commit_if_automatic(state, cover).await {
-            tracing::warn!(
-                group = self.group,
-                why = error.message,
-                "the proxy cannot commit, so records will be read again"
-            );
+    pub(super) async fn commit_at_end(&self, state: &mut State, cover: Cover) -> Result<()> {
+        let Err(error) = self.commit_if_automatic(state, cover).await else { return Ok(()) };
+        tracing::warn!(
+            group = self.group,
+            why = error.message,
+            "the proxy cannot commit, so records will be read again"
+        );
+        // In a rebalance, clients must expect that.
+        if error.code == Code::WrongState {
+            return Ok(());
         }
+        Err(error.within(
+            "The partitions are given up, but their last records will come again, because the commit has failed",
+        ))
     }
 
     /// Until the member has joined again.
     pub(super) async fn stop_reading(&self, state: &mut State, standing: Standing) {
-        self.try_automatic_commit(state, state.usual_cover()).await;
+        drop(self.commit_at_end(state, state.usual_cover()).await);
         if matches!(state.standing, Standing::Settled(_) | Standing::Rebalancing) {
             state.standing = standing;
         }
@@ -176,21 +184,23 @@ impl Instance {
         self.state.try_lock().is_ok_and(|state| matches!(state.standing, Standing::Joining))
     }
 
-    /// Gives up all partitions, and leaves the group.
-    pub(super) async fn release(&self, state: &mut State, cover: Cover) {
-        self.try_automatic_commit(state, cover).await;
+    /// Gives up all partitions, and leaves the group, also if the commit fails.
+    pub(super) async fn release(&self, state: &mut State, cover: Cover) -> Result<()> {
+        let committed = self.commit_at_end(state, cover).await;
         drop(state.take_over(Vec::new(), &Positions::new()));
         state.standing = Standing::Settled(Participant::new(state.reader.client(), &self.group));
         if let Some(membership) = state.membership.take() {
             membership.leave().await;
         }
+        committed
     }
 
-    pub(super) async fn close(&self, cover: Cover) {
-        let Ok(mut state) = self.lock().await else { return };
-        self.release(&mut state, cover).await;
+    pub(super) async fn close(&self, cover: Cover) -> Result<()> {
+        let Ok(mut state) = self.lock().await else { return Ok(()) };
+        let committed = self.release(&mut state, cover).await;
         state.standing = Standing::Closed;
         self.bell.notify_waiters();
+        committed
     }
 }
 

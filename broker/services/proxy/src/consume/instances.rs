@@ -53,7 +53,7 @@ impl Instances {
 
     pub(super) fn close_replaced(&self, name: &InstanceName) {
         if let Some(earlier) = self.remove(name) {
-            spawn_local(async move { earlier.close(Cover::Nothing).await });
+            spawn_local(async move { drop(earlier.close(Cover::Nothing).await) });
         }
     }
 
@@ -64,7 +64,7 @@ impl Instances {
     pub(crate) fn close_idle(&self, timeout: Duration) {
         for (_, idle) in self.0.borrow_mut().extract_if(|_, instance| instance.used.get().elapsed() > timeout) {
             // Its polls have committed the confirmed pages. A further commit could set a successor's offsets back.
-            spawn_local(async move { idle.close(Cover::Nothing).await });
+            spawn_local(async move { drop(idle.close(Cover::Nothing).await) });
         }
     }
 }
@@ -157,12 +157,11 @@ pub(crate) async fn create(call: &Call) -> Result<Reply> {
 /// It goes on if the client leaves.
 pub(crate) async fn delete(call: &Call) -> Result<Reply> {
     let instance = call.proxy.instances.remove(&name_in(call)).ok_or_else(absent)?;
-    let (ending, has_ended) = oneshot::channel::<()>();
+    let (ending, has_ended) = oneshot::channel();
     spawn_local(async move {
         let cover = instance.lock().await.map_or(Cover::Confirmed, |state| state.usual_cover());
-        instance.close(cover).await;
-        drop(ending);
+        drop(ending.send(instance.close(cover).await));
     });
-    let _ = has_ended.await;
+    has_ended.await.map_err(|_| absent())??;
     Ok(Reply::empty(204))
 }

@@ -2,15 +2,17 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use thalweg_client::driver::{Client, Connection, Fetched};
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_service::tasks::Task;
 use tokio::sync::Notify;
 
+use super::routing::PAUSE;
 use crate::budget::{Budget, Held};
-use crate::error::Result;
+use crate::error::{Error, Result};
+use crate::limits::RETRYING_TIME_MAX;
 
 /// The first with topic ids, so no offset is used in a topic that was created again.
 const FETCH_VERSION: i16 = 13;
@@ -24,6 +26,7 @@ const SHELF_LIFE: Duration = Duration::from_secs(3);
 pub(super) enum Pace {
     /// Records may be there already. The leader responds at once.
     Prompt,
+    /// The leader has sent all that it can, and responds when it has more.
     Waiting,
 }
 
@@ -32,6 +35,8 @@ pub(super) enum Fetch {
     #[default]
     Idle,
     Running(Pace),
+    /// It waits for room in the memory's budget, which has refused it with this error.
+    Crowded(Error),
     Done(Result<Rc<Response>>),
 }
 
@@ -39,6 +44,9 @@ pub(super) struct Response {
     pub(super) fetched: Fetched,
     _memory: Held,
 }
+
+/// The budget's refusal.
+struct NoRoom(Error);
 
 /// The parts of a reader that its lanes use.
 pub(super) struct Means {
@@ -92,13 +100,37 @@ impl Shared {
         means: &Means,
         leader: i32,
         request: FetchRequest,
-        pace: Pace,
+        mut pace: Pace,
         page_bytes: usize,
     ) -> Result<Response> {
+        let began = Instant::now();
+        let mut request = request.with_min_bytes(1);
+        loop {
+            let refusal = match self.ask_once(means, leader, &mut request, pace, page_bytes).await? {
+                Ok(response) => return Ok(response),
+                Err(NoRoom(refusal)) if began.elapsed() > RETRYING_TIME_MAX => return Err(refusal),
+                Err(NoRoom(refusal)) => refusal,
+            };
+            self.fetch.replace(Fetch::Crowded(refusal));
+            tokio::time::sleep(PAUSE).await;
+            pace = Pace::Prompt;
+        }
+    }
+
+    async fn ask_once(
+        &self,
+        means: &Means,
+        leader: i32,
+        request: &mut FetchRequest,
+        pace: Pace,
+        page_bytes: usize,
+    ) -> Result<Result<Response, NoRoom>> {
         let (wait_ms, bytes_max) = match pace {
             Pace::Prompt => (0, page_bytes.max(WAITING_BYTES_MAX)),
             Pace::Waiting => (WAIT_MS, WAITING_BYTES_MAX),
         };
+        request.max_wait_ms = wait_ms;
+        request.max_bytes = i32::try_from(bytes_max).unwrap_or(i32::MAX);
         let connection = match self.connection.take().filter(|open| !open.is_closed()) {
             Some(open) => open,
             None => means.client.open(leader).await?,
@@ -107,14 +139,13 @@ impl Shared {
             tokio::time::sleep(connection.throttled_for()).await;
         }
 
-        let reserved = means.memory.take(if pace == Pace::Prompt { bytes_max } else { 0 })?;
-        let request = request
-            .with_min_bytes(1)
-            .with_max_wait_ms(wait_ms)
-            .with_max_bytes(i32::try_from(bytes_max).unwrap_or(i32::MAX));
-        let fetched = connection.fetch(&request, FETCH_VERSION).await?;
+        let fetched = match means.memory.take(if pace == Pace::Prompt { bytes_max } else { 0 }) {
+            Ok(_reserved) => Ok(connection.fetch(request, FETCH_VERSION).await?),
+            Err(refusal) => Err(refusal),
+        };
         self.connection.replace(Some(connection));
-        drop(reserved);
-        Ok(Response { _memory: means.memory.take(fetched.frame().len())?, fetched })
+        let kept =
+            fetched.and_then(|fetched| Ok(Response { _memory: means.memory.take(fetched.frame().len())?, fetched }));
+        Ok(kept.map_err(NoRoom))
     }
 }

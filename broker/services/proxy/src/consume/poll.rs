@@ -58,7 +58,10 @@ pub(crate) async fn get(call: &Call) -> Result<Reply> {
         state = instance.lock().await?;
     }
 
-    match delay.or_else(|| state.reader.lasting_hindrance()) {
+    // An empty page would look like the end of the topic.
+    let reader = &state.reader;
+    let backlog = || reader.shortage().or_else(|| reader.starvation(Duration::ZERO));
+    match delay.or_else(|| reader.lasting_hindrance()).or_else(backlog) {
         Some(error) => Err(error),
         None => Ok(Reply { page: Some(received), ..Reply::bytes("[]").media_type(format.media_type()) }),
     }

@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_client::check;
 use thalweg_client::driver::Client;
 use thalweg_client::fetch::{Position, Reading, Visit};
+use thalweg_client::metadata::known;
 use thalweg_client::offsets::Moment;
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use thalweg_protocol::records::Record;
+use thalweg_protocol::records::{BatchView, Record, batches};
 use thalweg_protocol::{ErrorCode, FetchedPartition, TopicView};
 use thalweg_service::{Broker, Caller};
 use tokio::sync::Notify;
@@ -57,7 +58,7 @@ pub(super) struct Found {
     pub(super) place: Place,
     pub(super) record: Record,
     /// The position after it, and after the transaction markers that follow it.
-    pub(super) next: i64,
+    pub(super) next: Position,
 }
 
 impl Reader {
@@ -117,8 +118,12 @@ impl Reader {
             (!places.is_empty()).then(|| self.means.memory.take(places.len() * PARTITION_MEMORY_BYTES)).transpose()?;
         let before = std::mem::take(&mut self.routing.cursors);
         for place in places {
-            let start = starts.get(&place).copied().map(Start::Offset).or_else(|| Some(before.get(&place)?.start));
-            self.routing.cursors.insert(place, Cursor { start: start.unwrap_or(self.reset), leader: None });
+            let cursor = match (starts.get(&place), before.get(&place)) {
+                (Some(offset), _) => Cursor::new(Start::Offset(*offset)),
+                (None, Some(kept)) => Cursor { epoch: kept.epoch, ..Cursor::new(kept.start) },
+                (None, None) => Cursor::new(self.reset),
+            };
+            self.routing.cursors.insert(place, cursor);
         }
         self.hindrance = None;
         self.start_over();
@@ -127,9 +132,15 @@ impl Reader {
 
     pub(super) fn seek(&mut self, place: &Place, start: Start) {
         if let Some(cursor) = self.routing.cursors.get_mut(place) {
-            *cursor = Cursor { start, leader: None };
+            *cursor = Cursor::new(start);
         }
         self.start_over();
+    }
+
+    /// Continues after a record that was delivered.
+    pub(super) fn resume(&mut self, place: &Place, position: Position) {
+        self.seek(place, Start::Offset(position.offset));
+        self.advance(place, position);
     }
 
     pub(super) fn take_deleted(&mut self) -> Vec<Place> {
@@ -143,9 +154,12 @@ impl Reader {
     }
 
     /// Moves past records that go into a response.
-    pub(super) fn advance(&mut self, place: &Place, next: i64) {
-        if let Some(Cursor { start: Start::Offset(offset), .. }) = self.routing.cursors.get_mut(place) {
-            *offset = next.max(*offset);
+    pub(super) fn advance(&mut self, place: &Place, next: Position) {
+        if let Some(cursor) = self.routing.cursors.get_mut(place)
+            && cursor.offset().is_some_and(|offset| offset <= next.offset)
+        {
+            // As in the log, a batch with a lower epoch or none counts as part of the epoch before it.
+            cursor.move_to(Position { epoch: next.epoch.max(cursor.epoch), ..next });
         }
     }
 
@@ -184,6 +198,10 @@ impl Reader {
         }
     }
 
+    pub(super) fn hindrance(&self) -> Option<Error> {
+        self.hindrance.clone().map(|(error, _)| error)
+    }
+
     /// Clients see nothing of an election, but must not take an outage for the end of the topic.
     pub(super) fn lasting_hindrance(&self) -> Option<Error> {
         self.hindrance.clone().filter(|(_, began)| began.elapsed() > RETRYING_TIME_MAX).map(|(error, _)| error)
@@ -191,7 +209,24 @@ impl Reader {
 
     /// Whether records that are stored already may be on their way.
     pub(super) fn is_catching_up(&self) -> bool {
-        self.lanes.values().any(|lane| matches!(lane.fetch(), Fetch::Running(Pace::Prompt)))
+        self.lanes.values().any(|lane| matches!(lane.fetch(), Fetch::Running(Pace::Prompt) | Fetch::Crowded(_)))
+            || self.routing.cursors.values().any(|cursor| cursor.starved.is_some())
+    }
+
+    /// The budget's refusal, while a fetch waits for memory.
+    pub(super) fn shortage(&self) -> Option<Error> {
+        self.lanes
+            .values()
+            .find_map(|lane| if let Fetch::Crowded(refusal) = lane.fetch() { Some(refusal) } else { None })
+    }
+
+    /// Names a partition whose stored records have not come for this long.
+    pub(super) fn starvation(&self, time: Duration) -> Option<Error> {
+        let is_starved = |cursor: &Cursor| cursor.starved.is_some_and(|began| began.elapsed() >= time);
+        let (Place { topic, partition }, _) = self.routing.cursors.iter().find(|(_, cursor)| is_starved(cursor))?;
+        Some(Code::Unavailable.because(format_args!(
+            "The leader of {topic}-{partition} cannot read its records yet, as when the remote store is slow. Try again."
+        )))
     }
 
     /// The fetched records after the positions. Leaders that have none left get their next fetch.
@@ -208,7 +243,7 @@ impl Reader {
         for leader in self.in_turn(leaders.into_iter().collect()) {
             let next = match self.lanes.entry(leader).or_default().fetch() {
                 Fetch::Idle => Ok(Some(Pace::Prompt)),
-                Fetch::Running(_) => Ok(None),
+                Fetch::Running(_) | Fetch::Crowded(_) => Ok(None),
                 Fetch::Done(response) => {
                     response.and_then(|response| self.read(&response, leader, &mut room, &mut page))
                 }
@@ -238,11 +273,12 @@ impl Reader {
 
     fn fetch(&mut self, leader: i32, pace: Pace, bytes_max: usize) {
         let led = self.routing.cursors.iter().filter(|(_, cursor)| cursor.leader == Some(leader));
-        let led = self.in_turn(led.filter_map(|(place, cursor)| Some((place, cursor.offset()?))).collect());
-        let partition = |(place, offset): &(&Place, i64)| {
+        let led = self.in_turn(led.filter_map(|(place, cursor)| Some((place, cursor.position()?))).collect());
+        let partition = |(place, position): &(&Place, Position)| {
             FetchPartition::default()
                 .with_partition(place.partition)
-                .with_fetch_offset(*offset)
+                .with_fetch_offset(position.offset)
+                .with_last_fetched_epoch(position.epoch.unwrap_or(-1))
                 .with_partition_max_bytes(i32::MAX)
         };
         let topics = led.chunk_by(|one, next| one.0.topic == next.0.topic).filter_map(|run| {
@@ -265,17 +301,29 @@ impl Reader {
         let view = response.fetched.view()?;
         check("fetching", view.error_code)?;
         let records_before = page.len();
+        // Neither other records nor a quota can have kept a partition's records out.
+        let had_room = view.throttle_time_ms == 0 && view.partitions().flatten().all(|it| it.records.is_empty());
         let mut pace = Pace::Waiting;
         for fetched in view.partitions() {
             let fetched = fetched.map_err(|error| Code::Failed.because(error))?;
             let TopicView::Id(id) = fetched.topic else { continue };
-            let Some((place, offset)) = self.routing.find(id, fetched.index.0, leader) else { continue };
+            let Some((place, position)) = self.routing.find(id, fetched.index.0, leader) else { continue };
             if fetched.error_code != 0 {
                 self.handle_refusal(&place, fetched.error_code)?;
                 continue;
             }
+            if let Some((epoch, end)) = fetched.divergence {
+                self.rewind(&place, Position { offset: end.0.min(position.offset), epoch: known(epoch.0) });
+                pace = Pace::Prompt;
+                continue;
+            }
             let end = if self.read_committed { fetched.last_stable_offset } else { fetched.high_watermark };
-            if self.read_partition(&fetched, &place, offset, room, page)? < end.0 {
+            let is_behind = self.read_partition(&fetched, &place, position, room, page)? < end.0;
+            let is_starved = is_behind && had_room;
+            if is_starved || !is_behind || !fetched.records.is_empty() {
+                self.note_starvation(&place, is_starved);
+            }
+            if is_behind && !is_starved {
                 pace = Pace::Prompt;
             }
             if room.records == 0 {
@@ -287,12 +335,28 @@ impl Reader {
         Ok((page.len() == records_before).then_some(pace))
     }
 
+    /// The log has lost records that were delivered, and others may have their offsets.
+    fn rewind(&mut self, place: &Place, fork: Position) {
+        if let Some(cursor) = self.routing.cursors.get_mut(place) {
+            cursor.move_to(fork);
+        }
+    }
+
+    fn note_starvation(&mut self, place: &Place, is_starved: bool) {
+        if let Some(cursor) = self.routing.cursors.get_mut(place) {
+            cursor.starved = is_starved.then(|| cursor.starved.unwrap_or_else(Instant::now));
+        }
+    }
+
     fn handle_refusal(&mut self, place: &Place, code: i16) -> Result<()> {
         let Some(cursor) = self.routing.cursors.get_mut(place) else { return Ok(()) };
-        cursor.leader = None;
+        (cursor.leader, cursor.starved) = (None, None);
         match ErrorCode::from_code(code) {
             Some(ErrorCode::OffsetOutOfRange) => {
-                cursor.start = self.reset;
+                // The log may know the offset, and not the epoch.
+                if cursor.epoch.take().is_none() {
+                    cursor.start = self.reset;
+                }
                 self.routing.end_pause();
                 Ok(())
             }
@@ -306,11 +370,11 @@ impl Reader {
         &mut self,
         fetched: &FetchedPartition<'_>,
         place: &Place,
-        offset: i64,
+        mut position: Position,
         room: &mut Room,
         page: &mut Vec<Found>,
     ) -> Result<i64> {
-        let mut position = Position { offset, epoch: None };
+        let records_before = page.len();
         Reading::new(self.read_committed).records(fetched, &mut position, |record| {
             let bytes = size_bytes(record);
             if room.records == 0 || bytes > room.bytes && !page.is_empty() {
@@ -318,16 +382,32 @@ impl Reader {
                 return Visit::Leave;
             }
             *room = Room { bytes: room.bytes.saturating_sub(bytes), records: room.records - 1 };
-            page.push(Found { place: place.clone(), record: detached(record), next: record.offset.0 + 1 });
+            page.push(Found {
+                place: place.clone(),
+                record: detached(record),
+                next: Position { offset: record.offset.0 + 1, epoch: None },
+            });
             Visit::Next
         })?;
 
-        match page.last_mut().filter(|last| last.place == *place) {
-            Some(last) => last.next = position.offset,
+        let found = page.get_mut(records_before..).unwrap_or_default();
+        note_epochs(found, fetched.records);
+        match found.last_mut() {
+            Some(last) => last.next = position,
             // Only markers and aborted records were passed.
-            None => self.advance(place, position.offset),
+            None => self.advance(place, position),
         }
         Ok(position.offset)
+    }
+}
+
+/// A page may end at any of its records, which are in the order of their batches.
+fn note_epochs(found: &mut [Found], fetched: &[u8]) {
+    let mut found = found.iter_mut().peekable();
+    for BatchView { header, .. } in batches(fetched).map_while(Result::ok) {
+        while let Some(one) = found.next_if(|one| one.record.offset <= header.last_offset()) {
+            one.next.epoch = known(header.leader_epoch.0);
+        }
     }
 }
 

@@ -73,6 +73,14 @@ impl Peers {
         outcome
     }
 
+    /// Whether a node that answers has a later instance of this name.
+    async fn know_later(&self, name: &InstanceName, birth: Birth) -> bool {
+        let running = self.client.clone().running_nodes().await.unwrap_or_default();
+        let others = running.into_iter().filter(|node| *node != self.own_node);
+        let ask = |node| timeout(SEARCH_TIME_MAX, self.send(node, name, Errand::Replace(birth)));
+        join_all(others.map(ask)).await.iter().any(|answer| matches!(answer, Ok(Ok(Relayed::Done))))
+    }
+
     async fn send(&self, node: i32, name: &InstanceName, errand: Errand) -> Result<Relayed> {
         let request = AdminRequest::Relay(Box::new(Relay { instance: name.clone(), errand }));
         match unless(self.death_of(node), self.exchange(node, &request)).await {
@@ -149,7 +157,7 @@ impl Peers {
 /// Answers a client's request for an instance, wherever that is.
 pub(crate) async fn answer(call: &Rc<Call>, route: &Route) -> Result<Reply> {
     let name = name_in(call);
-    if call.proxy.instances.get(&name).is_some() {
+    if is_here(&call.proxy, &name, route).await {
         return (route.handler)(call).await;
     }
 
@@ -165,6 +173,22 @@ pub(crate) async fn answer(call: &Rc<Call>, route: &Route) -> Result<Reply> {
     peers.forward(call, node, &name).await?.ok_or_else(absent)
 }
 
+/// After a freeze, a request can come before the news of a successor. A change must not go to the earlier instance,
+/// because it would end with that.
+async fn is_here(proxy: &Proxy, name: &InstanceName, route: &Route) -> bool {
+    let Some(birth) = proxy.instances.get(name).map(|instance| instance.settings.birth) else { return false };
+    if route.redirects() && proxy.peers.know_later(name, birth).await {
+        close_if_born(proxy, name, birth);
+    }
+    proxy.instances.get(name).is_some()
+}
+
+fn close_if_born(proxy: &Proxy, name: &InstanceName, birth: Birth) {
+    if proxy.instances.get(name).is_some_and(|instance| instance.settings.birth == birth) {
+        proxy.instances.close_replaced(name);
+    }
+}
+
 /// A node that was frozen or cut off may come back with an instance of this name. Two would split the partitions.
 pub(super) async fn replace_earlier(proxy: Rc<Proxy>, name: InstanceName, birth: Birth) {
     let is_alive = || proxy.instances.get(&name).is_some_and(|instance| instance.settings.birth == birth);
@@ -172,7 +196,7 @@ pub(super) async fn replace_earlier(proxy: Rc<Proxy>, name: InstanceName, birth:
         while is_alive() {
             match proxy.peers.send(node, &name, Errand::Replace(birth)).await {
                 // That node has a later one.
-                Ok(Relayed::Done) if is_alive() => proxy.instances.close_replaced(&name),
+                Ok(Relayed::Done) => close_if_born(&proxy, &name, birth),
                 Ok(_) => return,
                 Err(_) => sleep(LIVENESS_INTERVAL).await,
             }
@@ -211,6 +235,9 @@ async fn run(proxy: Rc<Proxy>, Relay { instance: name, errand }: Relay) -> Optio
     let (head, ()) = builder.body(()).ok()?.into_parts();
     let (route, parameters) =
         routes::find(&request.method, head.uri.path()).ok().filter(|(route, _)| route.kind == Kind::Instance)?;
+    if !is_here(&proxy, &name, route).await {
+        return None;
+    }
     let caller =
         Caller { principal: Principal::parse(&name.user)?.with_groups(&request.user_groups), address: request.address };
     let call = Rc::new(Call {

@@ -143,7 +143,7 @@ pub(crate) async fn unsubscribe(call: &Call) -> Result<Reply> {
     let instance = instances::of(call)?;
     let mut state = instance.lock().await?;
     let cover = state.usual_cover();
-    instance.release(&mut state, cover).await;
+    instance.release(&mut state, cover).await?;
     Ok(Reply::empty(204))
 }
 
@@ -157,7 +157,7 @@ pub(crate) async fn assign(call: &Call) -> Result<Reply> {
     }
 
     let cover = state.usual_cover();
-    instance.try_automatic_commit(&mut state, cover).await;
+    drop(instance.commit_at_end(&mut state, cover).await);
     let mut committed = retrying(async || committed_positions(state.participant()?, &places).await).await?;
     committed.retain(|place, _| !state.reader.has(place));
     state.take_over(places, &committed)?;

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_client::driver::Client;
+use thalweg_client::fetch::Position;
 use thalweg_client::metadata::Topic;
 use thalweg_client::offsets::{self, Moment};
 use thalweg_client::{Brokers as _, check};
@@ -31,6 +32,10 @@ pub(super) struct Cursor {
     pub(super) start: Start,
     /// It is set only with an offset.
     pub(super) leader: Option<i32>,
+    /// The leader epoch of the record before the offset. By it, a leader finds that its log has lost that record.
+    pub(super) epoch: Option<i32>,
+    /// From this moment on, the leader has had records after the offset, and has sent none.
+    pub(super) starved: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -42,6 +47,19 @@ pub(super) struct Routing {
 }
 
 impl Cursor {
+    pub(super) const fn new(start: Start) -> Self {
+        Self { start, leader: None, epoch: None, starved: None }
+    }
+
+    pub(super) fn position(&self) -> Option<Position> {
+        Some(Position { offset: self.offset()?, epoch: self.epoch })
+    }
+
+    pub(super) const fn move_to(&mut self, position: Position) {
+        self.start = Start::Offset(position.offset);
+        self.epoch = position.epoch;
+    }
+
     pub(super) const fn offset(&self) -> Option<i64> {
         if let Start::Offset(offset) = self.start { Some(offset) } else { None }
     }
@@ -62,10 +80,10 @@ impl Routing {
     }
 
     /// A partition with its position, if it is still read from this leader.
-    pub(super) fn find(&self, topic: Uuid, partition: i32, leader: i32) -> Option<(Place, i64)> {
+    pub(super) fn find(&self, topic: Uuid, partition: i32, leader: i32) -> Option<(Place, Position)> {
         let place = Place { topic: Rc::clone(self.names.get(&topic)?), partition };
-        let offset = self.cursors.get(&place).filter(|cursor| cursor.leader == Some(leader))?.offset()?;
-        Some((place, offset))
+        let position = self.cursors.get(&place).filter(|cursor| cursor.leader == Some(leader))?.position()?;
+        Some((place, position))
     }
 
     /// The partitions of the topics that were deleted after the last call.
@@ -75,8 +93,8 @@ impl Routing {
     }
 
     pub(super) fn forget(&mut self, leader: i32) {
-        for cursor in self.cursors.values_mut() {
-            cursor.leader.take_if(|own| *own == leader);
+        for cursor in self.cursors.values_mut().filter(|cursor| cursor.leader == Some(leader)) {
+            (cursor.leader, cursor.starved) = (None, None);
         }
     }
 
@@ -131,14 +149,13 @@ impl Routing {
         self.names.insert(topic.id, topic.name.as_str().into());
         if self.ids.insert(topic.name.as_str().into(), topic.id).is_some_and(|before| before != topic.id) {
             for (_, cursor) in self.cursors.iter_mut().filter(|(place, _)| *place.topic == *topic.name) {
-                *cursor = Cursor { start: Start::At(Moment::Earliest), leader: None };
+                *cursor = Cursor::new(Start::At(Moment::Earliest));
             }
         }
     }
 
     async fn look_up(&mut self, client: &mut Client, topic: &Topic, leader: i32, places: &[Place]) -> Result<()> {
-        // A time can take two lookups.
-        for place in places.iter().chain(places) {
+        for place in places {
             let start_of = |place| self.cursors.get(place).map(|cursor| cursor.start);
             let Some(Start::At(moment)) = start_of(place) else { continue };
             let alike: Vec<_> = places
@@ -146,17 +163,15 @@ impl Routing {
                 .filter(|other| start_of(other) == Some(Start::At(moment)))
                 .map(|other| (0, other.partition))
                 .collect();
-            for ((_, partition), found) in offsets::on_leader(client, leader, &[topic.into()], &alike, moment).await? {
-                check(&format!("{}-{partition}", topic.name), found.err().unwrap_or(0))?;
-                if let (Some(cursor), Ok(offset)) = (self.cursors.get_mut(&Place::new(&topic.name, partition)), found) {
-                    // No record is as late as the time.
-                    cursor.start = if offset < 0 {
-                        Start::At(Moment::Latest { read_committed: false })
-                    } else {
-                        Start::Offset(offset)
-                    };
+            let mut outcome = Ok(());
+            for ((_, partition), found) in offsets_at(client, topic, leader, &alike, moment).await? {
+                match (found, self.cursors.get_mut(&Place::new(&topic.name, partition))) {
+                    (Ok(offset), Some(cursor)) if offset >= 0 => cursor.start = Start::Offset(offset),
+                    (Ok(_), _) => {}
+                    (Err(code), _) => outcome = check(&format!("{}-{partition}", topic.name), code),
                 }
             }
+            outcome?;
         }
         Ok(())
     }
@@ -179,6 +194,26 @@ impl Routing {
         }
         Ok(())
     }
+}
+
+/// A time after a partition's last record means its end. That is looked up first, so no record can come between.
+async fn offsets_at(
+    client: &mut Client,
+    topic: &Topic,
+    leader: i32,
+    partitions: &[(usize, i32)],
+    moment: Moment,
+) -> Result<Vec<offsets::Found>> {
+    let mut ask = async |moment| offsets::on_leader(client, leader, &[topic.into()], partitions, moment).await;
+    let Moment::Time { read_committed, .. } = moment else { return Ok(ask(moment).await?) };
+    let ends: BTreeMap<_, _> = ask(Moment::Latest { read_committed }).await?.into_iter().collect();
+    let mut found = ask(moment).await?;
+    for (partition, offset) in &mut found {
+        if let (Ok(..0), Some(end)) = (*offset, ends.get(partition)) {
+            *offset = *end;
+        }
+    }
+    Ok(found)
 }
 
 fn exists(place: &Place, image: &ClusterImage) -> bool {

@@ -2,6 +2,7 @@
 
 mod call;
 mod reply;
+mod sending;
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -11,12 +12,13 @@ use bytes::Bytes;
 use hyper::body::{Body as _, Incoming};
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
-use hyper::{Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode};
 use thalweg_service::http::body::{discard, receive};
 use thalweg_service::http::{Connection, Limits, SMALL_BODY_BYTES, Site, is_from_browser, media_types};
 
 pub(crate) use self::call::{Call, escaped};
 pub(crate) use self::reply::{Body, Outlet, Reply, Wire};
+use self::sending::Sending;
 use crate::Proxy;
 use crate::consume::relay;
 use crate::error::{Code, Result};
@@ -31,9 +33,9 @@ const PAGE_HEADER: &str = "thalweg-page";
 impl Site for Proxy {
     const NAME: &'static str = crate::NAME;
     const LIMITS: Limits = Limits::PROXY;
-    type Body = Body;
+    type Body = Sending;
 
-    async fn answer(self: &Rc<Self>, request: Request<Incoming>, connection: &Connection) -> Response<Body> {
+    async fn answer(self: &Rc<Self>, request: Request<Incoming>, connection: &Connection) -> Response<Sending> {
         let (head, body) = request.into_parts();
         let media_type = if head.uri.path().starts_with("/v3") { JSON } else { V2 };
         let mut unread = Some(body);
@@ -42,11 +44,11 @@ impl Site for Proxy {
         if let Some(body) = unread.filter(|body| !body.is_end_stream()) {
             discard(body).await;
         }
-        self.respond(reply, media_type)
+        self.respond(reply, media_type, Rc::clone(&connection.has_progressed))
     }
 
-    fn forbid(&self, why: &'static str) -> Response<Body> {
-        self.respond(Code::Forbidden.because(why).into(), JSON)
+    fn forbid(&self, why: &'static str) -> Response<Sending> {
+        self.respond(Code::Forbidden.because(why).into(), JSON, Rc::default())
     }
 }
 
@@ -60,11 +62,7 @@ impl Proxy {
         refuse_other_sites(&head)?;
         let caller = self.logins.authenticate(&head.headers, &connection.peer).await?;
         let (route, parameters) = routes::find(head.method.as_str(), head.uri.path())?;
-        let wire = Wire {
-            memory: Arc::clone(&self.responses),
-            occupant: Arc::clone(&connection.occupant),
-            has_progressed: Rc::clone(&connection.has_progressed),
-        };
+        let wire = Wire { memory: Arc::clone(&self.responses), occupant: Arc::clone(&connection.occupant) };
         let mut call = Call {
             proxy: Rc::clone(self),
             caller,
@@ -99,19 +97,22 @@ impl Proxy {
         match route.kind {
             Kind::Instance => Ok(relay::answer(&call, route).await?.within(call.wire()).await),
             Kind::Cluster => {
-                let _turn = self.cluster_calls.acquire().await;
+                // A change can wait long for the controller, and must not hold up the reads.
+                let turns = if call.head.method == Method::GET { &self.cluster_reads } else { &self.cluster_changes };
+                let _turn = turns.acquire().await;
                 (route.handler)(&call).await?.counted(call.wire()).await
             }
             _ => Ok((route.handler)(&call).await?.within(call.wire()).await),
         }
     }
 
-    fn respond(&self, reply: Reply, usual_type: &'static str) -> Response<Body> {
+    fn respond(&self, reply: Reply, usual_type: &'static str, has_progressed: Rc<Cell<bool>>) -> Response<Sending> {
         self.figures.requests.count(reply.status);
-        let has_content = !reply.body.is_end_stream();
         let is_stream = matches!(reply.body, Body::Parts(_));
+        let body = Sending::new(reply.body, has_progressed);
+        let has_content = !body.is_end_stream();
 
-        let mut response = Response::new(reply.body);
+        let mut response = Response::new(body);
         *response.status_mut() = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let headers = response.headers_mut();
         if has_content {

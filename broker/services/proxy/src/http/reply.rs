@@ -1,14 +1,8 @@
 //! Responses, whole or in parts, and their memory.
 
-use std::cell::Cell;
-use std::convert::Infallible;
-use std::pin::Pin;
-use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use hyper::body::{Frame, SizeHint};
 use serde::Serialize;
 use thalweg_protocol::relay::OfferId;
 use thalweg_service::Occupant;
@@ -40,7 +34,6 @@ pub(crate) enum Body {
 pub(crate) struct Wire {
     pub(super) memory: Arc<BodyMemory>,
     pub(crate) occupant: Arc<Occupant>,
-    pub(super) has_progressed: Rc<Cell<bool>>,
 }
 
 /// The writing end of a response in parts.
@@ -124,7 +117,6 @@ impl Outlet {
     pub(crate) async fn send(&self, part: impl Into<Bytes>) -> Result<()> {
         let part = self.wire.hold(part.into()).await?;
         self.parts.send(part).await.map_err(|_| Code::BadRequest.because("The client has left."))?;
-        self.wire.has_progressed.set(true);
         Ok(())
     }
 
@@ -136,29 +128,5 @@ impl Outlet {
     /// Returns when the client has left.
     pub(crate) async fn closed(&self) {
         self.parts.closed().await;
-    }
-}
-
-impl hyper::body::Body for Body {
-    type Data = Bytes;
-    type Error = Infallible;
-
-    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let next = match self.get_mut() {
-            Self::Whole(bytes) => Poll::Ready((!bytes.is_empty()).then(|| std::mem::take(bytes))),
-            Self::Parts(parts) => parts.poll_recv(context),
-        };
-        next.map(|part| part.map(Frame::data).map(Ok))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        matches!(self, Self::Whole(bytes) if bytes.is_empty())
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        match self {
-            Self::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            Self::Parts(_) => SizeHint::new(),
-        }
     }
 }
