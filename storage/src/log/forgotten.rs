@@ -93,7 +93,7 @@ pub(crate) async fn read_step(
 
     let granted_bytes = step_bytes.max(first.size_bytes().min(BATCH_MAX_BYTES));
     let mut left_bytes = granted_bytes;
-    read_segment(disk.as_ref(), log, path, position, &mut left_bytes).await?;
+    read_segment(disk.as_ref(), log, path, position, Term::ZERO, &mut left_bytes).await?;
     Ok((granted_bytes - left_bytes) as u64)
 }
 
@@ -106,17 +106,11 @@ pub(crate) async fn read_on(log: &LogRef, budget_bytes: &mut usize) -> Result<()
     let disk = Rc::clone(&log.borrow().shared.disk);
     let dir = log.borrow().descriptor.dir.clone();
 
-    // The log reports a missing directory as damage when its store opens.
-    let names = disk.read_dir(&dir).await.unwrap_or_default();
-    let files = names.iter().filter_map(|name| parse_file_name(name));
-    let bases: Vec<KafkaOffset> = files.filter(|(_, kind)| *kind == FileKind::Log).map(|(base, _)| base).collect();
-    let with_end = bases.partition_point(|base| *base <= log.borrow().next_offset()).saturating_sub(1);
-
-    for base in bases.into_iter().skip(with_end) {
+    for base in segments_from_end(disk.as_ref(), log, &dir).await {
         let path = file_path(&dir, base, FileKind::Log);
         let known_bytes = log.borrow().segment_at(base).map(|segment| segment.content.size_bytes);
         if base <= log.borrow().next_offset() {
-            read_segment(disk.as_ref(), log, &path, known_bytes.unwrap_or(0), budget_bytes).await?;
+            read_segment(disk.as_ref(), log, &path, known_bytes.unwrap_or(0), Term::ZERO, budget_bytes).await?;
         } else {
             assert!(known_bytes.is_none(), "{} starts after the end of its log", path.display());
             let kept = path.with_extension(format!("log.{LOST_SUFFIX}"));
@@ -128,11 +122,38 @@ pub(crate) async fn read_on(log: &LogRef, budget_bytes: &mut usize) -> Result<()
     Ok(())
 }
 
+/// Like [`read_on`], in a directory on another drive to which a forgotten move may have taken the log. Changes no file.
+pub(crate) async fn read_on_in(log: &LogRef, dir: &Path, budget_bytes: &mut usize) -> Result<(), StorageError> {
+    let disk = Rc::clone(&log.borrow().shared.disk);
+    // A directory that an earlier incarnation has left has other records at these offsets, of lower terms.
+    let term_min = log.borrow().last_term();
+
+    for base in segments_from_end(disk.as_ref(), log, dir).await {
+        if base > log.borrow().next_offset() {
+            break;
+        }
+        read_segment(disk.as_ref(), log, &file_path(dir, base, FileKind::Log), 0, term_min, budget_bytes).await?;
+    }
+    Ok(())
+}
+
+/// The base offsets of the segment in `dir` that has the log's end, and of the later ones.
+async fn segments_from_end(disk: &dyn Disk, log: &LogRef, dir: &Path) -> Vec<KafkaOffset> {
+    // The log reports a missing directory as damage when its store opens.
+    let names = disk.read_dir(dir).await.unwrap_or_default();
+    let files = names.iter().filter_map(|name| parse_file_name(name));
+    let mut bases: Vec<KafkaOffset> = files.filter(|(_, kind)| *kind == FileKind::Log).map(|(base, _)| base).collect();
+
+    let with_end = bases.partition_point(|base| *base <= log.borrow().next_offset()).saturating_sub(1);
+    bases.split_off(with_end)
+}
+
 async fn read_segment(
     disk: &dyn Disk,
     log: &LogRef,
     path: &Path,
     mut position: u64,
+    term_min: Term,
     budget_bytes: &mut usize,
 ) -> Result<(), StorageError> {
     let file = disk.open(path, OpenMode::default()).await.map_err(StorageError::io("open", path))?;
@@ -146,7 +167,7 @@ async fn read_segment(
             Some((header, batch)) => {
                 let mut log = log.borrow_mut();
                 if header.base_offset >= log.next_offset() {
-                    if !log.adopt_batch(&header, batch) {
+                    if Term::from(header.leader_epoch) < term_min || !log.adopt_batch(&header, batch) {
                         return Ok(());
                     }
                     *budget_bytes -= batch.len();

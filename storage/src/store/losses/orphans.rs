@@ -135,15 +135,12 @@ impl Store {
         assert!(self.log(group).is_none(), "group {group} has a log, so its directory is no orphan");
         let disk = self.inner.shared.disk.as_ref();
         let name = descriptor.dir.file_name().unwrap_or_default();
-        self.finish_removals().await?;
         self.inner.marked_topics.borrow_mut().insert(descriptor.topic_id);
 
         // A directory beside a marked stray is an interrupted copy.
         let is_first_attempt = self.marked_strays(descriptor).await?.is_empty();
         let fate = if is_first_attempt { Orphans::Reclaimed } else { Orphans::LeftAside };
-        for log_dir in &self.inner.config.log_dirs {
-            set_aside(disk, &log_dir.join(name), fate).await?;
-        }
+        self.set_orphans_aside(name, fate).await?;
 
         // A restored partition gets its remote segments only while its log is empty.
         if descriptor.start != LogPoint::default() {
@@ -158,6 +155,26 @@ impl Store {
             spend_mark(disk, stray).await;
         }
         Ok(true)
+    }
+
+    /// Makes strays of the segments that a lost log has left under the descriptor's name, before [`Self::create`].
+    ///
+    /// # Errors
+    /// When the disk fails.
+    ///
+    /// # Panics
+    /// When the group exists.
+    pub async fn spare_orphan(&self, group: GroupId, descriptor: &LogDescriptor) -> Result<(), StorageError> {
+        assert!(self.log(group).is_none(), "group {group} has a log, so its directory is no orphan");
+        self.set_orphans_aside(descriptor.dir.file_name().unwrap_or_default(), Orphans::LeftAside).await
+    }
+
+    async fn set_orphans_aside(&self, name: &OsStr, fate: Orphans) -> Result<(), StorageError> {
+        self.finish_removals().await?;
+        for log_dir in &self.inner.config.log_dirs {
+            set_aside(self.inner.shared.disk.as_ref(), &log_dir.join(name), fate).await?;
+        }
+        Ok(())
     }
 
     /// Removes the marks of a partition that gets an empty log here. It has continued without those strays.

@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -15,7 +16,7 @@ use super::{CHECKPOINT, CoreReport, Finding, SALVAGED, WAL, WalId};
 use crate::dirs::Renames;
 use crate::error::StorageError;
 use crate::io::Disk;
-use crate::log::forgotten::{LOST_SUFFIX, has_directory_of_other_topic, read_on};
+use crate::log::forgotten::{LOST_SUFFIX, has_directory_of_other_topic, read_on, read_on_in, topic_id_in};
 use crate::log::{CacheShare, CoreLimits, CoreShared, LogConfig, LogDescriptor, LogRef, PartitionLog};
 use crate::store::checkpoint_file::CheckpointWriter;
 use crate::store::cores::names_in;
@@ -98,6 +99,7 @@ async fn salvage_core(
     let renames = Renames::read(disk.as_ref(), &how.log_dirs).await?;
     let mut checkpoint = CheckpointWriter::new(WalSequence::ZERO, core.core);
     let mut budget_bytes = how.read_on_max_bytes;
+    let mut all_twins = Vec::new();
     for log in remains.replayed.logs.values() {
         // The forgotten records may have deleted this topic, and another may have its name.
         let is_partition = log.borrow().group() != GroupId::CONTROLLER;
@@ -105,7 +107,15 @@ async fn salvage_core(
             continue;
         }
         log.borrow_mut().set_votes_from(LogDescriptor::NEVER_VOTES);
+
+        let mut twins = if is_partition { twins_of(disk.as_ref(), log, &how.log_dirs).await } else { Vec::new() };
+        follow_move(disk.as_ref(), log, &mut twins).await;
         read_on(log, &mut budget_bytes).await?;
+        for twin in &twins {
+            read_on_in(log, twin, &mut budget_bytes).await?;
+        }
+        all_twins.append(&mut twins);
+
         // The rehoming that follows applies them to all cores.
         renames.revert(Rc::make_mut(&mut log.borrow_mut().descriptor));
         checkpoint.add(&log.borrow());
@@ -117,7 +127,41 @@ async fn salvage_core(
     }
     let path = core.dir.join(SALVAGED);
     disk.replace_file_with_parts(&path, checkpoint.finish()).await.map_err(StorageError::io("write", &path))?;
+
+    // The store would delete them as the leftovers of moves, and they may have records that the logs lack.
+    for twin in &all_twins {
+        set_aside(disk.as_ref(), twin, Orphans::LeftAside).await?;
+    }
     install(disk.as_ref(), &core.dir, remains.has_all_records).await
+}
+
+/// The directories of the log's partition on other drives. The core may have forgotten a move to one of them.
+async fn twins_of(disk: &dyn Disk, log: &LogRef, log_dirs: &[PathBuf]) -> Vec<PathBuf> {
+    let descriptor = Rc::clone(log.borrow().descriptor());
+    let name = directory_name(log);
+
+    let mut twins = Vec::new();
+    for dir in log_dirs.iter().map(|log_dir| log_dir.join(&name)).filter(|dir| *dir != descriptor.dir) {
+        if topic_id_in(disk, &dir).await == Some(descriptor.topic_id) {
+            twins.push(dir);
+        }
+    }
+    twins
+}
+
+/// A log whose own directory is gone continues in its only twin. The forgotten move has taken all its files there.
+async fn follow_move(disk: &dyn Disk, log: &LogRef, twins: &mut Vec<PathBuf>) {
+    let [twin] = twins.as_slice() else { return };
+    let own = log.borrow().descriptor().dir.clone();
+    let is_gone = disk.read_dir(&own).await.is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
+
+    if let Some(log_dir) = twin.parent()
+        && is_gone
+        && !log.borrow().is_on_dead_drive()
+    {
+        log.borrow_mut().relocate(log_dir);
+        twins.clear();
+    }
 }
 
 struct Remains {

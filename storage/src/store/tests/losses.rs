@@ -75,8 +75,12 @@ fn truncate(sim: &SimDisk, path: &Path, kept_bytes: usize) {
 }
 
 async fn salvage_all(sim: &SimDisk, examination: Examination) {
+    salvage_in(sim, examination, config().log_dirs).await;
+}
+
+async fn salvage_in(sim: &SimDisk, examination: Examination, log_dirs: Vec<PathBuf>) {
     let how = Salvage {
-        log_dirs: config().log_dirs,
+        log_dirs,
         lost_dirs: Vec::new(),
         controller: descriptor(0),
         read_on_max_bytes: usize::MAX,
@@ -213,6 +217,31 @@ fn segments_without_a_checkpoint_are_set_aside() {
     block_on(salvage_all(&sim, examined(&sim)));
     assert_eq!(kept(&sim), None);
     assert!(sim.content(Path::new(&format!("/data/t-1.{:032}-stray/{:020}.log", 0, 0))).is_some());
+}
+
+#[test]
+fn a_log_that_has_forgotten_its_move_takes_the_batches_on_the_other_drive() {
+    for keeps_old_directory in [true, false] {
+        let Disks { now, older } = two_runs(Some(1));
+        let (old_dir, new_dir) = (Path::new("/data/t-1"), Path::new("/more/t-1"));
+        block_on(now.create_dir_all(Path::new("/more"))).unwrap();
+        block_on(now.rename(old_dir, new_dir)).unwrap();
+        now.restore(&older, Path::new(CORE));
+        if keeps_old_directory {
+            now.restore(&older, old_dir);
+        }
+
+        let config = StoreConfig { log_dirs: vec!["/data".into(), "/more".into()], ..config() };
+        block_on(salvage_in(&now, examined(&now), config.log_dirs.clone()));
+        let mut running = Running::try_open(&now, config).unwrap();
+        let log = running.store.log(GroupId(1)).unwrap();
+        running.settle();
+        running.run(read_all(&log));
+
+        assert_eq!(log.borrow().high_watermark(), KafkaOffset(258));
+        let stray = block_on(now.read_dir(&new_dir.with_extension(format!("{:032}-stray", 0))));
+        assert_eq!(stray.is_ok(), keeps_old_directory);
+    }
 }
 
 /// A disk whose only partition has lost its log, and is a stray with 129 whole batches.

@@ -464,6 +464,23 @@ fn a_recovery_continues_from_the_segments_without_an_accepted_loss() {
 }
 
 #[test]
+fn a_recovery_from_an_added_replica_leaves_the_segments_of_the_lost_sole_copy_as_a_stray() {
+    let mut cluster = cluster_with_sole_copies(options());
+    cluster.node(2).stop();
+    let node = cluster.node(1);
+    soon(|| (reassign_topic(node, "a", Some(&[1, 2])) == 0).then_some(()));
+    node.stop();
+    fs::remove_dir_all(node.data_dir().join("thalweg")).unwrap();
+    cluster.node(2).restart();
+    eventually(|| try_operate(cluster.get(2).bootstrap(), "cluster recover a:0 --keep 2 --execute"));
+
+    cluster.node(1).restart();
+    await_replicas_of(cluster.node(1), "a", &[1]);
+    let stray = cluster.get(1).data_dir().join(format!("a-0.{:032}-stray/{:020}.log", 0, 0));
+    assert!(fs::read(stray).unwrap().windows(5).any(|window| window == b"early"));
+}
+
+#[test]
 fn a_reassigned_sole_copy_that_waits_for_room_is_not_listed_as_missing() {
     if !thalweg_testkit::have("full-disk", SmallDisk::NEEDS) {
         return;

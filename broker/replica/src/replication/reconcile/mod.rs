@@ -143,10 +143,11 @@ pub async fn create(host: &impl ReplicaHost, plan: &Plan) {
             // Any core may have left a log that was to be set aside, in this replica's directory.
             return;
         }
-        if let Err(error) = create_replica(host, image, group).await
-            && !host.is_stopping()
-        {
-            postpone_for_space(host, image, group, &error);
+        match create_replica(host, image, group).await {
+            Ok(()) => {}
+            Err(_) if host.is_stopping() => return,
+            Err(error @ StorageError::SyncFailed { .. }) => return host.fail_storage(error),
+            Err(error) => postpone_for_space(host, image, group, &error),
         }
     }
 
@@ -292,6 +293,10 @@ async fn create_replica(host: &impl ReplicaHost, image: &ClusterImage, group: Gr
         begin_incarnation(host, image, group);
         reopen(host, image, vec![group]).await;
         return Ok(());
+    }
+    if info.kept_of.contains(&me) {
+        // The recovery could not see how far the segments of a lost log reach. They may be the last copy of records.
+        host.store().spare_orphan(group, &descriptor).await?;
     }
     let log = lifecycle::create(host, group, descriptor).await?;
     lifecycle::open(host, log);

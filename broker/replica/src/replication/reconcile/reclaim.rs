@@ -19,7 +19,7 @@ use crate::replication::forgetting::is_sole_copy;
 /// A core's replicas that lack their copies.
 #[derive(Default)]
 pub(super) struct Reclaims {
-    /// Their copies are running, or wait for their turn or for room.
+    /// Their copies are running, or wait for their turn, for room or for a drive.
     due: BTreeSet<GroupId>,
     /// The recoveries from before this start that wait for a dead drive. It was in use when they were chosen, and may
     /// have their segments. Only a further recovery gives those up.
@@ -57,12 +57,9 @@ pub(super) fn schedule(host: &impl ReplicaHost, plan: &Plan) {
         }
     }
 
-    // A missing log may return with a dead drive.
-    if !has_dead_drive {
-        let lost = plan.lost.iter().filter_map(without_log);
-        let reassigned = lost.filter(|info| is_sole_copy(info, me) && !info.adding.is_empty());
-        reclaims.due.extend(reassigned.map(|info| info.group));
-    }
+    let lost = plan.lost.iter().filter_map(without_log);
+    let reassigned = lost.filter(|info| is_sole_copy(info, me) && !info.adding.is_empty());
+    reclaims.due.extend(reassigned.map(|info| info.group));
 }
 
 fn report_held(image: &ClusterImage, group: GroupId) {
@@ -81,8 +78,8 @@ pub(super) async fn copy(host: &impl ReplicaHost, image: &ClusterImage, group: G
     if info.is_recovered_from(host.replicas().node.0, host.directory_id()) {
         // The recovery begins its incarnation in this log.
         descriptor.incarnation = Incarnation::ZERO;
-    } else if host.store().has_returned_cores().await? {
-        // The node restarts to restore the whole log, which needs its segments in their place.
+    } else if !host.settings().lost_dirs.is_empty() || host.store().has_returned_cores().await? {
+        // The whole log may return with a drive, and then needs its segments in their place.
         host.replicas().reconciler.borrow_mut().postpone(group);
         return Ok(());
     }
