@@ -133,8 +133,9 @@ def test_a_lasting_outage_holds_up_no_other_partition_and_its_report_ends(api, t
         eventually(lambda: instance.poll(timeout=100).ok)
 
 
-def test_a_lost_quorum_fails_a_last_commit_and_the_list_of_groups(nodes, api):
-    with api.instance(api.new_topic_on(1)) as instance:
+def test_a_lost_quorum_fails_a_last_commit_the_list_of_groups_and_a_stream(nodes, api):
+    topic = api.new_topic_on(1, 2, 3)
+    with api.instance(topic) as instance, api.events(topic) as events:
         assert await_records(instance) == ["old"]
         for node in nodes[1:]:
             node.kill()
@@ -142,6 +143,8 @@ def test_a_lost_quorum_fails_a_last_commit_and_the_list_of_groups(nodes, api):
             assert refusal(api.delete(instance.path)) == 50301
 
             eventually(lambda: "no coordinator" in api.get(f"{api.v3}/consumer-groups").text)
+            # The former leader still answers the stream's fetches.
+            assert "has no leader" in events.next("error")["message"]
         finally:
             for node in nodes[1:]:
                 node.start()

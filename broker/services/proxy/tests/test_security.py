@@ -117,6 +117,16 @@ def test_a_certificate_names_its_user(keys):
         with pytest.raises(requests.RequestException):
             over_tls(node, keys).get("/topics")
 
+        def logins():
+            events = map(json.loads, node.thalweg("audit --json").splitlines())
+            return {
+                (event["client"]["principal"], event["client"]["listener"])
+                for event in events
+                if event["action"] == "login.tls"
+            }
+
+        eventually(lambda: ("User:CN=carol", "service:proxy") in logins())
+
 
 def test_each_route_has_the_callers_rights(nodes, alice, bob, topic):
     alice.fill(topic, [1])

@@ -18,7 +18,7 @@ pub struct SharedTls {
     pub listener: usize,
 }
 
-/// A failed handshake is audited.
+/// A login by certificate and a failed handshake are audited.
 pub(super) async fn secure(
     shared: Option<&SharedTls>,
     service: &str,
@@ -42,5 +42,18 @@ pub(super) async fn secure(
         let event = Event { action: "login.tls", resource_type: "user", resource: String::new(), result, details };
         host.audit(service, &anonymous, event);
     })?;
-    Ok((Box::new(secured), Caller { principal, address }))
+
+    let caller = Caller { principal, address };
+    if caller.principal != anonymous.principal {
+        let resource = caller.principal.name.to_string();
+        let event = Event {
+            action: "login.tls",
+            resource_type: "user",
+            resource,
+            result: ErrorCode::None,
+            details: Vec::new(),
+        };
+        host.audit(service, &caller, event);
+    }
+    Ok((Box::new(secured), caller))
 }

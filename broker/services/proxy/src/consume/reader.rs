@@ -350,7 +350,7 @@ impl Reader {
 
     fn handle_refusal(&mut self, place: &Place, code: i16) -> Result<()> {
         let Some(cursor) = self.routing.cursors.get_mut(place) else { return Ok(()) };
-        (cursor.leader, cursor.starved) = (None, None);
+        cursor.leave_leader();
         match ErrorCode::from_code(code) {
             Some(ErrorCode::OffsetOutOfRange) => {
                 // The log may know the offset, and not the epoch.

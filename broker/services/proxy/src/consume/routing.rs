@@ -19,6 +19,8 @@ use crate::error::{Code, Result};
 
 /// Between two searches for a missing leader.
 pub(super) const PAUSE: Duration = Duration::from_millis(200);
+/// A former leader answers fetches without an error, also if it gets no further records.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Start {
@@ -44,11 +46,18 @@ pub(super) struct Routing {
     ids: HashMap<Rc<str>, Uuid>,
     names: HashMap<Uuid, Rc<str>>,
     last_run: Option<Instant>,
+    /// The last run that looked at all partitions.
+    last_check: Option<Instant>,
 }
 
 impl Cursor {
     pub(super) const fn new(start: Start) -> Self {
         Self { start, leader: None, epoch: None, starved: None }
+    }
+
+    pub(super) const fn leave_leader(&mut self) {
+        self.leader = None;
+        self.starved = None;
     }
 
     pub(super) fn position(&self) -> Option<Position> {
@@ -93,9 +102,7 @@ impl Routing {
     }
 
     pub(super) fn forget(&mut self, leader: i32) {
-        for cursor in self.cursors.values_mut().filter(|cursor| cursor.leader == Some(leader)) {
-            (cursor.leader, cursor.starved) = (None, None);
-        }
+        self.cursors.values_mut().filter(|cursor| cursor.leader == Some(leader)).for_each(Cursor::leave_leader);
     }
 
     pub(super) const fn end_pause(&mut self) {
@@ -104,16 +111,21 @@ impl Routing {
 
     /// A leader that gains a partition loses its lane, whose fetch lacks it.
     pub(super) async fn run(&mut self, client: &Client, lanes: &mut BTreeMap<i32, Lane>) -> Result<()> {
-        if self.is_complete() || self.last_run.is_some_and(|at| at.elapsed() < PAUSE) {
+        let checks_all =
+            !self.cursors.is_empty() && self.last_check.is_none_or(|at| at.elapsed() >= LEADER_CHECK_INTERVAL);
+        if !checks_all && (self.is_complete() || self.last_run.is_some_and(|at| at.elapsed() < PAUSE)) {
             return Ok(());
+        }
+        if checks_all {
+            self.last_check = Some(Instant::now());
         }
         let read = by_topic(self.cursors.keys());
         self.ids.retain(|name, _| read.contains_key(&**name));
         self.names.retain(|id, name| self.ids.get(name) == Some(id));
 
-        let lacking =
-            by_topic(self.cursors.iter().filter(|(_, cursor)| cursor.leader.is_none()).map(|(place, _)| place));
-        let names: Vec<_> = lacking.keys().map(String::as_str).collect();
+        let asked = self.cursors.iter().filter(|(_, cursor)| checks_all || cursor.leader.is_none());
+        let asked = by_topic(asked.map(|(place, _)| place));
+        let names: Vec<_> = asked.keys().map(String::as_str).collect();
         let response = client.clone().metadata(Some(&names)).await?;
         // These connections close afterwards.
         let mut lookups = client.fork();
@@ -126,6 +138,7 @@ impl Routing {
             let topic = Topic::from_metadata(found);
             check(&format!("topic {}", topic.name), found.error_code)?;
             self.note_id(&topic);
+            self.leave_former_leaders(&topic);
             if topic
                 .partitions
                 .iter()
@@ -150,6 +163,16 @@ impl Routing {
         if self.ids.insert(topic.name.as_str().into(), topic.id).is_some_and(|before| before != topic.id) {
             for (_, cursor) in self.cursors.iter_mut().filter(|(place, _)| *place.topic == *topic.name) {
                 *cursor = Cursor::new(Start::At(Moment::Earliest));
+            }
+        }
+    }
+
+    fn leave_former_leaders(&mut self, topic: &Topic) {
+        for partition in &topic.partitions {
+            if let Some(cursor) = self.cursors.get_mut(&Place::new(&topic.name, partition.index))
+                && cursor.leader != partition.leader
+            {
+                cursor.leave_leader();
             }
         }
     }
