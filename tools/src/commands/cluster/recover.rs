@@ -146,10 +146,10 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
                 .to_owned()
         }
         (None, Some(node)) if has_no_replica => {
-            format!("nothing was changed: --execute starts an empty partition on node {node}, from offset 0 or from the end of its restore\n")
+            format!("nothing was changed: --execute starts an empty partition on node {node}, from offset 0 or from the end of its restore, unless that node still has its segments\n")
         }
         (None, None) if has_no_replica => {
-            "no replica is left. To continue without the records: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
+            "no replica is left. To continue from a node's segments, or else without the records: thalweg cluster recover TOPIC:PARTITION --keep NODE\n"
                 .to_owned()
         }
         (None, Some(node)) => format!(
