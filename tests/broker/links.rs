@@ -1,6 +1,7 @@
 //! Links between real clusters. Numbers such as "situation 3" refer to docs/adr/0041-links.md.
 
 mod access;
+mod active;
 mod failover;
 mod follow;
 mod kafka;

@@ -31,6 +31,9 @@ pub(crate) const SETTINGS_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const OFFSETS_INTERVAL: Duration = Duration::from_secs(1);
 /// The offsets in this cluster are read again, because they may have expired or been changed.
 pub(crate) const OFFSETS_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// A link with a prefix commits unchanged offsets again, so that they do not expire. Each leader begins a full interval.
+pub(crate) const RENEWAL_INTERVAL_MAX: Duration = Duration::from_secs(3600);
+pub(crate) const RENEWALS_PER_RETENTION: u32 = 4;
 pub(crate) const WATCH_INTERVAL: Duration = Duration::from_secs(3);
 pub(crate) const SWITCH_INTERVAL: Duration = Duration::from_millis(25);
 pub(crate) const DRAIN_INTERVAL: Duration = Duration::from_millis(250);

@@ -48,10 +48,7 @@ pub(crate) async fn copied_offsets(site: &impl Site, cluster: &str) -> Result<Li
         if !link.has_cuts {
             return Ok(LinkReply::Unsupported);
         }
-        let [consumers, shares] = positions::copied(site, link).await?;
-        for (all, more) in [(&mut copied.groups, consumers), (&mut copied.shares, shares)] {
-            more.into_iter().for_each(|(group, topics)| all.entry(group).or_default().extend(topics));
-        }
+        positions::add_copied(site, link, &mut copied).await?;
     }
     Ok(LinkReply::Cut(copied))
 }

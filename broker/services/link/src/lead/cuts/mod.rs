@@ -80,9 +80,7 @@ impl Asker {
             return Ok(());
         }
 
-        let earlier = cuts.stored().unwrap_or_default();
         if let Some(cut) = store_arrived(lead, cuts, &view).await? {
-            positions.note_orphans(lead, &earlier, &cut).await;
             positions.follow_cut(lead, &view, &cut).await;
             self.settle(lead, &view, &cut).await?;
         }
@@ -117,8 +115,21 @@ impl Asker {
         if let Some(shares) = self.shares.as_mut().filter(|_| !pending.offer.brought_shares.is_empty()) {
             positions::withhold(Rc::make_mut(shares), &pending.offer.brought_shares);
         }
+        if lead.has_prefix() && !pending.offer.silent_coordinators.is_empty() {
+            self.keep_silent_shares(&pending, lead.notes.borrow().cut.as_deref());
+        }
         pending.shares = self.shares.clone().unwrap_or_default();
         Ok(pending)
+    }
+
+    /// The offer does not tell which positions at a silent coordinator came from this cluster.
+    fn keep_silent_shares(&mut self, pending: &Pending, stored: Option<&Cut>) {
+        let is_silent = |group: &str| pending.is_silent(&pending.coordinator_of(group));
+        let shares = Rc::make_mut(self.shares.get_or_insert_default());
+        shares.retain(|group, _| !is_silent(group));
+
+        let kept = stored.iter().flat_map(|cut| &cut.shares).filter(|(group, _)| is_silent(group));
+        shares.extend(kept.map(|(group, topics)| (group.clone(), topics.clone())));
     }
 
     /// They are read before a cut, so that it has the results of the records before them.

@@ -4,9 +4,10 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::link::{GroupOffsets, GroupPosition};
+use thalweg_protocol::link::{GroupOffset, GroupOffsets, GroupPosition};
 use thalweg_service::cluster::TopicOffsets;
 
+use super::book::Place;
 use super::{Books, Read};
 use crate::{GroupKind, Record, Result, Site};
 
@@ -63,25 +64,30 @@ impl Brought {
         }
     }
 
-    /// Forgets those of the `known` positions that their groups have left, by this cluster's `own` positions.
+    pub(super) fn forget(&mut self, topic: &str) {
+        self.consumers.retain(|position| position.topic != topic);
+        self.shares.retain(|position| position.topic != topic);
+    }
+
+    /// Forgets those of the `known` positions that their groups have left or committed themselves, by this cluster's `own`.
     pub(super) fn prune(&mut self, known: &Self, own: &Read) {
         let kinds =
             [(&mut self.consumers, &known.consumers, &own.consumers), (&mut self.shares, &known.shares, &own.shares)];
         for (noted, known, own) in kinds {
-            noted.retain(|position| !known.contains(position) || has(own, position));
+            noted.retain(|position| !known.contains(position) || find(own, position).is_some_and(|at| !at.has_epoch));
         }
     }
 }
 
-fn has(groups: &GroupOffsets, position: &GroupPosition) -> bool {
-    let offsets = groups.get(&position.group).and_then(|topics| topics.get(&position.topic));
-    offsets.and_then(|offsets| offsets.get(&position.partition)).is_some_and(|at| at.offset == position.offset)
+fn find<'a>(groups: &'a GroupOffsets, position: &GroupPosition) -> Option<&'a GroupOffset> {
+    let place = Place { group: &position.group, topic: &position.topic, partition: position.partition };
+    place.among(groups).filter(|at| at.offset == position.offset)
 }
 
 /// Removes the positions that are still as a link has brought them.
 pub(crate) fn withhold(groups: &mut GroupOffsets, brought: &BTreeSet<GroupPosition>) {
     for position in brought {
-        if has(groups, position)
+        if find(groups, position).is_some()
             && let Some(topics) = groups.get_mut(&position.group)
         {
             topics.get_mut(&position.topic).and_then(|offsets| offsets.remove(&position.partition));
@@ -95,8 +101,6 @@ pub(crate) fn withhold(groups: &mut GroupOffsets, brought: &BTreeSet<GroupPositi
 
 #[cfg(test)]
 mod tests {
-    use thalweg_protocol::link::GroupOffset;
-
     use super::*;
 
     fn at(offset: i64) -> TopicOffsets {

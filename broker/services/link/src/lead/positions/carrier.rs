@@ -4,47 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use futures::{StreamExt as _, stream};
-use serde::{Deserialize, Serialize};
-use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::link::{GroupOffset, GroupOffsets, Stage};
+use thalweg_protocol::link::{GroupOffset, GroupOffsets};
 use thalweg_raft_types::Limit;
 use thalweg_replica::replication::cut::coordinator_of;
 use thalweg_service::cluster::TopicOffsets;
 
 use super::Brought;
-use super::decide::{self, Rule, Target, Targets};
+use super::book::{Book, Overrun, Place, remember, remember_all, take_topics};
+use super::decide::{self, Rule, Targets};
 use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL};
 use crate::{Error, GroupKind, Result, Site, SourceCluster as _};
 
 pub(super) struct Carrier {
     pub(super) kind: GroupKind,
-    /// The positions in mirrors that need no further write.
+    /// The positions that need no further write, in the mirrors of a link without a prefix.
     written: GroupOffsets,
     /// Those are then read again, because they may have expired or been changed.
     check_due: Option<Instant>,
     pub(super) book: Book,
-}
-
-/// The part of a carrier's memory that outlasts its leader. Topics have their names in this cluster.
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Book {
-    /// The topics that this cluster serves, and that `carried` knows.
-    served: BTreeSet<String>,
-    /// The source's positions in those, when they last changed.
-    carried: GroupOffsets,
-    /// The positions of a failover's cut that could not be written.
-    owed: GroupOffsets,
-    /// By group.
-    overruns: BTreeMap<String, Vec<Overrun>>,
-}
-
-/// A position beyond a rewind, which could not be lowered then. It no longer counts once the group has moved.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct Overrun {
-    pub(super) topic: String,
-    pub(super) partition: i32,
-    pub(super) position: i64,
-    pub(super) end: i64,
 }
 
 #[derive(Default)]
@@ -68,18 +45,6 @@ impl Outcome {
     }
 }
 
-impl Book {
-    /// Adds a stored book to one that has only the entries since this leader's election.
-    pub(super) fn add_earlier(&mut self, earlier: Self) {
-        let later = std::mem::replace(self, earlier);
-        self.served.extend(later.served);
-        self.overruns.extend(later.overruns);
-        for (all, later) in [(&mut self.carried, later.carried), (&mut self.owed, later.owed)] {
-            remember_all(all, later);
-        }
-    }
-}
-
 impl Carrier {
     pub(super) fn new(kind: GroupKind) -> Self {
         Self { kind, written: GroupOffsets::new(), check_due: None, book: Book::default() }
@@ -94,79 +59,90 @@ impl Carrier {
         remember_all(&mut self.book.carried, positions);
     }
 
-    /// Forgets the topics that are deleted, or that are copied again.
-    pub(super) fn prune(&mut self, image: &ClusterImage) {
-        let is_served = |topic: &String| {
-            let stage = image.topic(topic).map(|topic| topic.mirror.as_ref().map(|mirror| mirror.stage));
-            stage.is_some_and(|stage| !matches!(stage, Some(Stage::Returning | Stage::Following | Stage::Draining)))
-        };
-
-        let Book { served, carried, owed, overruns } = &mut self.book;
-        served.retain(is_served);
-        for all in [carried, owed] {
-            all.values_mut().for_each(|topics| topics.retain(|topic, _| is_served(topic)));
-            all.retain(|_, topics| !topics.is_empty());
-        }
-        overruns.values_mut().for_each(|all| all.retain(|overrun| image.topic(&overrun.topic).is_some()));
-    }
-
-    pub(super) async fn carry(&mut self, site: &impl Site, source: &GroupOffsets, targets: &Targets) -> Outcome {
-        if self.check_due.is_none_or(|due| due <= site.now()) {
-            self.check_due = Some(site.now() + OFFSETS_CHECK_INTERVAL);
-            self.forget_written();
-        }
-        let due = self.due(source, targets);
-        let rule_of = |topic: &str| targets.topics.get(topic).map_or(Rule::Raising, |target| target.rule);
-        let is_remembered = |topic: &str| targets.topics.get(topic).is_some_and(|target| target.is_remembered);
+    /// Writes the positions that are [`Self::due`].
+    pub(super) async fn carry(&mut self, site: &impl Site, due: GroupOffsets, targets: &Targets) -> Outcome {
+        let rule_of = |place: Place<'_>, wanted: &GroupOffset| self.book.rule(targets, place, wanted);
+        let results = write_all(site, self.kind, due, &rule_of).await;
 
         let mut outcome = Outcome::default();
-        for (group, wanted, written) in write_all(site, self.kind, due, &rule_of).await {
-            let written = match written {
-                Ok(written) => written,
-                Err(error) => {
-                    outcome.failed.insert(group, (wanted, error));
-                    continue;
+        for (group, wanted, refused) in results {
+            match refused {
+                Ok(refused) => {
+                    self.note_written(&group, wanted, &refused, targets);
+                    if !refused.is_empty() {
+                        outcome.active.insert(group);
+                    }
                 }
-            };
-
-            // In a topic that this cluster serves, a group with members has its own position for good.
-            let (served, mirrored) = wanted.into_iter().partition(|(topic, _)| is_remembered(topic));
-            remember(&mut self.book.carried, &group, served);
-            match written {
-                Written::Stored => remember(&mut self.written, &group, mirrored),
-                Written::Refused => drop(outcome.active.insert(group)),
+                Err(error) => drop(outcome.failed.insert(group, (wanted, error))),
             }
         }
         outcome
     }
 
-    /// Notes what [`Self::carry`] will write into this cluster's own topics. Returns whether there is anything.
+    fn note_written(&mut self, group: &str, wanted: TopicOffsets, refused: &TopicOffsets, targets: &Targets) {
+        for (topic, mut offsets) in wanted {
+            // In a promoted topic, a group with members has its own position for good. In active-active they may be dead.
+            if let Some(refused) = refused.get(&topic).filter(|_| targets.is_paired(&topic)) {
+                offsets.retain(|index, _| !refused.contains_key(index));
+            }
+
+            if targets.topics.get(&topic).is_some_and(|target| target.is_remembered) {
+                remember(&mut self.book.carried, group, [(topic, offsets)].into());
+            } else if refused.is_empty() {
+                remember(&mut self.written, group, [(topic, offsets)].into());
+            }
+        }
+    }
+
+    /// Notes what [`Self::carry`] will write of these positions in this cluster's own topics. Returns those that it may write.
     pub(super) async fn announce(
-        &mut self,
+        &self,
+        site: &impl Site,
+        due: GroupOffsets,
+        targets: &Targets,
+        brought: &mut Brought,
+        outcome: &mut Outcome,
+    ) -> GroupOffsets {
+        let rule_of = |place: Place<'_>, wanted: &GroupOffset| self.book.rule(targets, place, wanted);
+
+        let mut announced = GroupOffsets::new();
+        for (group, wanted, present) in visit(site, self.kind, due, async |_, _, present| Ok(present)).await {
+            match present {
+                Ok(present) => {
+                    brought.announce(self.kind, &group, &present, &changes(&group, &wanted, &present, &rule_of));
+                    announced.insert(group, wanted);
+                }
+                Err(error) => drop(outcome.failed.insert(group, (wanted, error))),
+            }
+        }
+        announced
+    }
+
+    /// Commits those positions in `topics` again that the source has too, so that they do not expire before the source's.
+    pub(super) async fn renew(
+        &self,
         site: &impl Site,
         source: &GroupOffsets,
         targets: &Targets,
-        brought: &mut Brought,
-    ) -> bool {
-        let mut due = self.due(source, targets);
-        for topics in due.values_mut() {
-            topics.retain(|topic, _| targets.topics.get(topic).is_some_and(Target::is_original));
-        }
-        due.retain(|_, topics| !topics.is_empty());
+        topics: &BTreeSet<String>,
+    ) {
+        let wanted = take_topics(&mut targets.wanted_by_all(source), &|topic| topics.contains(topic));
+        let renew = async |group: &str, wanted: &TopicOffsets, present: TopicOffsets| {
+            let agreeing = decide::agreeing(wanted, present);
+            if agreeing.is_empty() { Ok(Written::Stored) } else { write(site, self.kind, group, &agreeing).await }
+        };
 
-        let mut has_changes = false;
-        for (group, wanted, present) in visit(site, self.kind, due, async |_, _, present| Ok(present)).await {
-            // The write fails likewise, and tells of it.
-            let Ok(present) = present else { continue };
-            let changes = decide::changes(&wanted, &present, &|_| Rule::Raising);
-            has_changes |= !changes.is_empty();
-            brought.announce(self.kind, &group, &present, &changes);
-        }
-        has_changes
+        // Several renewals precede an expiry, so one may fail.
+        visit(site, self.kind, wanted, renew).await;
     }
 
     /// The positions that have changed at the source, by group.
-    fn due(&mut self, source: &GroupOffsets, targets: &Targets) -> GroupOffsets {
+    pub(super) fn due(&mut self, source: &GroupOffsets, targets: &Targets, now: Instant) -> GroupOffsets {
+        if self.check_due.is_none_or(|due| due <= now) {
+            self.check_due = Some(now + OFFSETS_CHECK_INTERVAL);
+            self.forget_written();
+        }
+
         let mut due = GroupOffsets::new();
         for (group, offsets) in source {
             for (topic, mut offsets) in targets.wanted(offsets) {
@@ -185,7 +161,7 @@ impl Carrier {
             }
         }
 
-        let remembered = targets.topics.iter().filter(|(_, target)| target.is_remembered);
+        let remembered = targets.topics.iter().filter(|(_, target)| target.is_remembered && target.pairing.is_none());
         self.book.served.extend(remembered.map(|(topic, _)| topic.clone()));
         due
     }
@@ -218,7 +194,8 @@ impl Carrier {
 
     pub(super) async fn pay_debts(&mut self, site: &impl Site) -> Outcome {
         let mut outcome = Outcome::default();
-        for (group, wanted, written) in write_all(site, self.kind, self.book.owed.clone(), &|_| Rule::Raising).await {
+        for (group, wanted, written) in write_all(site, self.kind, self.book.owed.clone(), &|_, _| Rule::Raising).await
+        {
             match written {
                 Ok(_) => drop(self.book.owed.remove(&group)),
                 Err(error) => drop(outcome.failed.insert(group, (wanted, error))),
@@ -247,25 +224,23 @@ impl Carrier {
     }
 }
 
-pub(super) fn remember_all(memory: &mut GroupOffsets, groups: GroupOffsets) {
-    groups.into_iter().for_each(|(group, topics)| remember(memory, &group, topics));
+type RuleOf<'a> = &'a dyn Fn(Place<'_>, &GroupOffset) -> Rule;
+
+fn changes(group: &str, wanted: &TopicOffsets, present: &TopicOffsets, rule_of: RuleOf<'_>) -> TopicOffsets {
+    decide::changes(wanted, present, &|topic, partition, wanted| rule_of(Place { group, topic, partition }, wanted))
 }
 
-fn remember(memory: &mut GroupOffsets, group: &str, topics: TopicOffsets) {
-    for (topic, offsets) in topics {
-        memory.entry(group.to_owned()).or_default().entry(topic).or_default().extend(offsets);
-    }
-}
-
+/// Returns each group with its wanted positions, and those that it has refused because it has members.
 async fn write_all(
     site: &impl Site,
     kind: GroupKind,
     due: GroupOffsets,
-    rule_of: &dyn Fn(&str) -> Rule,
-) -> Vec<(String, TopicOffsets, Result<Written>)> {
+    rule_of: RuleOf<'_>,
+) -> Vec<(String, TopicOffsets, Result<TopicOffsets>)> {
     let merge = async |group: &str, wanted: &TopicOffsets, present: TopicOffsets| {
-        let changes = decide::changes(wanted, &present, rule_of);
-        if changes.is_empty() { Ok(Written::Stored) } else { write(site, kind, group, &changes).await }
+        let changes = changes(group, wanted, &present, rule_of);
+        let is_refused = !changes.is_empty() && write(site, kind, group, &changes).await? == Written::Refused;
+        Ok(if is_refused { changes } else { TopicOffsets::new() })
     };
     visit(site, kind, due, merge).await
 }

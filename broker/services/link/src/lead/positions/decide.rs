@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use thalweg_model::metadata::{ClusterImage, Link, Topic};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{CutKind, GroupOffset, LinkState, Roles, Stage};
+use thalweg_protocol::link::{Cut, CutKind, GroupOffset, GroupOffsets, LinkState, MetadataVersion, Roles, Stage};
 use thalweg_service::cluster::TopicOffsets;
 use thalweg_service::cut::Covers;
+use uuid::Uuid;
 
 use crate::status::View;
 
@@ -18,6 +20,17 @@ pub(super) enum Rule {
     Yielding,
     /// Any higher offset stays.
     Raising,
+    /// Any offset stays.
+    Filling,
+}
+
+/// The mirror, at either site, through which a link with a prefix exchanges a topic's positions. What the link remembers
+/// holds only for that mirror.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Pairing {
+    mirror: Uuid,
+    /// Unknown for a mirror at the source.
+    began: MetadataVersion,
 }
 
 /// A topic of this cluster that gets positions.
@@ -28,13 +41,14 @@ pub(super) struct Target {
     pub(super) is_remembered: bool,
     /// It was promoted earlier. A link that has no memory of that takes the source's positions as carried.
     pub(super) is_promoted: bool,
+    pub(super) pairing: Option<Pairing>,
     /// `None` for a partition that is stopped, or whose end is unknown.
     ends: Vec<Option<i64>>,
 }
 
 impl Target {
     /// Whether it is this cluster's own topic in active-active.
-    pub(super) fn is_original(&self) -> bool {
+    fn is_original(&self) -> bool {
         self.rule == Rule::Raising && !self.is_promoted
     }
 }
@@ -72,25 +86,49 @@ impl Targets {
             self.add(
                 seen.source_name,
                 seen.topic,
-                Target { rule, is_remembered: false, is_promoted: false, ends: ends.collect() },
+                Target { rule, is_remembered: false, is_promoted: false, pairing: None, ends: ends.collect() },
             );
+        }
+    }
+
+    /// Like [`Self::add_mirrors`], between switches. Under a prefix, this cluster's groups have their own progress in them.
+    pub(super) fn add_followed(&mut self, view: &View, covers: Option<&Covers<'_>>) {
+        self.add_mirrors(view, covers, &Stage::is_copying);
+        if view.link.spec.prefix.is_empty() {
+            return;
+        }
+
+        for seen in view.mirrors().filter(|seen| seen.mirror.stage.is_copying()) {
+            let Some(target) = self.topics.get_mut(&*seen.topic.name) else { continue };
+            target.is_remembered = true;
+            target.pairing = Some(Pairing { mirror: seen.topic.id, began: seen.mirror.began });
+        }
+    }
+
+    /// Removes the mirrors that were rewound or created again after the cut. Its positions belong to other records.
+    pub(super) fn drop_later_copies(&mut self, view: &View, cut: &Cut) {
+        let covers = Covers::new(cut, &view.link);
+        for seen in view.mirrors() {
+            if cut.topics.contains_key(seen.source_name) && covers.of(seen.topic).is_none() {
+                self.topics.remove(&*seen.topic.name);
+            }
         }
     }
 
     /// Adds the topics that take writes here, and whose readers may still be at the source.
     pub(super) fn add_served(&mut self, view: &View, own_cluster: &str, roles: Option<&Roles>) {
-        let served = Target { rule: Rule::Raising, is_remembered: true, is_promoted: false, ends: Vec::new() };
+        let served =
+            Target { rule: Rule::Raising, is_remembered: true, is_promoted: false, pairing: None, ends: Vec::new() };
         for topic in promoted(&view.image, &view.link) {
             let partitions = topic.mirror.iter().flat_map(|mirror| &mirror.partitions);
             let ends = partitions.map(|partition| Some(partition.end.offset)).collect();
             self.add(view.link.source_name(&topic.name), topic, Target { is_promoted: true, ends, ..served.clone() });
         }
         for (source_name, topic) in originals(&view.image, &view.link, own_cluster, roles) {
-            self.add(
-                source_name,
-                topic,
-                Target { ends: vec![Some(i64::MAX); topic.partitions.len()], ..served.clone() },
-            );
+            let role = roles.and_then(|roles| roles.get(source_name));
+            let pairing = role.map(|role| Pairing { mirror: role.id, ..Pairing::default() });
+            let ends = vec![Some(i64::MAX); topic.partitions.len()];
+            self.add(source_name, topic, Target { pairing, ends, ..served.clone() });
         }
     }
 
@@ -106,6 +144,18 @@ impl Targets {
 
     pub(super) fn has_mirrors(&self) -> bool {
         self.topics.values().any(|target| target.rule != Rule::Raising)
+    }
+
+    pub(super) fn is_paired(&self, topic: &str) -> bool {
+        self.topics.get(topic).is_some_and(|target| target.pairing.is_some())
+    }
+
+    pub(super) fn is_original(&self, topic: &str) -> bool {
+        self.topics.get(topic).is_some_and(Target::is_original)
+    }
+
+    pub(super) fn wanted_by_all(&self, source: &GroupOffsets) -> GroupOffsets {
+        source.iter().map(|(group, offsets)| (group.clone(), self.wanted(offsets))).lean_collect()
     }
 
     /// A group's positions under the names in this cluster, and not beyond the ends.
@@ -152,14 +202,20 @@ pub(super) fn originals<'a>(
 }
 
 /// Those of the wanted positions that must be written.
-pub(super) fn changes(wanted: &TopicOffsets, present: &TopicOffsets, rule_of: &dyn Fn(&str) -> Rule) -> TopicOffsets {
+pub(super) fn changes(
+    wanted: &TopicOffsets,
+    present: &TopicOffsets,
+    rule_of: &dyn Fn(&str, i32, &GroupOffset) -> Rule,
+) -> TopicOffsets {
     let mut changes = TopicOffsets::new();
     for (topic, offsets) in wanted {
-        let rule = rule_of(topic);
         for (index, wanted) in offsets {
-            let stays = present.get(topic).and_then(|offsets| offsets.get(index)).is_some_and(|present| {
-                let is_kept = rule == Rule::Raising || rule == Rule::Yielding && present.has_epoch;
-                present == wanted || is_kept && present.offset >= wanted.offset
+            let present = present.get(topic).and_then(|offsets| offsets.get(index));
+            let stays = present.is_some_and(|present| match rule_of(topic, *index, wanted) {
+                Rule::Filling => true,
+                Rule::Raising => present.offset >= wanted.offset,
+                Rule::Yielding if present.has_epoch => present.offset >= wanted.offset,
+                Rule::Yielding | Rule::Exact => present == wanted,
             });
             if !stays {
                 changes.entry(topic.clone()).or_default().insert(*index, wanted.clone());
@@ -169,9 +225,38 @@ pub(super) fn changes(wanted: &TopicOffsets, present: &TopicOffsets, rule_of: &d
     changes
 }
 
+/// The present positions that are at the wanted offsets.
+pub(super) fn agreeing(wanted: &TopicOffsets, mut present: TopicOffsets) -> TopicOffsets {
+    for (topic, offsets) in &mut present {
+        let wanted = wanted.get(topic);
+        offsets.retain(|index, at| {
+            wanted.and_then(|wanted| wanted.get(index)).is_some_and(|wanted| wanted.offset == at.offset)
+        });
+    }
+    present.retain(|_, offsets| !offsets.is_empty());
+    present
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Targets {
+        /// The mirror `east.orders`, with one partition.
+        pub(in crate::lead::positions) fn of_prefixed_mirror() -> Self {
+            let target = Target {
+                rule: Rule::Yielding,
+                is_remembered: true,
+                is_promoted: false,
+                pairing: Some(Pairing::default()),
+                ends: vec![Some(10)],
+            };
+            Self {
+                topics: [("east.orders".to_owned(), target)].into(),
+                names: [("orders".to_owned(), "east.orders".to_owned())].into(),
+            }
+        }
+    }
 
     fn offsets(topic: &str, all: &[(i64, bool)]) -> TopicOffsets {
         let at = |&(offset, has_epoch): &(i64, bool)| GroupOffset { offset, metadata: String::new(), has_epoch };
@@ -183,16 +268,22 @@ mod tests {
         let source = offsets("t", &[(90, true), (5, true), (5, true), (5, true)]);
         let present = offsets("east.t", &[(1, false), (7, true), (7, false)]);
 
-        for (rule, partitions) in [(Rule::Exact, &[0, 1, 2][..]), (Rule::Yielding, &[0, 2]), (Rule::Raising, &[0])] {
+        for (rule, partitions) in
+            [(Rule::Exact, &[0, 1, 2][..]), (Rule::Yielding, &[0, 2]), (Rule::Raising, &[0]), (Rule::Filling, &[])]
+        {
             let ends = vec![Some(10), Some(10), Some(10), None];
             let targets = Targets {
-                topics: [("east.t".to_owned(), Target { rule, is_remembered: false, is_promoted: false, ends })].into(),
+                topics: [(
+                    "east.t".to_owned(),
+                    Target { rule, is_remembered: false, is_promoted: false, pairing: None, ends },
+                )]
+                .into(),
                 names: [("t".to_owned(), "east.t".to_owned())].into(),
             };
 
             let wanted = targets.wanted(&source);
             assert_eq!(wanted, offsets("east.t", &[(10, false), (5, false), (5, false)]));
-            let changes = changes(&wanted, &present, &|_| rule);
+            let changes = changes(&wanted, &present, &|_, _, _| rule);
             assert!(changes.values().flat_map(|offsets| offsets.keys()).eq(partitions), "{rule:?}");
         }
     }

@@ -1,13 +1,17 @@
 //! In active-active, the other site's link copies this cluster's positions. They must not come back, or they would undo
-//! a reset.
+//! a reset. Nor may the positions in a mirror with other records than its original, or a group would skip this cluster's.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use thalweg_model::metadata::Link;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, GroupOffset, GroupOffsets, LinkReply, RemoteRequest};
+use thalweg_protocol::link::{Cut, GroupOffsets, LinkReply, PartitionStatus, RemoteRequest, Stage};
 
-use super::{Lead, Read, decide};
-use crate::{Result, Site, SourceCluster as _, remote};
+use super::book::{remember, remember_all, take_topics};
+use super::{Books, Lead, Read, decide};
+use crate::status::{Seen, View};
+use crate::{Record, Result, Site, SourceCluster as _, remote};
 
 #[derive(Default)]
 pub(super) struct Echoes {
@@ -16,8 +20,8 @@ pub(super) struct Echoes {
 }
 
 impl Echoes {
-    /// Those of the source's positions that no consumer has committed there, under this cluster's names.
-    /// Those that may be such copies leave `read`, until a later round can tell.
+    /// Returns those of the source's positions that no consumer has committed there, under this cluster's names.
+    /// They leave `read`, as do all about which only a later round can tell.
     pub(super) async fn separate<S: Site>(
         &mut self,
         lead: &Lead<S>,
@@ -39,19 +43,63 @@ impl Echoes {
             Err(error) if !remote::is_forbidden(&error) => return Err(error),
             _ => {
                 // Any position may be a copy.
-                for topics in read.consumers.values_mut().chain(read.shares.values_mut()) {
-                    topics.retain(|topic, _| !own_names.contains_key(topic));
-                }
+                read.drop_topics(&|topic| own_names.contains_key(topic));
                 return Ok(Read::default());
             }
         };
         let earlier = std::mem::replace(&mut self.earlier, copied);
+
+        // `read` is older than the one answer, and younger than the other.
+        let is_unconfirmed = |own: &String| self.earlier.uncovered.contains(own) || earlier.uncovered.contains(own);
+        read.drop_topics(&|topic| own_names.get(topic).is_some_and(is_unconfirmed));
+
         Ok(Read {
             consumers: copies(&mut read.consumers, [&self.earlier.groups, &earlier.groups], &own_names),
             shares: copies(&mut read.shares, [&self.earlier.shares, &earlier.shares], &own_names),
             ..Read::default()
         })
     }
+}
+
+impl Read {
+    fn drop_topics(&mut self, is_dropped: &dyn Fn(&str) -> bool) {
+        take_topics(&mut self.consumers, is_dropped);
+        take_topics(&mut self.shares, is_dropped);
+    }
+}
+
+/// Adds the positions that a link has copied into this cluster, or is about to, under the source's names. The mirrors that
+/// may have other records than the source become `uncovered`.
+pub(crate) async fn add_copied(site: &impl Site, link: &Arc<Link>, copied: &mut Cut) -> Result<()> {
+    let cut: Cut = Record::Cut.load(site, link.id).await?.unwrap_or_default();
+    let books: Books = Record::Positions.load(site, link.id).await?.unwrap_or_default();
+    let view = View::observe(site, link).await;
+
+    let source_names: BTreeMap<&str, &str> =
+        view.mirrors().map(|seen| (&*seen.topic.name, seen.source_name)).lean_collect();
+    let kinds = [(&mut copied.groups, books.consumers, cut.groups), (&mut copied.shares, books.shares, cut.shares)];
+    for (all, book, of_cut) in kinds {
+        for (group, topics) in book.into_written() {
+            let renamed = topics
+                .into_iter()
+                .filter_map(|(topic, offsets)| Some(((*source_names.get(&*topic)?).to_owned(), offsets)));
+            remember(all, &group, renamed.lean_collect());
+        }
+        remember_all(all, of_cut);
+    }
+
+    let unconfirmed = view.mirrors().filter(|seen| seen.mirror.stage != Stage::Promoted && !is_confirmed(seen));
+    copied.uncovered.extend(unconfirmed.map(|seen| seen.source_name.to_owned()));
+    Ok(())
+}
+
+/// Whether each leader has compared its records with the source's, and has been in touch since.
+fn is_confirmed(seen: &Seen<'_>) -> bool {
+    let is_confirmed = |status: &PartitionStatus| {
+        let is_empty = status.end.is_some_and(|end| end.offset == 0);
+        status.stop.is_none() && (is_empty || status.confirmed_epoch.is_some() && status.problem.is_none())
+    };
+    seen.mirror.stage.is_copying() && seen.status.partitions.iter().all(is_confirmed)
 }
 
 /// `copied` has this cluster's names of the topics, for this round and the last. Where the two differ, the other link may
@@ -62,12 +110,11 @@ fn copies(theirs: &mut GroupOffsets, copied: [&GroupOffsets; 2], own_names: &BTr
         for (own, offsets) in topics.iter_mut().filter_map(|(topic, offsets)| Some((own_names.get(topic)?, offsets))) {
             offsets.retain(|index, at| {
                 let [now, before] = copied.map(|all| Some(all.get(group)?.get(own)?.get(index)?.offset));
-                let is_copy = [now, before].contains(&Some(at.offset));
+                let is_copy = !at.has_epoch && [now, before].contains(&Some(at.offset));
                 if is_copy {
-                    let copy = GroupOffset { has_epoch: false, ..at.clone() };
-                    copies.entry(group.clone()).or_default().entry(own.clone()).or_default().insert(*index, copy);
+                    copies.entry(group.clone()).or_default().entry(own.clone()).or_default().insert(*index, at.clone());
                 }
-                is_copy || now == before
+                !is_copy && now == before
             });
         }
     }
@@ -76,6 +123,8 @@ fn copies(theirs: &mut GroupOffsets, copied: [&GroupOffsets; 2], own_names: &BTr
 
 #[cfg(test)]
 mod tests {
+    use thalweg_protocol::link::GroupOffset;
+
     use super::*;
 
     fn position(topic: &str, offset: Option<i64>) -> GroupOffsets {

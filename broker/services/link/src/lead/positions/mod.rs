@@ -1,15 +1,16 @@
 //! Follows the positions of groups: as the source has them now, or as of the stored cut.
 
+mod book;
 mod brought;
 mod carrier;
 mod decide;
 mod echoes;
-mod orphans;
 mod rewind;
 mod roll_call;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use futures::future::join;
 use futures::{StreamExt as _, stream};
@@ -19,24 +20,27 @@ use thalweg_model::selection::Selection;
 use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 
+use self::book::{Book, remember_all, take_topics};
 pub(crate) use self::brought::{Brought, withhold};
-use self::carrier::{Book, Carrier, Outcome, remember_all};
-use self::decide::{Rule, Target, Targets};
+use self::carrier::{Carrier, Outcome};
+use self::decide::{Pairing, Rule, Targets};
 use self::echoes::Echoes;
-use self::orphans::Orphans;
-pub(crate) use self::orphans::copied;
+pub(crate) use self::echoes::add_copied;
 pub(super) use self::rewind::lower;
 use self::rewind::{Deferred, defer};
 use self::roll_call::RollCall;
 use super::{Lead, Pace};
-use crate::limits::{GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL, OFFSETS_INTERVAL, WATCH_INTERVAL};
+use crate::limits::{
+    GROUPS_IN_FLIGHT_MAX, OFFSETS_CHECK_INTERVAL, OFFSETS_INTERVAL, RENEWAL_INTERVAL_MAX, RENEWALS_PER_RETENTION,
+    WATCH_INTERVAL,
+};
 use crate::status::View;
 use crate::{Error, GroupKind, Record, Result, Site, SourceCluster, remote};
 
 const KINDS: [GroupKind; 2] = [GroupKind::Consumer, GroupKind::Share];
 
 /// The positions of the source's groups.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Read {
     consumers: GroupOffsets,
     pub(super) shares: GroupOffsets,
@@ -52,10 +56,15 @@ pub(super) struct Positions {
     /// `None` until the record is loaded.
     stored: Option<Books>,
     deferred: Deferred,
-    orphans: Orphans,
+    pairings: Pairings,
+    /// By topic.
+    renewed_at: BTreeMap<String, Instant>,
     brought: Brought,
     roll_call: RollCall,
 }
+
+/// By the name of the topic in this cluster.
+type Pairings = BTreeMap<String, Pairing>;
 
 /// The record `positions`.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,8 +73,8 @@ struct Books {
     shares: Book,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     deferred: Deferred,
-    #[serde(default, skip_serializing_if = "Orphans::is_empty")]
-    orphans: Orphans,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pairings: Pairings,
     #[serde(default, skip_serializing_if = "Brought::is_empty")]
     brought: Brought,
 }
@@ -110,18 +119,18 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     join(follow(lead), prune(lead)).await;
 }
 
-/// Forgets the orphans and the brought positions that this cluster no longer has.
+/// Forgets the lapsed and the brought positions that this cluster no longer has.
 async fn prune<S: Site>(lead: &Lead<S>) {
     if !lead.has_prefix() {
         return;
     }
     loop {
         lead.site.sleep(OFFSETS_CHECK_INTERVAL).await;
-        let (orphans, brought) = {
+        let (consumers, shares, brought) = {
             let positions = &lead.standby.lock().await.positions;
-            (positions.orphans.clone(), positions.brought.clone())
+            (positions.consumers.book.lapsed.clone(), positions.shares.book.lapsed.clone(), positions.brought.clone())
         };
-        if orphans.is_empty() && brought.is_empty() {
+        if consumers.is_empty() && shares.is_empty() && brought.is_empty() {
             continue;
         }
 
@@ -129,7 +138,8 @@ async fn prune<S: Site>(lead: &Lead<S>) {
         let Some(own) = own.ok().filter(Read::is_whole) else { continue };
         let positions = &mut lead.standby.lock().await.positions;
         positions.brought.prune(&brought, &own);
-        positions.orphans.prune(&orphans, own, &lead.link);
+        positions.consumers.book.prune_lapsed(&consumers, &own.consumers);
+        positions.shares.book.prune_lapsed(&shares, &own.shares);
     }
 }
 
@@ -149,7 +159,8 @@ async fn follow<S: Site>(lead: &Lead<S>) {
         let outcome = round(lead, source, with_mirrors, &mut echoes).await;
 
         // A source that is switched off after a promotion is in order.
-        lead.note(Problem::GroupOffsets, if with_mirrors { outcome } else { Ok(()) });
+        let is_needed = with_mirrors || lead.has_prefix() && lead.has_mirror(Stage::is_copying);
+        lead.note(Problem::GroupOffsets, if is_needed { outcome } else { Ok(()) });
         lead.rest_within(source, pace, began, if with_mirrors { OFFSETS_INTERVAL } else { WATCH_INTERVAL }).await;
     }
 }
@@ -166,25 +177,32 @@ async fn round<S: Site>(lead: &Lead<S>, source: &S::Source, with_mirrors: bool, 
     if !lead.link.spec.follows.offsets || !with_mirrors && !has_served() {
         return Ok(());
     }
-    let mut read = read(source, &lead.link, &KINDS).await?;
+    let read = read(source, &lead.link, &KINDS).await?;
     lead.tell(Problem::SourceGroups, read.problem());
-    let echoed = echoes.separate(lead, source, &mut read).await?;
+    let mut committed = read.clone();
+    let echoed = echoes.separate(lead, source, &mut committed).await?;
 
     // The view comes after the offsets, so that they are clamped as little as possible.
     let positions = &mut lead.standby.lock().await.positions;
     let view = lead.view().await;
     let mut targets = Targets::default();
     if with_mirrors {
-        targets.add_mirrors(&view, None, &Stage::is_copying);
+        targets.add_followed(&view, None);
     }
-    if positions.load(lead).await.is_ok() {
-        positions.consumers.note_carried(echoed.consumers);
-        positions.shares.note_carried(echoed.shares);
-        targets.add_served(&view, &lead.site.cluster_id(), lead.roles.borrow().as_ref());
-        positions.announce(lead, &read, &targets).await?;
+    match positions.load(lead).await {
+        Ok(()) => targets.add_served(&view, &lead.site.cluster_id(), lead.roles.borrow().as_ref()),
+        Err(error) if lead.has_prefix() => return Err(error),
+        Err(_) => {}
     }
 
-    let outcome = positions.carry(lead, &read.consumers, &read.shares, &targets).await;
+    positions.note_pairings(&targets);
+    positions.consumers.note_carried(echoed.consumers);
+    positions.shares.note_carried(echoed.shares);
+    if read.is_whole() {
+        positions.note_lapses(&read.consumers, &read.shares, &targets);
+    }
+
+    let outcome = positions.carry(lead, &committed.consumers, &committed.shares, &targets).await;
     positions.save(lead).await?;
     outcome.failure().map_or(Ok(()), |failure| Err(Error::Unavailable(failure)))
 }
@@ -216,7 +234,8 @@ impl Default for Positions {
             shares: Carrier::new(GroupKind::Share),
             stored: None,
             deferred: Deferred::new(),
-            orphans: Orphans::default(),
+            pairings: Pairings::new(),
+            renewed_at: BTreeMap::new(),
             brought: Brought::default(),
             roll_call: RollCall::default(),
         }
@@ -224,20 +243,25 @@ impl Default for Positions {
 }
 
 impl Positions {
-    pub(super) async fn note_orphans<S: Site>(&mut self, lead: &Lead<S>, earlier: &Cut, cut: &Cut) {
-        if lead.has_prefix() {
-            self.orphans.follow(earlier, cut);
-            // The next payment of debts saves them again, and tells of a failure.
-            let _ = self.save(lead).await;
-        }
-    }
-
     pub(super) async fn follow_cut<S: Site>(&mut self, lead: &Lead<S>, view: &View, cut: &Cut) {
         let mut targets = Targets::default();
-        targets.add_mirrors(view, Some(&Covers::new(cut, &view.link)), &Stage::is_copying);
+        targets.add_followed(view, Some(&Covers::new(cut, &view.link)));
+        targets.drop_later_copies(view, cut);
+
+        if lead.has_prefix() {
+            if let Err(error) = self.load(lead).await {
+                return lead.tell(Problem::CutOffsets, Some(error.to_string()));
+            }
+            self.note_pairings(&targets);
+            self.note_lapses(&cut.groups, &cut.shares, &targets);
+        }
 
         let outcome = self.carry(lead, &cut.groups, &cut.shares, &targets).await;
         lead.tell(Problem::CutOffsets, outcome.failure());
+        if lead.has_prefix() {
+            // The next payment of debts saves again, and tells of a failure.
+            let _ = self.save(lead).await;
+        }
     }
 
     /// A group that cannot be given its positions now gets them later, and does not delay the failover.
@@ -249,7 +273,8 @@ impl Positions {
 
         for (carrier, source) in [(&mut self.consumers, &cut.groups), (&mut self.shares, &cut.shares)] {
             carrier.forget_written();
-            let outcome = carrier.carry(&lead.site, source, &targets).await;
+            let due = carrier.due(source, &targets, lead.site.now());
+            let outcome = carrier.carry(&lead.site, due, &targets).await;
             tell_active(lead, carrier.kind, &outcome);
             carrier.owe(outcome);
         }
@@ -272,15 +297,57 @@ impl Positions {
         Err(Error::Unavailable(format!("for the members of group `{group:.100}` here to leave")))
     }
 
-    async fn announce<S: Site>(&mut self, lead: &Lead<S>, read: &Read, targets: &Targets) -> Result<()> {
-        if !targets.topics.values().any(Target::is_original) {
-            return Ok(());
+    /// A mirror that is copied again has none of the positions that the link remembers.
+    fn note_pairings(&mut self, targets: &Targets) {
+        for (topic, target) in &targets.topics {
+            let Some(pairing) = target.pairing else { continue };
+            if self.pairings.insert(topic.clone(), pairing).is_some_and(|earlier| earlier != pairing) {
+                self.consumers.book.forget(topic);
+                self.shares.book.forget(topic);
+                self.brought.forget(topic);
+            }
         }
-        let mut has_changes = false;
-        for (carrier, source) in [(&mut self.consumers, &read.consumers), (&mut self.shares, &read.shares)] {
-            has_changes |= carrier.announce(&lead.site, source, targets, &mut self.brought).await;
+    }
+
+    fn note_lapses(&mut self, consumers: &GroupOffsets, shares: &GroupOffsets, targets: &Targets) {
+        self.consumers.book.note_lapses(consumers, targets);
+        self.shares.book.note_lapses(shares, targets);
+    }
+
+    /// Stores the due positions in this cluster's own topics as brought. Those that it cannot store are due no longer.
+    async fn announce<S: Site>(&mut self, lead: &Lead<S>, due: &mut [GroupOffsets; 2], targets: &Targets) -> Outcome {
+        let mut outcome = Outcome::default();
+        let mut announced = Vec::new();
+        for (carrier, due) in [&self.consumers, &self.shares].into_iter().zip(due.iter_mut()) {
+            let own = take_topics(due, &|topic| targets.is_original(topic));
+            announced.push(carrier.announce(&lead.site, own, targets, &mut self.brought, &mut outcome).await);
         }
-        if has_changes { self.save(lead).await } else { Ok(()) }
+
+        // The round saves again, and fails then.
+        if announced.iter().any(|groups| !groups.is_empty()) && self.save(lead).await.is_ok() {
+            due.iter_mut().zip(announced).for_each(|(due, announced)| remember_all(due, announced));
+        }
+        outcome
+    }
+
+    /// A position that is missing here counts as deleted by an operator, so none may expire while the source has it.
+    async fn renew(&mut self, site: &impl Site, consumers: &GroupOffsets, targets: &Targets) {
+        let retention = Duration::from_secs(60 * u64::from(site.settings().offsets_retention_minutes.unsigned_abs()));
+        let interval = (retention / RENEWALS_PER_RETENTION).min(RENEWAL_INTERVAL_MAX);
+        let now = site.now();
+
+        let mut topics = BTreeSet::new();
+        for topic in targets.topics.keys().filter(|topic| targets.is_paired(topic)) {
+            let renewed_at = self.renewed_at.entry(topic.clone()).or_insert(now);
+            if now >= *renewed_at + interval {
+                *renewed_at = now;
+                topics.insert(topic.clone());
+            }
+        }
+
+        if !topics.is_empty() {
+            self.consumers.renew(site, consumers, targets, &topics).await;
+        }
     }
 
     async fn carry<S: Site>(
@@ -293,9 +360,13 @@ impl Positions {
         // The next payment of debts tells of a failure.
         let _ = self.lower_deferred(&lead.site).await;
 
-        let mut all = Outcome::default();
-        for (carrier, source) in [(&mut self.consumers, consumers), (&mut self.shares, shares)] {
-            let outcome = carrier.carry(&lead.site, source, targets).await;
+        let now = lead.site.now();
+        let mut due = [self.consumers.due(consumers, targets, now), self.shares.due(shares, targets, now)];
+        let mut all = self.announce(lead, &mut due, targets).await;
+        self.renew(&lead.site, consumers, targets).await;
+
+        for (carrier, due) in [&mut self.consumers, &mut self.shares].into_iter().zip(due) {
+            let outcome = carrier.carry(&lead.site, due, targets).await;
             if targets.has_mirrors() {
                 tell_active(lead, carrier.kind, &outcome);
             }
@@ -309,10 +380,12 @@ impl Positions {
         self.load(lead).await?;
         let lowered = self.lower_deferred(&lead.site).await;
         let image = lead.site.image();
+        self.pairings.retain(|topic, _| image.topic(topic).is_some());
+        self.renewed_at.retain(|topic, _| image.topic(topic).is_some());
 
         let mut failed = BTreeMap::new();
         for carrier in [&mut self.consumers, &mut self.shares] {
-            carrier.prune(&image);
+            carrier.book.prune(&image, lead.has_prefix());
             failed.extend(carrier.pay_debts(&lead.site).await.failed);
         }
         self.save(lead).await?;
@@ -325,7 +398,7 @@ impl Positions {
             self.consumers.book.add_earlier(books.consumers.clone());
             self.shares.book.add_earlier(books.shares.clone());
             books.deferred.iter().for_each(|(index, ends)| defer(&mut self.deferred, *index, ends));
-            self.orphans.add_earlier(books.orphans.clone());
+            self.pairings.clone_from(&books.pairings);
             self.brought.extend(books.brought.clone());
             self.stored = Some(books);
         }
@@ -337,7 +410,7 @@ impl Positions {
             stored.consumers == self.consumers.book
                 && stored.shares == self.shares.book
                 && stored.deferred == self.deferred
-                && stored.orphans == self.orphans
+                && stored.pairings == self.pairings
                 && stored.brought == self.brought
         };
         if is_unchanged(self.stored.as_ref().unwrap_or(&Books::default())) {
@@ -349,7 +422,7 @@ impl Positions {
             consumers: self.consumers.book.clone(),
             shares: self.shares.book.clone(),
             deferred: self.deferred.clone(),
-            orphans: self.orphans.clone(),
+            pairings: self.pairings.clone(),
             brought: self.brought.clone(),
         };
         Record::Positions.store(&lead.site, lead.link.id, &books).await?;

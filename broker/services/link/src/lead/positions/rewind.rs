@@ -10,7 +10,8 @@ use thalweg_protocol::link::{CutStep, GroupOffsets, Stage};
 use thalweg_service::cluster::TopicOffsets;
 use thalweg_service::cut::{ask, partitions};
 
-use super::carrier::{Overrun, Written};
+use super::book::Overrun;
+use super::carrier::Written;
 use super::{Lead, Positions};
 use crate::life::{Ends, Silence};
 use crate::status::View;

@@ -65,6 +65,9 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     let mut draft = Draft { image: &image, offer: Offer::default(), groups: GroupOffsets::new(), selection: groups };
     draft.add_topics(&rounds, &names);
     draft.add_groups(&mut rounds);
+    if let Some(cluster) = &request.cluster {
+        draft.withhold_brought(site, cluster).await;
+    }
     draft.add_marks(&rounds);
 
     if let Some(since) = request.since.as_ref().filter(|_| image.version_for_links().is_some()) {
@@ -80,9 +83,6 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     }
     if let Some(since) = &request.since {
         relay::add_lost_links(&mut draft.offer, &image, since);
-    }
-    if let Some(cluster) = &request.cluster {
-        draft.withhold_brought(site, cluster).await;
     }
     Ok(draft.finish(&request.known_groups))
 }
@@ -226,11 +226,15 @@ impl Draft<'_> {
         }
     }
 
-    /// A link notes a position before it writes it, so the notes are read after the offsets. Their failure stops no cut.
+    /// A link notes a position before it writes it, so the notes are read after the offsets. Without them any position may
+    /// be a brought one, and the groups stay at their last cut.
     async fn withhold_brought(&mut self, site: &impl Site, cluster: &str) {
-        if let Some(Ok(brought)) = unless(site.sleep(NODE_ANSWER_TIME_MAX), Brought::load(site, cluster)).await {
-            withhold(&mut self.groups, &brought.consumers);
-            self.offer.brought_shares = brought.shares;
+        match unless(site.sleep(NODE_ANSWER_TIME_MAX), Brought::load(site, cluster)).await {
+            Some(Ok(brought)) => {
+                withhold(&mut self.groups, &brought.consumers);
+                self.offer.brought_shares = brought.shares;
+            }
+            _ => self.offer.silent_coordinators.extend(0..self.offer.coordinators.cast_signed()),
         }
     }
 

@@ -1,0 +1,230 @@
+//! The part of a carrier's memory that outlasts its leader. Sans-IO.
+//!
+//! A link with a prefix shares its positions with this cluster's consumers and operators. It writes a position once for
+//! each change at the source, and remembers it until neither cluster has it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use thalweg_model::metadata::ClusterImage;
+use thalweg_protocol::link::{GroupOffset, GroupOffsets, Stage};
+use thalweg_service::cluster::TopicOffsets;
+
+use super::decide::{Rule, Targets};
+
+/// Topics have their names in this cluster.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Book {
+    /// The promoted topics that `carried` knows.
+    pub(super) served: BTreeSet<String>,
+    /// The source's positions in those and in the topics of a link with a prefix, when they last changed.
+    pub(super) carried: GroupOffsets,
+    /// Those that the source no longer has, while this cluster may.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) lapsed: GroupOffsets,
+    /// The positions of a failover's cut that could not be written.
+    pub(super) owed: GroupOffsets,
+    /// By group.
+    pub(super) overruns: BTreeMap<String, Vec<Overrun>>,
+}
+
+/// A position beyond a rewind, which could not be lowered then. It no longer counts once the group has moved.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Overrun {
+    pub(super) topic: String,
+    pub(super) partition: i32,
+    pub(super) position: i64,
+    pub(super) end: i64,
+}
+
+/// A group in one partition.
+#[derive(Clone, Copy)]
+pub(super) struct Place<'a> {
+    pub(super) group: &'a str,
+    pub(super) topic: &'a str,
+    pub(super) partition: i32,
+}
+
+impl Place<'_> {
+    pub(super) fn among(self, groups: &GroupOffsets) -> Option<&GroupOffset> {
+        groups.get(self.group)?.get(self.topic)?.get(&self.partition)
+    }
+}
+
+impl Book {
+    /// Adds a stored book to one that has only the entries since this leader's election.
+    pub(super) fn add_earlier(&mut self, earlier: Self) {
+        let later = std::mem::replace(self, earlier);
+        self.served.extend(later.served);
+        self.overruns.extend(later.overruns);
+        remember_all(&mut self.carried, later.carried);
+        remember_all(&mut self.lapsed, later.lapsed);
+        remember_all(&mut self.owed, later.owed);
+    }
+
+    /// The rule for a position that differs from the carried one.
+    pub(super) fn rule(&self, targets: &Targets, place: Place<'_>, wanted: &GroupOffset) -> Rule {
+        let Some(target) = targets.topics.get(place.topic) else { return Rule::Raising };
+        if target.pairing.is_none() {
+            return target.rule;
+        }
+
+        // The group has reached the same offset again, or its coordinator was away.
+        let carried = place.among(&self.carried);
+        let lapsed = place.among(&self.lapsed);
+        if carried.is_none() && lapsed == Some(wanted) {
+            return Rule::Filling;
+        }
+
+        // A group may have continued here before its last commits at the source arrive. Only a reset lowers it.
+        match carried.or(lapsed) {
+            Some(earlier) if wanted.offset <= earlier.offset => target.rule,
+            None if target.rule == Rule::Exact => Rule::Exact,
+            _ => Rule::Raising,
+        }
+    }
+
+    /// Notes the positions that have left the source. `source` has all its groups.
+    pub(super) fn note_lapses(&mut self, source: &GroupOffsets, targets: &Targets) {
+        let wanted = targets.wanted_by_all(source);
+        let has_lapsed = |place: Place<'_>| targets.is_paired(place.topic) && place.among(&wanted).is_none();
+
+        let lapsed = take(&mut self.carried, &has_lapsed);
+        take(&mut self.lapsed, &|place| place.among(&self.carried).is_some());
+        remember_all(&mut self.lapsed, lapsed);
+    }
+
+    /// Forgets those of the `known` lapsed positions that are not among this cluster's `own` either.
+    pub(super) fn prune_lapsed(&mut self, known: &GroupOffsets, own: &GroupOffsets) {
+        take(&mut self.lapsed, &|place| place.among(known).is_some() && place.among(own).is_none());
+    }
+
+    pub(super) fn forget(&mut self, topic: &str) {
+        for all in [&mut self.carried, &mut self.lapsed] {
+            take_topics(all, &|name| name == topic);
+        }
+    }
+
+    /// Forgets the topics that are deleted, or that are copied again.
+    pub(super) fn prune(&mut self, image: &ClusterImage, has_prefix: bool) {
+        let is_lost = |topic: &str, stages: &[Stage]| {
+            image
+                .topic(topic)
+                .is_none_or(|topic| topic.mirror.as_ref().is_some_and(|mirror| stages.contains(&mirror.stage)))
+        };
+        let copied: &[Stage] = &[Stage::Returning, Stage::Following, Stage::Draining];
+        let unremembered = if has_prefix { &[Stage::Returning] } else { copied };
+
+        self.served.retain(|topic| !is_lost(topic, copied));
+        take_topics(&mut self.owed, &|topic| is_lost(topic, copied));
+        for all in [&mut self.carried, &mut self.lapsed] {
+            take_topics(all, &|topic| is_lost(topic, unremembered));
+        }
+        self.overruns.values_mut().for_each(|all| all.retain(|overrun| image.topic(&overrun.topic).is_some()));
+    }
+
+    /// The positions that the link may have written last.
+    pub(super) fn into_written(mut self) -> GroupOffsets {
+        remember_all(&mut self.lapsed, self.carried);
+        self.lapsed
+    }
+}
+
+pub(super) fn remember_all(memory: &mut GroupOffsets, groups: GroupOffsets) {
+    groups.into_iter().for_each(|(group, topics)| remember(memory, &group, topics));
+}
+
+pub(super) fn remember(memory: &mut GroupOffsets, group: &str, topics: TopicOffsets) {
+    for (topic, offsets) in topics.into_iter().filter(|(_, offsets)| !offsets.is_empty()) {
+        memory.entry(group.to_owned()).or_default().entry(topic).or_default().extend(offsets);
+    }
+}
+
+/// Removes the positions in these places, and returns them.
+fn take(groups: &mut GroupOffsets, is_taken: &dyn Fn(Place<'_>) -> bool) -> GroupOffsets {
+    let mut taken = GroupOffsets::new();
+    for (group, topics) in groups.iter_mut() {
+        for (topic, offsets) in topics.iter_mut() {
+            offsets.retain(|partition, at| {
+                if !is_taken(Place { group, topic, partition: *partition }) {
+                    return true;
+                }
+                taken
+                    .entry(group.clone())
+                    .or_default()
+                    .entry(topic.clone())
+                    .or_default()
+                    .insert(*partition, at.clone());
+                false
+            });
+        }
+        topics.retain(|_, offsets| !offsets.is_empty());
+    }
+    groups.retain(|_, topics| !topics.is_empty());
+    taken
+}
+
+/// Removes the positions in these topics, and returns them.
+pub(super) fn take_topics(groups: &mut GroupOffsets, is_taken: &dyn Fn(&str) -> bool) -> GroupOffsets {
+    let mut taken = GroupOffsets::new();
+    for (group, topics) in groups.iter_mut() {
+        let (gone, kept) = std::mem::take(topics).into_iter().partition(|(topic, _)| is_taken(topic));
+        *topics = kept;
+        remember(&mut taken, group, gone);
+    }
+    groups.retain(|_, topics| !topics.is_empty());
+    taken
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PLACE: Place<'_> = Place { group: "group", topic: "east.orders", partition: 0 };
+
+    fn at(offset: i64) -> GroupOffset {
+        GroupOffset { offset, metadata: String::new(), has_epoch: false }
+    }
+
+    fn group_at(topic: &str, offset: i64) -> GroupOffsets {
+        [("group".to_owned(), [(topic.to_owned(), [(0, at(offset))].into())].into())].into()
+    }
+
+    fn carried(offset: i64) -> Book {
+        Book { carried: group_at("east.orders", offset), ..Book::default() }
+    }
+
+    #[test]
+    fn progress_at_the_source_lowers_no_position() {
+        let targets = Targets::of_prefixed_mirror();
+        let rules = [1, 9].map(|offset| carried(5).rule(&targets, PLACE, &at(offset)));
+        assert_eq!(rules, [Rule::Yielding, Rule::Raising]);
+        assert_eq!(Book::default().rule(&targets, PLACE, &at(1)), Rule::Raising);
+    }
+
+    #[test]
+    fn a_position_is_remembered_until_neither_cluster_has_it() {
+        let targets = Targets::of_prefixed_mirror();
+        let mut book = carried(5);
+        book.note_lapses(&group_at("orders", 7), &targets);
+        assert!(book == carried(5));
+
+        book.note_lapses(&GroupOffsets::new(), &targets);
+        let rules = [3, 5, 7].map(|offset| book.rule(&targets, PLACE, &at(offset)));
+        assert_eq!(rules, [Rule::Yielding, Rule::Filling, Rule::Raising]);
+
+        let known = book.lapsed.clone();
+        book.prune_lapsed(&known, &group_at("east.orders", 5));
+        book.prune_lapsed(&GroupOffsets::new(), &GroupOffsets::new());
+        assert_eq!(book.clone().into_written(), group_at("east.orders", 5));
+
+        book.prune_lapsed(&known, &GroupOffsets::new());
+        assert!(book == Book::default());
+    }
+
+    #[test]
+    fn a_book_of_release_0_3_0_is_read() {
+        let stored = r#"{"served":[],"carried":{"group":{"east.orders":{"0":{"offset":5}}}},"owed":{},"overruns":{}}"#;
+        assert!(serde_json::from_str::<Book>(stored).ok() == Some(carried(5)));
+    }
+}
