@@ -12,8 +12,8 @@ const CRATES: &[(&str, &str)] = &[
     ("protocol", ""),
     ("raft/types", "protocol"),
     ("raft", "protocol raft-types"),
-    ("storage/reactor", ""),
-    ("storage/host", "reactor"),
+    ("reactor", ""),
+    ("reactor/host", "reactor"),
     ("storage", "protocol raft-types reactor"),
     ("client/kerberos", ""),
     ("client/schema", "protocol"),
@@ -53,7 +53,7 @@ const OWN_TESTS: &[&str] = &[
     "client/schema/tests",
     "protocol/tests",
     "raft/tests",
-    "storage/reactor/tests",
+    "reactor/tests",
     "tests/simulation/src",
     "tools/tests",
 ];
@@ -270,7 +270,7 @@ fn unsafe_code_is_only_where_the_kernel_or_the_allocator_is_called() {
             .into_iter()
             .filter(|place| {
                 ![
-                    "storage/reactor/src/",
+                    "reactor/src/",
                     "bench/src/probe/ring.rs:",
                     "broker/src/allocator.rs:",
                     "broker/server/src/debug/profile/sampler.rs:",

@@ -8,9 +8,9 @@ extern crate self as futures;
 extern crate self as rtrb;
 
 mod models;
-#[path = "../../../storage/reactor/src/queue.rs"]
+#[path = "../../../reactor/src/queue.rs"]
 mod queue;
-#[path = "../../../storage/reactor/src/wake/sleep_flag.rs"]
+#[path = "../../../reactor/src/wake/sleep_flag.rs"]
 mod sleep_flag;
 
 use std::future::poll_fn;
