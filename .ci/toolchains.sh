@@ -34,7 +34,7 @@ want openssl openssl
 # The comparison with protoc (tests/schemas). Google's .proto files are in the library's package.
 want protoc protobuf-compiler
 protoc --descriptor_set_out=/dev/null google/protobuf/any.proto > /dev/null 2>&1 || packages+=(libprotobuf-dev)
-# The console (broker/services/console/tests).
+# The console (services/console/tests).
 want chromium chromium
 # Load balancers (tests/cli/load_balancers.rs).
 want haproxy haproxy

@@ -26,16 +26,16 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/replica", "admin coordinator model protocol raft raft-types reactor storage"),
     ("broker/cluster", "coordinator model protocol raft raft-types reactor replica storage transport"),
     ("broker/decoder", "schema"),
-    ("broker/services", "admin client decoder model protocol raft-types replica schema storage"),
+    ("services", "admin client decoder model protocol raft-types replica schema storage"),
     (
         "broker/server",
         "admin cluster coordinator decoder host kerberos model protocol raft raft-types reactor replica service storage transport version",
     ),
-    ("broker/services/console", "admin client coordinator decoder model protocol schema service text version"),
-    ("broker/services/link", "admin client coordinator model protocol raft-types replica service"),
-    ("broker/services/proxy", "admin client decoder model protocol schema service text"),
-    ("broker/services/registry", "client decoder model protocol schema service version"),
-    ("broker/services/remote", "client model protocol raft-types replica service storage text"),
+    ("services/console", "admin client coordinator decoder model protocol schema service text version"),
+    ("services/link", "admin client coordinator model protocol raft-types replica service"),
+    ("services/proxy", "admin client decoder model protocol schema service text"),
+    ("services/registry", "client decoder model protocol schema service version"),
+    ("services/remote", "client model protocol raft-types replica service storage text"),
     (
         "broker",
         "cluster console decoder link model proxy reactor registry remote replica server service storage transport version",
@@ -150,7 +150,7 @@ fn no_crate_uses_a_higher_one() {
     for &(folder, uses) in CRATES {
         for name in uses.split_whitespace() {
             let used = folders_below.get(name).unwrap_or_else(|| panic!("{folder} uses {name}, which is above it"));
-            let is_service = used.starts_with("broker/services/");
+            let is_service = used.starts_with("services/");
             assert!(!is_service || folder == "broker", "{folder} uses the service {name}");
         }
 
@@ -199,7 +199,7 @@ fn storage_reaches_the_disk_only_through_io() {
 /// Only the type `Html` puts markup into a page.
 #[test]
 fn no_template_of_the_console_turns_escaping_off() {
-    for (name, text) in files("broker/services/console/templates", "html") {
+    for (name, text) in files("services/console/templates", "html") {
         let text = text.replace(' ', "");
         assert!(["|safe", "filtersafe", "escape("].iter().all(|word| !text.contains(word)), "{name}");
     }

@@ -1,4 +1,4 @@
-//! The console's pages. `broker/services/console/tests/` tests them in a browser.
+//! The console's pages. `services/console/tests/` tests them in a browser.
 
 use thalweg_testkit::{Broker, Options, eventually, free_ports, get, operate};
 

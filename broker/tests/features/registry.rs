@@ -1,4 +1,4 @@
-//! The schema registry of real processes. Its rules have tests in `broker/services/registry/`.
+//! The schema registry of real processes. Its rules have tests in `services/registry/`.
 
 mod cluster;
 mod decoders;

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Tests the HTTP proxy on real nodes, mostly on three behind HAProxy in round robin.
 #
-#   broker/services/proxy/tests/run.sh FOLDER [ARGUMENT…]    FOLDER has thalwegd and thalweg; the arguments are pytest's
-#   broker/services/proxy/tests/run.sh --prepare             only installs the tools
+#   services/proxy/tests/run.sh FOLDER [ARGUMENT…]    FOLDER has thalwegd and thalweg; the arguments are pytest's
+#   services/proxy/tests/run.sh --prepare             only installs the tools
 #
 # Needs root. The packages are kept in the cache (.ci/cache.sh).
 set -euo pipefail
@@ -14,7 +14,7 @@ die() { echo "$*" >&2; exit 1; }
 [ "$(id -u)" -eq 0 ] || die "the tests make a network namespace, which needs root"
 cd "$(dirname "$0")"
 # shellcheck source=/dev/null
-. ../../../../.ci/cache.sh
+. ../../../.ci/cache.sh
 kept=$THALWEG_CACHE/proxy
 mkdir -p "$kept"
 export PATH=${programs:-$kept}:$kept/venv/bin:$PATH

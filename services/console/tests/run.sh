@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Checks the console's scripts and stylesheet, then tests its pages in Chromium on three real nodes.
 #
-#   broker/services/console/tests/run.sh FOLDER [ARGUMENT…]    FOLDER has thalwegd and thalweg; the arguments are pytest's
-#   broker/services/console/tests/run.sh --short FOLDER        leaves out the long tests, and the audits of accessibility
-#   broker/services/console/tests/run.sh --prepare             only installs the tools
+#   services/console/tests/run.sh FOLDER [ARGUMENT…]    FOLDER has thalwegd and thalweg; the arguments are pytest's
+#   services/console/tests/run.sh --short FOLDER        leaves out the long tests, and the audits of accessibility
+#   services/console/tests/run.sh --prepare             only installs the tools
 #
 # With CONSOLE_PICTURES=DIR, it saves a picture of every page there. Needs root and Debian. The packages are kept in the
 # cache (.ci/cache.sh).
@@ -22,7 +22,7 @@ die() { echo "$*" >&2; exit 1; }
 [ "$(id -u)" -eq 0 ] || die "the tests make a network namespace, which needs root"
 cd "$(dirname "$0")"
 # shellcheck source=/dev/null
-. ../../../../.ci/cache.sh
+. ../../../.ci/cache.sh
 export KEPT=$THALWEG_CACHE/console
 mkdir -p "$KEPT"
 export PATH=${programs:-$KEPT}:$KEPT/venv/bin:$KEPT/node_modules/.bin:$KEPT/nginx/usr/sbin:$PATH
@@ -51,8 +51,8 @@ if ! cmp --silent package-lock.json "$KEPT/node_modules/installed.json"; then
   cp package-lock.json "$KEPT/node_modules/installed.json"
 fi
 if [ "$CONSOLE_FORM" = long ] && [ "$1" != --prepare ]; then
-  mvn -B -q -f ../../../../tests/broker/clients/connect/pom.xml process-classes \
-    -Dthalweg.build="$KEPT/connect" -Dkafka.version="$(cat ../../../../protocol/kafka/version.txt)"
+  mvn -B -q -f ../../../tests/broker/clients/connect/pom.xml process-classes \
+    -Dthalweg.build="$KEPT/connect" -Dkafka.version="$(cat ../../../protocol/kafka/version.txt)"
 fi
 exec {lock}>&-
 [ "$1" != --prepare ] || exit 0

@@ -141,7 +141,7 @@ mod tests {
     fn damaged_seeds_pass() {
         let mut random = rand::rngs::StdRng::seed_from_u64(1);
         for (name, target) in [("masks", super::masks as fn(&[u8])), ("forms", super::forms)] {
-            let folder = format!("{}/../../../tests/fuzz/seeds/{name}", env!("CARGO_MANIFEST_DIR"));
+            let folder = format!("{}/../../tests/fuzz/seeds/{name}", env!("CARGO_MANIFEST_DIR"));
             let mut seeds: Vec<_> =
                 std::fs::read_dir(folder).unwrap().map(|seed| std::fs::read(seed.unwrap().path()).unwrap()).collect();
             seeds.sort();

@@ -2,7 +2,7 @@
 
 use crate::ui::Notice;
 
-const RUNBOOKS: &str = include_str!("../../../../../monitoring/runbooks.md");
+const RUNBOOKS: &str = include_str!("../../../../monitoring/runbooks.md");
 
 /// Adds the runbook of an alert: its explanation, and its steps to unfold.
 pub(super) fn explained(notice: Notice, alert: &str) -> Notice {

@@ -13,7 +13,7 @@ http {
   access_log off; client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t;
   server { listen 127.0.0.1:18000; %s }
 }"""
-DOCUMENTED = Path("../../../../docs/security/console-access.md").read_text().split("In nginx:\n```")[1].split("```")[0]
+DOCUMENTED = Path("../../../docs/security/console-access.md").read_text().split("In nginx:\n```")[1].split("```")[0]
 ALONE = {"listeners": "SASL_SSL://127.0.0.1:9092", "thalweg.console.listener": "0.0.0.0:8443", "thalweg.cores": 1}
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from nodes import Node, run
 from waiting import PATIENCE_SECONDS
 
-PAGE = Path(__file__).parents[4] / "docs/applications/http.md"
+PAGE = Path(__file__).parents[3] / "docs/applications/http.md"
 RECORD = '"key":"ann","value":{"total":12.50}'
 
 
