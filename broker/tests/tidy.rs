@@ -16,7 +16,7 @@ const CRATES: &[(&str, &str)] = &[
     ("reactor/host", "reactor"),
     ("storage", "protocol raft-types reactor"),
     ("client/kerberos", ""),
-    ("client/schema", "protocol"),
+    ("schema", "protocol"),
     ("client", "kerberos protocol"),
     ("client/admin", "client protocol"),
     ("client/text", "client protocol schema"),
@@ -50,7 +50,7 @@ const CRATES: &[(&str, &str)] = &[
 const OWN_TESTS: &[&str] = &[
     "bench/tests",
     "broker/tests",
-    "client/schema/tests",
+    "schema/tests",
     "protocol/tests",
     "raft/tests",
     "reactor/tests",
