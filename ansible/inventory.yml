@@ -7,7 +7,7 @@ thalweg:
     broker-3: {ansible_host: 10.20.0.13, thalweg_node_id: 3, thalweg_rack: c}
   vars:
     thalweg_founders: [broker-1, broker-2, broker-3]
-    thalweg_release: ../target/packages/thalweg_0.4.0-1_amd64.deb
+    thalweg_release: ../target/packages/thalweg_0.5.0-1_amd64.deb
     # For the monitoring host. Metrics need no login.
     thalweg_expose_metrics: true
     # The schema registry, on port 8081 of each broker.
