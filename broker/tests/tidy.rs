@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 const CRATES: &[(&str, &str)] = &[
     ("protocol/version", ""),
     ("protocol", ""),
+    ("messages", ""),
     ("raft/types", "protocol"),
     ("raft", "protocol raft-types"),
     ("reactor", ""),
@@ -17,31 +18,31 @@ const CRATES: &[(&str, &str)] = &[
     ("storage", "protocol raft-types reactor"),
     ("client/kerberos", ""),
     ("schema", "protocol"),
-    ("client", "kerberos protocol"),
-    ("client/admin", "client protocol"),
+    ("client", "kerberos messages protocol"),
+    ("client/admin", "client messages protocol"),
     ("client/text", "client protocol schema"),
-    ("broker/model", "host protocol raft-types"),
-    ("broker/coordinator", "model protocol"),
+    ("broker/model", "host messages protocol raft-types"),
+    ("broker/coordinator", "messages model protocol"),
     ("broker/transport", "client model protocol reactor"),
-    ("broker/replica", "admin coordinator model protocol raft raft-types reactor storage"),
-    ("broker/cluster", "coordinator model protocol raft raft-types reactor replica storage transport"),
+    ("broker/replica", "admin coordinator messages model protocol raft raft-types reactor storage"),
+    ("broker/cluster", "coordinator messages model protocol raft raft-types reactor replica storage transport"),
     ("broker/decoder", "schema"),
-    ("services", "admin client decoder model protocol raft-types replica schema storage"),
+    ("services", "admin client decoder messages model protocol raft-types replica schema storage"),
     (
         "broker/server",
-        "admin cluster coordinator decoder host kerberos model protocol raft raft-types reactor replica service storage transport version",
+        "admin cluster coordinator decoder host kerberos messages model protocol raft raft-types reactor replica service storage transport version",
     ),
-    ("services/console", "admin client coordinator decoder model protocol schema service text version"),
-    ("services/link", "admin client coordinator model protocol raft-types replica service"),
-    ("services/proxy", "admin client decoder model protocol schema service text"),
-    ("services/registry", "client decoder model protocol schema service version"),
-    ("services/remote", "client model protocol raft-types replica service storage text"),
+    ("services/console", "admin client coordinator decoder messages model protocol schema service text version"),
+    ("services/link", "admin client coordinator messages model protocol raft-types replica service"),
+    ("services/proxy", "admin client decoder messages model protocol schema service text"),
+    ("services/registry", "client decoder messages model protocol schema service version"),
+    ("services/remote", "client messages model protocol raft-types replica service storage text"),
     (
         "broker",
         "cluster console decoder link model proxy reactor registry remote replica server service storage transport version",
     ),
-    ("tools/base", "admin client protocol schema storage text"),
-    ("tools", "admin client host protocol schema text tools-base version"),
+    ("tools/base", "admin client messages protocol schema storage text"),
+    ("tools", "admin client host messages protocol schema text tools-base version"),
     ("bench", "client host protocol version"),
     ("tests/testkit", "client protocol version"),
 ];
@@ -286,7 +287,7 @@ fn unsafe_code_is_only_where_the_kernel_or_the_allocator_is_called() {
 #[test]
 fn sans_io_crates_touch_nothing_outside() {
     let outside = ["std::fs", "std::net", "new_v4", "SystemTime", "Instant::now", "thread_rng", " rand::", "(rand::"];
-    for folder in ["protocol/src", "raft/src", "raft/types/src", "broker/coordinator/src"] {
+    for folder in ["protocol/src", "messages/src", "raft/src", "raft/types/src", "broker/coordinator/src"] {
         assert_eq!(mentions(folder, &outside), Vec::<String>::new());
     }
 }

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::Request;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::{FindCoordinatorRequest, MetadataResponse};
 

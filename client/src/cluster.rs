@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::Request;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::messages::MetadataResponse;
 
 use crate::coordinator::Key;

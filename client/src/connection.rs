@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use bytes::Bytes;
-use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
+use thalweg_messages::admin::{self, AdminReply, AdminRequest};
 use thalweg_protocol::{Request, StrBytes};
 
 use crate::error::{Error, Result};

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::io::{self, Read};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
+use thalweg_messages::admin::{self, AdminReply, AdminRequest};
 use thalweg_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use thalweg_protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes, decode_response, throttle_time_ms};
 

@@ -5,10 +5,7 @@
 //!
 //! **Invariant:** nothing in this crate does I/O or reads a clock; callers pass `now`.
 
-pub mod admin;
 pub mod api;
-pub mod audit;
-pub mod diagnostics;
 pub mod error;
 pub mod fetch_response;
 pub mod fetch_view;
@@ -18,13 +15,10 @@ pub mod jaas;
 pub mod java_regex;
 pub mod java_text;
 pub mod lean;
-pub mod link;
 pub mod metadata_response;
 mod newer;
 pub mod proxy_header;
 pub mod records;
-pub mod relay;
-pub mod remote;
 pub mod request;
 pub mod response;
 mod response_errors;

@@ -10,8 +10,8 @@ mod rounds;
 use std::time::Duration;
 
 use futures::future::join_all;
+use thalweg_messages::link::{CutStep, Survey};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
-use thalweg_protocol::link::{CutStep, Survey};
 use thalweg_replica::replication::cut::READING_TIME_MAX;
 
 pub use self::cover::{Cover, Covers};

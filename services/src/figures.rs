@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use thalweg_protocol::link::Progress;
-use thalweg_protocol::remote::NodeStatus;
+use thalweg_messages::link::Progress;
+use thalweg_messages::remote::NodeStatus;
 
 /// A counter or a gauge that another thread reads.
 #[derive(Default)]

@@ -5,12 +5,12 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
+use thalweg_messages::link::{LinkReply, LinkRequest};
+use thalweg_messages::relay::{Relay, Relayed};
+use thalweg_messages::remote::{StoreReply, StoreRequest};
 use thalweg_model::config::SchemaRules;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::link::{LinkReply, LinkRequest};
 use thalweg_protocol::records::ProduceRejection;
-use thalweg_protocol::relay::{Relay, Relayed};
-use thalweg_protocol::remote::{StoreReply, StoreRequest};
 use thalweg_storage::log::RemoteReader;
 
 use crate::figures::{LinkFigures, ProxyFigures, RegistryFigures, StoreFigures};

@@ -1,8 +1,8 @@
 //! The work that services ask of their node's cores.
 
+use thalweg_messages::link::{CutStep, Survey};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::LeaderEpoch;
-use thalweg_protocol::link::{CutStep, Survey};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::{OrderError, mirror, remote};
 use tokio::sync::oneshot;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use thalweg_protocol::admin::Concern;
+use thalweg_messages::admin::Concern;
 
 /// At most one concern for each subject.
 #[derive(Default)]

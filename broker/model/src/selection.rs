@@ -19,7 +19,7 @@ impl Selection {
         if text.len() > EXPRESSION_BYTES_MAX {
             return Err(InvalidSelection(format!("an expression has at most {EXPRESSION_BYTES_MAX} bytes")));
         }
-        let alternatives = thalweg_protocol::link::alternatives(text);
+        let alternatives = thalweg_messages::link::alternatives(text);
         // Parsed alone first, so that a stray parenthesis cannot close the group around it.
         let whole = Regex::new(&alternatives).and_then(|_| Regex::new(&format!("^(?:{alternatives})$")));
         whole.map(Self).map_err(|error| {

@@ -41,7 +41,7 @@ pub fn check_free(image: &ClusterImage, name: &str) -> Result<(), Refused> {
     if image.topic(name).is_some() {
         return Err(Refused::new(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
     }
-    if name == thalweg_protocol::audit::TOPIC {
+    if name == thalweg_messages::audit::TOPIC {
         let message = format!("The name {name} is reserved for the audit log; see thalweg.audit.topic.enable.");
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
     }

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use thalweg_coordinator::own;
+use thalweg_messages::admin;
 use thalweg_model::limits::{ELEMENT_SIZE_BYTES, IDLE_READ_BYTES, READ_BUFFER_BYTES};
 use thalweg_protocol::header::{RequestHead, parse_head};
 use thalweg_protocol::messages::{self, ApiKey};
-use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, Request, VersionRange, admin};
+use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, Request, VersionRange};
 use thalweg_reactor::{Class, run_in};
 
 use crate::clients::Client;

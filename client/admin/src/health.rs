@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use thalweg_client::Brokers;
 use thalweg_client::metadata::Topic;
-use thalweg_protocol::admin::{Concern, NodeDuty, NodeState, RefusingPartition};
+use thalweg_messages::admin::{Concern, NodeDuty, NodeState, RefusingPartition};
 use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::reassign::{self, Ongoing};

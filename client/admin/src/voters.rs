@@ -1,7 +1,7 @@
 //! The controller's voters (KIP-853). They change one at a time, and only while a majority of the resulting ones is up.
 
 use thalweg_client::{Brokers, To, check};
-use thalweg_protocol::admin::NodeState;
+use thalweg_messages::admin::NodeState;
 use thalweg_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState};
 use thalweg_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 

@@ -5,8 +5,8 @@ use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::Request;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::MetadataResponse;
 use tokio::time::timeout;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
+use thalweg_messages::admin::{self, AdminReply, AdminRequest};
 use thalweg_protocol::messages::{ApiKey, FetchRequest, ProduceRequest, ProduceResponse};
 use thalweg_protocol::{FetchView, Request};
 use tokio::sync::{mpsc, oneshot};

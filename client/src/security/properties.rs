@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use thalweg_messages::link::Login;
 use thalweg_protocol::java_text;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::Login;
 
 use super::kerberos::Kerberos;
 use super::msk_iam::{self, AwsKeys};

@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::rc::Rc;
 
 use thalweg_coordinator::partition_for;
+use thalweg_messages::link::{Digests, GroupOffsets};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Digests, GroupOffsets};
 
 const BUCKETS: u32 = 256;
 
@@ -62,7 +62,7 @@ impl KnownGroups {
 
 #[cfg(test)]
 mod tests {
-    use thalweg_protocol::link::GroupOffset;
+    use thalweg_messages::link::GroupOffset;
 
     use super::*;
 

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use thalweg_messages::link::{Problem, Progress};
 use thalweg_model::metadata::Link;
-use thalweg_protocol::link::{Problem, Progress};
 use thalweg_service::tasks::Task;
 
 use crate::copy::Copier;

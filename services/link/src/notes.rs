@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Instant;
 
+use thalweg_messages::link::{Cut, CutHold, CutKind, MirrorCut, Problem, Progress, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Mirror};
-use thalweg_protocol::link::{Cut, CutHold, CutKind, MirrorCut, Problem, Progress, Stage};
 use thalweg_service::cut::{Cover, Covers};
 
 use crate::lead::cuts::Hold;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use thalweg_client::offsets::Moment;
-use thalweg_model::metadata::{Link, Topic};
-use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{
+use thalweg_messages::link::{
     Claim, ClaimRequest, Cut, FencedEnds, LinkReply, MetadataVersion, Offer, OfferRequest, OfferedTopic, RemoteRequest,
     Roles, Stage, TopicGeneration,
 };
+use thalweg_model::metadata::{Link, Topic};
+use thalweg_protocol::ErrorCode;
+use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
 
 use crate::{Error, Result, Site, SourceCluster};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::join_all;
+use thalweg_messages::link::{CutKind, LinkStatus, MirrorStatus, PartitionStatus, Progress, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{CutKind, LinkStatus, MirrorStatus, PartitionStatus, Progress, Stage};
 use thalweg_service::cut::{Cover, NODE_ANSWER_TIME_MAX};
 use thalweg_service::tasks::unless;
 

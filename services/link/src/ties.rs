@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_coordinator::partition_for;
+use thalweg_messages::link::{LoggedTie, Tie, TieLog, TiedSets};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::Link;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{LoggedTie, Tie, TieLog, TiedSets};
 
 /// The unit that moves from one cut to a later one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -141,7 +141,7 @@ impl Components {
 #[cfg(test)]
 #[expect(clippy::unwrap_used, reason = "tests")]
 mod tests {
-    use thalweg_protocol::link::TieStep;
+    use thalweg_messages::link::TieStep;
 
     use super::*;
 

@@ -27,8 +27,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
+use thalweg_messages::relay::{Relay, Relayed};
 use thalweg_model::config::{Config, ProxySettings};
-use thalweg_protocol::relay::{Relay, Relayed};
 use thalweg_service::figures::ProxyFigures;
 use thalweg_service::hooks::ProxyHook;
 use thalweg_service::http::{BodyMemory, HttpServer, Logins, OpenTo, SharedTls};

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use thalweg_messages::remote::{NodeRequest, NodeStatus, PartitionStatus, StoreReply, StoreRequest, StoreStatus};
 use thalweg_model::metadata::ClusterLevel;
-use thalweg_protocol::remote::{NodeRequest, NodeStatus, PartitionStatus, StoreReply, StoreRequest, StoreStatus};
 use thalweg_raft_types::remote::{ObjectId, PageRef, RemoteSegment, SegmentList};
 use thalweg_replica::orders::remote::Standing;
 use thalweg_service::cluster::Cluster as _;

@@ -6,8 +6,8 @@ use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use thalweg_messages::remote::{NodeRequest, StoreReply};
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::remote::{NodeRequest, StoreReply};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::remote::{Done, Inventory, Order, Standing};
 use thalweg_service::cluster::Cluster;

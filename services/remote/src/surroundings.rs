@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
+use thalweg_messages::link::GroupOffset;
 use thalweg_model::config::tables::TOPIC_SYNONYMS;
 use thalweg_model::config::{BrokerLayers, Overrides};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::metadata::features::SHARE_VERSION;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::GroupOffset;
 use thalweg_service::cluster::{Cluster, TopicOffsets};
 use thalweg_service::tasks::unless;
 use uuid::Uuid;

@@ -1,8 +1,8 @@
 //! The errors of a service's work on a cluster.
 
+use thalweg_messages::link::Stop;
 use thalweg_model::selection::InvalidSelection;
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::link::Stop;
 use thalweg_replica::orders::OrderError;
 
 use crate::hooks::Refused;

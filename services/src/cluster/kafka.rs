@@ -8,9 +8,9 @@ use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::metadata::Topic;
 use thalweg_client::offsets::{self, Moment};
 use thalweg_client::{Brokers as _, To};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::link::{LinkReply, LinkRequest};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::link::{LinkReply, LinkRequest};
 use thalweg_protocol::messages::MetadataResponse;
 
 use super::{Error, Result};

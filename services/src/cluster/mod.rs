@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::link::{Cut, CutStep, GroupOffset, Survey};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Link};
-use thalweg_protocol::link::{Cut, CutStep, GroupOffset, Survey};
 use uuid::Uuid;
 
 pub use self::error::{Error, Result};

@@ -3,7 +3,7 @@
 use thalweg_admin::groups::reset::Change;
 use thalweg_admin::groups::{self, Listed, share_offsets};
 use thalweg_client::driver::Client;
-use thalweg_protocol::link::GroupOffset;
+use thalweg_messages::link::GroupOffset;
 
 use super::{Error, Result, TopicOffsets};
 

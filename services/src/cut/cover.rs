@@ -1,8 +1,8 @@
 //! Finds a mirror in its link's stored cut. Sans-IO.
 
+use thalweg_messages::link::{Bounds, Cut, CutKind, GroupOffset, GroupOffsets};
 use thalweg_model::metadata::{Link, Topic};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::link::{Bounds, Cut, CutKind, GroupOffset, GroupOffsets};
 
 /// A stored cut, prepared for questions.
 pub struct Covers<'a> {

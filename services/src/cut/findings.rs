@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::link::{Bounds, GroupOffsets, Quorum, Survey};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
-use thalweg_protocol::link::{Bounds, GroupOffsets, Quorum, Survey};
 use thalweg_replica::replication::cut::coordinator_of;
 
 /// The Raft terms that replicas have reported, by group.

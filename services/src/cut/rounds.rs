@@ -3,10 +3,10 @@
 //! An application writes its results, commits its offsets, and then deletes its input. A cut that reads in the opposite
 //! order has the results before each offset, and the input after it.
 
+use thalweg_messages::link::{Bounds, CutStep};
 use thalweg_model::internal_topics::TRANSACTIONS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
 use thalweg_protocol::lean::LeanSort as _;
-use thalweg_protocol::link::{Bounds, CutStep};
 
 use super::{Findings, Led, ask};
 use crate::cluster::{Cluster, Error, Result};

@@ -1,6 +1,6 @@
 //! Every API, asked by somebody who may do nothing.
 
-use thalweg_protocol::admin::{self, AdminReply, AdminRequest};
+use thalweg_messages::admin::{self, AdminReply, AdminRequest};
 use thalweg_protocol::messages::ApiKey;
 
 use crate::acls::doors::Doors;

@@ -169,7 +169,7 @@ fn a_drill_leaves_everything_as_it_was() {
     let ((_east, east), (_west, west)) = (one(), one());
     east.run("topic create orders");
     west.mirror(&east);
-    let drill: thalweg_protocol::link::Drill = serde_json::from_str(&west.run("link drill east --json")).unwrap();
+    let drill: thalweg_messages::link::Drill = serde_json::from_str(&west.run("link drill east --json")).unwrap();
     assert!(drill.written > drill.lost && drill.recovery_time_ms > 0, "{drill:?}");
     for said in [east.run("topic list --all"), west.run("topic list --all"), west.run("link status")] {
         assert!(said.contains("orders") && !said.contains("drill"), "{said}");

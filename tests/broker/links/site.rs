@@ -6,7 +6,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer as _};
 use rdkafka::error::{KafkaError, KafkaResult};
 use rdkafka::producer::{FutureProducer, FutureRecord, Producer as _};
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
-use thalweg_protocol::link::LinkStatus;
+use thalweg_messages::link::LinkStatus;
 use thalweg_protocol::records::batches;
 use thalweg_testkit::try_operate;
 

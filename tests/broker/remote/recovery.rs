@@ -3,8 +3,8 @@
 use std::fs;
 
 use rdkafka::producer::Producer as _;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::remote::{StoreReply, StoreRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::remote::{StoreReply, StoreRequest};
 use thalweg_testkit::scratch_dir;
 
 use super::*;

@@ -9,7 +9,7 @@ use thalweg_admin::{nodes, scope};
 use thalweg_client::metadata::Topic;
 use thalweg_client::offsets::TopicOffsets;
 use thalweg_client::{Brokers as _, Connection, block_on};
-use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeState};
+use thalweg_messages::admin::{AdminReply, AdminRequest, NodeState};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;

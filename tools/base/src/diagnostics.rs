@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
 
 use crate::cluster::{Cluster, unknown_node};
 use crate::failure::Failure;

@@ -6,8 +6,8 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::audit::{ACTIONS, Cursor, Event, Filter, Page, Query, matches_action};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::audit::{ACTIONS, Cursor, Event, Filter, Page, Query, matches_action};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 

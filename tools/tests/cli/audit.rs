@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Connection, Connector, topic_name};
+use thalweg_messages::audit::{Event, TOPIC};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::audit::{Event, TOPIC};
 use thalweg_protocol::messages::DeleteTopicsRequest;
 use thalweg_testkit::{Cluster, Options, Signal};
 

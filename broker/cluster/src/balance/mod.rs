@@ -17,12 +17,12 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::admin::{MoveReason, NodeState};
 use thalweg_model::limits::{
     BALANCE_LEADERS_AT_ONCE_MAX, BALANCE_MOVES_PER_NODE, BALANCE_REST_TIME, BALANCE_STEP_INTERVAL, PEER_ANSWER_TIME_MAX,
 };
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::{MoveReason, NodeState};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, join_all, unblock, within};
 use thalweg_replica::collections::Grouped;

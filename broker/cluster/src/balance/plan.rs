@@ -14,8 +14,8 @@ mod topics;
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::admin::{MoveReason, NodeState};
 use thalweg_model::CoreId;
-use thalweg_protocol::admin::{MoveReason, NodeState};
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::GroupId;
 

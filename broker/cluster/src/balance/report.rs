@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
+use thalweg_messages::admin::{AdminReply, AdminRequest, BalanceReport, NodeShare, NodeState, PlannedMove};
 use thalweg_model::CoreId;
 use thalweg_model::limits::{
     BALANCE_PLANNED_MAX, CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, PEER_ANSWER_TIME_MAX,
 };
-use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, NodeShare, NodeState, PlannedMove};
 use thalweg_reactor::unblock;
 
 use super::plan::{Aims, Situation, plan};

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use thalweg_messages::admin::NodeState;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{Broker, ClusterImage, PartitionInfo};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::lean::LeanCollect as _;
 
 use super::loads::{Loads, Space};

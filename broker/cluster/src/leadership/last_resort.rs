@@ -1,7 +1,7 @@
 //! Reports what is left of the partitions that lost their majority. [`thalweg_replica::replication::recovery`] recovers
 //! them.
 
-use thalweg_protocol::admin::{LeftReplica, LeftState, Leftover};
+use thalweg_messages::admin::{LeftReplica, LeftState, Leftover};
 use thalweg_raft_types::{GroupId, Incarnation, Term};
 use thalweg_reactor::join_all;
 use thalweg_replica::replication::recovery::{Holding, has_leader, holding, survey};

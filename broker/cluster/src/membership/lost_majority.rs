@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::admin::MetadataReport;
 use thalweg_model::CoreId;
 use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, ELECTIONS_TIME_MAX, PEER_ANSWER_TIME_MAX};
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::MetadataReport;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::join_all;
 use thalweg_replica::replication::screening;

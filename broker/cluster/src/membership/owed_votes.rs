@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use thalweg_messages::admin::NodeState;
 use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::admin::Concern;
+use thalweg_messages::admin::Concern;
 use thalweg_reactor::{join_all, sleep};
 
 use crate::ClusterHost;

@@ -8,11 +8,11 @@ pub mod transactions;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::{Command, Generation, Outcome, Rejection, json};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_replica::replication::forgetting::{Contradiction, Runs};
 use thalweg_replica::replication::notices::LeaderNotice;
 use thalweg_replica::replication::recovery::LogEnd;

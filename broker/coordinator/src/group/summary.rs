@@ -1,7 +1,7 @@
 //! Groups' figures for metrics, and their offsets for links.
 
+use thalweg_messages::link::{GroupOffset, GroupOffsets};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{GroupOffset, GroupOffsets};
 use thalweg_protocol::{KafkaOffset, PartitionIndex, StrBytes};
 
 use super::shard::GroupShard;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use thalweg_protocol::audit::{Event, matches_pattern};
+use thalweg_messages::audit::{Event, matches_pattern};
 use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{Overrides, ReplicationFactor, scope, tables};

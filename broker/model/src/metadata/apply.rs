@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thalweg_messages::admin::NodeState;
 use thalweg_protocol::PartitionIndex;
-use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use uuid::Uuid;

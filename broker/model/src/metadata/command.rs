@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::admin::NodeState;
+use thalweg_messages::admin::NodeState;
 use uuid::Uuid;
 
 use crate::metadata::{ClusterLevel, Generation, LinkChange, RemoteCommand, SecurityChange};

@@ -37,7 +37,7 @@ pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
 pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
-use thalweg_protocol::admin::NodeState;
+use thalweg_messages::admin::NodeState;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_raft_types::GroupId;

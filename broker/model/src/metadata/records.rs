@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use thalweg_messages::admin::NodeState;
 use thalweg_protocol::PartitionIndex;
-use thalweg_protocol::admin::NodeState;
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 

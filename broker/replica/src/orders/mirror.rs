@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use thalweg_protocol::link::{End, Stage};
+use thalweg_messages::link::{End, Stage};
 use thalweg_protocol::records::BatchHeader;
 use thalweg_raft_types::Rewind;
 

@@ -4,7 +4,7 @@ pub mod mirror;
 pub mod recovery;
 pub mod remote;
 
-use thalweg_protocol::link::Stop;
+use thalweg_messages::link::Stop;
 
 pub type Result<T, E = OrderError> = std::result::Result<T, E>;
 

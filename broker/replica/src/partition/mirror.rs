@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 use thalweg_coordinator::{MonotonicMs, Now};
+use thalweg_messages::link::{Stage, Stop};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::link::{Stage, Stop};
 use thalweg_protocol::records::{BatchHeader, FILLER_OFFSETS_MAX, Marker, ProduceRejection, control, filler, stamp};
 use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_storage::log::LogConfig;

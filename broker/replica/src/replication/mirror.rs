@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use thalweg_protocol::link::{End, Stage, Stop};
+use thalweg_messages::link::{End, Stage, Stop};
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::{EntryKind, GroupId, Limit, LogEntry, Rewind, Term};

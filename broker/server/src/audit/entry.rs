@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use thalweg_messages::audit::{Actor, Event, OK};
 use thalweg_model::config::Config;
 use thalweg_model::security::Principal;
 use thalweg_model::security::acl::{AclIndex, Operation, ResourceType, Subject};
-use thalweg_protocol::audit::{Actor, Event, OK};
 use thalweg_protocol::error::ErrorCode;
 
 use super::Stream;

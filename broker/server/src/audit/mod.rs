@@ -21,9 +21,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::Thread;
 
 use bytes::Bytes;
+use thalweg_messages::audit::{Actor, Event, LOST};
 use thalweg_model::config::Config;
 use thalweg_model::config::audit::AuditSettings;
-use thalweg_protocol::audit::{Actor, Event, LOST};
 
 pub(crate) use self::entry::{Entry, clip, groups_with_rules};
 use self::files::Files;

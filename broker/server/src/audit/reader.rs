@@ -5,7 +5,7 @@ use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 use std::sync::Arc;
 
-use thalweg_protocol::audit::{Event, Filter, LOST, Page, Position, Query};
+use thalweg_messages::audit::{Event, Filter, LOST, Page, Position, Query};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_reactor::unblock;
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 
-use thalweg_protocol::audit::Event;
+use thalweg_messages::audit::Event;
 
 /// Further distinct events of an interval are written one by one.
 const DISTINCT_MAX: usize = 512;

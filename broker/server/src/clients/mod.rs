@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::AbortHandle;
+use thalweg_messages::diagnostics::{CONNECTIONS_PER_CORE_MAX, ClientConnection};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::limits::{AUTHENTICATION_TIME_MAX, HANG_UP_NOTICED_AFTER};
 use thalweg_model::quota::ClientQuotas;
 use thalweg_model::security::Principal;
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::diagnostics::{CONNECTIONS_PER_CORE_MAX, ClientConnection};
 use thalweg_reactor::Signal;
 
 use self::grant::Grant;

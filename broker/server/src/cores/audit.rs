@@ -1,7 +1,7 @@
 //! The calls with which the rest of the broker records events.
 
+use thalweg_messages::audit::Actor;
 use thalweg_model::security::Principal;
-use thalweg_protocol::audit::Actor;
 use thalweg_protocol::error::ErrorCode;
 
 use super::Core;

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use thalweg_messages::admin::Concern;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::Concern;
 use thalweg_reactor::{join_all, sleep, within};
 use thalweg_replica::errors::fatal;
 use thalweg_replica::replication::slow_drives::{Delay, DriveReport, DriveWatch};

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 use rustix::fs::{major, minor, statvfs};
 use serde_json::{Value, json};
-use thalweg_protocol::diagnostics::BundleFile;
+use thalweg_messages::diagnostics::BundleFile;
 
 use crate::cores::Shared;
 

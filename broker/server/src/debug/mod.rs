@@ -7,7 +7,7 @@ mod raft;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use thalweg_protocol::diagnostics::{BundleFile, BundlePart, PROFILE_SECONDS_MAX};
+use thalweg_messages::diagnostics::{BundleFile, BundlePart, PROFILE_SECONDS_MAX};
 use thalweg_reactor::unblock;
 
 use crate::cores::Core;

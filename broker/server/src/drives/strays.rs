@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use thalweg_cluster::LocalNode;
-use thalweg_protocol::admin::Concern;
+use thalweg_messages::admin::Concern;
 use thalweg_reactor::{sleep, unblock};
 use thalweg_storage::io::direct_disk;
 use thalweg_storage::store::losses::strays_in;

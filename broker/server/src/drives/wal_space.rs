@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use thalweg_cluster::LocalNode;
 use thalweg_host::WalDrive;
+use thalweg_messages::admin::Concern;
 use thalweg_model::config::Config;
 use thalweg_model::counters::Gauge;
-use thalweg_protocol::admin::Concern;
 use thalweg_reactor::{sleep, unblock};
 
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use thalweg_cluster::clocks::{Answer, ClockHost, Comparison, NodeClock, ROUND_INTERVAL, compare, host_date};
 use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_coordinator::CLOCK_TOLERANCE_MS;
+use thalweg_messages::admin::Concern;
 use thalweg_model::metadata::ClusterLevel;
-use thalweg_protocol::admin::Concern;
 use thalweg_protocol::{NodeId, TimestampMs};
 
 use crate::cores::{Core, Shared};

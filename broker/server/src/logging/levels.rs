@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{LazyLock, Mutex};
 use std::time::Instant;
 
+use thalweg_messages::diagnostics::{LevelSource, Logger};
 use thalweg_model::config::alter::AlterError;
 use thalweg_model::config::loggers::{LevelChanges, ROOT_LOGGER};
-use thalweg_protocol::diagnostics::{LevelSource, Logger};
 use thalweg_protocol::lean::LeanCollect as _;
 use tracing::Metadata;
 use tracing::level_filters::LevelFilter;

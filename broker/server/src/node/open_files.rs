@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::admin::Concern;
+use thalweg_messages::admin::Concern;
 use thalweg_storage::io::descriptors;
 
 use crate::cores::Shared;

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use thalweg_cluster::Concerns;
+use thalweg_messages::admin::Concern;
 use thalweg_model::config::{Config, Ignored, ignored_dynamic};
 use thalweg_model::counters::Gauge;
-use thalweg_protocol::admin::Concern;
 
 use super::meta::Meta;
 

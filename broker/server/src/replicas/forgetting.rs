@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use thalweg_cluster::question::{Question, Reply, ask_question};
+use thalweg_messages::admin::Concern;
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::Concern;
 use thalweg_reactor::{join_all, sleep};
 use thalweg_replica::errors::fatal;
 use thalweg_replica::replication::forgetting::{self, Contradiction, Runs, WitnessHost};

@@ -2,9 +2,9 @@
 
 use thalweg_cluster::leadership::leaders;
 use thalweg_cluster::peer::{PeerResponse, PeerState};
+use thalweg_messages::admin::RefusingPartition;
 use thalweg_model::metadata::PartitionInfo;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::RefusingPartition;
 use thalweg_raft::{PeerMessage, RaftError, raft_id};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::replication::{Request, in_sync, messages};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use thalweg_messages::link::{PartitionStatus, Progress, Stage};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{PartitionStatus, Progress, Stage};
 use thalweg_service::figures::LinkFigures;
 
 use crate::cores::Shared;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::{Brokers, To, check_with_message, text};
+use thalweg_messages::admin::{AdminReply, AdminRequest, ComparedCredential};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, ComparedCredential};
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,

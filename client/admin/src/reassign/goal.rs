@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_client::Brokers;
 use thalweg_client::metadata::Topic;
-use thalweg_protocol::admin::NodeState;
+use thalweg_messages::admin::NodeState;
 use thalweg_protocol::lean::LeanCollect as _;
 
 use super::planner::{Node, Planner};

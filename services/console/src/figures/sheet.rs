@@ -11,7 +11,7 @@ use thalweg_admin::nodes;
 use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To};
 use thalweg_coordinator::group::OFFSETS_TOPIC;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::lean::LeanCollect as _;
 
 use super::reach;

@@ -1,9 +1,9 @@
 //! The links of this cluster, and their mirrors.
 
 use thalweg_admin::nodes::call_admin;
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::link::{LinkReply, LinkRequest, LinkStatus, MirrorStatus, PartitionStatus, Stage};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::link::{LinkReply, LinkRequest, LinkStatus, MirrorStatus, PartitionStatus, Stage};
 
 use super::topics;
 use crate::http::Reply;

@@ -1,10 +1,10 @@
 //! The remote store: its newest cut, each node's uploads, and the backups.
 
 use thalweg_admin::nodes::call_admin;
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::remote::{PartitionStatus, StoreReply, StoreRequest, StoreStatus};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::lean::LeanSort as _;
-use thalweg_protocol::remote::{PartitionStatus, StoreReply, StoreRequest, StoreStatus};
 
 use crate::http::Reply;
 use crate::problem::{Problem, Result};

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use thalweg_client::fetch::upgraded_from;
+use thalweg_messages::link::Stop;
 use thalweg_protocol::LeaderEpoch;
-use thalweg_protocol::link::Stop;
 use thalweg_protocol::records::{BatchHeader, RecordError, batches, is_filler};
 
 use crate::fork::may_stand_for;

@@ -17,9 +17,9 @@ use std::time::Instant;
 
 use futures::future::join;
 use thalweg_client::metadata;
+use thalweg_messages::link::{End, MetadataVersion, PartitionStatus, Problem, Stage, Stop};
 use thalweg_model::metadata::{ClusterImage, Command, LinkChange, Mirror, MirrorPartition};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{End, MetadataVersion, PartitionStatus, Problem, Stage, Stop};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order, Position};

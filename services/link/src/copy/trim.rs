@@ -1,10 +1,10 @@
 //! Cuts a partition back, for a failover or a failback. The records that this costs go to a topic of their own first.
 
 use bytes::Bytes;
+use thalweg_messages::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::TOPIC_NAME_LENGTH_MAX;
-use thalweg_protocol::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage};
 use thalweg_protocol::records::{BatchBuilder, BatchView, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
 use thalweg_raft_types::{Limit, Rewind};
 use thalweg_replica::orders::mirror::{Done, Order};

@@ -1,9 +1,9 @@
 //! Follows the source's topics, their partitions, settings and generations.
 
 use thalweg_client::metadata;
+use thalweg_messages::link::{LinkState, MetadataVersion, Problem, Roles, Stage};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{Command, Link, LinkChange, Topic};
-use thalweg_protocol::link::{LinkState, MetadataVersion, Problem, Roles, Stage};
 use thalweg_service::cluster::Placing;
 
 use super::Lead;

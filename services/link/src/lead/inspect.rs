@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
 use thalweg_client::offsets::Moment;
+use thalweg_messages::link::LinkState;
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::LinkState;
 
 use super::plan::{self, Skip, Verdict};
 use crate::life::{Inspection, Sight, SourcePartition};

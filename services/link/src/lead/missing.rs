@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
 use thalweg_client::offsets::Moment;
+use thalweg_messages::link::{Plan, PlannedTopic, Roles};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{Link, LinkChange, MirrorPartition, NewMirror};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Plan, PlannedTopic, Roles};
 use thalweg_service::cluster::Placing;
 use uuid::Uuid;
 

@@ -27,8 +27,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::{FutureExt as _, join_all};
+use thalweg_messages::link::{Roles, Stage};
 use thalweg_model::metadata::Link;
-use thalweg_protocol::link::{Roles, Stage};
 use tokio::sync::Mutex;
 
 use self::cuts::Cuts;

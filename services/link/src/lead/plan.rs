@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
+use thalweg_messages::link::LeftBehind;
 use thalweg_model::config::{Config, alter};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Link, Topic, is_local_setting, is_mirrorable};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::link::LeftBehind;
 
 use crate::Settings;
 

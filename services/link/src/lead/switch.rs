@@ -1,7 +1,7 @@
 //! The driver of [`Life`].
 
+use thalweg_messages::link::Stage;
 use thalweg_model::metadata::LinkChange;
-use thalweg_protocol::link::Stage;
 use thalweg_service::tasks::unless;
 
 use super::inspect::inspect;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::metadata;
+use thalweg_messages::link::{LinkState, Stage};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{LinkState, Stage};
 use thalweg_protocol::records::{Marker, batches};
 
 use super::Lead;

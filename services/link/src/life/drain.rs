@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::link::{End, MetadataVersion, Stage};
 use thalweg_model::metadata::{LinkChange, Topic};
-use thalweg_protocol::link::{End, MetadataVersion, Stage};
 use uuid::Uuid;
 
 use super::obstacle::{Inspection, Obstacle, Sight, SourcePartition};

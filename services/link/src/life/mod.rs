@@ -21,10 +21,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::link::{Cut, CutKind, End, LinkState, Problem, Stage};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, LinkChange};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, CutKind, End, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::link::{FencedEnds, Roles, Stage, Stop};
 use thalweg_model::metadata::Link;
-use thalweg_protocol::link::{FencedEnds, Roles, Stage, Stop};
 use uuid::Uuid;
 
 use crate::status::Seen;

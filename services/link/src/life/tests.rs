@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use thalweg_model::metadata::{ClusterLevel, Command, Link, NewMirror};
-use thalweg_protocol::link::{
+use thalweg_messages::link::{
     Bounds, CutTopic, FenceOwner, Follows, LinkSpec, PartitionStatus, Progress, Role, Roles, Stop,
 };
+use thalweg_model::metadata::{ClusterLevel, Command, Link, NewMirror};
 
 use super::*;
 use crate::limits::OBSTACLE_PATIENCE;

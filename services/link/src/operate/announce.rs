@@ -5,8 +5,8 @@
 //! reply shows, or before that, which voids the source's change unless the source has begun later. Not every cluster of
 //! a circle can begin later than its follower, so one of them is refused.
 
+use thalweg_messages::link::{LinkReply, Mirrored, RemoteRequest, Roles, TopicGeneration};
 use thalweg_model::metadata::{ClusterImage, Link, NewMirror};
-use thalweg_protocol::link::{LinkReply, Mirrored, RemoteRequest, Roles, TopicGeneration};
 
 use super::Refusal;
 use crate::{Result, SourceCluster, remote};

@@ -1,8 +1,8 @@
 //! Creates, alters and deletes links, and resumes their partitions.
 
+use thalweg_messages::link::{Alteration, LinkSpec, LinkState, Login, Plan, Stage, Stop};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, OWN_PRODUCER_IDS};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::link::{Alteration, LinkSpec, LinkState, Login, Plan, Stage, Stop};
 
 use super::{Refusal, differences, find, promotion};
 use crate::lead::entries::Baseline;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_messages::link::{LinkReply, LinkSpec, LinkState, Login, Plan, RemoteRequest, Roles, SharedTopic, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Topic, is_mirrorable};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::link::{LinkReply, LinkSpec, LinkState, Login, Plan, RemoteRequest, Roles, SharedTopic, Stage};
 
 use super::announce::announce;
 use super::define::{check_free, creation, forget, probe};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::link::{Cut, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic};
+use thalweg_messages::link::{Cut, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic};
 use thalweg_service::cut::{Cover, Covers};
 
 use super::preview::Preview;

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
+use thalweg_messages::link::{End, Follow, LinkSpec, LinkState, Mirrored, Plan, Role, Stage, Stop};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, Topic};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{End, Follow, LinkSpec, LinkState, Mirrored, Plan, Role, Stage, Stop};
 
 use super::announce::announce;
 use super::define::{forget, probe};

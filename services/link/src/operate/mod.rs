@@ -16,12 +16,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::{FutureExt as _, LocalBoxFuture, join_all};
+use thalweg_messages::link::{
+    End, LinkReply, LinkRequest, LinkState, Problem, RemoteRequest, Stage, Switch, SwitchKind, SwitchPlan,
+};
 use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, Topic};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{
-    End, LinkReply, LinkRequest, LinkState, Problem, RemoteRequest, Stage, Switch, SwitchKind, SwitchPlan,
-};
 
 pub(crate) use self::define::{check_free, put};
 use self::refusal::Refusal;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use thalweg_protocol::link::End;
+use thalweg_messages::link::End;
 
 pub(super) struct Parting {
     pub(super) fork: End,

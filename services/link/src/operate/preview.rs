@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::topic_name;
+use thalweg_messages::link::{CutKind, End};
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::link::{CutKind, End};
 use thalweg_protocol::records::{BatchView, batches};
 use thalweg_service::cut::Cover;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::link::{LeftBehind, LinkState, PartitionStatus, Stage, SwitchPlan, SwitchedTopic};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{LeftBehind, LinkState, PartitionStatus, Stage, SwitchPlan, SwitchedTopic};
 
 use super::{Move, Refusal, Switching, find};
 use crate::lead::inspect::inspect;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::link::{Stop, TopicGeneration};
+use thalweg_messages::link::{Stop, TopicGeneration};
 
 use crate::Error;
 use crate::life::Obstacle;

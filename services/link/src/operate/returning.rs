@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use thalweg_client::metadata;
+use thalweg_messages::link::{End, PlannedTopic, TopicGeneration};
 use thalweg_model::metadata::{Link, MirrorPartition, NewMirror, Topic};
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::link::{End, PlannedTopic, TopicGeneration};
 
 use super::parting::{self, Parting};
 use crate::fork::{self, Side};

@@ -5,9 +5,9 @@ mod relay;
 
 use std::collections::BTreeSet;
 
+use thalweg_messages::link::{ClaimRequest, Cut, CutStep, FencedEnds, LinkReply, Mirrored, Role, Roles, Stage};
 use thalweg_model::metadata::{ClusterImage, Fence, LinkChange, Topic};
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-use thalweg_protocol::link::{ClaimRequest, Cut, CutStep, FencedEnds, LinkReply, Mirrored, Role, Roles, Stage};
 use thalweg_service::cut::ask;
 use uuid::Uuid;
 

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_client::{Brokers as _, check_with_message, topic_name};
+use thalweg_messages::link::{Drill, Follows, LinkRequest, LinkSpec, LinkState, LinkStatus, MirrorCut, Stage};
 use thalweg_model::metadata::{Command, Link};
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::link::{Drill, Follows, LinkRequest, LinkSpec, LinkState, LinkStatus, MirrorCut, Stage};
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 use thalweg_protocol::records::BatchBuilder;

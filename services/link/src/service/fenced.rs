@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use thalweg_admin::transactions;
 use thalweg_client::{Brokers as _, check, text};
+use thalweg_messages::link::CutStep;
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-use thalweg_protocol::link::CutStep;
 use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::cut::{ask, partitions};

@@ -15,8 +15,8 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::join_all;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::rand::{SystemRandom, generate};
+use thalweg_messages::link::{Key, LinkReply, Login, NodeRequest};
 use thalweg_model::metadata::{ClusterImage, Link, SealedLogin};
-use thalweg_protocol::link::{Key, LinkReply, Login, NodeRequest};
 use thalweg_service::cluster::Cluster as _;
 use uuid::Uuid;
 

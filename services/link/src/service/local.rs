@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use thalweg_client::{Brokers as _, To};
-use thalweg_model::metadata::{Link, SealedLogin};
-use thalweg_protocol::link::{
+use thalweg_messages::admin;
+use thalweg_messages::link::{
     LinkReply, LinkRequest, LinkSpec, LinkState, Login, NodeRequest, Progress, RemoteRequest,
 };
-use thalweg_protocol::{ErrorCode, LeaderEpoch, admin};
+use thalweg_model::metadata::{Link, SealedLogin};
+use thalweg_protocol::{ErrorCode, LeaderEpoch};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order};
 use thalweg_service::cluster::{Cluster as _, LocalCluster};

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join4};
-use thalweg_protocol::link::{LinkReply, LinkRequest, Stage};
+use thalweg_messages::link::{LinkReply, LinkRequest, Stage};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::LinkFigures;
 use thalweg_service::hooks::{LinksHook, Refused};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join, join_all};
-use thalweg_protocol::link::Progress;
+use thalweg_messages::link::Progress;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::{Broker, Reply};
 use tokio::sync::{mpsc, oneshot};

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use thalweg_client::fetch::Position;
 use thalweg_client::group::{Commit, Participant};
 use thalweg_client::offsets::Moment;
-use thalweg_protocol::relay::{Birth, OfferId};
+use thalweg_messages::relay::{Birth, OfferId};
 use tokio::sync::{Mutex, MutexGuard, Notify};
 
 use super::membership::Membership;

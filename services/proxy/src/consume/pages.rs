@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use thalweg_protocol::relay::Birth;
+use thalweg_messages::relay::Birth;
 
 use super::{Place, Positions};
 use crate::error::{Code, Result};

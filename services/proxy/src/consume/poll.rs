@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use hyper::header::ACCEPT;
-use thalweg_protocol::relay::OfferId;
+use thalweg_messages::relay::OfferId;
 use thalweg_service::http::media_types;
 use tokio::time::timeout;
 

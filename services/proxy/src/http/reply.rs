@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::Serialize;
-use thalweg_protocol::relay::OfferId;
+use thalweg_messages::relay::OfferId;
 use thalweg_service::Occupant;
 use thalweg_service::http::{BodyMemory, SMALL_BODY_BYTES};
 use tokio::sync::mpsc;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_client::{Brokers as _, To, check_with_message};
-use thalweg_protocol::admin::NodeState;
+use thalweg_messages::admin::NodeState;
 use thalweg_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};

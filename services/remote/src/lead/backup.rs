@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::remote::{Report, Source};
+use thalweg_messages::remote::{Report, Source};
 use thalweg_service::cluster::Cluster as _;
 
 use super::restore::inspect::{Depth, Inspector};

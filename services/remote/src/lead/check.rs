@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::join_all;
-use thalweg_protocol::remote::{NodeRequest, Probe, Report, StoreReply};
+use thalweg_messages::remote::{NodeRequest, Probe, Report, StoreReply};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::tasks::unless;
 

@@ -1,7 +1,7 @@
 //! The clusters in a store: finding their cuts and backups, and giving them up.
 
+use thalweg_messages::remote::{Backup, Folder, Report, Source};
 use thalweg_protocol::lean::LeanSort as _;
-use thalweg_protocol::remote::{Backup, Folder, Report, Source};
 use thalweg_service::cluster::Cluster as _;
 
 use super::Lead;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use futures::FutureExt as _;
-use thalweg_protocol::remote::{Job, ListedJob, Report, StoreReply, StoreRequest};
+use thalweg_messages::remote::{Job, ListedJob, Report, StoreReply, StoreRequest};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::tasks::Task;
 

@@ -20,10 +20,10 @@ use std::collections::BTreeSet;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::join_all;
+use thalweg_messages::link::CutStep;
+use thalweg_messages::remote::{NodeRequest, StoreReply};
 use thalweg_model::internal_topics::SHARE_STATE_TOPIC;
 use thalweg_model::metadata::{CutNote, RemoteCommand};
-use thalweg_protocol::link::CutStep;
-use thalweg_protocol::remote::{NodeRequest, StoreReply};
 use thalweg_replica::replication::log_start::PAUSE_TIME_MAX;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::cut::survey;

@@ -3,8 +3,8 @@
 //! A sign's random token is committed to the metadata before its file is written. So a file with an unknown token is
 //! from another copy of the cluster, or from a time that this one has forgotten.
 
+use thalweg_messages::remote::Report;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, RemoteCommand};
-use thalweg_protocol::remote::Report;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::io::PlantedBug;
 use uuid::Uuid;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::link::Stage;
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::Stage;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_replica::orders::recovery::Order;
 use thalweg_replica::orders::remote::Standing;

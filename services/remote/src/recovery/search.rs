@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_messages::admin::StoredPartition;
 use thalweg_model::metadata::Topic;
-use thalweg_protocol::admin::StoredPartition;
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerId};
 use thalweg_replica::orders::recovery::LogState;

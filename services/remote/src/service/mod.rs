@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, join3};
-use thalweg_protocol::remote::{StoreReply, StoreRequest};
+use thalweg_messages::remote::{StoreReply, StoreRequest};
 use thalweg_raft_types::remote::{PageRef, RemoteSegment, SegmentList};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::StoreFigures;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::remote::{NodeRequest, StoreReply, StoreRequest};
 use thalweg_model::config::RemoteSettings;
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::remote::{NodeRequest, StoreReply, StoreRequest};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::remote::{Done, Inventory, Order, Standing};
 use thalweg_service::cluster::{Cluster as _, LocalCluster};

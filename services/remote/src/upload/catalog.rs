@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
+use thalweg_messages::link::End;
+use thalweg_messages::remote::{SavedEnd, StoreReply};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::End;
-use thalweg_protocol::remote::{SavedEnd, StoreReply};
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{Extent, SegmentList};
 use thalweg_replica::orders::remote::{Done, Holding, Order, Standing};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::DefaultClientContext;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_testkit::{Broker, Cluster, Options, Signal};
 
 use super::lost_majority::{await_nobody_leads, await_that, keep, report};

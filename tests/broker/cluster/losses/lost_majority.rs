@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::admin::{AdminReply, AdminRequest, MetadataReport};
+use thalweg_messages::admin::{AdminReply, AdminRequest, MetadataReport};
 use thalweg_testkit::{Broker, Cluster, Options, Signal, Target, send as signal};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_testkit::{Broker, Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};

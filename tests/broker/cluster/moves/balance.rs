@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, MoveReason, NodeShare, NodeState, PlannedMove};
+use thalweg_messages::admin::{AdminReply, AdminRequest, BalanceReport, MoveReason, NodeShare, NodeState, PlannedMove};
 use thalweg_testkit::{Cluster, Options};
 
 use crate::cluster::client::{PATIENCE, create_topic, producer, read, send, write_while};

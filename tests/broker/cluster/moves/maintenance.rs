@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::admin::{API_KEY, AdminReply, AdminRequest, Build, NodeDuty, NodeState, VERSION};
+use thalweg_messages::admin::{API_KEY, AdminReply, AdminRequest, Build, NodeDuty, NodeState, VERSION};
 use thalweg_protocol::messages::{BrokerId, MetadataResponse};
 use thalweg_testkit::{Cluster, Options};
 

@@ -1,6 +1,6 @@
 //! Restores from cuts that are chosen at random. Their source stands still meanwhile, as after a disaster.
 
-use thalweg_protocol::remote::{CutSummary, Job, Source};
+use thalweg_messages::remote::{CutSummary, Job, Source};
 
 use super::contents::{StoredCut, WriteNumber};
 use super::restores::Backup;

@@ -22,11 +22,11 @@ use std::collections::BTreeSet;
 
 use thalweg_cluster::controller::GROUP;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
-use thalweg_model::metadata::{ClusterImage, Command, Topic};
-use thalweg_protocol::ErrorCode;
-use thalweg_protocol::link::{
+use thalweg_messages::link::{
     Follow, Follows, LinkRequest, LinkSpec, LinkState, Login, SET_ASIDE_SUFFIX, Stage, Stop, Switch, SwitchKind,
 };
+use thalweg_model::metadata::{ClusterImage, Command, Topic};
+use thalweg_protocol::ErrorCode;
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 

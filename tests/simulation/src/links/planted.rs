@@ -1,6 +1,6 @@
 //! The planted bugs of links. Each takes a mend out at the edge of the links' own code.
 
-use thalweg_protocol::link::{History, LinkReply, RemoteRequest};
+use thalweg_messages::link::{History, LinkReply, RemoteRequest};
 
 use super::operator::{Opening, SIDE};
 

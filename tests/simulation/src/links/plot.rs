@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use thalweg_coordinator::share::{Response, STATE_TOPIC as SHARE_TOPIC};
-use thalweg_protocol::link::Stage;
+use thalweg_messages::link::Stage;
 use thalweg_storage::io::PlantedBug;
 use thalweg_storage::io::sim::SimRandom;
 

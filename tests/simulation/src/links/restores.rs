@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use thalweg_messages::remote::{Job, Report, Source, StoreReply, StoreRequest};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, batches};
-use thalweg_protocol::remote::{Job, Report, Source, StoreReply, StoreRequest};
 use thalweg_storage::log::{aborted_transactions, read};
 
 use super::site::leader_of;

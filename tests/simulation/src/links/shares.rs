@@ -2,8 +2,8 @@
 
 use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, StateKey};
 use thalweg_link::{Error, Result};
+use thalweg_messages::link::GroupOffset;
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::link::GroupOffset;
 use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_service::cluster::{Cluster as _, TopicOffsets};
 

@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use futures::FutureExt as _;
 use thalweg_link::{Result, answer};
+use thalweg_messages::link::LinkRequest;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
-use thalweg_protocol::link::LinkRequest;
 use thalweg_service::cluster::Cluster as _;
 
 use super::operator::Watch;

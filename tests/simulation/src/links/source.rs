@@ -13,8 +13,8 @@ use thalweg_link::{
     Entries, EpochEnd, Error, Fetched, GroupKind, Groups, Lane, Resource, Result, Setting, Settings, SettingsError,
     SourceCluster, Subject, Wanted, answer,
 };
+use thalweg_messages::link::{GroupOffsets, LinkReply, LinkRequest, RemoteRequest};
 use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::link::{GroupOffsets, LinkReply, LinkRequest, RemoteRequest};
 use thalweg_protocol::records::{BatchHeader, without_fillers};
 use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_replica::replication::ReplicaHost as _;

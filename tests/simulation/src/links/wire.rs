@@ -9,9 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::channel::oneshot;
 use thalweg_link::{Error, Record, Result};
+use thalweg_messages::link::Cut;
 use thalweg_model::config::Config;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::link::Cut;
 use uuid::Uuid;
 
 use super::LinkFault;

@@ -6,7 +6,7 @@ use std::{panic, thread};
 
 use thalweg_admin::metrics::PREFIX;
 use thalweg_client::{Connection, metadata};
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;

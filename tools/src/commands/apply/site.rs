@@ -7,10 +7,10 @@ use thalweg_admin::access::rules::{self, Rules};
 use thalweg_admin::{nodes, reassign};
 use thalweg_client::To;
 use thalweg_client::metadata::Topic;
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::link::{LinkReply, LinkRequest, LinkStatus, SET_ASIDE_SUFFIX, Stage, alternatives};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{LinkReply, LinkRequest, LinkStatus, SET_ASIDE_SUFFIX, Stage, alternatives};
 
 use super::Result;
 use crate::cli::Global;

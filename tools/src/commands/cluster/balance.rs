@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, BalanceReport, PlannedMove};
+use thalweg_messages::admin::{AdminReply, AdminRequest, BalanceReport, PlannedMove};
 
 use crate::cli::Global;
 use crate::cluster::Cluster;

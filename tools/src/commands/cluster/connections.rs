@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_protocol::diagnostics::{ClientConnection, DiagnosticsReply, DiagnosticsRequest};
+use thalweg_messages::diagnostics::{ClientConnection, DiagnosticsReply, DiagnosticsRequest};
 use thalweg_protocol::lean::LeanSort as _;
 
 use crate::cli::Global;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_admin::health::Health;
-use thalweg_protocol::admin::RefusingPartition;
+use thalweg_messages::admin::RefusingPartition;
 use thalweg_text::escape::printable;
 
 use crate::cli::Global;

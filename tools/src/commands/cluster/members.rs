@@ -4,7 +4,7 @@ use serde::Serialize;
 use thalweg_admin::nodes;
 use thalweg_client::block_on;
 use thalweg_client::metadata::join;
-use thalweg_protocol::admin::NodeState;
+use thalweg_messages::admin::NodeState;
 
 use crate::cli::Global;
 use crate::cluster::{self, Cluster};

@@ -3,8 +3,8 @@
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, StoredPartition};
-use thalweg_protocol::remote::{StoreReply, StoreRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, StoredPartition};
+use thalweg_messages::remote::{StoreReply, StoreRequest};
 
 use super::recover_metadata;
 use crate::cli::Global;

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use serde::Serialize;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, MetadataNode, MetadataReport};
+use thalweg_messages::admin::{AdminReply, AdminRequest, MetadataNode, MetadataReport};
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -117,7 +117,7 @@ fn losses(metadata: &MetadataReport, node: i32) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use thalweg_protocol::admin::MetadataChange;
+    use thalweg_messages::admin::MetadataChange;
 
     use super::*;
 

@@ -6,7 +6,7 @@ use std::path::{Component, Path};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use thalweg_protocol::diagnostics::BundleFile;
+use thalweg_messages::diagnostics::BundleFile;
 
 use super::redact::redact_urls;
 use crate::time;

@@ -8,7 +8,7 @@ use std::thread;
 use clap::Args;
 use serde::Serialize;
 use serde_json::json;
-use thalweg_protocol::diagnostics::PROFILE_SECONDS_MAX;
+use thalweg_messages::diagnostics::PROFILE_SECONDS_MAX;
 use thalweg_protocol::error::ErrorCode;
 
 use super::archive;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{Value, json};
 use thalweg_client::metadata::{Partition, Topic};
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::diagnostics::{BundleFile, BundlePart, DiagnosticsReply, DiagnosticsRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::diagnostics::{BundleFile, BundlePart, DiagnosticsReply, DiagnosticsRequest};
 use thalweg_protocol::error::ErrorCode;
 
 use super::archive;

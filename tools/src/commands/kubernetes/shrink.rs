@@ -1,6 +1,6 @@
 //! `thalweg kubernetes shrink`: empties the nodes whose pods an upgrade is about to delete.
 
-use thalweg_protocol::admin::{AdminRequest, NodeState};
+use thalweg_messages::admin::{AdminRequest, NodeState};
 use thalweg_protocol::error::ErrorCode;
 
 use super::Release;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use thalweg_client::security::{Properties, Security};
-use thalweg_protocol::link::{
+use thalweg_messages::link::{
     self, Alteration, Follows, LinkReply, LinkRequest, LinkSpec, Login, Plan, SET_ASIDE_SUFFIX,
 };
 use thalweg_text::escape::printable;

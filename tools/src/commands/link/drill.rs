@@ -1,6 +1,6 @@
 //! `thalweg link drill`
 
-use thalweg_protocol::link::{Drill, LinkReply, LinkRequest};
+use thalweg_messages::link::{Drill, LinkReply, LinkRequest};
 
 use super::{ask, connect, lines, time, unexpected};
 use crate::cli::Global;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::link::{LinkReply, LinkRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::link::{LinkReply, LinkRequest};
 use thalweg_text::escape::printable;
 
 use crate::cli::Global;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 use thalweg_client::offsets::Moment;
-use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{
+use thalweg_messages::link::{
     CutKind, LeftBehind, LinkStatus, MirrorCut, Problem, SET_ASIDE_SUFFIX, Stage, SwitchKind, SwitchPlan, SwitchedTopic,
 };
+use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{lines, status, time};
 use crate::cluster::Cluster;

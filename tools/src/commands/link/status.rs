@@ -1,7 +1,7 @@
 //! `thalweg link status`
 
 use clap::Args;
-use thalweg_protocol::link::{
+use thalweg_messages::link::{
     CutKind, LinkReply, LinkRequest, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Stage,
 };
 use thalweg_text::escape::printable;

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use thalweg_protocol::link::{
+use thalweg_messages::link::{
     LinkReply, LinkRequest, LinkState, LinkStatus, Problem, Stage, Switch, SwitchKind, SwitchPlan, SwitchedTopic,
 };
 use thalweg_text::escape::printable;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::voters;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeState, PlannedMove};
+use thalweg_messages::admin::{AdminReply, AdminRequest, NodeState, PlannedMove};
 use thalweg_protocol::error::ErrorCode;
 
 use crate::cli::Global;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::Serialize;
 use thalweg_client::metadata::Partition;
-use thalweg_protocol::admin::{AdminRequest, NodeState};
+use thalweg_messages::admin::{AdminRequest, NodeState};
 
 use super::Switch;
 use crate::cli::Global;

@@ -12,7 +12,7 @@ use serde::Serialize;
 use thalweg_admin::reassign::{self, Move};
 use thalweg_admin::scope::{self, Scope};
 use thalweg_client::metadata::{Partition, Topic};
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
 
 use self::plan::Goal;
 use crate::cli::Global;

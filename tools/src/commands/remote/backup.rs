@@ -1,7 +1,7 @@
 //! `thalweg backup`
 
 use clap::{Args, Subcommand};
-use thalweg_protocol::remote::{CutSummary, Job, Report, Source, StoreReply, StoreRequest};
+use thalweg_messages::remote::{CutSummary, Job, Report, Source, StoreReply, StoreRequest};
 use thalweg_text::escape::printable;
 use thalweg_text::time::format_ms;
 

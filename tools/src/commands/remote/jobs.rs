@@ -1,7 +1,7 @@
 //! `thalweg remote jobs` and `thalweg remote cancel`
 
 use clap::Args;
-use thalweg_protocol::remote::{ListedJob, StoreReply, StoreRequest};
+use thalweg_messages::remote::{ListedJob, StoreReply, StoreRequest};
 
 use super::{ask, emit};
 use crate::cli::Global;

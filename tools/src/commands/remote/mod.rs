@@ -10,9 +10,9 @@ use std::thread;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::remote::{Job, Report, StoreReply, StoreRequest, StoreStatus};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::remote::{Job, Report, StoreReply, StoreRequest, StoreStatus};
 use thalweg_text::escape::printable;
 use thalweg_text::time::format_ms;
 

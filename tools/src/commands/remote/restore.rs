@@ -1,8 +1,8 @@
 //! `thalweg cluster restore` and `thalweg topic restore`
 
 use clap::Args;
+use thalweg_messages::remote::{Job, Report, Source};
 use thalweg_protocol::parse_uuid;
-use thalweg_protocol::remote::{Job, Report, Source};
 use thalweg_text::time;
 use uuid::Uuid;
 

@@ -1,6 +1,6 @@
 //! `thalweg remote status` and `thalweg remote check`
 
-use thalweg_protocol::remote::{StoreReply, StoreRequest, StoreStatus};
+use thalweg_messages::remote::{StoreReply, StoreRequest, StoreStatus};
 use thalweg_text::escape::printable;
 
 use super::{ask, emit, status_of};

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use thalweg_client::security::{Properties, Security};
 use thalweg_client::{Connection, Connector, text, topic_name};
-use thalweg_protocol::audit::{Event, LOST, TOPIC};
+use thalweg_messages::audit::{Event, LOST, TOPIC};
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;

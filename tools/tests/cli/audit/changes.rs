@@ -98,7 +98,7 @@ fn cluster(at: &str, client: &mut Connection) {
     let feature = FeatureUpdateKey::default().with_feature(text("group.version")).with_max_version_level(1);
     client.call(&UpdateFeaturesRequest::default().with_feature_updates(vec![feature])).unwrap();
     client.call(&UnregisterBrokerRequest::default().with_broker_id(BrokerId(9))).unwrap();
-    client.call_admin(&thalweg_protocol::admin::AdminRequest::Rebalance).unwrap();
+    client.call_admin(&thalweg_messages::admin::AdminRequest::Rebalance).unwrap();
     // The first of two entries is applied, although the response has only an error.
     let quota = EntryData::default()
         .with_entity(vec![EntityData::default().with_entity_type(text("user")).with_entity_name(Some(text("bob")))])

@@ -10,9 +10,9 @@ pub(super) mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thalweg_messages::admin::NodeState;
 use thalweg_model::metadata::{Broker, ClusterImage, Topic};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::GroupId;
 

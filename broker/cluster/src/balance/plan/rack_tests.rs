@@ -7,11 +7,11 @@ use std::time::Instant;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+use thalweg_messages::admin::MoveReason;
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::MoveReason;
 use thalweg_raft::{campaign_rank, raft_id};
 use thalweg_replica::drive_shares::DriveShares;
 use thalweg_replica::replication::in_sync::choose_heir;

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use thalweg_protocol::admin::MoveReason;
+use thalweg_messages::admin::MoveReason;
 use thalweg_protocol::lean::LeanSort as _;
 
 use super::{Host, Placed, Planner};

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use thalweg_protocol::admin::MoveReason;
+use thalweg_messages::admin::MoveReason;
 
 use super::{CANDIDATES_MAX, Exhausted, Placed, Planner, SOURCES_MAX, Scale};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_messages::admin::MetadataReport;
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX, FOLLOWER_READ_BYTES};
 use thalweg_model::metadata::{ClusterLevel, Command, Generation};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::MetadataReport;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::{node_id, raft_id};
 use thalweg_raft_types::{EntryKind, RaftIndex, Term};

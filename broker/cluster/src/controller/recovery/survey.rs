@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use thalweg_messages::admin::{MetadataChange, MetadataNode, MetadataReport};
 use thalweg_model::metadata::Generation;
-use thalweg_protocol::admin::{MetadataChange, MetadataNode, MetadataReport};
 use thalweg_protocol::lean::LeanCollect as _;
 
 /// The limit on the changes that a report lists.

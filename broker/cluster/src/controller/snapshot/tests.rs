@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use futures::executor::block_on;
+use thalweg_messages::admin::NodeState;
 use thalweg_model::limits::PEER_SNAPSHOT_OFFER_MAX_BYTES;
 use thalweg_model::metadata::{ClusterImage, Command, Endpoint, ImageRecord};
-use thalweg_protocol::admin::NodeState;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::{RaftIndex, Term};
 use thalweg_storage::io::sim::{SimDisk, SimFaults};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::audit::matches_pattern;
+use thalweg_messages::audit::matches_pattern;
 
 use crate::config::listeners::invalid;
 use crate::config::reader::{Built, Reader};

@@ -1,6 +1,6 @@
 //! Settings of the audit log. Only the filters are dynamic, so that no client can turn a sink off or erase it.
 
-use thalweg_protocol::audit::CATEGORIES;
+use thalweg_messages::audit::CATEGORIES;
 
 use crate::config::schema::Check::{Any, AtLeast, Between, OneOf};
 use crate::config::schema::DefaultValue::{Is, Unset};

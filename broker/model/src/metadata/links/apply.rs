@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use thalweg_protocol::link::{LinkState, Stage};
+use thalweg_messages::link::{LinkState, Stage};
 use uuid::Uuid;
 
 use super::{Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, Succession, is_local_setting};

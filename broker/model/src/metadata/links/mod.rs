@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::link::{Claim, End, LinkSpec, LinkState, MetadataVersion, Stage, Stop, TopicGeneration};
+use thalweg_messages::link::{Claim, End, LinkSpec, LinkState, MetadataVersion, Stage, Stop, TopicGeneration};
 use uuid::Uuid;
 
 pub use self::names::{Reservations, is_local_setting, is_mirrorable};

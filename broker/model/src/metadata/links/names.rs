@@ -1,6 +1,6 @@
 //! The names of the topics and settings that links copy.
 
-use thalweg_protocol::link::SET_ASIDE_SUFFIX;
+use thalweg_messages::link::SET_ASIDE_SUFFIX;
 
 use super::Link;
 use crate::metadata::ClusterImage;

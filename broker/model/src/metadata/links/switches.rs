@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use thalweg_protocol::link::{Claim, End, FenceOwner, MetadataVersion, Stage, TopicGeneration};
+use thalweg_messages::link::{Claim, End, FenceOwner, MetadataVersion, Stage, TopicGeneration};
 use uuid::Uuid;
 
 use super::apply::{Applied, refuse};

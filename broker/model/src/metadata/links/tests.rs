@@ -1,6 +1,6 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use thalweg_protocol::link::Follows;
+use thalweg_messages::link::Follows;
 
 use super::*;
 use crate::metadata::{ImageRecord, Outcome};

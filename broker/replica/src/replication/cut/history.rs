@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use thalweg_coordinator::group::{OFFSETS_TOPIC, each_staged};
 use thalweg_coordinator::transaction::each_commit;
+use thalweg_messages::link::{Survey, TiedSets};
+use thalweg_messages::remote::SavedEnd;
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::link::{Survey, TiedSets};
 use thalweg_protocol::records::{BatchView, batches};
-use thalweg_protocol::remote::SavedEnd;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::log::{LogRef, read};
 

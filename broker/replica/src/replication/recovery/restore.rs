@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::admin::NodeState;
 use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, PartitionInfo};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::admin::NodeState;
 
 /// A leader's view of the nodes.
 #[derive(Default)]

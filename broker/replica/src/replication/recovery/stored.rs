@@ -4,9 +4,9 @@
 //! opens.
 
 use bytes::{Bytes, BytesMut};
+use thalweg_messages::link::Stage;
 use thalweg_model::metadata::Topic;
 use thalweg_protocol::LeaderEpoch;
-use thalweg_protocol::link::Stage;
 use thalweg_protocol::records::{control, stamp};
 use thalweg_raft::{Membership, raft_id};
 use thalweg_raft_types::remote::RemoteChange;

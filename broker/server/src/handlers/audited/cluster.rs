@@ -1,16 +1,16 @@
 //! Events of the APIs that change replicas, leaders, features and membership, and of forced transaction markers.
 
+use thalweg_messages::admin::AdminRequest;
+use thalweg_messages::diagnostics::DiagnosticsRequest;
+use thalweg_messages::link::{LinkRequest, LinkSpec, RemoteRequest, SwitchKind};
+use thalweg_messages::remote::{Job, Source, StoreRequest};
 use thalweg_model::security::acl::ResourceType;
-use thalweg_protocol::admin::AdminRequest;
-use thalweg_protocol::diagnostics::DiagnosticsRequest;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::link::{LinkRequest, LinkSpec, RemoteRequest, SwitchKind};
 use thalweg_protocol::messages::{
     AddRaftVoterRequest, AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, BrokerId, ElectLeadersRequest,
     RemoveRaftVoterRequest, UnregisterBrokerRequest, UnregisterControllerRequest, UpdateFeaturesRequest,
     WriteTxnMarkersRequest,
 };
-use thalweg_protocol::remote::{Job, Source, StoreRequest};
 
 use super::{Audited, Codes, Entry, audit_partitions};
 use crate::audit::clip;

@@ -12,12 +12,13 @@
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{self, LocalBoxFuture};
+use thalweg_messages::admin;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::metadata::features::{self, Feature};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
-use thalweg_protocol::{StrBytes, VersionRange, admin, announced_versions};
+use thalweg_protocol::{StrBytes, VersionRange, announced_versions};
 
 use crate::clients::Software;
 use crate::request::{Answer, Context, decode, encode};

@@ -1,4 +1,4 @@
-//! Thalweg's admin API, used by the `thalweg` command. See `thalweg_protocol::admin`.
+//! Thalweg's admin API, used by the `thalweg` command. See `thalweg_messages::admin`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_cluster::leadership::last_resort;
 use thalweg_cluster::membership::lost_majority;
 use thalweg_cluster::question::admin::{decode_request, encode_reply};
+use thalweg_messages::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEncryption, NodeState};
+use thalweg_messages::relay::Relayed;
 use thalweg_model::limits::ELECTIONS_TIME_MAX;
 use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
-use thalweg_protocol::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEncryption, NodeState};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::relay::Relayed;
 use thalweg_reactor::join_all;
 use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recover_without_store};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use thalweg_messages::audit::{Page, Query, TOPIC};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::audit::{Page, Query, TOPIC};
 use thalweg_protocol::error::ErrorCode;
 
 use crate::audit;

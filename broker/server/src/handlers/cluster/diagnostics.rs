@@ -1,10 +1,10 @@
-//! The admin API's requests for log levels, connections and debug bundles. See `thalweg_protocol::diagnostics`.
+//! The admin API's requests for log levels, connections and debug bundles. See `thalweg_messages::diagnostics`.
 
 use std::time::{Duration, Instant};
 
+use thalweg_messages::diagnostics::{DiagnosticsReply, DiagnosticsRequest, LevelSource};
 use thalweg_model::config::loggers::{LevelChanges, parse_level, parse_logger};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::diagnostics::{DiagnosticsReply, DiagnosticsRequest, LevelSource};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_reactor::join_all;
 

@@ -1,9 +1,9 @@
 //! The admin API's requests for the link service.
 
+use thalweg_messages::link::{LinkReply, LinkRequest, RemoteRequest};
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::link::{LinkReply, LinkRequest, RemoteRequest};
 
 use crate::handlers::changes::await_level;
 use crate::refused::Refused;

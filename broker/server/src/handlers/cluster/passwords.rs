@@ -1,9 +1,9 @@
 //! The admin API's comparison of a password, with which `thalweg apply` leaves an unchanged one alone.
 
 use subtle::ConstantTimeEq as _;
+use thalweg_messages::admin::ComparedCredential;
 use thalweg_model::metadata::SecurityImage;
 use thalweg_model::security::secrets::SecretKeys;
-use thalweg_protocol::admin::ComparedCredential;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::scram::Mechanism;
 

@@ -1,9 +1,9 @@
 //! The admin API's requests for the remote store.
 
+use thalweg_messages::remote::{Job, StoreReply, StoreRequest};
 use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::remote::{Job, StoreReply, StoreRequest};
 
 use crate::handlers::changes::await_level;
 use crate::refused::Refused;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use thalweg_admin::nodes;
 use thalweg_client::{Brokers as _, To};
+use thalweg_messages::admin::{AdminReply, AdminRequest};
+use thalweg_messages::audit::{self, Cursor, Event, Filter, Query};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::audit::{self, Cursor, Event, Filter, Query};
 use thalweg_protocol::lean::LeanSort as _;
 
 use super::{page, user_of};

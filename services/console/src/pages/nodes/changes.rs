@@ -1,7 +1,7 @@
 //! Maintenance, decommissioning and balancing.
 
 use thalweg_admin::{nodes, voters};
-use thalweg_protocol::admin::{AdminReply, AdminRequest, NodeState, PlannedMove};
+use thalweg_messages::admin::{AdminReply, AdminRequest, NodeState, PlannedMove};
 
 use super::{Node, named};
 use crate::http::Reply;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use thalweg_admin::health::Health;
 use thalweg_admin::{nodes, reassign};
 use thalweg_client::metadata::join;
+use thalweg_messages::admin::NodeState;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::admin::NodeState;
 
 pub(crate) use self::changes::{activate, balance, decommission, maintenance};
 use super::topics;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_protocol::link::{Bounds, OfferedTopic, PartitionStatus, Stage, Stop};
+use thalweg_messages::link::{Bounds, OfferedTopic, PartitionStatus, Stage, Stop};
 use thalweg_service::cut::Cover;
 
 use crate::limits::{LAG_PATIENCE, TROUBLE_PATIENCE};

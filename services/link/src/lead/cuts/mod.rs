@@ -11,11 +11,11 @@ mod tests;
 use std::rc::Rc;
 use std::time::Instant;
 
+use thalweg_messages::link::{Cut, CutKind, GroupOffsets, Offer, OfferRequest, Problem, Since, Stage};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{Command, LinkChange};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, CutKind, GroupOffsets, Offer, OfferRequest, Problem, Since, Stage};
 use thalweg_service::cut::Covers;
 use thalweg_service::tasks::unless;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Instant;
 
-use thalweg_protocol::link::{Cut, GroupOffsets, MetadataVersion, Offer};
+use thalweg_messages::link::{Cut, GroupOffsets, MetadataVersion, Offer};
 
 use crate::ties::Part;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::link::{Bounds, CutTopic, GroupOffsets};
+use thalweg_messages::link::{Bounds, CutTopic, GroupOffsets};
 
 /// The place from which a group that stays behind reads again.
 pub(super) struct Need {
@@ -58,7 +58,7 @@ pub(super) fn keep_positions(topic: &str, all: &mut GroupOffsets, before: Option
 
 #[cfg(test)]
 mod tests {
-    use thalweg_protocol::link::GroupOffset;
+    use thalweg_messages::link::GroupOffset;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::link::{Bounds, GroupOffset, History, OfferedTopic, Tie};
+use thalweg_messages::link::{Bounds, GroupOffset, History, OfferedTopic, Tie};
 
 use super::*;
 use crate::life::tests::{Standby, end, id_of};

@@ -4,9 +4,9 @@ mod baseline;
 
 use std::collections::BTreeSet;
 
+use thalweg_messages::link::{LinkState, Problem, Stage};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{LinkState, Problem, Stage};
 use uuid::Uuid;
 
 pub(crate) use self::baseline::Baseline;

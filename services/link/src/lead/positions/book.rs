@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use thalweg_messages::link::{GroupOffset, GroupOffsets, Stage};
 use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::link::{GroupOffset, GroupOffsets, Stage};
 use thalweg_service::cluster::TopicOffsets;
 
 use super::decide::{Rule, Targets};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::link::{GroupOffset, GroupOffsets, GroupPosition};
+use thalweg_messages::link::{GroupOffset, GroupOffsets, GroupPosition};
 use thalweg_service::cluster::TopicOffsets;
 
 use super::book::Place;

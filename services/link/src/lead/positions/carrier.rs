@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use futures::{StreamExt as _, stream};
-use thalweg_protocol::link::{GroupOffset, GroupOffsets};
+use thalweg_messages::link::{GroupOffset, GroupOffsets};
 use thalweg_raft_types::Limit;
 use thalweg_replica::replication::cut::coordinator_of;
 use thalweg_service::cluster::TopicOffsets;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use thalweg_messages::link::{Cut, CutKind, GroupOffset, GroupOffsets, LinkState, MetadataVersion, Roles, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Topic};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, CutKind, GroupOffset, GroupOffsets, LinkState, MetadataVersion, Roles, Stage};
 use thalweg_service::cluster::TopicOffsets;
 use thalweg_service::cut::Covers;
 use uuid::Uuid;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thalweg_messages::link::{Cut, GroupOffsets, LinkReply, PartitionStatus, RemoteRequest, Stage};
 use thalweg_model::metadata::Link;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, GroupOffsets, LinkReply, PartitionStatus, RemoteRequest, Stage};
 
 use super::book::{remember, remember_all, take_topics};
 use super::{Books, Lead, Read, decide};
@@ -123,7 +123,7 @@ fn copies(theirs: &mut GroupOffsets, copied: [&GroupOffsets; 2], own_names: &BTr
 
 #[cfg(test)]
 mod tests {
-    use thalweg_protocol::link::GroupOffset;
+    use thalweg_messages::link::GroupOffset;
 
     use super::*;
 

@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use futures::future::join;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
+use thalweg_messages::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_model::metadata::Link;
 use thalweg_model::selection::Selection;
-use thalweg_protocol::link::{Cut, GroupOffsets, LinkState, Problem, Stage};
 use thalweg_service::cut::Covers;
 
 use self::book::{Book, remember_all, take_topics};

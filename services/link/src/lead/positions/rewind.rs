@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use thalweg_coordinator::partition_for;
+use thalweg_messages::link::{CutStep, GroupOffsets, Stage};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{CutStep, GroupOffsets, Stage};
 use thalweg_service::cluster::TopicOffsets;
 use thalweg_service::cut::{ask, partitions};
 

@@ -3,8 +3,8 @@
 
 use std::time::Instant;
 
+use thalweg_messages::link::CutStep;
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
-use thalweg_protocol::link::CutStep;
 use thalweg_service::cut::{ask, partitions};
 
 use crate::Site;

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_messages::link::{CutStep, History, Since, Tie};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-use thalweg_protocol::link::{CutStep, History, Since, Tie};
 use thalweg_raft_types::GroupId;
 use thalweg_service::cut::{Rounds, ask, partitions};
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::link::{CutStep, Mark, Since};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{CutStep, Mark, Since};
 use thalweg_service::cut::{Rounds, ask, partitions};
 
 use super::Draft;

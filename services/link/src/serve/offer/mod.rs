@@ -5,13 +5,13 @@ mod marks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_messages::link::{
+    Bounds, Cut, CutKind, CutTopic, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
+};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, Link, is_mirrorable};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{
-    Bounds, Cut, CutKind, CutTopic, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
-};
 use thalweg_raft_types::Term;
 use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, partitions};
 use thalweg_service::tasks::unless;

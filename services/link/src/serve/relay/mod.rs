@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::link::{Cut, LinkMark, MetadataVersion, Offer, Since, Stage, Tie, TieLog};
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, LinkMark, MetadataVersion, Offer, Since, Stage, Tie, TieLog};
 
 use crate::ties::Components;
 

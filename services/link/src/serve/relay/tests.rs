@@ -1,7 +1,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+use thalweg_messages::link::{History, OfferedTopic, TieStep};
 use thalweg_model::metadata::LinkChange;
-use thalweg_protocol::link::{History, OfferedTopic, TieStep};
 
 use super::*;
 use crate::life::tests::{Standby, id_of};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use thalweg_messages::remote::NodeRequest;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, PartitionInfo, Topic};
-use thalweg_protocol::remote::NodeRequest;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
 use thalweg_raft_types::Incarnation;
 use thalweg_replica::orders::remote::may_be_uploaded;

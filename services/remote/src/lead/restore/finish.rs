@@ -1,9 +1,9 @@
 //! Carries out a restore whose seed the metadata names. Every step can be repeated.
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use thalweg_messages::remote::Report;
 use thalweg_model::metadata::{ClusterImage, Command, ImageRecord, Origin, RemoteCommand};
 use thalweg_protocol::lean::LeanSort as _;
-use thalweg_protocol::remote::Report;
 use thalweg_service::cluster::{self, Cluster as _, Placing, TopicOffsets};
 
 use crate::bucket::{File, Kind};

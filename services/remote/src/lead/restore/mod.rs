@@ -15,9 +15,9 @@ mod prepare;
 mod search;
 mod wanted;
 
+use thalweg_messages::remote::Report;
 use thalweg_model::metadata::{OWN_PRODUCER_IDS, RemoteCommand};
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::remote::Report;
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::object::ObjectWriter;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use thalweg_messages::link::GroupOffset;
 use thalweg_model::config::alter::{self, BrokerTarget};
 use thalweg_model::config::{BrokerLayers, Config, Overrides, TopicConfig};
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange};
 use thalweg_model::security::secrets::{SecretKeys, key_of};
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-use thalweg_protocol::link::GroupOffset;
 use thalweg_protocol::records::{BatchHeader, Marker, control, stamp};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_storage::log::AbortedTransaction;

@@ -1,7 +1,7 @@
 //! Searches the store for the newest whole cut that fits a restore. It only reads.
 
+use thalweg_messages::remote::ListedCut;
 use thalweg_model::metadata::ClusterLevel;
-use thalweg_protocol::remote::ListedCut;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::io::PlantedBug;
 use thalweg_text::time::format_ms;

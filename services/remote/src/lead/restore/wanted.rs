@@ -1,8 +1,8 @@
 //! Decides which cuts fit an operator's request, and which part of them. Sans-IO.
 
+use thalweg_messages::remote::Source;
 use thalweg_model::internal_topics::is_internal;
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::remote::Source;
 use thalweg_protocol::uuid_text;
 use thalweg_replica::orders::remote::OWN_TOPIC_PREFIX;
 use thalweg_text::time::format_ms;

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_messages::link::{GroupOffset, GroupOffsets, TiedSets};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange, Topic};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{GroupOffset, GroupOffsets, TiedSets};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_replica::replication::cut::coordinator_of;

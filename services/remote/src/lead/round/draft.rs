@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use thalweg_messages::link::{Bounds, GroupOffsets};
+use thalweg_messages::remote::SavedEnd;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::link::{Bounds, GroupOffsets};
-use thalweg_protocol::remote::SavedEnd;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_storage::io::PlantedBug;

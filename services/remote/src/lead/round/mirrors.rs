@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use thalweg_messages::link::{Bounds, Cut, CutKind, CutStep, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic};
-use thalweg_protocol::link::{Bounds, Cut, CutKind, CutStep, Stage};
 use thalweg_raft_types::GroupId;
 use thalweg_service::cluster::Cluster;
 use thalweg_service::cut::{Covers, ask};

@@ -1,8 +1,8 @@
 //! Reads one moment of the cluster into a draft, and the ties of the commits before it.
 
+use thalweg_messages::link::CutStep;
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-use thalweg_protocol::link::CutStep;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cluster::Cluster;
 use thalweg_service::cut::{Rounds, ask, partitions};

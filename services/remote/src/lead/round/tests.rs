@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thalweg_messages::link::{Bounds, End, GroupOffset};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, Command};
-use thalweg_protocol::link::{Bounds, End, GroupOffset};
 use thalweg_raft_types::{GroupId, Term};
 use uuid::Uuid;
 

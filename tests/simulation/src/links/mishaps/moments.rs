@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use thalweg_protocol::link::{CutStep, GroupOffset, Stage};
+use thalweg_messages::link::{CutStep, GroupOffset, Stage};
 use thalweg_replica::replication::cut::survey;
 use thalweg_service::cluster::Cluster as _;
 

@@ -1,8 +1,8 @@
 //! The checks that need a time without faults and commands. Hidden and stopped topics stay as they are.
 
 use thalweg_coordinator::group::OFFSETS_TOPIC;
+use thalweg_messages::link::{Cut, GroupOffset, SET_ASIDE_SUFFIX, Stage, Tie};
 use thalweg_model::metadata::{ClusterImage, Topic};
-use thalweg_protocol::link::{Cut, GroupOffset, SET_ASIDE_SUFFIX, Stage, Tie};
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 

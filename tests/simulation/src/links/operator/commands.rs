@@ -1,6 +1,6 @@
 //! The operator's choice of a command.
 
-use thalweg_protocol::link::{Alteration, Follow, LinkRequest, LinkState, Switch, SwitchKind};
+use thalweg_messages::link::{Alteration, Follow, LinkRequest, LinkState, Switch, SwitchKind};
 
 use super::{SIDE_TOPICS, expression};
 use crate::links::sites::Sites;

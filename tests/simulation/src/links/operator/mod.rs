@@ -20,8 +20,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use thalweg_link::answer;
+use thalweg_messages::link::{LinkReply, LinkRequest};
 use thalweg_model::metadata::{ClusterImage, Topic};
-use thalweg_protocol::link::{LinkReply, LinkRequest};
 
 pub(super) use self::opening::Opening;
 pub(super) use self::watch::Watch;

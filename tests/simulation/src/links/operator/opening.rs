@@ -1,6 +1,6 @@
 //! The first commands of a run. They build a situation that random commands reach too seldom, and add no check.
 
-use thalweg_protocol::link::{Follow, LinkRequest, SwitchKind};
+use thalweg_messages::link::{Follow, LinkRequest, SwitchKind};
 
 use super::{NORTH, await_answers, calm, commands, send, world};
 use crate::links::sites::Sites;

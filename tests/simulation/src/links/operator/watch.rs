@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use thalweg_messages::link::{LinkRequest, LinkState, Stage, Switch, SwitchKind, SwitchPlan};
 use thalweg_model::metadata::{ClusterImage, Topic};
-use thalweg_protocol::link::{LinkRequest, LinkState, Stage, Switch, SwitchKind, SwitchPlan};
 use uuid::Uuid;
 
 use super::{FIRST_SIDE_TOPICS, is_watched, source_of, takes_writes};

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use thalweg_protocol::diagnostics::{DiagnosticsReply, DiagnosticsRequest, LevelSource, Logger};
+use thalweg_messages::diagnostics::{DiagnosticsReply, DiagnosticsRequest, LevelSource, Logger};
 use thalweg_protocol::error::ErrorCode;
 
 use crate::cluster::Cluster;

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use thalweg_messages::link::{Cut, CutHold, CutKind, CutTopic, GroupOffsets, Since, Stage, Stop, Tie};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, CutHold, CutKind, CutTopic, GroupOffsets, Since, Stage, Stop, Tie};
 use thalweg_raft_types::Limit;
 use thalweg_service::cut::Covers;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use thalweg_messages::link::{Cut, Offer, Stage, Tie, TieLog};
 use thalweg_protocol::lean::LeanCollect as _;
-use thalweg_protocol::link::{Cut, Offer, Stage, Tie, TieLog};
 
 use super::{Cuts, Held, Judged, Pending, Trouble};
 use crate::status::View;

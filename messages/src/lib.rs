@@ -1,0 +1,10 @@
+//! Thalweg's own messages, which Kafka's protocol lacks. They travel as JSON in the requests of the [`admin`] API.
+//!
+//! **Invariant:** nothing in this crate does I/O or reads a clock.
+
+pub mod admin;
+pub mod audit;
+pub mod diagnostics;
+pub mod link;
+pub mod relay;
+pub mod remote;
