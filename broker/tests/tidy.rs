@@ -24,7 +24,7 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/model", "host messages protocol raft-types"),
     ("broker/coordinator", "messages model protocol"),
     ("broker/transport", "client model protocol reactor"),
-    ("broker/replica", "admin coordinator messages model protocol raft raft-types reactor storage"),
+    ("broker/replica", "coordinator messages model protocol raft raft-types reactor storage"),
     ("broker/cluster", "coordinator messages model protocol raft raft-types reactor replica storage transport"),
     ("broker/decoder", "schema"),
     ("services", "admin client decoder messages model protocol raft-types replica schema storage"),

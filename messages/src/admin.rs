@@ -348,3 +348,9 @@ pub struct ComparedCredential {
     pub iterations: u32,
     pub matches: bool,
 }
+
+/// Whether a partition has too few replicas in sync. `expected` leaves out replicas that are being added. As in Kafka,
+/// one of those counts once it is in sync.
+pub const fn is_under_replicated(in_sync: usize, expected: usize) -> bool {
+    in_sync < expected
+}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use thalweg_client::Brokers;
 use thalweg_client::metadata::Topic;
-use thalweg_messages::admin::{Concern, NodeDuty, NodeState, RefusingPartition};
+use thalweg_messages::admin::{Concern, NodeDuty, NodeState, RefusingPartition, is_under_replicated};
 use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::reassign::{self, Ongoing};
@@ -82,12 +82,6 @@ impl Condition {
             Self::LacksKey => "without a key of the secrets",
         }
     }
-}
-
-/// Whether a partition has too few replicas in sync. `expected` leaves out replicas that are being added. As in Kafka,
-/// one of those counts once it is in sync.
-pub const fn is_under_replicated(in_sync: usize, expected: usize) -> bool {
-    in_sync < expected
 }
 
 impl Health {

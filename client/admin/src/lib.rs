@@ -2,7 +2,7 @@
 //!
 //! Each function takes [`thalweg_client::Brokers`], so the command line runs it over blocking sockets, and a service in
 //! the broker over in-process connections. The broker's metrics use the same formulas: [`groups::lag::unread`] and
-//! [`health::is_under_replicated`].
+//! [`thalweg_messages::admin::is_under_replicated`].
 //!
 //! Results are data, and errors carry their evidence. Text and hints are the caller's.
 

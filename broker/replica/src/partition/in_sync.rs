@@ -152,6 +152,6 @@ impl Partition {
     /// unless they replace those that a recovery discarded.
     pub fn is_under_replicated(&self) -> bool {
         self.replicas_expected > 1
-            && thalweg_admin::health::is_under_replicated(self.in_sync().len(), self.replicas_expected)
+            && thalweg_messages::admin::is_under_replicated(self.in_sync().len(), self.replicas_expected)
     }
 }

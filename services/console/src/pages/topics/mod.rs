@@ -4,11 +4,11 @@ mod changes;
 
 use std::sync::Arc;
 
-use thalweg_admin::health::is_under_replicated;
 use thalweg_admin::sizes::Sizes;
 use thalweg_client::Brokers as _;
 use thalweg_client::metadata::Partition;
 use thalweg_client::offsets::Moment;
+use thalweg_messages::admin::is_under_replicated;
 use thalweg_model::metadata::Topic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 
