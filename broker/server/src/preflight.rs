@@ -13,7 +13,7 @@ use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use thalweg_cluster::membership::identity::{ClusterIdentity, Founder};
-use thalweg_host::{CHECKS, Finding, Host, Limits, RingObstacle, Status};
+use thalweg_host::{Backend, CHECKS, Finding, Host, Limits, RingObstacle, Status};
 use thalweg_model::config::Config;
 use thalweg_storage::dirs::{LOCK_FILE, WalDirs};
 use thalweg_storage::io::Canary;
@@ -47,7 +47,7 @@ pub struct Identity {
 /// Checks that the kernel allows `thalweg.io.backend`. It ignores the limits, which differ between a shell and a service.
 pub fn check_kernel(config: &Config) -> Result<(), String> {
     let unlimited = Limits { open_files: u64::MAX, locked_bytes: u64::MAX, owner: "the broker" };
-    check_host(&Host::new(unlimited, 1, &[]).demanding_backend(config.io_backend)).map(drop)
+    check_host(&Host::new(unlimited, 1, &[]).demanding_backend(demanded_backend(config))).map(drop)
 }
 
 /// Raises the soft limits to the hard ones, and fails if the host cannot run the broker. Returns the limit on open files.
@@ -55,7 +55,7 @@ pub fn prepare_host(config: &Config) -> Result<usize, String> {
     let (open_files, locked_bytes) = (raise(Resource::Nofile), raise(Resource::Memlock));
     let limits = Limits { open_files, locked_bytes, owner: "the broker" };
     let host = Host::new(limits, config.cores, &config.log_dirs).with_wal_drive(drives::wal_space::drive(config));
-    let host = host.demanding_backend(config.io_backend);
+    let host = host.demanding_backend(demanded_backend(config));
     let warnings = check_host(&host)?;
     choose_backend(&host, config)?;
     if !warnings.is_empty() {
@@ -64,9 +64,14 @@ pub fn prepare_host(config: &Config) -> Result<usize, String> {
     Ok(usize::try_from(open_files).unwrap_or(usize::MAX))
 }
 
+/// `None` stands for `thalweg.io.backend=auto`.
+fn demanded_backend(config: &Config) -> Option<Backend> {
+    config.io_backend.as_deref().and_then(Backend::named)
+}
+
 /// Chooses between io_uring and epoll, and logs the choice. It must precede the first reactor.
 fn choose_backend(host: &Host, config: &Config) -> Result<(), String> {
-    let choice = thalweg_reactor::choose_backend(config.io_backend)
+    let choice = thalweg_reactor::choose_backend(demanded_backend(config))
         .map_err(|error| format!("cannot start a reactor: {}", explain_ring_error(&error, config.cores)))?;
 
     let backend = choice.backend.name();

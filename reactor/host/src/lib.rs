@@ -12,8 +12,6 @@ mod encryption;
 mod interrupts;
 mod kernel;
 mod limits;
-mod mounts;
-mod resources;
 mod rings;
 #[cfg(test)]
 mod tests;
@@ -26,13 +24,13 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 pub use thalweg_reactor::{Backend, is_ring_refusal, sector_bytes, try_rings};
+use thalweg_resources::read;
+pub use thalweg_resources::{Mount, Resources};
 
 pub use self::checks::{CHECKS, Check};
 pub use self::device::{Device, PROBE_FILE_NAME};
 pub use self::encryption::Encryption;
 pub use self::limits::Limits;
-pub use self::mounts::Mount;
-pub use self::resources::{Allowance, Resources};
 pub use self::rings::{RingObstacle, explain_ring_error};
 pub use self::topology::cpus_in_order;
 pub use self::wal_drive::{WalDrive, WalSpace};
@@ -197,12 +195,6 @@ impl Change {
     pub fn apply(&self) -> io::Result<()> {
         fs::File::options().write(true).truncate(true).open(&self.path)?.write_all(self.value.as_bytes())
     }
-}
-
-/// A file's text without surrounding space, unless it is missing or empty.
-fn read(path: &Path) -> Option<String> {
-    let text = fs::read_to_string(path).ok()?;
-    Some(text.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
 /// `none [mq-deadline] kyber` gives `mq-deadline`.

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_host::Backend;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::lean::LeanCollect as _;
 
@@ -92,7 +91,7 @@ pub struct Config {
     pub socket_listen_backlog_size: i32,
     pub cpu_poll: Duration,
     /// `None` stands for `auto`.
-    pub io_backend: Option<Backend>,
+    pub io_backend: Option<String>,
     pub migration_interval: Option<Duration>,
     pub migration_busy_percent: u64,
     pub memory_bytes: usize,

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_host::Backend;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::lean::LeanCollect as _;
 
@@ -69,7 +68,7 @@ impl Config {
             migration_interval: Some(from.millis("thalweg.migration.interval.ms")?).filter(|time| !time.is_zero()),
             migration_busy_percent: from.size("thalweg.migration.busy.percent")? as u64,
             cpu_poll: Duration::from_micros(from.size("thalweg.cpu.poll.us")? as u64),
-            io_backend: from.optional_text("thalweg.io.backend")?.as_deref().and_then(Backend::named),
+            io_backend: from.optional_text("thalweg.io.backend")?.filter(|name| name != "auto"),
             memory_bytes: from.memory_bytes(&machine)?,
             state_memory_bytes: from.state_memory_bytes(&machine)?,
             read_cache_bytes: from.read_cache_bytes(&machine)?,

@@ -2,7 +2,7 @@
 
 use std::fs::read_to_string;
 
-use thalweg_host::Resources;
+use thalweg_resources::Resources;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Machine {

@@ -13,7 +13,7 @@ mod topics;
 
 use std::sync::Arc;
 
-use thalweg_host::{Allowance, Resources};
+use thalweg_resources::{Allowance, Resources};
 
 use super::{BrokerLayers, Config, ConfigError, Loaded, Machine, Overrides};
 

@@ -1,10 +1,13 @@
 //! The CPUs and memory that this process may use: the host's, or less under the limits of its control groups.
 
+mod mounts;
+
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use rustix::thread::sched_getaffinity;
 
-use crate::{Mount, read};
+pub use self::mounts::Mount;
 
 /// The fallback if the kernel reports no memory size.
 const MEMORY_BYTES: usize = 1 << 30;
@@ -63,6 +66,12 @@ fn total_memory(root: &Path) -> Option<usize> {
     line.trim().strip_suffix(" kB")?.parse::<usize>().ok()?.checked_mul(1024)
 }
 
+/// A file's text without surrounding space, unless it is missing or empty.
+pub fn read(path: &Path) -> Option<String> {
+    let text = fs::read_to_string(path).ok()?;
+    Some(text.trim().to_owned()).filter(|text| !text.is_empty())
+}
+
 /// `None` for `max` and -1, which mean no limit.
 fn number(file: &Path) -> Option<usize> {
     read(file)?.parse().ok()
@@ -112,8 +121,6 @@ fn is_hierarchy_of(mount: &Mount, controllers: &str) -> bool {
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
-
-    use std::fs;
 
     use super::*;
 
