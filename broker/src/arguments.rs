@@ -30,6 +30,7 @@ pub(crate) enum Parsed {
     Health,
     Run(Arguments),
     Say(String),
+    Version,
 }
 
 impl Arguments {
@@ -43,7 +44,7 @@ impl Arguments {
         while let Some(argument) = given.next() {
             match argument.as_str() {
                 "-h" | "--help" => return Ok(Parsed::Say(USAGE.to_owned())),
-                "-V" | "--version" => return Ok(Parsed::Say(format!("thalwegd {}", thalweg_version::WITH_COMMIT))),
+                "-V" | "--version" => return Ok(Parsed::Version),
                 "--manual" => return Ok(Parsed::Say(manual::page(USAGE))),
                 "--health" => return Ok(Parsed::Health),
                 "--environment" => arguments.reads_environment = true,

@@ -21,7 +21,7 @@ use crate::arguments::{Arguments, Parsed, USAGE};
 use crate::{allocator, health, signals};
 
 /// Runs a node with these services until it stops.
-pub fn main(services: &[Prepare]) -> ExitCode {
+pub fn main(services: &[Prepare], commit: &'static str) -> ExitCode {
     if std::env::args_os().skip(1).eq([child::FLAG]) {
         return child::main(crate::DECODER_JOBS);
     }
@@ -31,6 +31,10 @@ pub fn main(services: &[Prepare]) -> ExitCode {
     let arguments = match Arguments::parse(std::env::args().skip(1)) {
         Ok(Parsed::Run(arguments)) => arguments,
         Ok(Parsed::Health) => return health::ask(),
+        Ok(Parsed::Version) => {
+            println!("thalwegd {} ({commit})", env!("CARGO_PKG_VERSION"));
+            return ExitCode::SUCCESS;
+        }
         Ok(Parsed::Say(text)) => {
             println!("{text}");
             return ExitCode::SUCCESS;
@@ -41,7 +45,7 @@ pub fn main(services: &[Prepare]) -> ExitCode {
         }
     };
     end_on_panic();
-    let ended = run(&arguments, services, began);
+    let ended = run(&arguments, services, commit, began);
     logging::flush();
     match ended {
         Ok(()) => ExitCode::SUCCESS,
@@ -52,7 +56,7 @@ pub fn main(services: &[Prepare]) -> ExitCode {
     }
 }
 
-fn run(arguments: &Arguments, services: &[Prepare], began: Instant) -> Result<(), String> {
+fn run(arguments: &Arguments, services: &[Prepare], commit: &'static str, began: Instant) -> Result<(), String> {
     let signals = signals::Handler::install().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let Loaded { mut config, warnings, ignored } = arguments.load(&[]).map_err(|error| error.to_string())?;
     allocator::keep_freed_memory();
@@ -133,6 +137,7 @@ fn run(arguments: &Arguments, services: &[Prepare], began: Instant) -> Result<()
 
     let witness = preflight::begin_run(&config, &mut identity)?;
     let mut shared = Shared::new(config, &identity, tls, node_secrets);
+    shared.commit = commit;
     shared.witness = Some(witness);
     shared.kerberos = kerberos;
     shared.encryption = encryption;
@@ -217,8 +222,8 @@ fn consult_probes(config: &mut Config) {
 fn announce(shared: &Shared) {
     let config = &shared.config;
     tracing::info!(
-        version = thalweg_version::VERSION,
-        commit = thalweg_version::COMMIT,
+        version = env!("CARGO_PKG_VERSION"),
+        commit = shared.commit,
         node = config.node_id.0,
         cluster = shared.cluster_id(),
         cores = shared.cores,

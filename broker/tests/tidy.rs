@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// The crates from the bottom up: each folder, and the crates that it uses.
 const CRATES: &[(&str, &str)] = &[
-    ("protocol/version", ""),
+    ("version", ""),
     ("protocol", ""),
     ("messages", ""),
     ("raft/types", "protocol"),
@@ -31,12 +31,12 @@ const CRATES: &[(&str, &str)] = &[
     ("services", "admin client decoder messages model protocol raft-types replica schema storage"),
     (
         "broker/server",
-        "admin cluster coordinator decoder host kerberos messages model protocol raft raft-types reactor replica service storage transport version",
+        "admin cluster coordinator decoder host kerberos messages model protocol raft raft-types reactor replica service storage transport",
     ),
-    ("services/console", "admin client coordinator decoder messages model protocol schema service text version"),
+    ("services/console", "admin client coordinator decoder messages model protocol schema service text"),
     ("services/link", "admin client coordinator messages model protocol raft-types replica service"),
     ("services/proxy", "admin client decoder messages model protocol schema service text"),
-    ("services/registry", "client decoder messages model protocol schema service version"),
+    ("services/registry", "client decoder messages model protocol schema service"),
     ("services/remote", "client messages model protocol raft-types replica service storage text"),
     (
         "broker",
@@ -45,7 +45,7 @@ const CRATES: &[(&str, &str)] = &[
     ("tools/base", "admin client messages protocol schema storage text"),
     ("tools", "admin client host messages protocol schema text tools-base version"),
     ("bench", "client host protocol version"),
-    ("tests/testkit", "client protocol version"),
+    ("tests/testkit", "client protocol"),
 ];
 
 /// The folders of the tests that `cargo test` runs, apart from unit tests.

@@ -36,6 +36,9 @@ pub trait Host: Send + Sync {
 
     fn cluster_id(&self) -> &str;
 
+    /// The commit that the program was built from.
+    fn commit(&self) -> &'static str;
+
     /// Unix time. If this node's clock is wrong, it is that of the other nodes.
     fn date_ms(&self) -> i64;
 

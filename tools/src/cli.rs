@@ -13,7 +13,7 @@ use crate::commands::{
 
 /// Command-line client for Thalweg and other Kafka-protocol clusters.
 #[derive(Debug, Parser)]
-#[command(name = "thalweg", version = thalweg_version::WITH_COMMIT, arg_required_else_help = true, subcommand_required = true)]
+#[command(name = "thalweg", version, arg_required_else_help = true, subcommand_required = true)]
 #[command(after_help = "To begin:
   thalweg topic create greetings      uses the broker on this host
   thalweg cluster init --help         sets up a cluster with TLS
@@ -27,8 +27,10 @@ pub(crate) struct Cli {
 
 impl Cli {
     /// Parses the process's arguments, or exits. Also returns the command's words, such as `thalweg topic list`.
-    pub(crate) fn read() -> (Self, String) {
-        let matches = Self::command().try_get_matches().unwrap_or_else(|error| without_harmful_tip(error).exit());
+    pub(crate) fn read(commit: &str) -> (Self, String) {
+        let version: &str = format!("{} ({commit})", env!("CARGO_PKG_VERSION")).leak();
+        let grammar = Self::command().version(version);
+        let matches = grammar.try_get_matches().unwrap_or_else(|error| without_harmful_tip(error).exit());
         let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         let source = |name| match matches.value_source(name) {
             Some(ValueSource::CommandLine) => Source::Flag,

@@ -107,7 +107,7 @@ fn measure(
     }
     let result = RunResult {
         format: FORMAT.to_owned(),
-        version: thalweg_version::VERSION.to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         name: shared.scenario.name.clone(),
         began_ms,
         hosts: vec![host()],

@@ -153,7 +153,7 @@ fn result(dir: &Path, selection: Selection, device: Device, how: &Conditions, ce
     let conclusions = conclude::conclude(&cells, &device, how.others_pct);
     ProbeFile {
         format: FORMAT.to_owned(),
-        version: thalweg_version::VERSION.to_owned(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         measured_ms: i64::try_from(now.as_millis()).unwrap_or(i64::MAX),
         selection: selection.name().to_owned(),
         directory: dir.canonicalize().unwrap_or_else(|_| dir.to_owned()).display().to_string(),

@@ -49,7 +49,7 @@ pub(crate) fn protect(topic: &Topic) -> Result<(), Refused> {
 impl Core {
     /// Records the node's start, and begins to write to the topic. Runs on the first core.
     pub(crate) fn start_audit(&self) {
-        self.audit(Entry::node("node.start", self.shared.audit.node).with("version", thalweg_version::VERSION));
+        self.audit(Entry::node("node.start", self.shared.audit.node).with("version", env!("CARGO_PKG_VERSION")));
         if self.shared.audit.to_topic.is_enabled {
             for stream in Stream::ALL {
                 self.in_background(self.clone().run_audit_topic(stream));

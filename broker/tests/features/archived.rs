@@ -20,7 +20,8 @@ fn released_versions() -> Vec<String> {
     let headings = changelog.lines().filter_map(|line| line.strip_prefix("## "));
     let versions = headings.filter_map(|heading| heading.split(' ').next());
 
-    let released: Vec<_> = versions.filter(|version| *version != thalweg_version::VERSION).map(str::to_owned).collect();
+    let released: Vec<_> =
+        versions.filter(|version| *version != env!("CARGO_PKG_VERSION")).map(str::to_owned).collect();
     assert!(!released.is_empty(), "CHANGELOG.md names no release");
     released
 }

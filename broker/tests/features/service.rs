@@ -6,7 +6,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use thalweg_testkit::{Broker, Cluster, Options, Program, Signal};
-use thalweg_version::{COMMIT, VERSION};
 
 /// A stand-in for systemd's socket. `packaging/tests` uses systemd itself.
 struct Manager {
@@ -67,13 +66,16 @@ fn sighup_reopens_a_rotated_log() {
 
 #[test]
 fn programs_log_and_metrics_name_the_version_and_the_commit() {
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+    let commit = Program::Broker.commit();
+
     for (program, name) in
         [(Program::Broker, "thalwegd"), (Program::CommandLine, "thalweg"), (Program::Bench, "thalweg-bench")]
     {
         let output = Command::new(program.path()).arg("--version").output().unwrap();
-        assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{name} {VERSION} ({COMMIT})\n"));
+        assert_eq!(String::from_utf8_lossy(&output.stdout), format!("{name} {VERSION} ({commit})\n"));
     }
     let broker = Broker::start(Options::default().cores(1));
-    broker.await_log(&format!("starting version=\"{VERSION}\" commit=\"{COMMIT}\""));
-    assert_eq!(broker.metric(&format!("thalweg_build_info{{version=\"{VERSION}\",commit=\"{COMMIT}\"}}")), 1);
+    broker.await_log(&format!("starting version=\"{VERSION}\" commit=\"{commit}\""));
+    assert_eq!(broker.metric(&format!("thalweg_build_info{{version=\"{VERSION}\",commit=\"{commit}\"}}")), 1);
 }

@@ -182,6 +182,7 @@ impl Service {
             decoders: &host.decoders().registry,
             rights: &self.broker.rights(caller),
             cluster_id: host.cluster_id(),
+            commit: host.commit(),
             now_ms: host.date_ms(),
             state_bytes_max: self.store.state_bytes_max,
             is_after_failover: self.store.is_after_failover(snapshot),

@@ -29,7 +29,7 @@ fn versions(cluster: &Cluster, asked: usize) -> Value {
 #[ignore = "long form: .ci/full upgrades"]
 fn a_rolling_upgrade_loses_no_record_and_shows_its_progress() {
     for_each_release(|release| {
-        let (old, new) = (&release.version, thalweg_version::VERSION);
+        let (old, new) = (&release.version, env!("CARGO_PKG_VERSION"));
         let mut cluster = Cluster::start::<3>(release.options().cores(1));
         create_topic(&cluster.bootstrap(), "verified", 6, 3);
         let verifier = Verifier::start(&cluster.bootstrap(), "verified");

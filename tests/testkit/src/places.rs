@@ -34,6 +34,13 @@ impl Program {
             profile_dir().join(name)
         })
     }
+
+    /// The commit that the program's `--version` names in parentheses.
+    pub fn commit(self) -> String {
+        let output = Command::new(self.path()).arg("--version").output().unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        text.split(['(', ')']).nth(1).unwrap().to_owned()
+    }
 }
 
 /// A package's programs come with its tests. `cargo build` would resolve other features than `cargo test`, and build

@@ -31,7 +31,7 @@ impl Release {
         assert_eq!(Program::Broker.path().parent(), Program::CommandLine.path().parent());
 
         let folder = Program::CommandLine.path().parent().unwrap().to_owned();
-        Self { version: thalweg_version::VERSION.to_owned(), folder }
+        Self { version: env!("CARGO_PKG_VERSION").to_owned(), folder }
     }
 
     pub fn unpack(source: &Path) -> Self {

@@ -47,6 +47,8 @@ pub(crate) const STOP_LOOK_INTERVAL: Duration = Duration::from_millis(100);
 /// Shared by all cores and the admin thread.
 pub struct Shared {
     pub node: Arc<LocalNode>,
+    /// The commit that the program was built from.
+    pub commit: &'static str,
     /// Cores of a previous run whose WALs were lost with their drives.
     pub lost_cores: Option<LostCores>,
     /// See [`Identity::directory_before_lost_cores`].
@@ -214,6 +216,7 @@ impl Shared {
         Self {
             lost_cores: identity.lost_cores.clone(),
             directory_before_lost_cores: identity.directory_before_lost_cores,
+            commit: "unknown",
             witness: None,
             metrics: Metrics::default(),
             samples: Samples::new(config.cores),

@@ -82,8 +82,8 @@ fn process(shared: &Shared) -> Value {
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let cgroup = cgroups.lines().find_map(|line| line.strip_prefix("0::/"));
     json!({
-        "version": thalweg_version::VERSION,
-        "commit": thalweg_version::COMMIT,
+        "version": env!("CARGO_PKG_VERSION"),
+        "commit": shared.commit,
         "architecture": std::env::consts::ARCH,
         "node": shared.config.node_id.0,
         "cluster": shared.cluster_id(),

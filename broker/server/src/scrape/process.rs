@@ -16,7 +16,7 @@ use crate::metrics::{Metric, Recorder, Series};
 /// `config` includes the dynamic settings. Blocks.
 pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     let rack = config.broker_rack.as_deref().unwrap_or_default();
-    series.add(Metric::build_info, &[thalweg_version::VERSION.into(), thalweg_version::COMMIT.into()], 1);
+    series.add(Metric::build_info, &[env!("CARGO_PKG_VERSION").into(), shared.commit.into()], 1);
     series.add(Metric::node_info, &[config.node_id.0.into(), shared.cluster_id().into(), rack.into()], 1);
     if let Some(backend) = Backend::chosen() {
         series.add(Metric::io_backend_info, &[backend.name().into()], 1);

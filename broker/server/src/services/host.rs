@@ -48,6 +48,10 @@ impl Host for Shared {
         &self.services.brake
     }
 
+    fn commit(&self) -> &'static str {
+        self.commit
+    }
+
     fn cluster_id(&self) -> &str {
         self.node.cluster_id()
     }

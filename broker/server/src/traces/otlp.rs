@@ -48,7 +48,7 @@ impl Span {
 pub(super) fn encode(node: &LocalNode, requests: &[Traced]) -> String {
     let attributes = [
         attribute("service.name", "thalweg"),
-        attribute("service.version", thalweg_version::VERSION),
+        attribute("service.version", env!("CARGO_PKG_VERSION")),
         attribute("service.instance.id", &format!("{}/{}", node.cluster_id(), node.config.node_id)),
     ];
     let spans: Vec<Span> = requests.iter().flat_map(spans).collect();

@@ -129,7 +129,7 @@ impl Page {
             outcome: Cookie::Outcome.get(console, &visit.headers).map(|outcome| prose(&outcome)),
             user: has_name.then(|| clipped(&visit.caller.principal.name, 80)),
             may_log_out: matches!(visit.identity, Identity::Session(_)),
-            origin: format!("Node {} · {}", console.broker.node(), thalweg_version::VERSION),
+            origin: format!("Node {} · {}", console.broker.node(), env!("CARGO_PKG_VERSION")),
         }))
     }
 }

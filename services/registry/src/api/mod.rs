@@ -34,6 +34,7 @@ pub(crate) struct Setting<'a> {
     pub(crate) decoders: &'a Pool,
     pub(crate) rights: &'a Rights,
     pub(crate) cluster_id: &'a str,
+    pub(crate) commit: &'a str,
     pub(crate) now_ms: i64,
     pub(crate) state_bytes_max: usize,
     /// The state ends where a failover has ended its copy.

@@ -250,8 +250,9 @@ pub(super) fn cluster(call: &mut Call<'_>) -> Result<Response> {
 }
 
 /// The version of Confluent's API, because tools choose features by it.
-pub(super) fn release(_: &mut Call<'_>) -> Result<Response> {
-    Response::json(&json!({ "version": "8.3.1", "commitId": format!("thalweg {}", thalweg_version::WITH_COMMIT) }))
+pub(super) fn release(call: &mut Call<'_>) -> Result<Response> {
+    let release = format!("thalweg {} ({})", env!("CARGO_PKG_VERSION"), call.setting.commit);
+    Response::json(&json!({ "version": "8.3.1", "commitId": release }))
 }
 
 pub(super) fn deployment(_: &mut Call<'_>) -> Result<Response> {

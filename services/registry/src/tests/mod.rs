@@ -26,6 +26,7 @@ fn decide(state: &State, line: &str, body: &Value, state_bytes_max: usize) -> Ou
         decoders: &decoders,
         rights: &rights,
         cluster_id: "c",
+        commit: "unknown",
         now_ms: NOW_MS,
         state_bytes_max,
         is_after_failover: false,

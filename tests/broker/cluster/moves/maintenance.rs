@@ -88,8 +88,8 @@ fn a_node_in_maintenance_leads_nothing_and_stays_in_sync_until_it_is_over() {
             damaged: 0,
             dead_drives: 0,
             build: Some(Build {
-                version: thalweg_version::VERSION.to_owned(),
-                commit: thalweg_version::COMMIT.to_owned(),
+                version: env!("CARGO_PKG_VERSION").to_owned(),
+                commit: thalweg_testkit::Program::Broker.commit(),
             }),
             encryption: None,
             concerns: Vec::new(),

@@ -55,7 +55,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let file = File::options().write(true).create_new(true).mode(0o600).open(&path).map_err(unwritable)?;
     let written = gather(global, arguments, &mut cluster, &targets).and_then(|mut bundle| {
         let notes: Vec<_> = bundle.missing.iter().map(|(part, failure)| format!("{part}: {failure}")).collect();
-        let version = thalweg_version::VERSION;
+        let version = env!("CARGO_PKG_VERSION");
         let summary =
             json!({ "started": started, "seconds": arguments.seconds, "tool_version": version, "notes": notes });
         bundle.add_json("bundle.json", Ok(summary));

@@ -19,7 +19,7 @@ fn a_cluster_shows_its_members_and_what_is_wrong_when_one_is_gone() {
     };
     assert_eq!(of("id"), [1, 2, 3]);
     assert_eq!(of("up"), [true, true, true]);
-    assert_eq!(of("version"), [thalweg_version::VERSION; 3]);
+    assert_eq!(of("version"), [env!("CARGO_PKG_VERSION"); 3]);
     assert_eq!(of("replicas"), [3, 3, 3]);
     assert_eq!(of("controller").iter().filter(|role| **role == "leader").count(), 1);
     assert_eq!(of("controller").iter().filter(|role| **role == "voter").count(), 2);
