@@ -14,7 +14,7 @@ deny=$root/bin/cargo-deny
 if ! "$deny" --version > /dev/null 2>&1; then
   rm -rf "$root"
   { command -v micromamba > /dev/null && micromamba create -y -q -p "$root" -c conda-forge "cargo-deny=$version"; } \
-    || env -u RUSTC_WORKSPACE_WRAPPER cargo install --quiet --debug --locked --root "$root" "cargo-deny@$version"
+    || cargo install --quiet --debug --locked --root "$root" "cargo-deny@$version"
 fi
 
 if [ -n "${THALWEG_ADVISORIES:-}" ]; then

@@ -2,13 +2,12 @@
 # shellcheck shell=bash
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 . .ci/cache.sh
+. .ci/inputs.sh
+. .ci/passes.sh
 
 # With CI=true, a suite that cannot run fails instead of being skipped.
-export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
-# Clippy compiles the workspace's crates, which saves a separate `cargo clippy` build.
-export RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/clippy.sh
-# Low optimisation halves the build time of the C libraries. librdkafka reads only CFLAGS and CXXFLAGS.
-export CFLAGS=${CFLAGS:--O0 -g0} CXXFLAGS=${CXXFLAGS:--O0 -g0} HOST_CFLAGS=${HOST_CFLAGS:--O1 -g0}
+# Nothing here may change a build: `cargo test` in a terminal shares its build with these scripts.
+export CI=true CARGO_TERM_COLOR=never
 # With these, a test would rewrite its expectations, test another program, or do less.
 unset THALWEG_WRITE_DOCS THALWEG_WRITE_ANSWERS THALWEG_REWRITE RAFT_SCRIPTS_REWRITE THALWEG_TEST_BOOTSTRAP THALWEG_TEST_ACLS \
   THALWEG_TEST_PROGRAMS SIMULATION_SEEDS SIMULATION_SECONDS SIMULATION_FAULT SIMULATION_FEATURES SIMULATION_LIMITS SIMULATION_MISHAP \
@@ -34,17 +33,23 @@ read_options() {
 }
 
 logs=$(mktemp --directory)
-declare -A running
+declare -A running inputs
+
+# The programs are built once, so all hashes describe the tree as it is now.
+snapshot "$logs/index"
 
 # timed NAME BUDGET COMMAND…: runs the command, and notes its time and its result. BUDGET is in seconds on two cores.
+# A step without inputs, such as a build, always runs.
 timed() {
-  local began=$SECONDS status
+  local began=$SECONDS status reused=
   # In a subshell of its own, because errexit is ignored in the left side of `||`.
   set +e
-  (set -e; "${@:3}")
+  if [ -n "${inputs[$1]:-}" ]; then with_pass "$1" "${@:3}"; else (set -e; "${@:3}"); fi
   status=$?
   set -e
-  echo "$1 $((SECONDS - began)) $2 $status" >> "$logs/times"
+
+  [ ! -e "$logs/$1.reused" ] || reused=reused
+  echo "$1 $((SECONDS - began)) $2 $status $reused" >> "$logs/times"
 }
 
 has_failed() { awk '$4 != 0 { failed = 1 } END { exit !failed }' "$logs/times"; }
@@ -88,8 +93,8 @@ finish() {
     repeat_panics
   fi
   echo "all $SECONDS $1 $status" >> "$logs/times"
-  awk 'BEGIN { printf "\n%-14s %7s %7s\n", "suite", "time", "budget" }
-    { printf "%-14s %4d:%02d %4d:%02d  %s%s\n", $1, $2 / 60, $2 % 60, $3 / 60, $3 % 60, $4 ? "FAILED" : "ok", ($2 > $3 ? ", over budget" : "") }' "$logs/times"
+  awk 'BEGIN { printf "\n%-17s %7s %7s\n", "suite", "time", "budget" }
+    { printf "%-17s %4d:%02d %4d:%02d  %s%s\n", $1, $2 / 60, $2 % 60, $3 / 60, $3 % 60, $4 ? "FAILED" : $5 ? $5 : "ok", ($2 > $3 ? ", over budget" : "") }' "$logs/times"
   exit "$status"
 }
 
@@ -105,8 +110,7 @@ install_tools() {
   bash .ci/toolchains.sh
 }
 
-# Benchmarks are built for their lints.
-build() { cargo test --workspace --tests --bench '*' --no-run; }
+build() { cargo test --workspace --no-run; }
 
 # What `some_tests` builds. A caller may shadow it.
 selection=(--workspace)

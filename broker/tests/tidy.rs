@@ -183,6 +183,17 @@ fn lower_modules_use_no_higher_ones() {
     }
 }
 
+/// A build script, or the macro in a library, would compile that crate and all above it after each commit.
+#[test]
+fn only_the_programs_main_knows_the_commit() {
+    for &(folder, _) in CRATES {
+        assert!(!root().join(folder).join("build.rs").exists(), "{folder} has a build script");
+        for place in mentions(&format!("{folder}/src"), &["thalweg_version"]) {
+            assert!(place.starts_with(&format!("{folder}/src/main.rs:")), "{place}");
+        }
+    }
+}
+
 #[test]
 fn few_files_add_methods_to_core() {
     let files = mentions("broker/server/src", &["impl Core {"]);

@@ -24,7 +24,7 @@ install_commit() {
   rm -rf "$out/root"
   # Cargo would reuse the workspace's crates from the build of an earlier commit.
   rm -rf "$out"/build/{,"$triple"/}debug/.fingerprint/thalweg-*
-  env --chdir=/ -u RUSTC_WORKSPACE_WRAPPER cargo install --quiet --locked --git "file://$repository" \
+  env --chdir=/ cargo install --quiet --locked --git "file://$repository" \
     --rev "$commit" --root "$out/root" --target "$triple" --target-dir "$out/build" --debug \
     --config 'profile.dev.package."*".opt-level=0' --config profile.dev.debug=false \
     thalweg-broker thalweg-tools thalweg-bench

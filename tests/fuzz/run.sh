@@ -32,7 +32,8 @@ export RUSTFLAGS="--cfg fuzzing -Cpasses=sancov-module \
 host=$(rustc -vV | sed -n 's/^host: //p')
 target_dir=${CARGO_TARGET_DIR:-target}
 # With --target the flags stay away from build scripts.
-cargo build --release --quiet --features "$features" --target "$host" --target-dir "$target_dir"
+RUSTC_WORKSPACE_WRAPPER=$(realpath ../../.ci/clippy.sh) \
+    cargo build --release --quiet --features "$features" --target "$host" --target-dir "$target_dir"
 [ "$seconds" != --prepare ] || exit 0
 
 ulimit -v $((2 * 1024 * 1024))

@@ -3,4 +3,4 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 cargo fmt --check
-cargo test --locked --target-dir ../../target/loom
+RUSTC_WORKSPACE_WRAPPER=$(realpath ../../.ci/clippy.sh) cargo test --locked --target-dir ../../target/loom

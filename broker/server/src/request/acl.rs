@@ -86,7 +86,8 @@ impl Context {
 mod tests {
     #[test]
     fn it_is_documented_what_each_api_asks_for() {
-        let page = include_str!("../../../../docs/security/acls.md");
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/security/acls.md"));
+        let page = page.expect("the page exists");
         let missing = crate::dispatch::APIS.iter().map(|api| format!("{:?} ({})", api.key, api.key as i16));
         let missing: Vec<_> = missing.filter(|api| !page.contains(api)).collect();
         assert!(missing.is_empty(), "docs/security/acls.md says nothing of {missing:?}");

@@ -116,7 +116,9 @@ mod tests {
     ];
 
     fn is_listed(key: ApiKey, heading: &str) -> bool {
-        let mut sections = include_str!("../../../../../docs/security/audit.md").split("\n## ");
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/security/audit.md"));
+        let page = page.expect("the page exists");
+        let mut sections = page.split("\n## ");
         let section = sections.find(|section| section.starts_with(heading)).unwrap_or_default();
         section.split(|letter: char| !letter.is_alphabetic()).any(|word| word == format!("{key:?}"))
     }

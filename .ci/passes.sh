@@ -1,0 +1,65 @@
+# Stores each suite's pass under the hash of its inputs, so that a later run can reuse it.
+#
+# The caller defines `inputs`, which gives each suite's paths and sets, and `sets`, which gives each set's pathspecs.
+# A word such as `@help` stands for the output of the function `help_input`. `logs` is a scratch folder.
+# shellcheck shell=bash disable=SC2154
+passes=$THALWEG_CACHE/passes
+
+# snapshot INDEX: notes the work tree's files as they are now, committed or not, in a Git index of its own.
+snapshot() {
+  cp --preserve=timestamps "$(git rev-parse --git-path index)" "$1"
+  GIT_INDEX_FILE=$1 git add --all
+}
+
+# list_input INDEX WORD: prints the mode, hash and name of each file. A path that matches no file is an error.
+list_input() {
+  local pathspecs
+  case $2 in
+    @*) "${2#@}_input" ;;
+    *)
+      read -ra pathspecs <<< "${sets[$2]:-$2}"
+      GIT_INDEX_FILE=$1 git ls-files --stage -- "${pathspecs[@]}" | grep '' || die "the input $2 names no file"
+      ;;
+  esac
+}
+
+# hash_inputs INDEX NAME COMMAND…: the command, the functions that it names and the compiler count as inputs too.
+hash_inputs() {
+  local word words
+  read -ra words <<< "${inputs[$2]}"
+  {
+    echo "${@:2}"
+    declare -f -- "${@:3}" || true
+    rustc --version
+    for word in "${words[@]}"; do list_input "$1" "$word" || exit; done
+  } | sha256sum | cut --characters=-32
+}
+
+# with_pass NAME COMMAND…: runs the command in a subshell, and returns its status. With `reuses` set, a stored pass
+# replaces the run, and leaves the file $logs/NAME.reused. The command finds the hash in `inputs_hash`.
+# Call it with errexit off, and not on the left of `||`, where Bash would ignore errexit in the command too.
+with_pass() {
+  local inputs_hash pass status
+  inputs_hash=$(hash_inputs "$logs/index" "$@") || return
+  pass=$passes/$1-$inputs_hash
+
+  if [ -n "${reuses:-}" ] && [ -f "$pass" ]; then
+    echo "reused the pass of $(< "$pass")"
+    touch "$logs/$1.reused"
+    return
+  fi
+
+  # A failure or an interruption withdraws an earlier pass.
+  rm --force "$pass"
+  (set -e; "${@:2}")
+  status=$?
+  [ "$status" -eq 0 ] || return "$status"
+
+  snapshot "$logs/$1.index"
+  if [ "$(hash_inputs "$logs/$1.index" "$@")" != "$inputs_hash" ]; then
+    echo 'its inputs changed during this run, so the pass is not stored'
+    return
+  fi
+  mkdir -p "$passes"
+  date --utc '+%F %R UTC' > "$pass"
+}
