@@ -1,24 +1,37 @@
 #!/usr/bin/env bash
-# Fills a node of a release with data, and archives its directory for ../archived.rs. Needs kcat and curl.
+# Fills a node or a cluster of a release with data, and archives its directories for ../archived.rs. Needs kcat and curl.
 #
-#   bash make.sh VERSION PROGRAMS [PORT]    PROGRAMS has the release's thalwegd and thalweg. The node takes three ports.
+#   bash make.sh VERSION PROGRAMS node|cluster    PROGRAMS has the release's thalwegd and thalweg.
 #
-# The folder VERSION beside this script gets:
-#   killed.tar.gz     the node after `kill -9`, with records that no checkpoint covers
-#   stopped.tar.gz    the same node after a further start and SIGTERM
+# The folder VERSION beside this script, or VERSION/cluster, gets:
+#   killed.tar.gz     the directories after `kill -9`, with records that no checkpoint covers
+#   stopped.tar.gz    the same after a further start and SIGTERM
 #   reads.txt         lines of shell, each with the output that the release gave
+#   peers.txt         the addresses at which a cluster's nodes expect each other
+#
+# A node's archive has `data-0`. A cluster's has `node-1/data-0` to `node-3/data-0`. From 0.3.0 on, both have the remote
+# store in `store`, and a cluster's has its link's source in `source/data-0`.
 set -euo pipefail
 
-if [ $# -lt 2 ] || [ ! -x "$2/thalwegd" ] || [ ! -x "$2/thalweg" ]; then
-  echo 'usage: bash make.sh VERSION PROGRAMS [PORT], where the folder PROGRAMS has thalwegd and thalweg' >&2
+if [ $# -ne 3 ] || [ ! -x "$2/thalwegd" ] || [ ! -x "$2/thalweg" ] || [[ ! $3 =~ ^(node|cluster)$ ]]; then
+  echo 'usage: bash make.sh VERSION PROGRAMS node|cluster, where the folder PROGRAMS has thalwegd and thalweg' >&2
   exit 2
 fi
 version=$1
 programs=$(realpath "$2")
-port=${3:-19092}
-admin=127.0.0.1:$((port + 1))
-registry=127.0.0.1:$((port + 2))
+kind=$3
 here=$(dirname "$(realpath "$0")")
+
+# A cluster's metadata holds its nodes' addresses. Each release has its own part of the loopback network, so the tests
+# can run all archives at once.
+IFS=. read -r major minor patch <<< "$version"
+network=127.$((100 + major)).$((10 * minor + patch))
+kafka_port=19092
+admin_port=19093
+registry_port=19094
+peer_port=19095
+peers=$network.1:$peer_port,$network.2:$peer_port,$network.3:$peer_port
+source_host=$network.4
 
 # /tmp may lack direct I/O.
 work=$(mktemp --directory /var/tmp/thalweg-archive-XXXXXX)
@@ -28,11 +41,12 @@ clean_up() {
   rm -rf "$work"
 }
 trap clean_up EXIT
-mkdir "$work/node" "$work/result"
-cd "$work/node"
+mkdir "$work/data" "$work/result"
+cd "$work/data"
 
 unset "${!THALWEG_@}" XDG_CONFIG_HOME
-export PATH=$programs:$PATH HOME=$work LC_ALL=C THALWEG_BOOTSTRAP=127.0.0.1:$port REGISTRY=--registry=http://$registry
+export PATH=$programs:$PATH HOME=$work LC_ALL=C
+export THALWEG_BOOTSTRAP=$network.1:$kafka_port REGISTRY=--registry=http://$network.1:$registry_port
 
 die() { echo "$*" >&2; exit 1; }
 
@@ -50,28 +64,76 @@ await() {
   die "still failing after a minute: $*"
 }
 
-start() {
-  local settings=("listeners=PLAINTEXT://$THALWEG_BOOTSTRAP" "thalweg.admin.listener=$admin")
-  if is_at_least 0.3.0; then
+is_cluster() { [ "$kind" = cluster ]; }
+has_services() { is_at_least 0.3.0; }
+has_link() { is_cluster && has_services; }
+
+# The running nodes.
+pids=()
+hosts=()
+
+# spawn DIRECTORY HOST SETTING…
+spawn() {
+  local directory=$1 host=$2
+  local file=$work/$host.properties
+  shift 2
+
+  cp "$here/node.properties" "$file"
+  printf '%s\n' "listeners=PLAINTEXT://$host:$kafka_port" "thalweg.admin.listener=$host:$admin_port" "$@" >> "$file"
+
+  mkdir -p "$directory"
+  env --chdir "$directory" thalwegd "$file" >> "$work/log" 2>&1 &
+  pids+=($!)
+  hosts+=("$host")
+}
+
+# spawn_with_services DIRECTORY HOST SETTING…: with a registry and the store, if the release has them.
+spawn_with_services() {
+  local settings=()
+  if has_services; then
     mkdir -p store
-    settings+=("thalweg.registry.listener=$registry" "thalweg.remote.url=file://$PWD/store")
+    settings+=("thalweg.registry.listener=$2:$registry_port" "thalweg.remote.url=file://$PWD/store")
     settings+=(remote.log.storage.system.enable=true remote.log.manager.task.interval.ms=500)
   fi
-  printf '%s\n' "${settings[@]}" | cat "$here/node.properties" - > "$work/node.properties"
+  spawn "$@" "${settings[@]}"
+}
 
-  thalwegd "$work/node.properties" >> "$work/log" 2>&1 &
-  node=$!
-  await curl --silent --fail --noproxy '*' --output /dev/null "http://$admin/ready"
+is_healthy() { thalweg cluster health > /dev/null 2>&1; }
+
+start() {
+  if is_cluster; then
+    for id in 1 2 3; do
+      spawn_with_services "node-$id" "$network.$id" "node.id=$id" default.replication.factor=3 \
+        "thalweg.rpc.listener=$network.$id:$peer_port" "controller.quorum.bootstrap.servers=$peers"
+    done
+  else
+    spawn_with_services . "$network.1"
+  fi
+  if has_link; then spawn source "$source_host"; fi
+
+  for host in "${hosts[@]}"; do
+    await curl --silent --fail --noproxy '*' --output /dev/null "http://$host:$admin_port/ready"
+  done
+  await is_healthy
 }
 
 stop() {
-  kill -TERM "$node"
-  wait "$node"
+  kill -TERM "${pids[@]}"
+  for pid in "${pids[@]}"; do wait "$pid"; done
+  pids=()
+  hosts=()
 }
 
+# crash PID…
 crash() {
-  kill -KILL "$1"
-  wait "$1" 2> /dev/null || true
+  kill -KILL "$@"
+  wait "$@" 2> /dev/null || true
+}
+
+crash_nodes() {
+  crash "${pids[@]}"
+  pids=()
+  hosts=()
 }
 
 # large_records FIRST LAST: 200 kB each, which is a direct append from 0.2.0 on. They compress to almost nothing.
@@ -147,7 +209,34 @@ add_services() {
   record_topic tiered
 
   thalweg topic alter tiered --set local.retention.bytes=1
-  await test ! -e data-0/tiered-0/00000000000000000000.log
+  await is_first_segment_only_remote
+}
+
+is_first_segment_only_remote() { [ -z "$(find . -path '*/tiered-0/00000000000000000000.log')" ]; }
+
+has_link_cut() { thalweg link status east --json | grep -E '"cut_age_ms": *[0-9]' > /dev/null; }
+has_mirrored_records() { [ "$(thalweg consume clicks -e 2> /dev/null)" = "$(seq 10)" ]; }
+has_mirrored_offset() { thalweg group describe visitors > /dev/null 2>&1; }
+
+add_link() {
+  local source=$source_host:$kafka_port
+
+  thalweg topic create clicks -b "$source"
+  seq 10 | thalweg produce clicks -b "$source"
+  thalweg consume clicks -g visitors -n 4 -b "$source" > /dev/null
+  thalweg link create east --from "$source" --topics clicks
+  await has_mirrored_records
+  await has_mirrored_offset
+  await has_link_cut
+
+  record_topic clicks
+  record 'thalweg group reset-offsets visitors --all-topics --to-current --export'
+}
+
+# A backup takes a cut, which stays when the backup is deleted.
+take_cut() {
+  thalweg backup create passing
+  thalweg backup delete passing
 }
 
 # archive NAME: without the paths, the names and the users of this machine.
@@ -155,7 +244,7 @@ archive() {
   local file=$work/result/$1.tar
   tar --create --file "$file" --sort=name --owner=0 --group=0 --numeric-owner -- *
   if grep --quiet --fixed-strings -e "$work" -e "$programs" -e "$here" "$file"; then
-    die "the $1 node's files have a path of this machine"
+    die "the archive $1 has a path of this machine"
   fi
   gzip --best --no-name "$file"
 }
@@ -170,7 +259,8 @@ stop
 
 start
 if is_at_least 0.2.0; then add_access; fi
-if is_at_least 0.3.0; then add_services; fi
+if has_services; then add_services; fi
+if has_link; then add_link; fi
 write 2
 
 record_topic plain
@@ -181,12 +271,18 @@ record "thalweg consume compacted -e -f '%o %k %S\n'"
 record 'thalweg group reset-offsets readers --all-topics --to-current --export'
 record "thalweg config get topic plain segment.bytes | grep -ow 1048576"
 record "thalweg config get broker default message.max.bytes | grep -ow 1000000"
-crash "$node"
+if is_cluster && has_services; then take_cut; fi
+crash_nodes
 archive killed
 
 start
 stop
 archive stopped
 
-mkdir -p "$here/$version"
-cp "$work"/result/* "$here/$version/"
+folder=$here/$version
+if is_cluster; then
+  folder+=/cluster
+  echo "$peers" > "$work/result/peers.txt"
+fi
+mkdir -p "$folder"
+cp "$work"/result/* "$folder/"
