@@ -6,6 +6,7 @@ mod effect;
 pub mod group;
 mod load;
 mod partition;
+mod reply;
 #[cfg(test)]
 mod script;
 mod shard;
@@ -17,6 +18,7 @@ pub use codec::own;
 pub use effect::{AppendToken, Effect, Guard, ReplyToken};
 pub use load::LoadError;
 pub use partition::partition_for;
+pub use reply::{ReplyKind, ReplyTo};
 use shard::Phase;
 pub use shard::{Effects, Shard};
 use thalweg_protocol::error::ErrorCode;

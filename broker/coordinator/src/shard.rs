@@ -14,7 +14,7 @@ pub type Effects<S> = Vec<Effect<<S as Shard>::Response, <S as Shard>::Errand>>;
 /// The part of a coordinator that belongs to one partition of its internal topic. Sans-IO: the partition's owner drives
 /// it (`broker/replica/src/shards/drive.rs`).
 pub trait Shard: Sized + 'static {
-    /// The body of a response.
+    /// The enum of its replies. Each request waits for one [kind](crate::ReplyKind) of them.
     type Response: 'static;
     /// Its effects other than replies and appends.
     type Errand: 'static;

@@ -1,14 +1,15 @@
 //! A consumer that commits rising offsets and fetches them. No coordinator may return an offset below an acknowledged
 //! one.
 
-use futures::channel::oneshot::Receiver;
-use thalweg_coordinator::ReplyToken;
-use thalweg_coordinator::group::{Caller, OFFSETS_TOPIC, Response};
+use thalweg_coordinator::ReplyTo;
+use thalweg_coordinator::group::{Caller, OFFSETS_TOPIC, replies};
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
+use thalweg_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use thalweg_protocol::messages::{OffsetCommitRequest, TopicName};
+use thalweg_replica::shards::Answer;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::model::{Model, Verdict};
@@ -27,9 +28,9 @@ pub(super) struct Committer {
 }
 
 enum Waits {
-    Commit(i64, Receiver<Response>),
+    Commit(i64, Answer<replies::OffsetCommit>),
     /// With the acknowledged offset at the time of the request.
-    Fetch(i64, Receiver<Response>),
+    Fetch(i64, Answer<replies::OffsetFetch>),
 }
 
 impl Committer {
@@ -37,7 +38,7 @@ impl Committer {
     pub(super) fn step(&mut self, core: Option<&SimCore>, random: &mut SimRandom, model: &mut Model) -> Verdict {
         match self.waits.take() {
             Some(Waits::Commit(offset, mut answer)) => match answer.try_recv() {
-                Ok(Some(Response::OffsetCommit(response)))
+                Ok(Some(response))
                     if response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0) =>
                 {
                     self.kept = self.kept.max(offset);
@@ -89,7 +90,7 @@ pub(super) fn topic_name() -> TopicName {
     StrBytes::from_static_str(TOPIC).into()
 }
 
-pub(super) fn caller(token: ReplyToken, version: i16) -> Caller {
+pub(super) fn caller<K>(token: ReplyTo<K>, version: i16) -> Caller<K> {
     Caller {
         token,
         version,
@@ -99,7 +100,7 @@ pub(super) fn caller(token: ReplyToken, version: i16) -> Caller {
     }
 }
 
-pub(super) fn fetch(core: &SimCore, group_id: StrBytes, require_stable: bool) -> Option<Receiver<Response>> {
+pub(super) fn fetch(core: &SimCore, group_id: StrBytes, require_stable: bool) -> Option<Answer<replies::OffsetFetch>> {
     let topic = OffsetFetchRequestTopics::default().with_name(topic_name()).with_partition_indexes(vec![0]);
     let request = OffsetFetchRequestGroup::default().with_group_id(group_id.into()).with_topics(Some(vec![topic]));
     core.ask(&core.shards.groups, core.internal(OFFSETS_TOPIC)?, move |shard, token, now| {
@@ -108,8 +109,7 @@ pub(super) fn fetch(core: &SimCore, group_id: StrBytes, require_stable: bool) ->
 }
 
 /// The offset in a response without errors, or -1 if none is committed.
-pub(super) fn fetched_offset(response: &Response) -> Option<i64> {
-    let Response::OffsetFetch(response) = response else { return None };
+pub(super) fn fetched_offset(response: &OffsetFetchResponseGroup) -> Option<i64> {
     let partition = response.topics.iter().flat_map(|topic| &topic.partitions).next();
     let is_ok = response.error_code == 0 && partition.is_none_or(|partition| partition.error_code == 0);
     is_ok.then(|| partition.map_or(-1, |partition| partition.committed_offset))

@@ -6,10 +6,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures::channel::oneshot;
-use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC, Response};
+use thalweg_coordinator::group::{Errand, GroupConfig, GroupShard, OFFSETS_TOPIC};
 use thalweg_coordinator::share::{self, STATE_TOPIC as SHARE_TOPIC, ShareStateConfig, ShareStateShard};
 use thalweg_coordinator::transaction::{Marking, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard};
-use thalweg_coordinator::{Effects, Now, ReplyToken, Shard};
+use thalweg_coordinator::{Effects, Now, ReplyKind, ReplyTo, Shard};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Marker;
@@ -19,7 +19,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_replica::partition::PartitionRef;
 use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_replica::shards::drive::{self, ShardHost};
-use thalweg_replica::shards::{Coordinators, Hosted, PendingAppend};
+use thalweg_replica::shards::{Answer, Coordinators, Hosted, PendingAppend};
 
 use super::draw::crowd::CHECK_INTERVAL_MS;
 use super::network::Payload;
@@ -257,12 +257,12 @@ impl SimCore {
     }
 
     /// Passes a request to a shard once it is loaded, and returns the receiver of the response.
-    pub(super) fn ask<S: Shard>(
+    pub(super) fn ask<S: Shard, K: ReplyKind<Response = S::Response>>(
         &self,
         of: &Coordinators<S>,
         group: GroupId,
-        handle: impl FnOnce(&mut S, ReplyToken, Now) -> Effects<S> + 'static,
-    ) -> Option<oneshot::Receiver<S::Response>>
+        handle: impl FnOnce(&mut S, ReplyTo<K>, Now) -> Effects<S> + 'static,
+    ) -> Option<Answer<K>>
     where
         Self: ShardHost<S>,
     {
@@ -315,7 +315,7 @@ impl SimCore {
             .ask(&self.shards.groups, group, move |shard, token, now| shard.end_transaction(end, commit, token, now));
         let (core, Some(asked)) = (self.clone(), asked) else { return };
         self.spawn(async move {
-            let Ok(Response::TransactionEnd(code)) = asked.await else { return };
+            let Ok(code) = asked.await else { return };
             let result = match ErrorCode::from_code(code).unwrap() {
                 ErrorCode::None => Ok(()),
                 ErrorCode::CoordinatorNotAvailable

@@ -1,10 +1,10 @@
 //! The leaders of one share-partition, as clients of the share coordinator. The start offset only rises, and a former
 //! leader's writes are fenced.
 
-use futures::channel::oneshot::Receiver;
 use thalweg_coordinator::share::partition::StateChange;
 use thalweg_coordinator::share::{Ask, Response, STATE_TOPIC, StateKey};
 use thalweg_protocol::StrBytes;
+use thalweg_replica::shards::Answer;
 use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 
@@ -26,7 +26,7 @@ pub(super) struct Sharer {
     /// The highest offset that was sent, and the highest that was acknowledged.
     sent: i64,
     pub(super) kept: i64,
-    waits: Option<(Waits, Receiver<Response>)>,
+    waits: Option<(Waits, Answer<Response>)>,
     /// Reads that were answered.
     pub(super) reads: usize,
 }
@@ -93,7 +93,7 @@ impl Sharer {
         Ok(())
     }
 
-    fn ask(&mut self, core: &SimCore, random: &mut SimRandom) -> Option<(Waits, Receiver<Response>)> {
+    fn ask(&mut self, core: &SimCore, random: &mut SimRandom) -> Option<(Waits, Answer<Response>)> {
         let group = core.internal(STATE_TOPIC)?;
         let write = |leader_epoch, start_offset| {
             let change = StateChange { start_offset, ..StateChange::default() };

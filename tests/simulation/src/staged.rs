@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use futures::channel::oneshot::Receiver;
-use thalweg_coordinator::group::{OFFSETS_TOPIC, Response};
+use thalweg_coordinator::group::{OFFSETS_TOPIC, replies};
 use thalweg_coordinator::transaction::Producer;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use thalweg_protocol::messages::{TopicName, TxnOffsetCommitRequest};
+use thalweg_replica::shards::Answer;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::committer::{caller, fetch, fetched_offset, topic_name};
@@ -24,12 +24,12 @@ pub(super) struct StagedOffsets {
     /// The offset of the current transaction.
     pub(super) offset: i64,
     is_staged: bool,
-    staging: Option<Receiver<Response>>,
+    staging: Option<Answer<replies::TxnOffsetCommit>>,
     /// The offsets of the transactions for which a commit was requested.
     committing: BTreeSet<i64>,
     committed: i64,
     /// A fetch in flight, with the committed offset at its start.
-    fetch: Option<(i64, Receiver<Response>)>,
+    fetch: Option<(i64, Answer<replies::OffsetFetch>)>,
 }
 
 impl StagedOffsets {
@@ -53,9 +53,9 @@ impl StagedOffsets {
 
     /// Returns whether the coordinator has acknowledged this transaction's offset.
     pub(super) fn stage(&mut self, cores: &[SimCore], producer: Producer, random: &mut SimRandom) -> bool {
-        match self.staging.as_mut().map(Receiver::try_recv) {
+        match self.staging.as_mut().map(Answer::try_recv) {
             _ if self.is_staged => {}
-            Some(Ok(Some(Response::TxnOffsetCommit(response)))) => {
+            Some(Ok(Some(response))) => {
                 self.is_staged =
                     response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0);
                 self.staging = None;
@@ -66,7 +66,7 @@ impl StagedOffsets {
         self.is_staged
     }
 
-    fn send(&self, core: &SimCore, producer: Producer) -> Option<Receiver<Response>> {
+    fn send(&self, core: &SimCore, producer: Producer) -> Option<Answer<replies::TxnOffsetCommit>> {
         let partition = TxnOffsetCommitRequestPartition::default().with_committed_offset(self.offset);
         let topic =
             TxnOffsetCommitRequestTopic::default().with_name(self.topic.clone()).with_partitions(vec![partition]);

@@ -11,6 +11,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_raft_types::GroupId;
 use thalweg_replica::partition::{Produced, Sent};
+use thalweg_replica::shards::Answer;
 use thalweg_storage::io::sim::SimRandom;
 
 use super::clock::BEGIN;
@@ -30,7 +31,7 @@ pub(super) struct Transactor {
     /// The producer id and epoch, once the coordinator has assigned them.
     producer: Option<Producer>,
     stage: Stage,
-    waits: Option<Receiver<Response>>,
+    waits: Option<Answer<Response>>,
     parts: Vec<Part>,
     offsets: StagedOffsets,
     fetches_offsets: bool,
@@ -133,16 +134,16 @@ impl Transactor {
         }
     }
 
-    fn ask(&self, core: &SimCore) -> Option<Receiver<Response>> {
+    fn ask(&self, core: &SimCore) -> Option<Answer<Response>> {
         let group = core.internal(STATE_TOPIC)?;
         let offsets = TopicPartition { topic: StrBytes::from_static_str(OFFSETS_TOPIC), index: 0 };
         let partitions: Vec<TopicPartition> =
             self.parts.iter().map(|part| part.partition.clone()).chain([offsets]).collect();
         let (id, producer, stage) = (self.id.clone(), self.producer, self.stage);
         core.ask(&core.shards.transactions, group, move |shard, token, now| match (producer, stage) {
-            (None, _) => shard.init_producer_id(&id, TIMEOUT_MS, None, token, now),
-            (Some(producer), Stage::End { commit }) => shard.end(&id, producer, commit, VERSION, token, now),
-            (Some(producer), _) => shard.add_partitions(&id, producer, &partitions, VERSION, token, now),
+            (None, _) => shard.init_producer_id(&id, TIMEOUT_MS, None, token.narrow(), now),
+            (Some(producer), Stage::End { commit }) => shard.end(&id, producer, commit, VERSION, token.narrow(), now),
+            (Some(producer), _) => shard.add_partitions(&id, producer, &partitions, VERSION, token.narrow(), now),
         })
     }
 

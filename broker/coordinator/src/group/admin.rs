@@ -15,7 +15,7 @@ use super::classic::member::Member;
 use super::classic::state::GroupState;
 use super::classic::{CONSUMER_PROTOCOL_TYPE, Group};
 use super::consumer::Kind;
-use super::effect::{Effect, Response};
+use super::effect::{Effect, replies};
 use super::shard::GroupShard;
 use crate::Now;
 
@@ -70,7 +70,7 @@ impl GroupShard {
     }
 
     /// Deletes empty groups and their offsets. Responds once the deletion is durable.
-    pub fn delete_groups(&mut self, ids: &[GroupId], caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn delete_groups(&mut self, ids: &[GroupId], caller: &Caller<replies::DeleteGroups>, now: Now) -> Vec<Effect> {
         self.begin(now);
         let mut changes = Vec::new();
         let mut results = Vec::with_capacity(ids.len());
@@ -79,11 +79,10 @@ impl GroupShard {
             let code = result.map_or_else(|error| error.code(), |()| 0);
             results.push(DeletableGroupResult::default().with_group_id(id.clone()).with_error_code(code));
         }
-        let response = Response::DeleteGroups(results);
         if changes.is_empty() {
-            self.cx.reply(caller.token, response);
+            self.cx.reply(caller.token, results);
         } else {
-            self.cx.append(changes, Completion::Reply(caller.token, response));
+            self.cx.append(changes, Completion::Reply(caller.token.with(results)));
         }
         self.finish()
     }

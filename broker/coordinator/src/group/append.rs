@@ -6,13 +6,12 @@ use bytes::Bytes;
 use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
-use super::caller::ReplyToken;
 use super::classic::member::Member;
 use super::classic::static_member::Replaced;
 use super::classic::sync::Assigned;
 use super::classic::{CommittedOffset, Group};
 use super::consumer::{ConsumerRecord, Kind};
-use super::effect::{AppendToken, Effect, Errand, Response};
+use super::effect::{AppendToken, Effect, Errand, Reply};
 use super::offsets::fetch::ParkedFetch;
 use super::record::{GroupRecord, MemberRecord, OffsetKey, Record};
 use super::shard::GroupShard;
@@ -91,7 +90,7 @@ pub(crate) struct Transaction {
 #[derive(Debug)]
 pub(crate) enum Completion {
     Nothing,
-    Reply(ReplyToken, Response),
+    Reply(Reply),
     Assignment(Box<Assigned>),
     StaticMember(Box<Replaced>),
 }
@@ -104,7 +103,7 @@ pub(crate) struct PendingAppend {
     /// Fetches that must see this write's offsets (`require_stable`).
     fetches: Vec<ParkedFetch>,
     /// Responses that depend on this write.
-    replies: Vec<(ReplyToken, Response)>,
+    replies: Vec<Reply>,
 }
 
 #[derive(Debug, Default)]
@@ -183,13 +182,13 @@ impl Appends {
     }
 
     /// Parks a response on the newest write. Returns the response if no write is in flight.
-    pub(crate) fn park_reply(&mut self, token: ReplyToken, response: Response) -> Option<(ReplyToken, Response)> {
+    pub(crate) fn park_reply(&mut self, reply: Reply) -> Option<Reply> {
         match self.pending.last_entry() {
             Some(mut entry) => {
-                entry.get_mut().replies.push((token, response));
+                entry.get_mut().replies.push(reply);
                 None
             }
-            None => Some((token, response)),
+            None => Some(reply),
         }
     }
 
@@ -249,12 +248,12 @@ impl GroupShard {
         undone.iter().for_each(|group| self.undo_modern(group));
         match pending.completion {
             Completion::Nothing => {}
-            Completion::Reply(token, response) => {
-                let response = match result {
-                    Ok(()) => response,
-                    Err(error) => response.failed(error),
+            Completion::Reply(reply) => {
+                let reply = match result {
+                    Ok(()) => reply,
+                    Err(error) => reply.map(|response| response.failed(error)),
                 };
-                self.cx.reply(token, response);
+                self.cx.send(reply);
             }
             Completion::Assignment(assigned) => {
                 let (group, cx) = self.group_and_context(&assigned.group.clone());
@@ -276,12 +275,12 @@ impl GroupShard {
         for fetch in pending.fetches {
             self.answer_fetch(fetch, error);
         }
-        for (token, response) in pending.replies {
-            let response = match error {
-                Some(error) => response.failed(error),
-                None => response,
+        for reply in pending.replies {
+            let reply = match error {
+                Some(error) => reply.map(|response| response.failed(error)),
+                None => reply,
             };
-            self.cx.reply(token, response);
+            self.cx.send(reply);
         }
     }
 

@@ -3,14 +3,14 @@
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::StrBytes;
 
-pub(crate) use super::ReplyToken;
+use crate::ReplyTo;
 pub(crate) use crate::codec::own;
 
-/// The origin of a request.
+/// The origin of a request that waits for a reply of kind `K`.
 #[derive(Clone, Debug)]
-pub struct Caller {
+pub struct Caller<K> {
     /// Routes the response.
-    pub token: ReplyToken,
+    pub token: ReplyTo<K>,
     /// The API version of the request: several errors depend on it.
     pub version: i16,
     /// `client.id` of the request header, empty if it had none.

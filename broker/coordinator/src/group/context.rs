@@ -8,15 +8,14 @@ use thalweg_protocol::TimestampMs;
 use thalweg_protocol::transaction::EndRequest;
 
 use super::append::{Appends, Completion};
-use super::caller::ReplyToken;
 use super::consumer::{Cluster, ConsumerConfig};
-use super::effect::{Effect, Response};
+use super::effect::{Effect, Reply, Response};
 use super::limits::{GROUP_MEMBERS_MAX, STRING_LENGTH_MAX};
 use super::member_id::MemberIds;
 use super::share::ShareConfig;
 use super::streams::StreamsConfig;
 use super::timers::Timers;
-use crate::{MonotonicMs, Now};
+use crate::{MonotonicMs, Now, ReplyKind, ReplyTo};
 
 /// The group coordinator's settings, with Kafka's defaults.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -120,14 +119,18 @@ impl Context {
         }
     }
 
-    pub(crate) fn reply(&mut self, token: ReplyToken, response: Response) {
-        self.effects.push(Effect::Reply { token, response: Box::new(response) });
+    pub(crate) fn reply<K: ReplyKind<Response = Response>>(&mut self, token: ReplyTo<K>, body: K::Body) {
+        self.send(token.with(body));
+    }
+
+    pub(crate) fn send(&mut self, reply: Reply) {
+        self.effects.push(reply.into_effect());
     }
 
     /// Responds once all in-flight writes are durable. The response fails if the coordinator is lost before that.
-    pub(crate) fn reply_behind_appends(&mut self, token: ReplyToken, response: Response) {
-        if let Some((token, response)) = self.appends.park_reply(token, response) {
-            self.reply(token, response);
+    pub(crate) fn reply_behind_appends(&mut self, reply: Reply) {
+        if let Some(reply) = self.appends.park_reply(reply) {
+            self.send(reply);
         }
     }
 

@@ -15,9 +15,13 @@ pub(crate) use super::AppendToken;
 use super::ErrorCode;
 use super::streams::MissingTopic;
 use crate::Guard;
+use crate::reply::declare_replies;
 
 /// An action for the driver.
 pub type Effect = crate::Effect<Response, Errand>;
+
+/// A response with the address of its request.
+pub(crate) type Reply = crate::reply::Reply<Response>;
 
 /// Effects other than responses and plain appends. Both are writes, and the driver reports them like appends.
 #[derive(Clone, PartialEq, Debug)]
@@ -42,29 +46,31 @@ pub enum Errand {
     },
 }
 
-/// A response body. For a request that spans shards, it holds only this shard's part.
-#[derive(Clone, PartialEq, Debug)]
-#[allow(missing_docs, reason = "each is the response of the API of that name")]
-pub enum Response {
-    JoinGroup(JoinGroupResponse),
-    SyncGroup(SyncGroupResponse),
-    Heartbeat(HeartbeatResponse),
-    LeaveGroup(LeaveGroupResponse),
-    OffsetCommit(OffsetCommitResponse),
-    /// One group of an OffsetFetch.
-    OffsetFetch(OffsetFetchResponseGroup),
-    OffsetDelete(OffsetDeleteResponse),
-    /// This shard's groups of a DeleteGroups.
-    DeleteGroups(Vec<DeletableGroupResult>),
-    TxnOffsetCommit(TxnOffsetCommitResponse),
-    /// The error code of a marker.
-    TransactionEnd(i16),
-    ConsumerHeartbeat(ConsumerGroupHeartbeatResponse),
-    ShareHeartbeat(Box<ShareBeat>),
-    /// The error code of an update to a share group's state partition metadata.
-    ShareKept(i16),
-    StreamsHeartbeat(Box<StreamsBeat>),
-    StreamsDescription(StreamsGroupTopologyDescriptionUpdateResponse),
+declare_replies! {
+    /// A response body. For a request that spans shards, it holds only this shard's part.
+    #[derive(Clone, PartialEq, Debug)]
+    #[allow(missing_docs, reason = "each is the response of the API of that name")]
+    pub enum Response {
+        JoinGroup(JoinGroupResponse),
+        SyncGroup(SyncGroupResponse),
+        Heartbeat(HeartbeatResponse),
+        LeaveGroup(LeaveGroupResponse),
+        OffsetCommit(OffsetCommitResponse),
+        /// One group of an OffsetFetch.
+        OffsetFetch(OffsetFetchResponseGroup),
+        OffsetDelete(OffsetDeleteResponse),
+        /// This shard's groups of a DeleteGroups.
+        DeleteGroups(Vec<DeletableGroupResult>),
+        TxnOffsetCommit(TxnOffsetCommitResponse),
+        /// The error code of a marker.
+        TransactionEnd(i16),
+        ConsumerHeartbeat(ConsumerGroupHeartbeatResponse),
+        ShareHeartbeat(Box<ShareBeat>),
+        /// The error code of an update to a share group's state partition metadata.
+        ShareKept(i16),
+        StreamsHeartbeat(Box<StreamsBeat>),
+        StreamsDescription(StreamsGroupTopologyDescriptionUpdateResponse),
+    }
 }
 
 /// A share group's heartbeat response, with follow-up work for the handler.
@@ -81,8 +87,8 @@ pub struct ShareBeat {
 
 impl ShareBeat {
     /// A response without follow-up work.
-    pub(crate) fn answer(response: ShareGroupHeartbeatResponse) -> Response {
-        Response::ShareHeartbeat(Box::new(Self { response, begins: Vec::new(), added: Vec::new() }))
+    pub(crate) fn answer(response: ShareGroupHeartbeatResponse) -> Box<Self> {
+        Box::new(Self { response, begins: Vec::new(), added: Vec::new() })
     }
 }
 

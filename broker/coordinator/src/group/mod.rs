@@ -46,7 +46,7 @@ pub mod wire;
 pub use caller::Caller;
 pub use consumer::{Assignor, ConsumerConfig, MigrationPolicy};
 pub use context::GroupConfig;
-pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat};
+pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat, replies};
 pub use links::{ROLL_CALL_MS, each_staged};
 pub use readable::{Readable, readable};
 pub use shard::GroupShard;

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::shard::{ShareStateShard, UNINITIALIZED, UNINITIALIZED_EPOCH};
-use super::{Effect, ErrorCode, ReplyToken, StateKey};
-use crate::Now;
+use super::{Effect, ErrorCode, Response, StateKey};
 use crate::share::partition::StateChange;
+use crate::{Now, ReplyTo};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -36,30 +36,31 @@ pub enum Ask {
 }
 
 impl ShareStateShard {
-    pub fn handle(&mut self, key: &StateKey, ask: &Ask, token: ReplyToken, now: Now) -> Vec<Effect> {
+    /// The kind of reply depends on the state: a request to begin is a read if the state exists.
+    pub fn handle(&mut self, key: &StateKey, ask: &Ask, token: ReplyTo<Response>, now: Now) -> Vec<Effect> {
         match ask {
             Ask::Initialize { state_epoch: Some(epoch), .. } if self.is_fenced(key, *epoch) => {
-                self.refuse(token, ErrorCode::FencedStateEpoch)
+                self.refuse(token.narrow(), ErrorCode::FencedStateEpoch)
             }
             Ask::Initialize { state_epoch, start_offset, leader_epoch } => {
-                self.initialize(key, *state_epoch, *start_offset, *leader_epoch, token, now.date)
+                self.initialize(key, *state_epoch, *start_offset, *leader_epoch, token.narrow(), now.date)
             }
             Ask::Read { leader_epoch } if self.is_led_by_newer(key, *leader_epoch) => {
-                self.refuse_read(token, ErrorCode::FencedLeaderEpoch)
+                self.refuse_read(token.narrow(), ErrorCode::FencedLeaderEpoch)
             }
-            Ask::Read { leader_epoch } => self.read_for(key, *leader_epoch, token, now.date),
-            Ask::Begin if self.current.contains_key(key) => self.read(key, token),
-            Ask::Begin => self.initialize(key, None, UNINITIALIZED, UNINITIALIZED_EPOCH, token, now.date),
+            Ask::Read { leader_epoch } => self.read_for(key, *leader_epoch, token.narrow(), now.date),
+            Ask::Begin if self.current.contains_key(key) => self.read(key, token.narrow()),
+            Ask::Begin => self.initialize(key, None, UNINITIALIZED, UNINITIALIZED_EPOCH, token.narrow(), now.date),
             Ask::BeginAt { leader_epoch, .. } if self.is_led_by_newer(key, *leader_epoch) => {
-                self.refuse(token, ErrorCode::FencedLeaderEpoch)
+                self.refuse(token.narrow(), ErrorCode::FencedLeaderEpoch)
             }
-            Ask::BeginAt { .. } if self.has_begun(key) => self.read(key, token),
+            Ask::BeginAt { .. } if self.has_begun(key) => self.read(key, token.narrow()),
             Ask::BeginAt { start_offset, leader_epoch } => {
-                self.initialize(key, None, *start_offset, *leader_epoch, token, now.date)
+                self.initialize(key, None, *start_offset, *leader_epoch, token.narrow(), now.date)
             }
-            Ask::Delete => self.delete(|other| other == key, Some(token), now.date),
+            Ask::Delete => self.delete(|other| other == key, Some(token.narrow()), now.date),
             Ask::Write { state_epoch, leader_epoch, change } => {
-                self.write(key, *state_epoch, *leader_epoch, change, token, now.date)
+                self.write(key, *state_epoch, *leader_epoch, change, token.narrow(), now.date)
             }
         }
     }

@@ -31,6 +31,7 @@ use thalweg_protocol::{KafkaOffset, StrBytes};
 use uuid::Uuid;
 
 pub use super::effect::{AppendToken, ReplyToken};
+use crate::reply::declare_replies;
 
 /// Identifies a share-partition.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -74,12 +75,14 @@ pub enum Errand {
     DeleteBefore(KafkaOffset),
 }
 
-/// The response to a request.
-#[derive(Clone, PartialEq, Debug)]
-pub enum Response {
-    /// The stored state, if any.
-    Read(Result<Option<State>, ErrorCode>),
-    Written(Result<(), ErrorCode>),
+declare_replies! {
+    /// The response to a request.
+    #[derive(Clone, PartialEq, Debug)]
+    pub enum Response {
+        /// The stored state, if any.
+        Read(Result<Option<State>, ErrorCode>),
+        Written(Result<(), ErrorCode>),
+    }
 }
 
 /// The internal topic of the share coordinator.

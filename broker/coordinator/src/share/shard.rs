@@ -10,9 +10,9 @@ use thalweg_protocol::{KafkaOffset, ProducerEpoch, ProducerId, TimestampMs};
 use super::codec::{self, Record, Update};
 use super::states::{States, size_of_key};
 use super::upkeep::{Snapshots, Upkeep};
-use super::{AppendToken, Effect, ErrorCode, ReplyToken, Response, StateKey};
+use super::{AppendToken, Effect, ErrorCode, Response, StateKey, replies};
 use crate::share::partition::{KeptState, StateChange};
-use crate::{Phase, append_error, batch};
+use crate::{Phase, ReplyKind, ReplyTo, append_error, batch};
 
 /// The maximum number of share-partitions per shard.
 const STATES_MAX: usize = 1_000_000;
@@ -76,9 +76,9 @@ struct Pending {
     /// The offset of the first record.
     first: Option<KafkaOffset>,
     /// A request that spans several batches waits only for the last.
-    replies: Vec<ReplyToken>,
+    replies: Vec<ReplyTo<replies::Written>>,
     /// Reads that wait for the result of this append.
-    reads: Vec<(ReplyToken, StateKey)>,
+    reads: Vec<(ReplyTo<replies::Read>, StateKey)>,
 }
 
 /// See the [module](super). Owned by the core that owns the partition.
@@ -128,20 +128,26 @@ impl ShareStateShard {
     }
 
     /// Reads the stored state of a share-partition, after its appends in flight have finished.
-    pub fn read(&mut self, key: &StateKey, token: ReplyToken) -> Vec<Effect> {
+    pub fn read(&mut self, key: &StateKey, token: ReplyTo<replies::Read>) -> Vec<Effect> {
         if let Err(error) = self.check_serving() {
-            self.reply(token, Response::Read(Err(error)));
+            self.reply(token, Err(error));
         } else if let Some(pending) = self.pending.values_mut().rfind(|pending| pending.concerns(key)) {
             pending.reads.push((token, key.clone()));
         } else {
             let kept = self.durable.get(key).cloned();
-            self.reply(token, Response::Read(Ok(kept)));
+            self.reply(token, Ok(kept));
         }
         self.finish()
     }
 
     /// Like [`Self::read`], for a leader. A newer leader epoch is stored first, which fences earlier leaders.
-    pub fn read_for(&mut self, key: &StateKey, leader_epoch: i32, token: ReplyToken, now: TimestampMs) -> Vec<Effect> {
+    pub fn read_for(
+        &mut self,
+        key: &StateKey,
+        leader_epoch: i32,
+        token: ReplyTo<replies::Read>,
+        now: TimestampMs,
+    ) -> Vec<Effect> {
         let state = self.current.get(key).filter(|state| state.leader_epoch < leader_epoch);
         let record = state.and_then(|state| {
             let KeptState { state_epoch, start_offset, delivery_complete_count, .. } = state.kept;
@@ -165,7 +171,7 @@ impl ShareStateShard {
         state_epoch: Option<i32>,
         start_offset: i64,
         leader_epoch: i32,
-        token: ReplyToken,
+        token: ReplyTo<replies::Written>,
         now: TimestampMs,
     ) -> Vec<Effect> {
         let old = self.current.get(key);
@@ -181,7 +187,7 @@ impl ShareStateShard {
         let state = State { kept, snapshot_epoch, leader_epoch, updates: 0, created_at: now, written_at: now };
         match result {
             Ok(()) => self.append(vec![Record::Snapshot(key.clone(), Some(state))], Some(token), now),
-            Err(error) => self.reply(token, Response::Written(Err(error))),
+            Err(error) => self.reply(token, Err(error)),
         }
         self.finish()
     }
@@ -202,12 +208,12 @@ impl ShareStateShard {
         state_epoch: i32,
         leader_epoch: i32,
         change: &StateChange,
-        token: ReplyToken,
+        token: ReplyTo<replies::Written>,
         now: TimestampMs,
     ) -> Vec<Effect> {
         match self.record_of(key, state_epoch, leader_epoch, change, now) {
             Ok(record) => self.append(vec![record], Some(token), now),
-            Err(error) => self.reply(token, Response::Written(Err(error))),
+            Err(error) => self.reply(token, Err(error)),
         }
         self.finish()
     }
@@ -227,13 +233,13 @@ impl ShareStateShard {
         leader_epoch != ANY_EPOCH && self.current.get(key).is_some_and(|state| leader_epoch < state.leader_epoch)
     }
 
-    pub(super) fn refuse(&mut self, token: ReplyToken, code: ErrorCode) -> Vec<Effect> {
-        self.reply(token, Response::Written(Err(code)));
+    pub(super) fn refuse(&mut self, token: ReplyTo<replies::Written>, code: ErrorCode) -> Vec<Effect> {
+        self.reply(token, Err(code));
         self.finish()
     }
 
-    pub(super) fn refuse_read(&mut self, token: ReplyToken, code: ErrorCode) -> Vec<Effect> {
-        self.reply(token, Response::Read(Err(code)));
+    pub(super) fn refuse_read(&mut self, token: ReplyTo<replies::Read>, code: ErrorCode) -> Vec<Effect> {
+        self.reply(token, Err(code));
         self.finish()
     }
 
@@ -277,7 +283,7 @@ impl ShareStateShard {
     pub fn delete(
         &mut self,
         wanted: impl Fn(&StateKey) -> bool,
-        token: Option<ReplyToken>,
+        token: Option<ReplyTo<replies::Written>>,
         now: TimestampMs,
     ) -> Vec<Effect> {
         if let Err(error) = self.check_serving() {
@@ -310,7 +316,7 @@ impl ShareStateShard {
         self.phase.check_serving()
     }
 
-    pub(super) fn append(&mut self, records: Vec<Record>, reply: Option<ReplyToken>, now: TimestampMs) {
+    pub(super) fn append(&mut self, records: Vec<Record>, reply: Option<ReplyTo<replies::Written>>, now: TimestampMs) {
         // Kafka writes base sequence 0 here, although there is no producer id.
         let builder = BatchBuilder::new().with_producer(ProducerId::NONE, ProducerEpoch(-1), 0);
         let encoded = records.iter().map(codec::encode);
@@ -356,7 +362,7 @@ impl ShareStateShard {
         for (token, key) in pending.reads {
             // The read fails with the append: a leader must not continue until older leaders are fenced.
             let kept = result.map(|()| self.durable.get(&key).cloned());
-            self.reply(token, Response::Read(kept));
+            self.reply(token, kept);
         }
     }
 
@@ -376,7 +382,7 @@ impl ShareStateShard {
         for (_, pending) in std::mem::take(&mut self.pending) {
             self.reply_written(pending.replies, Err(ErrorCode::NotCoordinator));
             for (token, _) in pending.reads {
-                self.reply(token, Response::Read(Err(ErrorCode::NotCoordinator)));
+                self.reply(token, Err(ErrorCode::NotCoordinator));
             }
         }
         self.durable = States::default();
@@ -385,12 +391,16 @@ impl ShareStateShard {
         self.finish()
     }
 
-    fn reply_written(&mut self, tokens: impl IntoIterator<Item = ReplyToken>, result: Result<(), ErrorCode>) {
-        tokens.into_iter().for_each(|token| self.reply(token, Response::Written(result)));
+    fn reply_written(
+        &mut self,
+        tokens: impl IntoIterator<Item = ReplyTo<replies::Written>>,
+        result: Result<(), ErrorCode>,
+    ) {
+        tokens.into_iter().for_each(|token| self.reply(token, result));
     }
 
-    fn reply(&mut self, token: ReplyToken, response: Response) {
-        self.effects.push(Effect::Reply { token, response: Box::new(response) });
+    fn reply<K: ReplyKind<Response = Response>>(&mut self, token: ReplyTo<K>, body: K::Body) {
+        self.effects.push(token.with(body).into_effect());
     }
 
     /// Updates the memory accounting.

@@ -146,7 +146,7 @@ impl Walk {
                 let state_epoch = current.map_or(0, |kept| kept.state_epoch + 1);
                 let after = KeptState { state_epoch, start_offset, ..KeptState::default() };
                 self.asked.insert(token, (key.clone(), Some(after)));
-                self.shard.initialize(&key, None, start_offset, 0, token, self.now)
+                self.shard.initialize(&key, None, start_offset, 0, token.into(), self.now)
             }
             1..=4 => {
                 let kept = current.clone().unwrap_or_default();
@@ -162,15 +162,15 @@ impl Walk {
                 if current.is_some() && !fenced {
                     self.asked.insert(token, (key.clone(), Some(kept.merged(&change))));
                 }
-                self.shard.write(&key, epoch, 0, &change, token, self.now)
+                self.shard.write(&key, epoch, 0, &change, token.into(), self.now)
             }
             5 if self.dice.random_range(0..4) == 0 => {
                 self.asked.insert(token, (key.clone(), None));
-                self.shard.delete(|other| *other == key, Some(token), self.now)
+                self.shard.delete(|other| *other == key, Some(token.into()), self.now)
             }
             6 => {
                 // All that was asked of it before is decided when this is answered.
-                self.shard.read(&key, token)
+                self.shard.read(&key, token.into())
             }
             7 if self.dice.random_range(0..6) == 0 => return self.restart(),
             8 => {
@@ -318,11 +318,11 @@ fn settle(shard: &mut ShareStateShard, effects: Vec<Effect>, end: &mut i64) -> O
 fn state_after(changes: &[&StateChange]) -> KeptState {
     let (mut shard, mut end) = (ShareStateShard::new(config()), 0);
     shard.loaded();
-    let effects = shard.initialize(&key(0), None, 0, 0, ReplyToken(0), NOW);
+    let effects = shard.initialize(&key(0), None, 0, 0, ReplyToken(0).into(), NOW);
     settle(&mut shard, effects, &mut end);
 
     for change in changes {
-        let effects = shard.write(&key(0), 0, 0, change, ReplyToken(0), NOW);
+        let effects = shard.write(&key(0), 0, 0, change, ReplyToken(0).into(), NOW);
         settle(&mut shard, effects, &mut end);
     }
     shard.durable[&key(0)].kept.clone()
@@ -362,13 +362,13 @@ fn what_newer_snapshots_made_superfluous_is_deleted() {
     shard.loaded();
     shard.begin_upkeep(MonotonicMs(0));
     for partition in 0..2 {
-        let effects = shard.initialize(&key(partition), None, 0, 0, ReplyToken(0), TimestampMs(0));
+        let effects = shard.initialize(&key(partition), None, 0, 0, ReplyToken(0).into(), TimestampMs(0));
         settle(&mut shard, effects, &mut end);
     }
     // Three updates, and a snapshot: at 5.
     for count in 1..=4 {
         let change = StateChange { start_offset: count, ..StateChange::default() };
-        let effects = shard.write(&key(0), 0, 0, &change, ReplyToken(0), TimestampMs(1));
+        let effects = shard.write(&key(0), 0, 0, &change, ReplyToken(0).into(), TimestampMs(1));
         settle(&mut shard, effects, &mut end);
     }
     assert_eq!((end, shard.next_upkeep()), (6, Some(MonotonicMs(30))));
@@ -392,7 +392,7 @@ fn what_is_kept_counts_against_the_memory_for_state() {
     let mut shard = ShareStateShard::new(ShareStateConfig::default()).with_memory(Arc::clone(&memory));
     shard.loaded();
     let mut begin = |partition| {
-        let effects = shard.initialize(&key(partition), None, 0, 0, ReplyToken(0), NOW);
+        let effects = shard.initialize(&key(partition), None, 0, 0, ReplyToken(0).into(), NOW);
         let [Effect::Append { token, .. }] = effects[..] else { return false };
         shard.appended(token, Ok(()));
         true
@@ -402,7 +402,7 @@ fn what_is_kept_counts_against_the_memory_for_state() {
     assert!(begin(0), "what is there may begin anew");
     let before = memory.used_bytes(Kind::ShareGroups);
     let change = StateChange { start_offset: 0, delivery_complete_count: 0, batches: vec![batch(0, 1, 2); 10] };
-    shard.write(&key(0), -1, -1, &change, ReplyToken(0), NOW);
+    shard.write(&key(0), -1, -1, &change, ReplyToken(0).into(), NOW);
     assert!(memory.used_bytes(Kind::ShareGroups) > before);
     for effect in shard.delete(|_| true, None, NOW) {
         let Effect::Append { token, .. } = effect else { panic!("{effect:?}") };

@@ -4,15 +4,15 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::records::BatchHeader;
 
 use super::append::Completion;
-use super::effect::{Effect, Producer, Response, TopicPartition};
+use super::effect::{Effect, Producer, TopicPartition, replies};
 use super::limits::{DECISION_SIZE_RESERVE_BYTES, TOPIC_NAME_LENGTH_MAX};
 use super::metadata::{Metadata, Transaction, size_of_partition};
 use super::shard::TransactionShard;
 use super::state::State;
 use super::version::TransactionVersion;
-use super::{ErrorCode, ReplyToken, record_codec};
-use crate::Now;
+use super::{ErrorCode, record_codec};
 use crate::codec::own;
+use crate::{Now, ReplyTo};
 
 impl TransactionShard {
     /// Adds all partitions or none. The first addition starts the transaction.
@@ -22,14 +22,14 @@ impl TransactionShard {
         producer: Producer,
         partitions: &[TopicPartition],
         version: TransactionVersion,
-        token: ReplyToken,
+        token: ReplyTo<replies::Added>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         match self.prepare_addition(id, producer, partitions, version) {
             Ok(Some((id, next))) => self.write(&id, next, Completion::Added(token)),
-            Ok(None) => self.reply(token, Response::Added(ErrorCode::None)),
-            Err(code) => self.reply(token, Response::Added(code)),
+            Ok(None) => self.reply(token, ErrorCode::None),
+            Err(code) => self.reply(token, code),
         }
         self.finish()
     }
@@ -85,7 +85,7 @@ impl TransactionShard {
         id: &str,
         producer: Producer,
         partitions: &[TopicPartition],
-        token: ReplyToken,
+        token: ReplyTo<replies::Verified>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
@@ -93,7 +93,7 @@ impl TransactionShard {
             Ok(verified) => verified,
             Err(code) => vec![code; partitions.len()],
         };
-        self.reply(token, Response::Verified(verified));
+        self.reply(token, verified);
         self.finish()
     }
 

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::records::BatchBuilder;
 
-use super::effect::{Effect, Response};
+use super::effect::{Effect, replies};
 use super::limits::MARKER_RETRY_MS;
 use super::metadata::Metadata;
 use super::shard::TransactionShard;
-use super::{AppendToken, ErrorCode, ReplyToken, record_codec};
-use crate::{Now, append_error, batch};
+use super::{AppendToken, ErrorCode, record_codec};
+use crate::{Now, ReplyTo, append_error, batch};
 
 /// The contents of an append.
 #[derive(Debug)]
@@ -25,9 +25,9 @@ pub(super) enum Change {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Completion {
     /// Respond to InitProducerId.
-    Init(ReplyToken),
+    Init(ReplyTo<replies::Init>),
     /// Respond to the request that added partitions.
-    Added(ReplyToken),
+    Added(ReplyTo<replies::Added>),
     /// Write the markers of a decision.
     Decided(DecidedBy),
     /// The last step of a transaction.
@@ -41,9 +41,9 @@ pub(super) enum Completion {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum DecidedBy {
     /// EndTxn. With transactions V2 (`bumped`), the response carries the next producer id and epoch.
-    Client { token: ReplyToken, bumped: bool },
+    Client { token: ReplyTo<replies::Ended>, bumped: bool },
     /// A new producer with the same transactional id. It must retry InitProducerId.
-    NewProducer(ReplyToken),
+    NewProducer(ReplyTo<replies::Init>),
     /// The transaction timeout.
     Timeout,
 }
@@ -150,9 +150,9 @@ impl TransactionShard {
         match completion {
             Completion::Init(token) => {
                 self.forget_unwritten(id);
-                self.reply(token, Response::Init(result.map(|()| producer)));
+                self.reply(token, result.map(|()| producer));
             }
-            Completion::Added(token) => self.reply(token, Response::Added(result.err().unwrap_or(ErrorCode::None))),
+            Completion::Added(token) => self.reply(token, result.err().unwrap_or(ErrorCode::None)),
             Completion::Decided(by) => {
                 if by.is_fence()
                     && let Some(transaction) = self.transactions.get_mut(id)
@@ -172,12 +172,12 @@ impl TransactionShard {
         match by {
             DecidedBy::Client { token, bumped } => {
                 let told = result.map(|after| if bumped { after } else { super::Producer::NONE });
-                self.reply(token, Response::Ended(told));
+                self.reply(token, told);
             }
             DecidedBy::NewProducer(token) => {
                 // The old transaction is still aborting. The new producer gets its epoch on a retry.
                 let code = result.err().unwrap_or(ErrorCode::ConcurrentTransactions);
-                self.reply(token, Response::Init(Err(code)));
+                self.reply(token, Err(code));
             }
             DecidedBy::Timeout => {}
         }

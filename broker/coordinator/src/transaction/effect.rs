@@ -4,6 +4,7 @@ use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
 
 use super::ErrorCode;
 use super::version::TransactionVersion;
+use crate::reply::declare_replies;
 
 /// An action for the driver.
 pub type Effect = crate::Effect<Response, Marking>;
@@ -30,17 +31,19 @@ pub struct TopicPartition {
     pub index: i32,
 }
 
-/// The response to a request.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Response {
-    /// For InitProducerId.
-    Init(Result<Producer, ErrorCode>),
-    /// For AddPartitionsToTxn and AddOffsetsToTxn: one result for all partitions.
-    Added(ErrorCode),
-    /// For a verification: one result per partition, in request order.
-    Verified(Vec<ErrorCode>),
-    /// For EndTxn: the next producer id and epoch, or [`Producer::NONE`] before transactions V2.
-    Ended(Result<Producer, ErrorCode>),
+declare_replies! {
+    /// The response to a request.
+    #[derive(Clone, PartialEq, Eq, Debug)]
+    pub enum Response {
+        /// For InitProducerId.
+        Init(Result<Producer, ErrorCode>),
+        /// For AddPartitionsToTxn and AddOffsetsToTxn: one result for all partitions.
+        Added(ErrorCode),
+        /// For a verification: one result per partition, in request order.
+        Verified(Vec<ErrorCode>),
+        /// For EndTxn: the next producer id and epoch, or [`Producer::NONE`] before transactions V2.
+        Ended(Result<Producer, ErrorCode>),
+    }
 }
 
 impl Response {

@@ -2,15 +2,15 @@
 
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes};
 
+use super::ErrorCode;
 use super::add::check_producer;
 use super::append::{Completion, DecidedBy};
-use super::effect::{Effect, Producer, Response};
+use super::effect::{Effect, Producer, replies};
 use super::metadata::{Transaction, is_exhausted};
 use super::shard::TransactionShard;
 use super::state::State;
 use super::version::TransactionVersion;
-use super::{ErrorCode, ReplyToken};
-use crate::Now;
+use crate::{Now, ReplyTo};
 
 /// The outcome of a valid EndTxn.
 enum Verdict {
@@ -28,12 +28,12 @@ impl TransactionShard {
         producer: Producer,
         commit: bool,
         version: TransactionVersion,
-        token: ReplyToken,
+        token: ReplyTo<replies::Ended>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         if let Err(code) = self.try_end(id, producer, commit, version, token) {
-            self.reply(token, Response::Ended(Err(code)));
+            self.reply(token, Err(code));
         }
         self.finish()
     }
@@ -44,7 +44,7 @@ impl TransactionShard {
         producer: Producer,
         commit: bool,
         version: TransactionVersion,
-        token: ReplyToken,
+        token: ReplyTo<replies::Ended>,
     ) -> Result<(), ErrorCode> {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
@@ -57,7 +57,7 @@ impl TransactionShard {
         match verdict? {
             Verdict::Repeated => {
                 let told = if bumped { transaction.current.producer } else { Producer::NONE };
-                self.reply(token, Response::Ended(Ok(told)));
+                self.reply(token, Ok(told));
                 Ok(())
             }
             Verdict::Decide => {

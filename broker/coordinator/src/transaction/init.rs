@@ -3,15 +3,15 @@
 use thalweg_model::state_memory::{Full, Kind};
 use thalweg_protocol::{ProducerEpoch, ProducerId};
 
+use super::ErrorCode;
 use super::append::{Completion, DecidedBy};
-use super::effect::{Effect, NO_EPOCH, Producer, Response};
+use super::effect::{Effect, NO_EPOCH, Producer, replies};
 use super::limits::{ID_LENGTH_MAX, TRANSACTIONS_MAX};
 use super::metadata::{Metadata, Transaction, bumped, is_exhausted, size_of_id};
 use super::shard::TransactionShard;
 use super::state::State;
-use super::{ErrorCode, ReplyToken};
-use crate::Now;
 use crate::codec::own;
+use crate::{Now, ReplyTo};
 
 /// The outcome of a valid InitProducerId.
 enum Step {
@@ -28,12 +28,12 @@ impl TransactionShard {
         id: &str,
         timeout_ms: i32,
         expected: Option<Producer>,
-        token: ReplyToken,
+        token: ReplyTo<replies::Init>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         if let Err(code) = self.try_init(id, timeout_ms, expected, token) {
-            self.reply(token, Response::Init(Err(code)));
+            self.reply(token, Err(code));
         }
         self.finish()
     }
@@ -43,7 +43,7 @@ impl TransactionShard {
         id: &str,
         timeout_ms: i32,
         expected: Option<Producer>,
-        token: ReplyToken,
+        token: ReplyTo<replies::Init>,
     ) -> Result<(), ErrorCode> {
         if id.is_empty() || id.len() > ID_LENGTH_MAX {
             return Err(ErrorCode::InvalidRequest);

@@ -45,7 +45,7 @@ mod ties;
 mod timeouts;
 mod version;
 
-pub use effect::{Effect, Marking, Producer, Response, TopicPartition};
+pub use effect::{Effect, Marking, Producer, Response, TopicPartition, replies};
 pub use query::{Described, Filter, Listed};
 pub use shard::{TransactionConfig, TransactionShard};
 pub use state::State;

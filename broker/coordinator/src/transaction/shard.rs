@@ -7,13 +7,13 @@ use indexmap::IndexMap;
 use thalweg_model::state_memory::StateMemory;
 use thalweg_protocol::{ProducerId, StrBytes};
 
+use super::ErrorCode;
 use super::append::Appends;
 use super::effect::{Effect, Response};
 use super::metadata::{Metadata, Transaction};
 use super::state::State;
 use super::version::TransactionVersion;
-use super::{ErrorCode, ReplyToken};
-use crate::{MonotonicMs, Now, Phase};
+use crate::{MonotonicMs, Now, Phase, ReplyKind, ReplyTo};
 
 /// Kafka's settings of the transaction coordinator, with its defaults.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -175,8 +175,8 @@ impl TransactionShard {
         std::mem::take(&mut self.effects)
     }
 
-    pub(super) fn reply(&mut self, token: ReplyToken, response: Response) {
-        self.push(Effect::Reply { token, response: Box::new(response) });
+    pub(super) fn reply<K: ReplyKind<Response = Response>>(&mut self, token: ReplyTo<K>, body: K::Body) {
+        self.push(token.with(body).into_effect());
     }
 
     pub(super) fn push(&mut self, effect: Effect) {

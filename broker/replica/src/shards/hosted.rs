@@ -5,11 +5,12 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use futures::channel::{mpsc, oneshot};
-use thalweg_coordinator::{AppendToken, ReplyToken, Shard};
+use thalweg_coordinator::{AppendToken, ReplyKind, ReplyTo, ReplyToken, Shard};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::Signal;
 
+use super::Answer;
 use super::alarm::Alarm;
 
 /// The receiver of an append's result.
@@ -86,13 +87,13 @@ impl<S: Shard> Coordinators<S> {
 }
 
 impl<S: Shard> Hosted<S> {
-    /// Returns a token for a request, and the receiver of its response.
-    pub fn expect(&self) -> (ReplyToken, oneshot::Receiver<S::Response>) {
+    /// Returns the address for a request, and the receiver of its reply.
+    pub fn expect<K: ReplyKind<Response = S::Response>>(&self) -> (ReplyTo<K>, Answer<K>) {
         let token = ReplyToken(self.next_token.get());
         self.next_token.set(token.0 + 1);
         let (sender, receiver) = oneshot::channel();
         self.waiting.borrow_mut().insert(token, sender);
-        (token, receiver)
+        (token.into(), Answer(receiver))
     }
 
     /// Takes the sender of a request's response.

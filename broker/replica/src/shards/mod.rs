@@ -2,8 +2,10 @@
 //! them.
 
 pub mod alarm;
+mod answer;
 pub mod drive;
 mod hosted;
 pub mod share_partitions;
 
+pub use self::answer::Answer;
 pub use self::hosted::{Coordinators, Hosted, PendingAppend};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use thalweg_cluster::question::transactions::TxnMarker;
 use thalweg_coordinator::Guard;
-use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC, Response};
+use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Marker;
 use thalweg_protocol::transaction::EndRequest;
@@ -45,10 +45,9 @@ impl Core {
     async fn end_transaction_of_groups(&self, group: GroupId, end: EndRequest, commit: bool) -> Result<(), ErrorCode> {
         let asked = self
             .clone()
-            .ask_shard::<GroupShard>(group, move |shard, token, now| shard.end_transaction(end, commit, token, now));
+            .ask_shard::<GroupShard, _>(group, move |shard, token, now| shard.end_transaction(end, commit, token, now));
         let code = match asked.await {
-            Ok(Response::TransactionEnd(code)) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
-            Ok(_) => unreachable!("end_transaction responds with TransactionEnd"),
+            Ok(code) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
             Err(code) => code,
         };
         match code {

@@ -6,7 +6,7 @@ use futures::channel::mpsc;
 use thalweg_coordinator::group::GroupShard;
 use thalweg_coordinator::share::ShareStateShard;
 use thalweg_coordinator::transaction::TransactionShard;
-use thalweg_coordinator::{Effects, Now, ReplyToken, Shard};
+use thalweg_coordinator::{Effects, Now, ReplyKind, ReplyTo, Shard};
 use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARD_RETRY_INTERVAL};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
@@ -56,11 +56,11 @@ impl<S: Kind> ShardHost<S> for Core {
 
 impl Core {
     /// Passes a request to a partition's shard, and waits for the response.
-    pub async fn ask_shard<S: Kind>(
+    pub async fn ask_shard<S: Kind, K: ReplyKind<Response = S::Response>>(
         self,
         group: GroupId,
-        handle: impl FnOnce(&mut S, ReplyToken, Now) -> Effects<S>,
-    ) -> Result<S::Response, ErrorCode> {
+        handle: impl FnOnce(&mut S, ReplyTo<K>, Now) -> Effects<S>,
+    ) -> Result<K::Body, ErrorCode> {
         let hosted = self.shard::<S>(group).await?;
         let (token, answer) = hosted.expect();
         let effects = handle(&mut hosted.shard.borrow_mut(), token, self.now());

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use thalweg_cluster::question::share::{Kept, ShareName};
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
-use thalweg_coordinator::share::{Response, STATE_TOPIC, ShareStateShard};
+use thalweg_coordinator::share::{STATE_TOPIC, ShareStateShard};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
@@ -95,10 +95,7 @@ async fn forget_in(
         let asked = core.clone().ask_shard(shard, move |shard: &mut ShareStateShard, token, now| {
             shard.delete(|key| key.group == group && topic.is_none_or(|id| key.topic == id), Some(token), now.date)
         });
-        match asked.await? {
-            Response::Written(result) => result?,
-            Response::Read(_) => return Err(ErrorCode::UnknownServerError),
-        }
+        asked.await??;
     }
     Ok(())
 }

@@ -3,7 +3,7 @@
 use thalweg_coordinator::transaction::{
     Effect, Producer, Response, STATE_TOPIC, TopicPartition, TransactionShard, TransactionVersion,
 };
-use thalweg_coordinator::{Now, ReplyToken};
+use thalweg_coordinator::{Now, ReplyKind, ReplyTo};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::TopicName;
 use thalweg_raft_types::GroupId;
@@ -18,26 +18,29 @@ pub fn shard_of(core: &Core, id: &str) -> Result<GroupId, ErrorCode> {
 }
 
 /// Runs `handle` on a transactional id's shard.
-pub async fn ask<F>(core: &Core, id: &str, handle: F) -> Result<Response, ErrorCode>
+pub async fn ask<K, F>(core: &Core, id: &str, handle: F) -> Result<K::Body, ErrorCode>
 where
-    F: FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + Send + 'static,
+    K: ReplyKind<Response = Response>,
+    F: FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect> + Send + 'static,
 {
     on_owner(core, id, move |core, shard| core.ask_shard(shard, handle)).await
 }
 
 /// Like [`ask`], for an event that needs a producer id. It may first request ids from the controller.
-pub async fn ask_with_ids<F>(core: &Core, id: &str, handle: F) -> Result<Response, ErrorCode>
+pub async fn ask_with_ids<K, F>(core: &Core, id: &str, handle: F) -> Result<K::Body, ErrorCode>
 where
-    F: FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + Send + 'static,
+    K: ReplyKind<Response = Response>,
+    F: FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect> + Send + 'static,
 {
     on_owner(core, id, move |core, shard| core.ask_with_producer_ids(shard, handle)).await
 }
 
 /// Runs `ask` on the core that owns a transactional id's shard.
-async fn on_owner<F, A>(core: &Core, id: &str, ask: F) -> Result<Response, ErrorCode>
+async fn on_owner<T, F, A>(core: &Core, id: &str, ask: F) -> Result<T, ErrorCode>
 where
+    T: Send + 'static,
     F: FnOnce(Core, GroupId) -> A + Send + 'static,
-    A: Future<Output = Result<Response, ErrorCode>> + 'static,
+    A: Future<Output = Result<T, ErrorCode>> + 'static,
 {
     if id.is_empty() {
         return Err(ErrorCode::InvalidRequest);
@@ -59,8 +62,7 @@ pub async fn add_partitions(
     let asked =
         ask(core, id, move |shard, token, now| shard.add_partitions(&of, producer, &partitions, version, token, now));
     match asked.await {
-        Ok(Response::Added(code)) | Err(code) => code,
-        Ok(_) => ErrorCode::UnknownServerError,
+        Ok(code) | Err(code) => code,
     }
 }
 
@@ -73,11 +75,7 @@ pub async fn verify_partitions(
 ) -> Vec<ErrorCode> {
     let (of, count) = (id.to_owned(), partitions.len());
     let asked = ask(core, id, move |shard, token, now| shard.verify_partitions(&of, producer, &partitions, token, now));
-    match asked.await {
-        Ok(Response::Verified(codes)) => codes,
-        Ok(_) => vec![ErrorCode::UnknownServerError; count],
-        Err(code) => vec![code; count],
-    }
+    asked.await.unwrap_or_else(|code| vec![code; count])
 }
 
 pub fn partition(topic: &TopicName, index: i32) -> TopicPartition {

@@ -10,7 +10,7 @@ use thalweg_cluster::question::transactions::TxnMarker;
 use thalweg_coordinator::transaction::{
     Effect, Marking, Response, STATE_TOPIC, TopicPartition, TransactionConfig, TransactionShard, TransactionVersion,
 };
-use thalweg_coordinator::{Now, ReplyToken};
+use thalweg_coordinator::{Now, ReplyKind, ReplyTo};
 use thalweg_model::CoreId;
 use thalweg_model::metadata::{ClusterImage, Command, features};
 use thalweg_protocol::error::ErrorCode;
@@ -54,11 +54,11 @@ impl Kind for TransactionShard {
 
 impl Core {
     /// Like [`Self::ask_shard`], but first supplies the shard with a producer id.
-    pub async fn ask_with_producer_ids(
+    pub async fn ask_with_producer_ids<K: ReplyKind<Response = Response>>(
         self,
         group: GroupId,
-        handle: impl FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect>,
-    ) -> Result<Response, ErrorCode> {
+        handle: impl FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect>,
+    ) -> Result<K::Body, ErrorCode> {
         let hosted = self.shard::<TransactionShard>(group).await?;
         while hosted.shard.borrow().wants_producer_id() {
             self.supply_producer_id(&hosted).await?;

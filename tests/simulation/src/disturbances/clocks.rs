@@ -8,7 +8,7 @@ use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::transaction::{
     Effect, Response, STATE_TOPIC, State, TopicPartition, TransactionShard, TransactionVersion,
 };
-use thalweg_coordinator::{Now, ReplyToken};
+use thalweg_coordinator::{Now, ReplyKind, ReplyTo};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::{ErrorCode, KafkaOffset, StrBytes};
 use thalweg_raft::raft_id;
@@ -210,20 +210,20 @@ fn make_leader(run: &mut Run, group: GroupId, at: usize) -> Verdict {
 
 fn begin_transaction(run: &mut Run, group: GroupId, id: &'static str, timeout_ms: i32) -> Verdict {
     let response = ask(run, group, move |shard, token, now| shard.init_producer_id(id, timeout_ms, None, token, now))?;
-    let Response::Init(Ok(producer)) = response else { return Err(format!("{id} gets {response:?}")) };
+    let Ok(producer) = response else { return Err(format!("{id} gets {response:?}")) };
 
     let partitions = [TopicPartition { topic: StrBytes::from_static_str(OFFSETS_TOPIC), index: 0 }];
     let response = ask(run, group, move |shard, token, now| {
         shard.add_partitions(id, producer, &partitions, TransactionVersion::V2, token, now)
     })?;
-    if response == Response::Added(ErrorCode::None) { Ok(()) } else { Err(format!("{id} gets {response:?}")) }
+    if response == ErrorCode::None { Ok(()) } else { Err(format!("{id} gets {response:?}")) }
 }
 
-fn ask(
+fn ask<K: ReplyKind<Response = Response>>(
     run: &mut Run,
     group: GroupId,
-    request: impl FnOnce(&mut TransactionShard, ReplyToken, Now) -> Vec<Effect> + 'static,
-) -> Result<Response, String> {
+    request: impl FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect> + 'static,
+) -> Result<K::Body, String> {
     // A tick opens the shard, and supplies a producer id.
     run.calm_round()?;
     let asked = run.leader(group).and_then(|core| core.ask(&core.shards.transactions, group, request));

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::share::{self, Ask, StateKey};
-use thalweg_coordinator::transaction::{self, Response, State, TopicPartition, TransactionVersion};
+use thalweg_coordinator::transaction::{self, State, TopicPartition, TransactionVersion};
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_protocol::messages::OffsetCommitRequest;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
@@ -101,8 +101,8 @@ async fn begin_transaction(core: SimCore, name: &'static str) -> Option<()> {
         let answer = core
             .ask(shards, group, move |shard, token, now| shard.init_producer_id(name, LIFETIME_MS, None, token, now))?;
         match answer.await.ok()? {
-            Response::Init(Ok(producer)) => break producer,
-            _ => core.sleep(RAFT_TICK_INTERVAL).await,
+            Ok(producer) => break producer,
+            Err(_) => core.sleep(RAFT_TICK_INTERVAL).await,
         }
     };
 
@@ -110,7 +110,7 @@ async fn begin_transaction(core: SimCore, name: &'static str) -> Option<()> {
     let answer = core.ask(shards, group, move |shard, token, now| {
         shard.add_partitions(name, producer, &partitions, TransactionVersion::V2, token, now)
     })?;
-    matches!(answer.await, Ok(Response::Added(ErrorCode::None))).then_some(())
+    matches!(answer.await, Ok(ErrorCode::None)).then_some(())
 }
 
 async fn begin_sharing(core: SimCore, name: &'static str) -> Option<()> {

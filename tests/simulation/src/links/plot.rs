@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use thalweg_coordinator::share::{Response, STATE_TOPIC as SHARE_TOPIC};
+use thalweg_coordinator::share::STATE_TOPIC as SHARE_TOPIC;
 use thalweg_messages::link::Stage;
 use thalweg_storage::io::PlantedBug;
 use thalweg_storage::io::sim::SimRandom;
@@ -305,7 +305,7 @@ impl Sites {
             let answer =
                 core.ask(&core.shards.shares, group, move |shard, token, _| shard.read(&sharer::key(EAST, id), token));
             match answer.ok_or("no coordinator")?.await {
-                Ok(Response::Read(Ok(state))) => Ok(state),
+                Ok(Ok(state)) => Ok(state),
                 _ => Err("no response".to_owned()),
             }
         })?;

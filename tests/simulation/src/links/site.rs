@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::channel::oneshot;
 use futures::future::join_all;
-use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC, Response};
-use thalweg_coordinator::transaction::{self, STATE_TOPIC, State, TransactionShard};
+use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
+use thalweg_coordinator::transaction::{STATE_TOPIC, State, TransactionShard};
 use thalweg_link::{Edit, Error, Node, Record, Result, Share, Site, Subject, join_progress};
 use thalweg_messages::link::{Cut, CutStep, GroupOffsets, LinkSpec, LinkState, Login, Progress, Survey};
 use thalweg_model::config::Config;
@@ -141,9 +141,7 @@ impl SimSite {
             let group = core.internal(OFFSETS_TOPIC).ok_or_else(unanswered)?;
             let asked =
                 core.ask(&core.shards.groups, group, move |it, token, now| it.commit(&request, &caller(token, 8), now));
-            let Ok(Response::OffsetCommit(response)) = asked.ok_or_else(unanswered)?.await else {
-                return Err(unanswered());
-            };
+            let response = asked.ok_or_else(unanswered)?.await.map_err(|_| unanswered())?;
             let is_done = response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0);
             is_done.then_some(()).ok_or_else(unanswered)
         };
@@ -171,7 +169,7 @@ impl SimSite {
                 shard.init_producer_id(&id, TIMEOUT_MS, None, token, now)
             };
             match core.ask(&core.shards.transactions, group, fence).ok_or_else(unanswered)?.await {
-                Ok(transaction::Response::Init(Ok(_))) => Ok(()),
+                Ok(Ok(_)) => Ok(()),
                 _ => Err(unanswered()),
             }
         };

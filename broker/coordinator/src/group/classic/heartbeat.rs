@@ -8,19 +8,24 @@ use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::Caller;
 use crate::group::context::Context;
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
     /// Handles a Heartbeat request and responds immediately.
-    pub fn heartbeat(&mut self, request: &HeartbeatRequest, caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn heartbeat(
+        &mut self,
+        request: &HeartbeatRequest,
+        caller: &Caller<replies::Heartbeat>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
         let code = match self.try_heartbeat(request) {
             // A loading shard cannot validate the member, and an error would cause a needless rejoin.
             Ok(()) | Err(ErrorCode::CoordinatorLoadInProgress) => 0,
             Err(error) => error.code(),
         };
-        self.cx.reply(caller.token, Response::Heartbeat(HeartbeatResponse::default().with_error_code(code)));
+        self.cx.reply(caller.token, HeartbeatResponse::default().with_error_code(code));
         self.finish()
     }
 

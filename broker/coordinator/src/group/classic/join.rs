@@ -14,7 +14,7 @@ use super::state::GroupState;
 use crate::Now;
 use crate::group::caller::{Caller, own};
 use crate::group::context::Context;
-use crate::group::effect::Effect;
+use crate::group::effect::{Effect, replies};
 use crate::group::limits::{
     GROUP_MEMBERS_MAX, GROUPS_MAX, INSTANCE_ID_LENGTH_MAX, MEMBER_METADATA_SIZE_MAX_BYTES, MEMBER_PROTOCOLS_MAX,
     PENDING_MEMBERS_MAX, STRING_LENGTH_MAX,
@@ -42,7 +42,11 @@ pub(crate) struct Joining {
 }
 
 impl Joining {
-    fn parse(request: &JoinGroupRequest, caller: &Caller, config: &GroupConfig) -> Result<Self, ErrorCode> {
+    fn parse(
+        request: &JoinGroupRequest,
+        caller: &Caller<replies::JoinGroup>,
+        config: &GroupConfig,
+    ) -> Result<Self, ErrorCode> {
         let session_timeout_ms = request.session_timeout_ms;
         if session_timeout_ms < config.session_timeout_ms_min || session_timeout_ms > config.session_timeout_ms_max {
             return Err(ErrorCode::InvalidSessionTimeout);
@@ -109,7 +113,7 @@ fn own_protocols(protocols: &[JoinGroupRequestProtocol]) -> Vec<Protocol> {
 
 impl GroupShard {
     /// Handles a JoinGroup request. Responds when the group's next generation begins.
-    pub fn join(&mut self, request: &JoinGroupRequest, caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn join(&mut self, request: &JoinGroupRequest, caller: &Caller<replies::JoinGroup>, now: Now) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_join(request, caller) {
             let member = match error {
@@ -122,7 +126,7 @@ impl GroupShard {
         self.finish()
     }
 
-    fn try_join(&mut self, request: &JoinGroupRequest, caller: &Caller) -> Result<(), ErrorCode> {
+    fn try_join(&mut self, request: &JoinGroupRequest, caller: &Caller<replies::JoinGroup>) -> Result<(), ErrorCode> {
         self.check_group_id(&request.group_id)?;
         let joining = Joining::parse(request, caller, &self.cx.config)?;
         self.check_serving()?;

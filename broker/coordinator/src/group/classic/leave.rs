@@ -11,21 +11,26 @@ use super::state::GroupState;
 use crate::Now;
 use crate::group::caller::Caller;
 use crate::group::context::Context;
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::shard::GroupShard;
 use crate::group::{ErrorCode, wire};
 
 impl GroupShard {
     /// Handles a LeaveGroup request, which triggers a rebalance. A classic group responds immediately.
-    pub fn leave(&mut self, request: &LeaveGroupRequest, caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn leave(
+        &mut self,
+        request: &LeaveGroupRequest,
+        caller: &Caller<replies::LeaveGroup>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
         let members = wire::leaving_members(request, caller.version);
         if self.check_serving().is_ok() && self.is_consumer(&request.group_id) {
             let version = caller.version;
-            let answer = move |results| Response::LeaveGroup(wire::leave_response(results, version));
+            let answer = move |results| wire::leave_response(results, version);
             if let Err(error) = self.leave_consumer(&request.group_id, &members, answer, caller) {
                 let response = LeaveGroupResponse::default().with_error_code(error.code());
-                self.cx.reply(caller.token, Response::LeaveGroup(response));
+                self.cx.reply(caller.token, response);
             }
             return self.finish();
         }
@@ -37,7 +42,7 @@ impl GroupShard {
             }
             Err(error) => LeaveGroupResponse::default().with_error_code(error.code()),
         };
-        self.cx.reply(caller.token, Response::LeaveGroup(response));
+        self.cx.reply(caller.token, response);
         self.take_stock(&request.group_id);
         self.finish()
     }

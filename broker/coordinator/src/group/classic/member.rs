@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use thalweg_protocol::StrBytes;
 
-use crate::group::caller::ReplyToken;
+use crate::ReplyTo;
+use crate::group::effect::replies;
 
 /// An assignment protocol that a member offers, with its metadata (for consumers, the subscription).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -15,7 +16,7 @@ pub(crate) struct Protocol {
 /// A JoinGroup that waits for the other members.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ParkedJoin {
-    pub(crate) token: ReplyToken,
+    pub(crate) token: ReplyTo<replies::JoinGroup>,
     pub(crate) version: i16,
 }
 
@@ -33,7 +34,7 @@ pub(crate) struct Member {
     /// Empty until the leader's assignment is durable.
     pub(crate) assignment: Bytes,
     pub(crate) join: Option<ParkedJoin>,
-    pub(crate) sync: Option<ReplyToken>,
+    pub(crate) sync: Option<ReplyTo<replies::SyncGroup>>,
     /// The member has not received its first generation yet.
     pub(crate) is_new: bool,
 }

@@ -7,10 +7,10 @@ use thalweg_protocol::messages::{JoinGroupResponse, SyncGroupResponse};
 
 use super::Group;
 use super::member::{Member, ParkedJoin};
+use crate::ReplyTo;
 use crate::group::ErrorCode;
-use crate::group::caller::ReplyToken;
 use crate::group::context::Context;
-use crate::group::effect::Response;
+use crate::group::effect::replies;
 
 /// The generation and the member id that mean "none" on the wire.
 pub(crate) const GENERATION_NONE: i32 = -1;
@@ -22,22 +22,18 @@ fn protocol_name(name: Option<StrBytes>, version: i16) -> Option<StrBytes> {
 }
 
 /// A JoinGroup that failed.
-pub(crate) fn join_error(version: i16, member: StrBytes, error: ErrorCode) -> Response {
-    Response::JoinGroup(
-        JoinGroupResponse::default()
-            .with_error_code(error.code())
-            .with_generation_id(GENERATION_NONE)
-            .with_protocol_type(None)
-            .with_protocol_name(protocol_name(None, version))
-            .with_member_id(member),
-    )
+pub(crate) fn join_error(version: i16, member: StrBytes, error: ErrorCode) -> JoinGroupResponse {
+    JoinGroupResponse::default()
+        .with_error_code(error.code())
+        .with_generation_id(GENERATION_NONE)
+        .with_protocol_type(None)
+        .with_protocol_name(protocol_name(None, version))
+        .with_member_id(member)
 }
 
 /// A SyncGroup that failed.
-pub(crate) fn sync_error(error: ErrorCode) -> Response {
-    Response::SyncGroup(
-        SyncGroupResponse::default().with_error_code(error.code()).with_protocol_type(None).with_protocol_name(None),
-    )
+pub(crate) fn sync_error(error: ErrorCode) -> SyncGroupResponse {
+    SyncGroupResponse::default().with_error_code(error.code()).with_protocol_type(None).with_protocol_name(None)
 }
 
 /// The variants of a successful JoinGroup response.
@@ -54,7 +50,7 @@ pub(crate) enum JoinDetail {
 
 impl Group {
     /// The JoinGroup response for the current generation.
-    pub(crate) fn joined(&self, member: &Member, version: i16, detail: JoinDetail) -> Response {
+    pub(crate) fn joined(&self, member: &Member, version: i16, detail: JoinDetail) -> JoinGroupResponse {
         let skip_assignment = detail == JoinDetail::SkipAssignment;
         let leader = match detail {
             JoinDetail::Normal | JoinDetail::SkipAssignment => self.leader.clone().unwrap_or_default(),
@@ -62,16 +58,14 @@ impl Group {
         };
         let leads = leader == member.id;
         let members = if leads { self.members_for_leader() } else { Vec::new() };
-        Response::JoinGroup(
-            JoinGroupResponse::default()
-                .with_generation_id(self.generation)
-                .with_protocol_type(self.protocol_type.clone())
-                .with_protocol_name(protocol_name(self.protocol_name.clone(), version))
-                .with_leader(leader)
-                .with_skip_assignment(leads && skip_assignment)
-                .with_member_id(member.id.clone())
-                .with_members(members),
-        )
+        JoinGroupResponse::default()
+            .with_generation_id(self.generation)
+            .with_protocol_type(self.protocol_type.clone())
+            .with_protocol_name(protocol_name(self.protocol_name.clone(), version))
+            .with_leader(leader)
+            .with_skip_assignment(leads && skip_assignment)
+            .with_member_id(member.id.clone())
+            .with_members(members)
     }
 
     fn members_for_leader(&self) -> Vec<JoinGroupResponseMember> {
@@ -86,13 +80,11 @@ impl Group {
     }
 
     /// The SyncGroup response for the current generation.
-    pub(crate) fn synced(&self, assignment: Bytes) -> Response {
-        Response::SyncGroup(
-            SyncGroupResponse::default()
-                .with_protocol_type(self.protocol_type.clone())
-                .with_protocol_name(self.protocol_name.clone())
-                .with_assignment(assignment),
-        )
+    pub(crate) fn synced(&self, assignment: Bytes) -> SyncGroupResponse {
+        SyncGroupResponse::default()
+            .with_protocol_type(self.protocol_type.clone())
+            .with_protocol_name(self.protocol_name.clone())
+            .with_assignment(assignment)
     }
 
     /// Fails the parked JoinGroup of `member`, if any.
@@ -110,7 +102,7 @@ impl Group {
     }
 
     /// Parks a SyncGroup and fails any earlier one. The client abandoned that request, but its connection may be open.
-    pub(crate) fn park_sync(&mut self, member: &str, token: ReplyToken, cx: &mut Context) {
+    pub(crate) fn park_sync(&mut self, member: &str, token: ReplyTo<replies::SyncGroup>, cx: &mut Context) {
         self.fail_sync(member, ErrorCode::RebalanceInProgress, cx);
         if let Some(member) = self.member_mut(member) {
             member.sync = Some(token);

@@ -13,7 +13,7 @@ use crate::group::ErrorCode;
 use crate::group::append::{Change, Completion};
 use crate::group::caller::{Caller, own};
 use crate::group::context::Context;
-use crate::group::effect::Effect;
+use crate::group::effect::{Effect, replies};
 use crate::group::shard::GroupShard;
 use crate::group::timers::GroupTimer;
 
@@ -30,7 +30,7 @@ pub(crate) struct Assigned {
 
 impl GroupShard {
     /// Responds with the caller's assignment as soon as the leader's assignment is durable.
-    pub fn sync(&mut self, request: &SyncGroupRequest, caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn sync(&mut self, request: &SyncGroupRequest, caller: &Caller<replies::SyncGroup>, now: Now) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_sync(request, caller) {
             self.cx.reply(caller.token, sync_error(error));
@@ -39,7 +39,7 @@ impl GroupShard {
         self.finish()
     }
 
-    fn try_sync(&mut self, request: &SyncGroupRequest, caller: &Caller) -> Result<(), ErrorCode> {
+    fn try_sync(&mut self, request: &SyncGroupRequest, caller: &Caller<replies::SyncGroup>) -> Result<(), ErrorCode> {
         // Kafka's `KafkaApis` checks this first.
         let names_protocol = request.protocol_type.is_some() && request.protocol_name.is_some();
         if caller.version >= PROTOCOL_REQUIRED_VERSION && !names_protocol {
@@ -84,7 +84,7 @@ impl Group {
         Ok(())
     }
 
-    fn await_assignment(&mut self, request: &SyncGroupRequest, caller: &Caller, cx: &mut Context) {
+    fn await_assignment(&mut self, request: &SyncGroupRequest, caller: &Caller<replies::SyncGroup>, cx: &mut Context) {
         self.park_sync(&request.member_id, caller.token, cx);
         self.sync_arrived(&request.member_id, cx);
         if self.is_leader(&request.member_id) {
@@ -92,7 +92,7 @@ impl Group {
         }
     }
 
-    fn answer_sync(&mut self, request: &SyncGroupRequest, caller: &Caller, cx: &mut Context) {
+    fn answer_sync(&mut self, request: &SyncGroupRequest, caller: &Caller<replies::SyncGroup>, cx: &mut Context) {
         self.sync_arrived(&request.member_id, cx);
         if let Some(member) = self.member(&request.member_id) {
             cx.reply(caller.token, self.synced(member.assignment.clone()));

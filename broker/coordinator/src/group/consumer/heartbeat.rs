@@ -18,7 +18,7 @@ use super::refusal::Refusal;
 use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::{Caller, own};
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::limits::GROUP_MEMBERS_MAX;
 use crate::group::shard::GroupShard;
 
@@ -27,7 +27,7 @@ impl GroupShard {
     pub fn consumer_heartbeat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
-        caller: &Caller,
+        caller: &Caller<replies::ConsumerHeartbeat>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
@@ -35,7 +35,7 @@ impl GroupShard {
             let response = ConsumerGroupHeartbeatResponse::default()
                 .with_error_code(refusal.code.code())
                 .with_error_message(Some(refusal.message()));
-            self.cx.reply(caller.token, Response::ConsumerHeartbeat(response));
+            self.cx.reply(caller.token, response);
         }
         self.take_stock(&request.group_id);
         self.finish()
@@ -44,7 +44,7 @@ impl GroupShard {
     fn try_consumer_heartbeat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
-        caller: &Caller,
+        caller: &Caller<replies::ConsumerHeartbeat>,
     ) -> Result<(), Refusal> {
         check::heartbeat(request, caller.version, &self.cx.config.consumer)?;
         self.check_serving()?;
@@ -75,7 +75,7 @@ impl GroupShard {
         let response =
             response(request, &member, &after).with_heartbeat_interval_ms(terms.config.heartbeat_interval_ms);
         let session_timeout_ms = terms.config.session_timeout_ms;
-        self.commit_draft(&request.group_id, opened, caller.token, Response::ConsumerHeartbeat(response));
+        self.commit_draft(&request.group_id, opened, caller.token.with(response));
         self.watch_member(&request.group_id, &member, &after, session_timeout_ms);
         Ok(())
     }
@@ -180,7 +180,11 @@ fn is_subset(owned: &Partitions, assigned: &Owned) -> bool {
 }
 
 /// Fields that the request omits keep their values.
-fn updated(before: &MemberMetadata, request: &ConsumerGroupHeartbeatRequest, caller: &Caller) -> MemberMetadata {
+fn updated(
+    before: &MemberMetadata,
+    request: &ConsumerGroupHeartbeatRequest,
+    caller: &Caller<replies::ConsumerHeartbeat>,
+) -> MemberMetadata {
     let kept =
         |given: &Option<StrBytes>, before: &Option<StrBytes>| given.as_deref().map(own).or_else(|| before.clone());
     let topics = request.subscribed_topic_names.as_ref().map(|names| {

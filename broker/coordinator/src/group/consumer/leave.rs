@@ -13,14 +13,14 @@ use super::refusal::Refusal;
 use crate::group::append::Completion;
 use crate::group::caller::Caller;
 use crate::group::classic::state::GroupState;
-use crate::group::effect::Response;
+use crate::group::effect::{Reply, replies};
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
     pub(crate) fn consumer_leave(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
-        caller: &Caller,
+        caller: &Caller<replies::ConsumerHeartbeat>,
     ) -> Result<(), Refusal> {
         let group = self.consumer_group(&request.group_id)?;
         let member = match &request.instance_id {
@@ -33,14 +33,13 @@ impl GroupShard {
         let response = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(member.id.clone()))
             .with_member_epoch(request.member_epoch);
-        let response = Response::ConsumerHeartbeat(response);
         if request.instance_id.is_some() && request.member_epoch == EPOCH_LEFT_FOR_NOW {
             let mut opened = self.open_consumer_group(&request.group_id, false)?;
             leave_for_now(&mut opened.draft, &member);
-            self.commit_draft(&request.group_id, opened, caller.token, response);
+            self.commit_draft(&request.group_id, opened, caller.token.with(response));
             return Ok(());
         }
-        self.dismiss_members(&request.group_id, std::slice::from_ref(&member.id), Some((caller.token, response)))
+        self.dismiss_members(&request.group_id, std::slice::from_ref(&member.id), Some(caller.token.with(response)))
     }
 
     /// Removes members. The group may be downgraded if only classic members remain.
@@ -48,7 +47,7 @@ impl GroupShard {
         &mut self,
         id: &str,
         members: &[StrBytes],
-        reply: Option<(crate::group::ReplyToken, Response)>,
+        reply: Option<Reply>,
     ) -> Result<(), Refusal> {
         let mut opened = self.open_modern_group(id)?;
         let others = opened.draft.group.members.len().saturating_sub(members.len());
@@ -68,7 +67,7 @@ impl GroupShard {
             self.cancel_member(id, member);
         }
         if downgrades {
-            let completion = reply.map_or(Completion::Nothing, |(token, response)| Completion::Reply(token, response));
+            let completion = reply.map_or(Completion::Nothing, Completion::Reply);
             self.downgrade(id, opened, completion);
             let (group, cx) = self.group_and_context(id);
             if let Some(group) = group.filter(|group| group.is(GroupState::Stable)) {

@@ -10,13 +10,13 @@ use super::group::ConsumerGroup;
 use super::record::{ConsumerRecord, Kind};
 use super::refusal::Refusal;
 use crate::codec::own;
+use crate::group::ErrorCode;
 use crate::group::append::{Change, Completion};
 use crate::group::classic::state::GroupState;
-use crate::group::effect::Response;
+use crate::group::effect::Reply;
 use crate::group::limits::GROUPS_MAX;
 use crate::group::shard::GroupShard;
 use crate::group::timers::{GroupTimer, TimerKey};
-use crate::group::{ErrorCode, ReplyToken};
 
 /// A group that is being changed.
 #[derive(Debug)]
@@ -75,12 +75,12 @@ impl GroupShard {
     }
 
     /// Replaces the group with the draft. Responds once its records are durable.
-    pub(crate) fn commit_draft(&mut self, id: &str, opened: Opened, token: ReplyToken, response: Response) {
-        self.commit_records(id, opened, Some((token, response)));
+    pub(crate) fn commit_draft(&mut self, id: &str, opened: Opened, reply: Reply) {
+        self.commit_records(id, opened, Some(reply));
     }
 
     /// Like [`Self::commit_draft`], with an optional response.
-    pub(crate) fn commit_records(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
+    pub(crate) fn commit_records(&mut self, id: &str, opened: Opened, reply: Option<Reply>) {
         let Opened { draft, ends_classic } = opened;
         let Draft { group: next, records } = draft;
         let kind = next.kind;
@@ -99,16 +99,16 @@ impl GroupShard {
         let of_group = |record| Change::Modern { group: group.id.clone(), kind, record };
         changes.extend(records.into_iter().map(of_group));
         let in_flight = group.modern.has_in_flight();
-        let completion = reply.map_or(Completion::Nothing, |(token, response)| Completion::Reply(token, response));
+        let completion = reply.map_or(Completion::Nothing, Completion::Reply);
         if !changes.is_empty() {
             // A batch rejected as too large leaves the classic group unchanged.
             if cx.append_up_to(size_max_bytes, changes, completion) && ends_classic {
                 group.end_classic(cx);
                 self.restart_sessions(id);
             }
-        } else if let Completion::Reply(token, response) = completion {
+        } else if let Completion::Reply(reply) = completion {
             // The response may depend on records that are not durable yet.
-            if in_flight { cx.reply_behind_appends(token, response) } else { cx.reply(token, response) }
+            if in_flight { cx.reply_behind_appends(reply) } else { cx.send(reply) }
         }
     }
 

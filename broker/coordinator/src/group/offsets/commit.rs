@@ -13,7 +13,7 @@ use crate::group::caller::{Caller, own};
 use crate::group::classic::state::GroupState;
 use crate::group::classic::{CommittedOffset, Group};
 use crate::group::context::Context;
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::limits::{GROUPS_MAX, STRING_LENGTH_MAX, TOPIC_NAME_LENGTH_MAX};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
@@ -28,16 +28,25 @@ const RETENTION_DEFAULT: i64 = -1;
 impl GroupShard {
     /// Stores offsets and responds once they are durable. The handler has removed unknown topics. It has also filled in
     /// topic ids for older request versions, because Kafka stores them with the offset.
-    pub fn commit(&mut self, request: &OffsetCommitRequest, caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn commit(
+        &mut self,
+        request: &OffsetCommitRequest,
+        caller: &Caller<replies::OffsetCommit>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_commit(request, caller) {
-            self.cx.reply(caller.token, Response::OffsetCommit(wire::commit_error(request, error)));
+            self.cx.reply(caller.token, wire::commit_error(request, error));
         }
         self.take_stock(&request.group_id);
         self.finish()
     }
 
-    fn try_commit(&mut self, request: &OffsetCommitRequest, caller: &Caller) -> Result<(), ErrorCode> {
+    fn try_commit(
+        &mut self,
+        request: &OffsetCommitRequest,
+        caller: &Caller<replies::OffsetCommit>,
+    ) -> Result<(), ErrorCode> {
         // Old clients commit with an empty group id.
         if request.group_id.len() > STRING_LENGTH_MAX {
             return Err(ErrorCode::InvalidGroupId);
@@ -98,7 +107,7 @@ impl Group {
         if self.is(GroupState::CompletingRebalance) { Err(ErrorCode::RebalanceInProgress) } else { Ok(()) }
     }
 
-    fn commit(&mut self, request: &OffsetCommitRequest, caller: &Caller, cx: &mut Context) {
+    fn commit(&mut self, request: &OffsetCommitRequest, caller: &Caller<replies::OffsetCommit>, cx: &mut Context) {
         let expires_at = match request.retention_time_ms {
             RETENTION_DEFAULT => None,
             retention_ms => Some(TimestampMs(cx.date().0.saturating_add(retention_ms.max(0)))),
@@ -108,11 +117,10 @@ impl Group {
         for topic in &request.topics {
             response.topics.push(self.commit_topic(topic, expires_at, &mut changes, cx));
         }
-        let response = Response::OffsetCommit(response);
         if changes.is_empty() {
             cx.reply(caller.token, response);
         } else {
-            self.write(changes, Completion::Reply(caller.token, response), cx);
+            self.write(changes, Completion::Reply(caller.token.with(response)), cx);
         }
     }
 

@@ -17,23 +17,32 @@ use crate::group::caller::Caller;
 use crate::group::classic::Group;
 use crate::group::classic::state::GroupState;
 use crate::group::context::Context;
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::limits::TOMBSTONES_PER_BATCH_MAX;
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
     /// Deletes offsets of topics that the group does not subscribe to. Responds once the deletion is durable.
-    pub fn delete_offsets(&mut self, request: &OffsetDeleteRequest, caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn delete_offsets(
+        &mut self,
+        request: &OffsetDeleteRequest,
+        caller: &Caller<replies::OffsetDelete>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_delete_offsets(request, caller) {
             let response = OffsetDeleteResponse::default().with_error_code(error.code());
-            self.cx.reply(caller.token, Response::OffsetDelete(response));
+            self.cx.reply(caller.token, response);
         }
         self.finish()
     }
 
-    fn try_delete_offsets(&mut self, request: &OffsetDeleteRequest, caller: &Caller) -> Result<(), ErrorCode> {
+    fn try_delete_offsets(
+        &mut self,
+        request: &OffsetDeleteRequest,
+        caller: &Caller<replies::OffsetDelete>,
+    ) -> Result<(), ErrorCode> {
         self.check_group_id(&request.group_id)?;
         self.check_serving()?;
         let (group, cx) = self.group_and_context(&request.group_id);
@@ -48,11 +57,11 @@ impl GroupShard {
         }
         let mut tombstones = Vec::new();
         let topics = request.topics.iter().map(|topic| group.delete_topic(topic, &mut tombstones)).collect();
-        let response = Response::OffsetDelete(OffsetDeleteResponse::default().with_topics(topics));
+        let response = OffsetDeleteResponse::default().with_topics(topics);
         if tombstones.is_empty() {
             cx.reply(caller.token, response);
         } else {
-            group.write(tombstones, Completion::Reply(caller.token, response), cx);
+            group.write(tombstones, Completion::Reply(caller.token.with(response)), cx);
         }
         Ok(())
     }

@@ -10,12 +10,12 @@ use thalweg_protocol::messages::offset_fetch_response::{
 use thalweg_protocol::{LeaderEpoch, StrBytes};
 
 use super::Offsets;
-use crate::Now;
 use crate::group::ErrorCode;
-use crate::group::caller::{Caller, ReplyToken};
+use crate::group::caller::Caller;
 use crate::group::classic::{CommittedOffset, Group};
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::shard::GroupShard;
+use crate::{Now, ReplyTo};
 
 /// Returned for a partition without a committed offset.
 const OFFSET_NONE: i64 = -1;
@@ -23,7 +23,7 @@ const OFFSET_NONE: i64 = -1;
 /// A fetch that waits for in-flight writes.
 #[derive(Debug)]
 pub(crate) struct ParkedFetch {
-    token: ReplyToken,
+    token: ReplyTo<replies::OffsetFetch>,
     request: OffsetFetchRequestGroup,
     require_stable: bool,
 }
@@ -35,7 +35,7 @@ impl GroupShard {
         &mut self,
         request: &OffsetFetchRequestGroup,
         require_stable: bool,
-        caller: &Caller,
+        caller: &Caller<replies::OffsetFetch>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
@@ -68,7 +68,7 @@ impl GroupShard {
                 Err(error) => failed(error),
             },
         };
-        self.cx.reply(fetch.token, Response::OffsetFetch(response));
+        self.cx.reply(fetch.token, response);
     }
 
     /// Validates the member id and epoch for consumer and streams groups.

@@ -13,16 +13,16 @@ use uuid::Uuid;
 
 use super::pending::LogOrder;
 use crate::group::append::{Change, Completion, Transaction};
-use crate::group::caller::{Caller, ReplyToken, own};
+use crate::group::caller::{Caller, own};
 use crate::group::classic::state::GroupState;
 use crate::group::classic::{CommittedOffset, Group};
 use crate::group::context::Context;
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::limits::{GROUPS_MAX, STRING_LENGTH_MAX};
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 use crate::group::{ErrorCode, wire};
-use crate::{Guard, Now};
+use crate::{Guard, Now, ReplyTo};
 
 /// From this version on TxnOffsetCommit returns exact error codes (KIP-1319).
 const EXACT_ERRORS_VERSION: i16 = 6;
@@ -35,12 +35,12 @@ impl GroupShard {
         &mut self,
         request: &TxnOffsetCommitRequest,
         guard: Option<Guard>,
-        caller: &Caller,
+        caller: &Caller<replies::TxnOffsetCommit>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
         if let Err(error) = self.try_commit_in_transaction(request, guard, caller) {
-            self.cx.reply(caller.token, Response::TxnOffsetCommit(wire::txn_commit_error(request, error)));
+            self.cx.reply(caller.token, wire::txn_commit_error(request, error));
         }
         self.take_stock(&request.group_id);
         self.finish()
@@ -50,7 +50,7 @@ impl GroupShard {
         &mut self,
         request: &TxnOffsetCommitRequest,
         guard: Option<Guard>,
-        caller: &Caller,
+        caller: &Caller<replies::TxnOffsetCommit>,
     ) -> Result<(), ErrorCode> {
         if request.group_id.is_empty() || request.group_id.len() > STRING_LENGTH_MAX {
             return Err(ErrorCode::InvalidGroupId);
@@ -77,11 +77,17 @@ impl GroupShard {
     }
 
     /// Ends a transaction that may have offsets in this shard. Responds once the marker is durable.
-    pub fn end_transaction(&mut self, end: EndRequest, commit: bool, token: ReplyToken, now: Now) -> Vec<Effect> {
+    pub fn end_transaction(
+        &mut self,
+        end: EndRequest,
+        commit: bool,
+        token: ReplyTo<replies::TransactionEnd>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
         match self.check_serving() {
-            Ok(()) => self.cx.append_end(end, commit, Completion::Reply(token, Response::TransactionEnd(0))),
-            Err(error) => self.cx.reply(token, Response::TransactionEnd(error.code())),
+            Ok(()) => self.cx.append_end(end, commit, Completion::Reply(token.with(ErrorCode::None.code()))),
+            Err(error) => self.cx.reply(token, error.code()),
         }
         self.finish()
     }
@@ -113,7 +119,7 @@ impl Group {
         &mut self,
         request: &TxnOffsetCommitRequest,
         guard: Option<Guard>,
-        caller: &Caller,
+        caller: &Caller<replies::TxnOffsetCommit>,
         cx: &mut Context,
     ) {
         let transaction = Transaction {
@@ -124,7 +130,7 @@ impl Group {
         let mut changes = Vec::new();
         let topics = request.topics.iter().map(|topic| self.commit_topic_in_transaction(topic, &mut changes, cx));
         let topics: Vec<_> = topics.collect();
-        let response = Response::TxnOffsetCommit(TxnOffsetCommitResponse::default().with_topics(topics));
+        let response = TxnOffsetCommitResponse::default().with_topics(topics);
         if changes.is_empty() {
             cx.reply(caller.token, response);
             return;
@@ -134,7 +140,7 @@ impl Group {
         }
         let hold = |(key, value)| Change::HeldOffset { producer: transaction.producer, key, value };
         let changes = changes.into_iter().map(hold).collect();
-        cx.append_in_transaction(changes, transaction, Completion::Reply(caller.token, response));
+        cx.append_in_transaction(changes, transaction, Completion::Reply(caller.token.with(response)));
     }
 
     fn commit_topic_in_transaction(

@@ -17,13 +17,18 @@ use crate::group::consumer::{
     ConsumerGroup, ConsumerRecord, CurrentAssignment, Draft, EPOCH_JOIN, EPOCH_LEFT, Kind, Member, MemberMetadata,
     MemberState, Opened, Owned, Partitions, Refusal, TargetEpoch, Terms, may_assign, update_epoch,
 };
-use crate::group::effect::{Effect, Response, ShareBeat};
+use crate::group::effect::{Effect, ShareBeat, replies};
 use crate::group::limits::{GROUP_MEMBERS_MAX, GROUPS_MAX, STRING_LENGTH_MAX};
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
     /// Handles a heartbeat. Responds once its changes are durable.
-    pub fn share_heartbeat(&mut self, request: &ShareGroupHeartbeatRequest, caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn share_heartbeat(
+        &mut self,
+        request: &ShareGroupHeartbeatRequest,
+        caller: &Caller<replies::ShareHeartbeat>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
         if let Err(refusal) = self.try_share_heartbeat(request, caller) {
             let response = ShareGroupHeartbeatResponse::default()
@@ -35,7 +40,11 @@ impl GroupShard {
         self.finish()
     }
 
-    fn try_share_heartbeat(&mut self, request: &ShareGroupHeartbeatRequest, caller: &Caller) -> Result<(), Refusal> {
+    fn try_share_heartbeat(
+        &mut self,
+        request: &ShareGroupHeartbeatRequest,
+        caller: &Caller<replies::ShareHeartbeat>,
+    ) -> Result<(), Refusal> {
         check(request)?;
         self.check_serving()?;
         if request.member_epoch == EPOCH_LEFT {
@@ -71,20 +80,24 @@ impl GroupShard {
             .with_member_epoch(after.current.epoch)
             .with_heartbeat_interval_ms(terms.config.heartbeat_interval_ms)
             .with_assignment(changed.then(|| assignment(&after.current.assigned)));
-        let response = Response::ShareHeartbeat(Box::new(ShareBeat { response, begins, added }));
-        self.commit_draft(&request.group_id, opened, caller.token, response);
+        let response = Box::new(ShareBeat { response, begins, added });
+        self.commit_draft(&request.group_id, opened, caller.token.with(response));
         self.schedule_session(&request.group_id, &id, terms.config.session_timeout_ms);
         Ok(())
     }
 
-    fn share_leave(&mut self, request: &ShareGroupHeartbeatRequest, caller: &Caller) -> Result<(), Refusal> {
+    fn share_leave(
+        &mut self,
+        request: &ShareGroupHeartbeatRequest,
+        caller: &Caller<replies::ShareHeartbeat>,
+    ) -> Result<(), Refusal> {
         let group = self.share_group(&request.group_id)?;
         let member = group.member(&request.member_id);
         let member = member.ok_or_else(|| Refusal::unknown_member(&request.member_id, &request.group_id))?;
         let id = member.id.clone();
         let response =
             ShareGroupHeartbeatResponse::default().with_member_id(Some(id.clone())).with_member_epoch(EPOCH_LEFT);
-        self.dismiss_members(&request.group_id, &[id], Some((caller.token, ShareBeat::answer(response))))
+        self.dismiss_members(&request.group_id, &[id], Some(caller.token.with(ShareBeat::answer(response))))
     }
 
     /// The group's current state, including in-flight writes.
@@ -159,7 +172,11 @@ fn check_epoch(member: &Member, received: i32) -> Result<(), Refusal> {
 }
 
 /// Fields that the request omits keep their values.
-fn updated(before: &MemberMetadata, request: &ShareGroupHeartbeatRequest, caller: &Caller) -> MemberMetadata {
+fn updated(
+    before: &MemberMetadata,
+    request: &ShareGroupHeartbeatRequest,
+    caller: &Caller<replies::ShareHeartbeat>,
+) -> MemberMetadata {
     let topics = request.subscribed_topic_names.as_ref().map(|names| {
         let names: BTreeSet<StrBytes> = names.iter().map(|name| own(name)).collect();
         if names == *before.topics { Rc::clone(&before.topics) } else { Rc::new(names) }

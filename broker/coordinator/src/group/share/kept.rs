@@ -11,10 +11,11 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::Now;
+use crate::group::ErrorCode;
 use crate::group::caller::{Caller, own};
 use crate::group::classic::Group;
 use crate::group::consumer::{ConsumerGroup, ConsumerRecord, Draft, KeptTopic, KeptTopics, Opened, Refusal, Terms};
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::shard::GroupShard;
 
 /// `group.share.initialize.retry.interval.ms`
@@ -86,7 +87,7 @@ impl GroupShard {
         group: &str,
         partitions: &[(Uuid, i32)],
         create: bool,
-        caller: &Caller,
+        caller: &Caller<replies::ShareKept>,
         now: Now,
     ) -> Vec<Effect> {
         let cluster = self.cx.cluster.clone();
@@ -109,7 +110,13 @@ impl GroupShard {
     }
 
     /// Records that the share coordinator deleted the group's state for a topic.
-    pub fn share_forgotten(&mut self, group: &str, topic: Uuid, caller: &Caller, now: Now) -> Vec<Effect> {
+    pub fn share_forgotten(
+        &mut self,
+        group: &str,
+        topic: Uuid,
+        caller: &Caller<replies::ShareKept>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.change_kept(group, false, caller, now, |kept| forget(kept, |id| *id == topic))
     }
 
@@ -117,14 +124,14 @@ impl GroupShard {
         &mut self,
         group: &str,
         create: bool,
-        caller: &Caller,
+        caller: &Caller<replies::ShareKept>,
         now: Now,
         change: impl FnOnce(&mut KeptTopics),
     ) -> Vec<Effect> {
         self.begin(now);
         match self.kept_changed(group, create, change) {
-            Ok(opened) => self.commit_draft(group, opened, caller.token, Response::ShareKept(0)),
-            Err(refusal) => self.cx.reply(caller.token, Response::ShareKept(refusal.code.code())),
+            Ok(opened) => self.commit_draft(group, opened, caller.token.with(ErrorCode::None.code())),
+            Err(refusal) => self.cx.reply(caller.token, refusal.code.code()),
         }
         self.finish()
     }

@@ -19,7 +19,7 @@ use crate::Now;
 use crate::group::ErrorCode;
 use crate::group::caller::{Caller, own};
 use crate::group::consumer::Refusal;
-use crate::group::effect::{Effect, Response, StreamsBeat};
+use crate::group::effect::{Effect, StreamsBeat, replies};
 use crate::group::limits::GROUP_MEMBERS_MAX;
 use crate::group::shard::GroupShard;
 
@@ -28,7 +28,7 @@ impl GroupShard {
     pub fn streams_heartbeat(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
-        caller: &Caller,
+        caller: &Caller<replies::StreamsHeartbeat>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
@@ -36,10 +36,7 @@ impl GroupShard {
             let response = StreamsGroupHeartbeatResponse::default()
                 .with_error_code(refusal.code.code())
                 .with_error_message(Some(refusal.message()));
-            self.cx.reply(
-                caller.token,
-                Response::StreamsHeartbeat(Box::new(StreamsBeat { response, missing: Vec::new() })),
-            );
+            self.cx.reply(caller.token, Box::new(StreamsBeat { response, missing: Vec::new() }));
         }
         self.take_stock(&request.group_id);
         self.finish()
@@ -48,7 +45,7 @@ impl GroupShard {
     fn try_streams_heartbeat(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
-        caller: &Caller,
+        caller: &Caller<replies::StreamsHeartbeat>,
     ) -> Result<(), Refusal> {
         check::heartbeat(request)?;
         self.check_serving()?;
@@ -89,7 +86,7 @@ impl GroupShard {
         self.check_memory(id, grown_bytes).map_err(Refusal::no_memory)?;
         let heard = Heard { request, version: caller.version, owned: owned.as_ref() };
         let response = answer::heartbeat(&mut draft.group, &heard, (&member, &after), told, &terms);
-        self.commit_streams(id, opened, Some((caller.token, Response::StreamsHeartbeat(Box::new(response)))));
+        self.commit_streams(id, opened, Some(caller.token.with(Box::new(response))));
         if begins {
             self.delay_streams(id, terms.config.initial_rebalance_delay_ms);
         }
@@ -159,7 +156,11 @@ pub(crate) fn check_epoch(member: &Member, received: i32, owned: Option<&TaskSet
 }
 
 /// Fields that the request omits keep their values.
-fn updated(before: &MemberMetadata, request: &StreamsGroupHeartbeatRequest, caller: &Caller) -> MemberMetadata {
+fn updated(
+    before: &MemberMetadata,
+    request: &StreamsGroupHeartbeatRequest,
+    caller: &Caller<replies::StreamsHeartbeat>,
+) -> MemberMetadata {
     let tags = request.client_tags.as_ref().map(|tags| {
         let mut tags: Vec<(StrBytes, StrBytes)> = tags.iter().map(|tag| (own(&tag.key), own(&tag.value))).collect();
         tags.lean_sort();

@@ -10,14 +10,14 @@ use super::open::Opened;
 use super::static_member;
 use crate::group::caller::Caller;
 use crate::group::consumer::Refusal;
-use crate::group::effect::{Response, StreamsBeat};
+use crate::group::effect::{Reply, StreamsBeat, replies};
 use crate::group::shard::GroupShard;
 
 impl GroupShard {
     pub(crate) fn streams_leave(
         &mut self,
         request: &StreamsGroupHeartbeatRequest,
-        caller: &Caller,
+        caller: &Caller<replies::StreamsHeartbeat>,
     ) -> Result<(), Refusal> {
         let id = &request.group_id;
         self.streams_group(id)?;
@@ -35,13 +35,13 @@ impl GroupShard {
             .with_member_id(member.id.clone())
             .with_member_epoch(request.member_epoch)
             .with_status(Some(Vec::new()));
-        let response = Response::StreamsHeartbeat(Box::new(StreamsBeat { response, missing: Vec::new() }));
+        let response = Box::new(StreamsBeat { response, missing: Vec::new() });
         let mut opened = self.open_streams_group(id, false)?;
         if request.member_epoch == EPOCH_LEFT_FOR_NOW {
             static_member::leave_for_now(&mut opened.draft, &member);
-            self.commit_streams(id, opened, Some((caller.token, response)));
+            self.commit_streams(id, opened, Some(caller.token.with(response)));
         } else {
-            self.dismiss_streams(id, opened, &member.id, Some((caller.token, response)));
+            self.dismiss_streams(id, opened, &member.id, Some(caller.token.with(response)));
         }
         Ok(())
     }
@@ -55,13 +55,7 @@ impl GroupShard {
         }
     }
 
-    fn dismiss_streams(
-        &mut self,
-        id: &str,
-        mut opened: Opened,
-        member: &StrBytes,
-        reply: Option<(crate::group::ReplyToken, Response)>,
-    ) {
+    fn dismiss_streams(&mut self, id: &str, mut opened: Opened, member: &StrBytes, reply: Option<Reply>) {
         opened.draft.remove_member(member);
         self.cancel_member(id, member);
         self.commit_streams(id, opened, reply);

@@ -6,17 +6,17 @@ use super::advance::update_target;
 use super::draft::Draft;
 use super::group::StreamsGroup;
 use super::member::MemberState;
+use crate::group::ErrorCode;
 use crate::group::append::{Change, Completion};
 use crate::group::caller::own;
 use crate::group::classic::Group;
 use crate::group::classic::state::GroupState;
 use crate::group::consumer::Refusal;
 use crate::group::context::Context;
-use crate::group::effect::Response;
+use crate::group::effect::Reply;
 use crate::group::limits::GROUPS_MAX;
 use crate::group::shard::GroupShard;
 use crate::group::timers::{GroupTimer, TimerKey};
-use crate::group::{ErrorCode, ReplyToken};
 
 /// A group that is being changed.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl GroupShard {
     }
 
     /// Replaces the group with the draft. Sends `reply` once its records are durable.
-    pub(crate) fn commit_streams(&mut self, id: &str, opened: Opened, reply: Option<(ReplyToken, Response)>) {
+    pub(crate) fn commit_streams(&mut self, id: &str, opened: Opened, reply: Option<Reply>) {
         let Opened { draft, ends_classic } = opened;
         let erased = draft.erases();
         let Draft { group: mut next, records } = draft;
@@ -76,15 +76,15 @@ impl GroupShard {
         let of_group = |record| Change::Streams { group: group.id.clone(), record };
         changes.extend(records.into_iter().map(of_group));
         let in_flight = group.streams.has_in_flight();
-        let completion = reply.map_or(Completion::Nothing, |(token, response)| Completion::Reply(token, response));
+        let completion = reply.map_or(Completion::Nothing, Completion::Reply);
         if !changes.is_empty() {
             // A batch rejected as too large leaves the classic group unchanged.
             if cx.append(changes, completion) && ends_classic {
                 group.end_classic(cx);
             }
-        } else if let Completion::Reply(token, response) = completion {
+        } else if let Completion::Reply(reply) = completion {
             // The response may depend on records that are not durable yet.
-            if in_flight { cx.reply_behind_appends(token, response) } else { cx.reply(token, response) }
+            if in_flight { cx.reply_behind_appends(reply) } else { cx.send(reply) }
         }
     }
 

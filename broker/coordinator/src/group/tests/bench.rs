@@ -254,8 +254,8 @@ impl Bench {
         }
     }
 
-    pub(super) fn caller(&mut self, command: &Command, version: i16) -> Caller {
-        let token = ReplyToken(self.token_next);
+    pub(super) fn caller<K>(&mut self, command: &Command, version: i16) -> Caller<K> {
+        let token = ReplyToken(self.token_next).into();
         self.token_next += 1;
         Caller {
             token,

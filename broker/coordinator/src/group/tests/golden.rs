@@ -204,7 +204,7 @@ fn kafkas_offsets_are_loaded_and_the_tombstones_remove_them() {
 
 fn offsets(shard: &mut GroupShard) -> Vec<(String, i32, i64)> {
     let caller = Caller {
-        token: ReplyToken(1),
+        token: ReplyToken(1).into(),
         version: 9,
         client_id: StrBytes::default(),
         client_host: StrBytes::default(),

@@ -13,9 +13,9 @@ use crate::group::{Caller, Effect, ErrorCode, GroupConfig, GroupShard, ReplyToke
 
 const NOW: Now = Now::at(1);
 
-fn caller() -> Caller {
+fn caller<K>() -> Caller<K> {
     Caller {
-        token: ReplyToken(1),
+        token: ReplyToken(1).into(),
         version: 9,
         client_id: StrBytes::default(),
         client_host: StrBytes::default(),

@@ -56,6 +56,11 @@ impl Classic {
     }
 }
 
+fn caller<K>(token: ReplyToken, version: i16) -> Caller<K> {
+    let client_host = StrBytes::from_static_str("/127.0.0.1");
+    Caller { token: token.into(), version, client_id: string("c"), client_host, rights: Rights::default() }
+}
+
 impl Walk {
     fn mixed_step(&mut self) {
         let what = self.draw(16);
@@ -121,31 +126,23 @@ impl Walk {
         if self.draw(2) == 0 && !classic.id.is_empty() {
             let member = MemberIdentity::default().with_member_id(classic.id);
             let request = LeaveGroupRequest::default().with_group_id(group()).with_members(vec![member]);
-            let caller = self.next_caller(5);
+            let caller = caller(self.next_token(), 5);
             let effects = self.shard.leave(&request, &caller, self.now);
             self.act(effects);
         }
     }
 
-    fn next_caller(&mut self, version: i16) -> Caller {
+    fn next_token(&mut self) -> ReplyToken {
         self.asked += 1;
-        let client_host = StrBytes::from_static_str("/127.0.0.1");
-        Caller {
-            token: ReplyToken(self.asked),
-            version,
-            client_id: string("c"),
-            client_host,
-            rights: Rights::default(),
-        }
+        ReplyToken(self.asked)
     }
 
     /// Sends what a member of the classic protocol sends next.
     fn drive(&mut self, name: &str) {
         let Some(classic) = self.classics.get(name).filter(|classic| classic.waits.is_none()).cloned() else { return };
-        let version = if classic.stage == Stage::Out { 9 } else { 4 };
-        let caller = self.next_caller(version);
+        let token = self.next_token();
         if let Some(classic) = self.classics.get_mut(name) {
-            classic.waits = Some(caller.token);
+            classic.waits = Some(token);
         }
         let effects = match classic.stage {
             Stage::Out => {
@@ -157,7 +154,7 @@ impl Walk {
                     .with_member_id(classic.id)
                     .with_protocol_type(string("consumer"))
                     .with_protocols(vec![protocol.with_metadata(subscription_with("a+b", ""))]);
-                self.shard.join(&request, &caller, self.now)
+                self.shard.join(&request, &caller(token, 9), self.now)
             }
             Stage::Joined(assignments) => {
                 let request = SyncGroupRequest::default()
@@ -165,14 +162,14 @@ impl Walk {
                     .with_generation_id(classic.generation)
                     .with_member_id(classic.id)
                     .with_assignments(assignments);
-                self.shard.sync(&request, &caller, self.now)
+                self.shard.sync(&request, &caller(token, 4), self.now)
             }
             Stage::In => {
                 let request = HeartbeatRequest::default()
                     .with_group_id(group())
                     .with_generation_id(classic.generation)
                     .with_member_id(classic.id);
-                self.shard.heartbeat(&request, &caller, self.now)
+                self.shard.heartbeat(&request, &caller(token, 4), self.now)
             }
         };
         self.act(effects);

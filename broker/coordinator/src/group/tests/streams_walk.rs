@@ -216,7 +216,8 @@ impl Walk {
         self.asked += 1;
         let token = ReplyToken(self.asked);
         let client_host = StrBytes::from_static_str("/127.0.0.1");
-        let caller = Caller { token, version: 0, client_id: string("c"), client_host, rights: Rights::default() };
+        let caller =
+            Caller { token: token.into(), version: 0, client_id: string("c"), client_host, rights: Rights::default() };
         let effects = self.shard.streams_heartbeat(&request.with_group_id(group()), &caller, self.now);
         self.act(effects, false);
         token

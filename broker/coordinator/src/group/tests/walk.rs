@@ -79,13 +79,13 @@ impl Walk {
         (self.random >> 33) % end
     }
 
-    fn caller(&mut self) -> Caller {
+    fn caller<K>(&mut self) -> Caller<K> {
         self.asked += 1;
         let token = ReplyToken(self.asked);
         self.waiting.insert(token);
         let version = i16::try_from(self.below(10)).unwrap();
         Caller {
-            token,
+            token: token.into(),
             version,
             client_id: StrBytes::from_static_str("c"),
             client_host: StrBytes::from_static_str("/::1"),

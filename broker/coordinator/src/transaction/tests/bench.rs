@@ -235,12 +235,12 @@ impl Bench {
         match command.name.as_str() {
             "init" => {
                 let expected = command.get("producer").map(producer);
-                self.shard.init_producer_id(id, command.number("timeout", 60_000), expected, token, self.now)
+                self.shard.init_producer_id(id, command.number("timeout", 60_000), expected, token.into(), self.now)
             }
-            "add" => self.shard.add_partitions(id, of, &wanted, version, token, self.now),
-            "verify" => self.shard.verify_partitions(id, of, &wanted, token, self.now),
-            "commit" => self.shard.end(id, of, true, version, token, self.now),
-            "abort" => self.shard.end(id, of, false, version, token, self.now),
+            "add" => self.shard.add_partitions(id, of, &wanted, version, token.into(), self.now),
+            "verify" => self.shard.verify_partitions(id, of, &wanted, token.into(), self.now),
+            "commit" => self.shard.end(id, of, true, version, token.into(), self.now),
+            "abort" => self.shard.end(id, of, false, version, token.into(), self.now),
             other => panic!("{other:?} is no command"),
         }
     }

@@ -37,7 +37,7 @@ fn ids_are_refused_where_there_is_no_memory_for_them() {
     for number in 0..4 {
         shard.supply(ProducerId(number));
         let id = format!("{}{number}", "i".repeat(8_000));
-        let effects = shard.init_producer_id(&id, 1_000, None, ReplyToken(0), NOW);
+        let effects = shard.init_producer_id(&id, 1_000, None, ReplyToken(0).into(), NOW);
         answers.push(settle(&mut shard, effects));
     }
     let Response::Init(Ok(producer)) = answers[0] else { panic!("{answers:?}") };
@@ -46,10 +46,11 @@ fn ids_are_refused_where_there_is_no_memory_for_them() {
     let id = format!("{}0", "i".repeat(8_000));
     let partitions: Vec<TopicPartition> =
         (0..100).map(|index| TopicPartition { topic: StrBytes::from_static_str("t"), index }).collect();
-    let effects = shard.add_partitions(&id, producer, &partitions, TransactionVersion::V2, ReplyToken(0), NOW);
+    let effects = shard.add_partitions(&id, producer, &partitions, TransactionVersion::V2, ReplyToken(0).into(), NOW);
     assert_eq!(settle(&mut shard, effects), Response::Added(ErrorCode::CoordinatorNotAvailable));
     let before = memory.used_bytes(Kind::Transactions);
-    let effects = shard.add_partitions(&id, producer, &partitions[..1], TransactionVersion::V2, ReplyToken(0), NOW);
+    let effects =
+        shard.add_partitions(&id, producer, &partitions[..1], TransactionVersion::V2, ReplyToken(0).into(), NOW);
     assert_eq!(settle(&mut shard, effects), Response::Added(ErrorCode::None));
     assert!(memory.used_bytes(Kind::Transactions) > before);
     shard.unload();

@@ -149,7 +149,7 @@ impl Walk {
         let id = name(self.below(IDS));
         let token = self.ask(&id, Asked::Init { session: None });
         let timeout_ms = 1_000 + self.below(20_000) as i32;
-        self.shard.init_producer_id(&id, timeout_ms, None, token, self.now)
+        self.shard.init_producer_id(&id, timeout_ms, None, token.into(), self.now)
     }
 
     fn session(&mut self) -> Option<usize> {
@@ -162,7 +162,7 @@ impl Walk {
         let Some(session) = self.session() else { return Vec::new() };
         let (id, producer) = (self.sessions[session].id.clone(), self.sessions[session].producer);
         let token = self.ask(&id, Asked::Init { session: Some(session) });
-        self.shard.init_producer_id(&id, 10_000, Some(producer), token, self.now)
+        self.shard.init_producer_id(&id, 10_000, Some(producer), token.into(), self.now)
     }
 
     fn add(&mut self) -> Vec<Effect> {
@@ -173,9 +173,9 @@ impl Walk {
         let wanted = [TopicPartition { topic, index: self.below(3) as i32 }];
         let token = self.ask(&id, Asked::Other);
         if self.below(6) == 0 {
-            return self.shard.verify_partitions(&id, producer, &wanted, token, self.now);
+            return self.shard.verify_partitions(&id, producer, &wanted, token.into(), self.now);
         }
-        self.shard.add_partitions(&id, producer, &wanted, version, token, self.now)
+        self.shard.add_partitions(&id, producer, &wanted, version, token.into(), self.now)
     }
 
     fn end(&mut self) -> Vec<Effect> {
@@ -184,7 +184,7 @@ impl Walk {
         let Session { id, producer, version } = &self.sessions[session];
         let (id, producer, version) = (id.clone(), *producer, *version);
         let token = self.ask(&id, Asked::End { session, commit });
-        self.shard.end(&id, producer, commit, version, token, self.now)
+        self.shard.end(&id, producer, commit, version, token.into(), self.now)
     }
 
     fn tick(&mut self) -> Vec<Effect> {

@@ -6,7 +6,7 @@
 //! Version notes:
 //! - v9 the consumer protocol's errors, v10 topics by id (both KIP-848)
 
-use thalweg_coordinator::group::{Response, wire};
+use thalweg_coordinator::group::wire;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
@@ -51,8 +51,7 @@ async fn commit(context: &Context, asked: &OffsetCommitRequest) -> OffsetCommitR
     let asking =
         groups::ask(context, Operation::Read, &group, move |shard, caller, now| shard.commit(&request, caller, now));
     let stored = match asking.await {
-        Ok(Response::OffsetCommit(response)) => response,
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
+        Ok(response) => response,
         Err(code) => return wire::commit_error(asked, code),
     };
     merge(asked, stored, &refused)

@@ -6,7 +6,7 @@
 //! - v8 several groups (KIP-709)
 //! - v9 members of the consumer protocol, v10 topics by id (both KIP-848)
 
-use thalweg_coordinator::group::{Response, wire};
+use thalweg_coordinator::group::wire;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -38,11 +38,9 @@ pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> Off
             let answer = groups::ask(context, Operation::Describe, &id.0, move |shard, caller, now| {
                 shard.fetch(&wanted, stable, caller, now)
             });
-            match answer.await {
-                Ok(Response::OffsetFetch(answer)) => answer,
-                Ok(_) => unreachable!("the shard returned the wrong response type"),
-                Err(code) => OffsetFetchResponseGroup::default().with_group_id(id).with_error_code(code.code()),
-            }
+            answer.await.unwrap_or_else(|code| {
+                OffsetFetchResponseGroup::default().with_group_id(id).with_error_code(code.code())
+            })
         }
     });
     let mut answers = join_bounded(answers).await;

@@ -3,7 +3,6 @@
 //! Behaviour: the group's shard responds when the join phase completes. See
 //! `broker/coordinator/src/group/classic/join.rs`.
 
-use thalweg_coordinator::group::Response;
 use thalweg_coordinator::own;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
@@ -19,9 +18,5 @@ pub(crate) async fn handle(context: Context, request: JoinGroupRequest) -> JoinG
     let asked = groups::ask_and_wait(&context, Operation::Read, &group, move |shard, caller, now| {
         shard.join(&request, caller, now)
     });
-    match asked.await {
-        Ok(Response::JoinGroup(response)) => response,
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
-        Err(code) => JoinGroupResponse::default().with_error_code(code.code()).with_generation_id(-1),
-    }
+    asked.await.unwrap_or_else(|code| JoinGroupResponse::default().with_error_code(code.code()).with_generation_id(-1))
 }

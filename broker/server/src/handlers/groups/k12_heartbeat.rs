@@ -1,6 +1,5 @@
 //! Heartbeat
 
-use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
@@ -12,13 +11,8 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 4 };
 
 pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> HeartbeatResponse {
     let group = request.group_id.0.clone();
-    match groups::ask(&context, Operation::Read, &group, move |shard, caller, now| {
+    let asked = groups::ask(&context, Operation::Read, &group, move |shard, caller, now| {
         shard.heartbeat(&request, caller, now)
-    })
-    .await
-    {
-        Ok(Response::Heartbeat(response)) => response,
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
-        Err(code) => HeartbeatResponse::default().with_error_code(code.code()),
-    }
+    });
+    asked.await.unwrap_or_else(|code| HeartbeatResponse::default().with_error_code(code.code()))
 }

@@ -3,7 +3,6 @@
 //! Version notes:
 //! - v3 several members, by instance id (KIP-345)
 
-use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
@@ -15,11 +14,7 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
 pub(crate) async fn handle(context: Context, request: LeaveGroupRequest) -> LeaveGroupResponse {
     let group = request.group_id.0.clone();
-    match groups::ask(&context, Operation::Read, &group, move |shard, caller, now| shard.leave(&request, caller, now))
-        .await
-    {
-        Ok(Response::LeaveGroup(response)) => response,
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
-        Err(code) => LeaveGroupResponse::default().with_error_code(code.code()),
-    }
+    let asked =
+        groups::ask(&context, Operation::Read, &group, move |shard, caller, now| shard.leave(&request, caller, now));
+    asked.await.unwrap_or_else(|code| LeaveGroupResponse::default().with_error_code(code.code()))
 }

@@ -1,6 +1,5 @@
 //! SyncGroup
 
-use thalweg_coordinator::group::Response;
 use thalweg_coordinator::own;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
@@ -16,9 +15,5 @@ pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> SyncG
     let asked = groups::ask_and_wait(&context, Operation::Read, &group, move |shard, caller, now| {
         shard.sync(&request, caller, now)
     });
-    match asked.await {
-        Ok(Response::SyncGroup(response)) => response,
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
-        Err(code) => SyncGroupResponse::default().with_error_code(code.code()),
-    }
+    asked.await.unwrap_or_else(|code| SyncGroupResponse::default().with_error_code(code.code()))
 }

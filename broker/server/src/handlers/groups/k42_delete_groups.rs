@@ -1,6 +1,5 @@
 //! DeleteGroups
 
-use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -31,8 +30,7 @@ async fn delete(context: &Context, id: GroupId) -> Vec<DeletableGroupResult> {
     let wanted = id.clone();
     let asked = groups::tell(context, &id.0, move |shard, caller, now| shard.delete_groups(&[wanted], caller, now));
     let code = match asked.await {
-        Ok(Response::DeleteGroups(results)) => return results,
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
+        Ok(results) => return results,
         // No group can exist before `__consumer_offsets` does.
         Err(ErrorCode::CoordinatorNotAvailable) => ErrorCode::GroupIdNotFound,
         Err(code) => code,

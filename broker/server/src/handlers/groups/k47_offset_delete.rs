@@ -1,6 +1,5 @@
 //! OffsetDelete (KIP-496)
 
-use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
@@ -20,7 +19,7 @@ pub(crate) async fn handle(context: Context, mut request: OffsetDeleteRequest) -
     }
     let refused = take_refused(&context, &mut request);
     match groups::tell(&context, &group, move |shard, caller, now| shard.delete_offsets(&request, caller, now)).await {
-        Ok(Response::OffsetDelete(mut response)) => {
+        Ok(mut response) => {
             for topic in &mut response.topics {
                 let known = image.topic(topic.name.0.as_str());
                 for partition in topic.partitions.iter_mut().filter(|partition| partition.error_code == 0) {
@@ -35,7 +34,6 @@ pub(crate) async fn handle(context: Context, mut request: OffsetDeleteRequest) -
             }
             response
         }
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => OffsetDeleteResponse::default().with_error_code(code.code()),
     }
 }

@@ -6,7 +6,6 @@
 //! Version notes:
 //! - v1 regular expressions; members choose their ids themselves (KIP-1082)
 
-use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -31,11 +30,10 @@ pub(crate) async fn handle(context: Context, request: ConsumerGroupHeartbeatRequ
     let asked =
         groups::tell(&context, &group, move |shard, caller, now| shard.consumer_heartbeat(&request, caller, now));
     match asked.await {
-        Ok(Response::ConsumerHeartbeat(mut response)) => {
+        Ok(mut response) => {
             response.error_code = groups::heartbeat_code(&context.core, epoch, response.error_code);
             response
         }
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }
 }

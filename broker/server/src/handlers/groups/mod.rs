@@ -28,8 +28,8 @@ use std::pin::pin;
 
 use futures::channel::oneshot;
 use futures::future::{self, Either};
-use thalweg_coordinator::Now;
 use thalweg_coordinator::group::{Caller, Effect, GroupShard, OFFSETS_TOPIC, Response};
+use thalweg_coordinator::{Now, ReplyKind};
 use thalweg_model::metadata::features;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -79,9 +79,10 @@ pub fn shard_of(core: &Core, group: &str) -> Result<GroupId, ErrorCode> {
 }
 
 /// Authorizes the operation `needed` on the group, then runs `handle` on the group's shard.
-pub async fn ask<F>(context: &Context, needed: Operation, group: &str, handle: F) -> Result<Response, ErrorCode>
+pub async fn ask<K, F>(context: &Context, needed: Operation, group: &str, handle: F) -> Result<K::Body, ErrorCode>
 where
-    F: FnOnce(&mut GroupShard, &Caller, Now) -> Vec<Effect> + Send + 'static,
+    K: ReplyKind<Response = Response>,
+    F: FnOnce(&mut GroupShard, &Caller<K>, Now) -> Vec<Effect> + Send + 'static,
 {
     context.check_group(needed, group)?;
     tell(context, group, handle).await
@@ -89,14 +90,15 @@ where
 
 /// Like [`ask`], for a request that may wait for other members. The request's memory is released during the wait. Data
 /// that the group keeps counts as state memory.
-pub async fn ask_and_wait<F>(
+pub async fn ask_and_wait<K, F>(
     context: &Context,
     needed: Operation,
     group: &str,
     handle: F,
-) -> Result<Response, ErrorCode>
+) -> Result<K::Body, ErrorCode>
 where
-    F: FnOnce(&mut GroupShard, &Caller, Now) -> Vec<Effect> + Send + 'static,
+    K: ReplyKind<Response = Response>,
+    F: FnOnce(&mut GroupShard, &Caller<K>, Now) -> Vec<Effect> + Send + 'static,
 {
     if !context.memory.may_wait(&context.core.budgets.waiting, WAITING_MEMBER_BYTES) {
         return Err(ErrorCode::CoordinatorNotAvailable);
@@ -117,9 +119,10 @@ where
 }
 
 /// Like [`ask`], without authorization: for requests that are already authorized, and for the broker's own events.
-pub async fn tell<F>(context: &Context, group: &str, handle: F) -> Result<Response, ErrorCode>
+pub async fn tell<K, F>(context: &Context, group: &str, handle: F) -> Result<K::Body, ErrorCode>
 where
-    F: FnOnce(&mut GroupShard, &Caller, Now) -> Vec<Effect> + Send + 'static,
+    K: ReplyKind<Response = Response>,
+    F: FnOnce(&mut GroupShard, &Caller<K>, Now) -> Vec<Effect> + Send + 'static,
 {
     let shard = shard_of(&context.core, group)?;
     let (version, client_id) = (context.version, context.client_id.clone().unwrap_or_default());

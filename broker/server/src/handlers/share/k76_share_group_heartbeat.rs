@@ -6,7 +6,6 @@
 
 use std::collections::HashSet;
 
-use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -35,7 +34,7 @@ pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest
         return failed(code);
     }
     match groups::tell(&context, &group, move |shard, caller, now| shard.share_heartbeat(&request, caller, now)).await {
-        Ok(Response::ShareHeartbeat(mut beat)) => {
+        Ok(mut beat) => {
             beat.response.error_code = groups::heartbeat_code(&context.core, epoch, beat.response.error_code);
             let pending = share::begin(&context, &group, beat.begins, beat.added).await;
             // The member retries with its previous epoch, and receives the assignment then.
@@ -45,7 +44,6 @@ pub(crate) async fn handle(context: Context, request: ShareGroupHeartbeatRequest
                 beat.response
             }
         }
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }
 }

@@ -27,7 +27,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use thalweg_coordinator::Now;
-use thalweg_coordinator::group::{Caller, Effect, GroupShard, Response as GroupResponse};
+use thalweg_coordinator::group::{Caller, Effect, GroupShard, replies};
 use thalweg_coordinator::share::partition::Acknowledgement;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::metadata::features;
@@ -219,12 +219,11 @@ pub async fn note_begun(context: &Context, group: &StrBytes, partitions: Vec<Top
 
 async fn note<F>(context: &Context, group: &StrBytes, change: F)
 where
-    F: FnOnce(&mut GroupShard, &Caller, Now) -> Vec<Effect> + Send + 'static,
+    F: FnOnce(&mut GroupShard, &Caller<replies::ShareKept>, Now) -> Vec<Effect> + Send + 'static,
 {
     let code = match groups::tell(context, group, change).await {
-        Ok(GroupResponse::ShareKept(0)) => return,
-        Ok(GroupResponse::ShareKept(code)) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
+        Ok(0) => return,
+        Ok(code) => ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError),
         Err(code) => code,
     };
     tracing::debug!(group = &**group, %code, "cannot update a share group's initialized partitions");

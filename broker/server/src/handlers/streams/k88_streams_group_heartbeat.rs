@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_coordinator::group::{MissingTopic, Response, StatusCode, StreamsBeat};
+use thalweg_coordinator::group::{MissingTopic, StatusCode, StreamsBeat};
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::check_topic_name;
@@ -42,11 +42,10 @@ pub(crate) async fn handle(context: Context, request: StreamsGroupHeartbeatReque
     let asked =
         groups::tell(&context, &group, move |shard, caller, now| shard.streams_heartbeat(&request, caller, now));
     match asked.await {
-        Ok(Response::StreamsHeartbeat(mut beat)) => {
+        Ok(mut beat) => {
             beat.response.error_code = groups::heartbeat_code(&context.core, epoch, beat.response.error_code);
             with_topics(&context, *beat).await
         }
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
         Err(code) => failed(code),
     }
 }

@@ -3,7 +3,6 @@
 //! Behaviour: see `broker/coordinator/src/group/streams/topology/description.rs`. Returns UNSUPPORTED_VERSION while
 //! `streams.version` is 0.
 
-use thalweg_coordinator::group::Response;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
@@ -29,9 +28,5 @@ pub(crate) async fn handle(
     let told = groups::ask(&context, Operation::Read, &group, move |shard, caller, now| {
         shard.streams_description(request, caller, now)
     });
-    match told.await {
-        Ok(Response::StreamsDescription(response)) => response,
-        Ok(_) => unreachable!("the shard returned the wrong response type"),
-        Err(code) => failed(code),
-    }
+    told.await.unwrap_or_else(failed)
 }

@@ -11,7 +11,7 @@
 //! - v4 PRODUCER_FENCED, v5 transactions V2 (KIP-890)
 
 use futures::channel::oneshot;
-use thalweg_coordinator::transaction::{Effect, Producer, Response, State};
+use thalweg_coordinator::transaction::{Effect, Producer, State};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId as MessageProducerId};
@@ -81,14 +81,11 @@ async fn ask_coordinator(
         }
         effects
     });
-    let response = asked.await;
+    let result = asked.await.flatten();
     if let Ok(Some(producer)) = aborted.try_recv() {
-        let is_stored = matches!(response, Ok(Response::Init(Ok(_) | Err(ErrorCode::ConcurrentTransactions))));
+        let is_stored = matches!(result, Ok(_) | Err(ErrorCode::ConcurrentTransactions));
         let entry = Entry::new("transaction.abort", "transactional_id", &id).with("producer_id", producer.0);
         context.audit(if is_stored { entry } else { entry.result(ErrorCode::RequestTimedOut) });
     }
-    match response? {
-        Response::Init(result) => result,
-        _ => Err(ErrorCode::UnknownServerError),
-    }
+    result
 }

@@ -6,7 +6,7 @@
 //! - v2 PRODUCER_FENCED (KIP-588), v4 TRANSACTION_ABORTABLE
 //! - v5 transactions V2: the response has the producer id and epoch for the next transaction (KIP-890)
 
-use thalweg_coordinator::transaction::{Producer, Response, TransactionVersion};
+use thalweg_coordinator::transaction::{Producer, TransactionVersion};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as MessageProducerId};
@@ -48,15 +48,14 @@ async fn end(context: &Context, request: &EndTxnRequest) -> Result<Producer, Err
     let may_have_moved = !commit && version == TransactionVersion::V2 && context.core.image().has_had_links();
     match asked.await? {
         // A promotion has aborted its transaction. The coordinator fences it if another producer has taken its name.
-        Response::Ended(Err(ErrorCode::InvalidProducerIdMapping)) if may_have_moved => {
+        Err(ErrorCode::InvalidProducerIdMapping) if may_have_moved => {
             let (of, timeout_ms) =
                 (id.to_owned(), MOVED_TIMEOUT_MS.min(context.core.shared.config.transactions.timeout_ms_max));
             let asked = transaction_routes::ask_with_ids(&context.core, id, move |shard, token, now| {
                 shard.init_producer_id(&of, timeout_ms, Some(producer), token, now)
             });
-            if let Response::Init(result) = asked.await? { result } else { Err(ErrorCode::UnknownServerError) }
+            asked.await?
         }
-        Response::Ended(result) => result,
-        _ => Err(ErrorCode::UnknownServerError),
+        result => result,
     }
 }

@@ -9,7 +9,7 @@
 //! - v6 topics by id, and the same errors as OffsetCommit (KIP-1319)
 
 use thalweg_coordinator::Guard;
-use thalweg_coordinator::group::{Response, wire};
+use thalweg_coordinator::group::wire;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::txn_offset_commit_response::{
@@ -101,10 +101,7 @@ async fn store(context: &Context, request: TxnOffsetCommitRequest) -> Result<Txn
     let asked = groups::tell(context, &group, move |shard, caller, now| {
         shard.commit_in_transaction(&request, guard, caller, now)
     });
-    match asked.await? {
-        Response::TxnOffsetCommit(response) => Ok(response),
-        _ => unreachable!("the shard returned the wrong response type"),
-    }
+    asked.await
 }
 
 /// Verifies the commit with the transaction coordinator. Returns the guard, or `None` if no verification is needed.

@@ -67,14 +67,14 @@ impl GroupShard {
         self.cx.timers.cancel(&TimerKey { group: id.clone(), timer: GroupTimer::MemberJoin(after.id.clone()) });
         let reads_others = draft.group.epoch.epoch != epoch_before;
         if downgrades {
-            self.downgrade(id, opened, Completion::Reply(token, response));
+            self.downgrade(id, opened, Completion::Reply(token.with(response)));
             let (group, cx) = self.group_and_context(id);
             if let Some(group) = group.filter(|group| reads_others && group.is(GroupState::Stable)) {
                 // Other members still own partitions of this member's target.
                 group.prepare_rebalance(cx);
             }
         } else {
-            self.commit_draft(id, opened, token, response);
+            self.commit_draft(id, opened, token.with(response));
             self.schedule_session(id, &after.id, session_timeout_ms);
             self.schedule_member(id, GroupTimer::MemberSync(after.id.clone()), rebalance_timeout_ms);
         }

@@ -11,7 +11,9 @@ use std::rc::Rc;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
 use thalweg_protocol::messages::leave_group_response::MemberResponse;
-use thalweg_protocol::messages::{HeartbeatRequest, JoinGroupResponse, SyncGroupRequest, SyncGroupResponse};
+use thalweg_protocol::messages::{
+    HeartbeatRequest, JoinGroupResponse, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
+};
 
 use self::downgrade::version_of;
 use self::embedded::encode_assignment;
@@ -23,7 +25,7 @@ use super::member::{Member, MemberState, without_epochs};
 use crate::group::ErrorCode;
 use crate::group::caller::{Caller, own};
 use crate::group::classic::CONSUMER_PROTOCOL_TYPE;
-use crate::group::effect::Response;
+use crate::group::effect::replies;
 use crate::group::shard::GroupShard;
 use crate::group::timers::{GroupTimer, TimerKey};
 
@@ -33,7 +35,11 @@ impl GroupShard {
         self.group(id).is_some_and(|group| group.is_modern())
     }
 
-    pub(crate) fn sync_consumer(&mut self, request: &SyncGroupRequest, caller: &Caller) -> Result<(), ErrorCode> {
+    pub(crate) fn sync_consumer(
+        &mut self,
+        request: &SyncGroupRequest,
+        caller: &Caller<replies::SyncGroup>,
+    ) -> Result<(), ErrorCode> {
         let id = &request.group_id;
         let terms = self.terms(id);
         // Share and streams groups have no classic members.
@@ -56,7 +62,7 @@ impl GroupShard {
             .with_assignment(assignment);
         self.cx.timers.cancel(&TimerKey { group: own(id), timer: GroupTimer::MemberSync(member.id.clone()) });
         self.schedule_session(id, &member.id, session_timeout_ms);
-        self.cx.reply_behind_appends(caller.token, Response::SyncGroup(response));
+        self.cx.reply_behind_appends(caller.token.with(response));
         Ok(())
     }
 
@@ -83,8 +89,8 @@ impl GroupShard {
         &mut self,
         id: &str,
         leaving: &[MemberIdentity],
-        answer: impl FnOnce(Vec<MemberResponse>) -> Response,
-        caller: &Caller,
+        answer: impl FnOnce(Vec<MemberResponse>) -> LeaveGroupResponse,
+        caller: &Caller<replies::LeaveGroup>,
     ) -> Result<(), ErrorCode> {
         // Share and streams groups have no classic members.
         let group = self.consumer_group(id).map_err(|_| ErrorCode::UnknownMemberId)?;
@@ -110,7 +116,7 @@ impl GroupShard {
             self.cx.reply(caller.token, response);
             return Ok(());
         }
-        self.dismiss_members(id, &gone, Some((caller.token, response))).map_err(|refusal| refusal.code)
+        self.dismiss_members(id, &gone, Some(caller.token.with(response))).map_err(|refusal| refusal.code)
     }
 
     /// Gives the member its rebalance timeout to rejoin.
@@ -122,15 +128,13 @@ impl GroupShard {
 }
 
 /// A successful JoinGroup response. It names no leader, because the coordinator assigns.
-pub(crate) fn joined(member: &Member) -> Response {
+pub(crate) fn joined(member: &Member) -> JoinGroupResponse {
     let protocol = member.metadata.classic.as_deref().and_then(|classic| classic.protocols.first());
-    Response::JoinGroup(
-        JoinGroupResponse::default()
-            .with_member_id(member.id.clone())
-            .with_generation_id(member.current.epoch)
-            .with_protocol_type(Some(StrBytes::from_static_str(CONSUMER_PROTOCOL_TYPE)))
-            .with_protocol_name(Some(protocol.map(|protocol| protocol.name.clone()).unwrap_or_default())),
-    )
+    JoinGroupResponse::default()
+        .with_member_id(member.id.clone())
+        .with_generation_id(member.current.epoch)
+        .with_protocol_type(Some(StrBytes::from_static_str(CONSUMER_PROTOCOL_TYPE)))
+        .with_protocol_name(Some(protocol.map(|protocol| protocol.name.clone()).unwrap_or_default()))
 }
 
 /// The epoch that a member can reach by rejoining. While the assignment interval delays the next target, this is the

@@ -15,7 +15,7 @@ use super::Topology;
 use crate::group::ErrorCode;
 use crate::group::caller::Caller;
 use crate::group::consumer::Refusal;
-use crate::group::effect::{Effect, Response};
+use crate::group::effect::{Effect, replies};
 use crate::group::limits::TOPOLOGY_DESCRIPTION_SIZE_MAX_BYTES;
 use crate::group::shard::GroupShard;
 use crate::group::streams::group::StreamsGroup;
@@ -61,7 +61,7 @@ impl GroupShard {
     pub fn streams_description(
         &mut self,
         request: StreamsGroupTopologyDescriptionUpdateRequest,
-        caller: &Caller,
+        caller: &Caller<replies::StreamsDescription>,
         now: Now,
     ) -> Vec<Effect> {
         self.begin(now);
@@ -70,7 +70,7 @@ impl GroupShard {
             let response = StreamsGroupTopologyDescriptionUpdateResponse::default()
                 .with_error_code(refusal.code.code())
                 .with_error_message(Some(refusal.message()));
-            self.cx.reply(caller.token, Response::StreamsDescription(response));
+            self.cx.reply(caller.token, response);
         }
         self.take_stock(&group);
         self.finish()
@@ -79,7 +79,7 @@ impl GroupShard {
     fn try_streams_description(
         &mut self,
         request: StreamsGroupTopologyDescriptionUpdateRequest,
-        caller: &Caller,
+        caller: &Caller<replies::StreamsDescription>,
     ) -> Result<(), Refusal> {
         for (text, message) in
             [(&request.member_id, "MemberId can't be empty."), (&request.group_id.0, "GroupId can't be empty.")]
@@ -119,8 +119,8 @@ impl GroupShard {
             opened.draft.write(StreamsRecord::Topology(Some(topology.into())));
         }
         opened.draft.group.soft.asked = None;
-        let response = Response::StreamsDescription(StreamsGroupTopologyDescriptionUpdateResponse::default());
-        self.commit_streams(&id, opened, Some((caller.token, response)));
+        let response = StreamsGroupTopologyDescriptionUpdateResponse::default();
+        self.commit_streams(&id, opened, Some(caller.token.with(response)));
         Ok(())
     }
 }
