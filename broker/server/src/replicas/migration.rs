@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use thalweg_cluster::Stopping;
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{sleep, within};
 use thalweg_replica::replication::migration::{self, Action, CoreLoad, Event, Migration, Migrator, may_relieve};
@@ -29,8 +28,7 @@ pub(crate) async fn run_migrations(core: Core) {
     loop {
         sleep(interval).await;
         let Ok(loads) = on_all(&core, async |core| core.take_load()).await else { return };
-        // A node that loses a core must report that core's replicas to the controller, which needs this level.
-        let may_migrate = core.image().level >= ClusterLevel::FULL_NODES && !core.shared.is_leaving();
+        let may_migrate = !core.shared.is_leaving();
         if let Some(migration) = migrator.choose(&loads, may_migrate)
             && migrate(&core, &mut migrator, migration).await.is_err()
         {
