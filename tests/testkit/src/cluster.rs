@@ -32,7 +32,12 @@ impl Cluster {
 
     /// The same with no process running yet.
     pub fn prepare<const N: usize>(options: Options) -> Self {
-        let rpc: Vec<String> = free_ports::<N>().iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let rpc = free_ports::<N>().iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        Self::prepare_at(rpc, options)
+    }
+
+    /// Like [`Self::prepare`], with a node for each of these values of `thalweg.rpc.listener`.
+    pub fn prepare_at(rpc: Vec<String>, options: Options) -> Self {
         let bootstrap = rpc.join(",");
         let mut cluster = Self { nodes: Vec::new(), rpc: Vec::new(), options, bootstrap };
         rpc.into_iter().for_each(|address| cluster.add(address));

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::{Broker, Options, Program, Running, target_dir};
+use crate::{Broker, Cluster, Options, Program, Running, eventually, target_dir};
 
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(120);
 
@@ -109,5 +109,39 @@ impl Release {
         let ran = self.run_at(broker, line);
         assert_eq!(ran.code, Some(0), "{} `{line}`: {}", self.version, ran.stderr);
         ran.stdout
+    }
+
+    /// Repeats a line until it succeeds, and returns its output.
+    #[track_caller]
+    pub fn await_ok(&self, broker: &Broker, line: &str) -> String {
+        eventually(|| {
+            let ran = self.run_at(broker, line);
+            if ran.code == Some(0) { Ok(ran.stdout) } else { Err(format!("{} `{line}`: {ran:?}", self.version)) }
+        })
+    }
+
+    /// The error of a line that must exit with 1.
+    pub fn refusal(&self, broker: &Broker, line: &str) -> String {
+        let ran = self.run_at(broker, line);
+        assert_eq!(ran.code, Some(1), "{} `{line}`: {ran:?}", self.version);
+        ran.stderr
+    }
+
+    /// Runs `work` while the node `id` leads every partition, so that clients read that node's own replicas.
+    pub fn with_sole_leader<T>(&self, cluster: &Cluster, id: usize, work: impl FnOnce(&Broker) -> T) -> T {
+        let leader = cluster.get(id);
+        let others: Vec<usize> = (1..=cluster.nodes.len()).filter(|other| *other != id).collect();
+
+        self.await_ok(leader, "thalweg cluster health");
+        for other in &others {
+            self.await_ok(leader, &format!("thalweg node maintenance {other} on | grep 'leads nothing'"));
+        }
+
+        let result = work(leader);
+
+        for other in &others {
+            self.ok(leader, &format!("thalweg node maintenance {other} off"));
+        }
+        result
     }
 }
