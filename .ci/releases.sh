@@ -11,6 +11,7 @@ commits=(
   2f86bbde8127e6dc95a51a28166814e31415b251 # 0.1.0
   766b0a08cb08a691c171b3636510db26b449d7b4 # 0.2.0
   e52b822dcdd9003e06cfb8c593664ec5bb5cb05c # 0.3.0
+  49bcd1a0eb8a9abef82d5fd1ac44d228aa9d45fb # 0.4.0
 )
 
 # A release is built as its users built it: without today's Clippy, and with optimised C libraries.

@@ -1,18 +1,24 @@
-//! The released programs beside this checkout's: their data, a rolling upgrade, and scripts written for them.
+//! The released programs beside this checkout's: their data, both kinds of upgrade, links, and scripts written for them.
 //!
 //! These tests need the programs, in the folder that `THALWEG_RELEASES` names. Each release is a folder with
 //! `thalwegd` and `thalweg`, plain or as `.xz`. `.ci/full upgrades` builds them.
 
+mod all_at_once;
 mod data;
+mod links;
 mod moves;
 mod rolling;
 mod scripts;
 mod services;
 
-use std::fs::{self};
+use std::fs;
 use std::sync::OnceLock;
 
-use thalweg_testkit::{Broker, Ran, Release, repository};
+use thalweg_model::metadata::KnownLevels;
+use thalweg_testkit::{Broker, Cluster, Ran, Release, repository};
+
+/// The only release that forms a cluster and a link with this checkout.
+const PREVIOUS_VERSION: &str = "0.4.0";
 
 fn releases() -> &'static [Release] {
     static RELEASES: OnceLock<Vec<Release>> = OnceLock::new();
@@ -29,6 +35,28 @@ fn releases() -> &'static [Release] {
     releases
 }
 
+fn is_previous(release: &Release) -> bool {
+    release.version == PREVIOUS_VERSION
+}
+
+fn previous_release() -> &'static Release {
+    let previous = releases().iter().find(|release| is_previous(release));
+    previous.unwrap_or_else(|| panic!("THALWEG_RELEASES lacks the programs of {PREVIOUS_VERSION}"))
+}
+
+/// The releases before the previous one.
+fn older_releases() -> impl Iterator<Item = &'static Release> {
+    releases().iter().filter(|release| !release.is_at_least(PREVIOUS_VERSION))
+}
+
+fn for_each_release_with_services(test: impl Fn(&Release)) {
+    for_each_release(|release| {
+        if release.has_services() {
+            test(release);
+        }
+    });
+}
+
 fn for_each_release(test: impl Fn(&Release)) {
     for release in releases() {
         eprintln!("release {}", release.version);
@@ -40,4 +68,18 @@ fn for_each_release(test: impl Fn(&Release)) {
 fn upgrade(node: &mut Broker) {
     node.options_mut().program = None;
     node.restart();
+}
+
+/// Starts all nodes of a stopped cluster with this checkout's program.
+fn upgrade_all(cluster: &mut Cluster) {
+    for node in &mut cluster.nodes {
+        node.options_mut().program = None;
+        node.spawn();
+    }
+    cluster.await_ready();
+}
+
+/// The line that a node logs when the upgrade is complete.
+fn newest_level_line() -> String {
+    format!("the cluster is at level {}", KnownLevels::OURS.newest)
 }

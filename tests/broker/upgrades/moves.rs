@@ -1,12 +1,11 @@
-//! A cluster that a release has placed and balanced stays as it is during a rolling upgrade, and after it.
+//! A cluster that a release has placed and balanced stays as it is during an upgrade, and after it.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use thalweg_model::metadata::KnownLevels;
 use thalweg_testkit::{Broker, Cluster, Options, eventually};
 
-use super::{Release, releases, upgrade};
+use super::{Release, is_previous, newest_level_line, releases, upgrade, upgrade_all};
 
 /// The partitions and the replication factor of each topic.
 const TOPICS: [(usize, usize); 7] = [(1, 3), (1, 3), (2, 2), (3, 3), (5, 1), (12, 2), (16, 3)];
@@ -67,14 +66,20 @@ fn upgrades_in_place(release: &Release) {
     assert!(before.len() >= TOPICS.iter().map(|(partitions, factor)| partitions * factor).sum());
     let log_starts: Vec<usize> = cluster.nodes.iter().map(|node| node.log().len()).collect();
 
-    for id in 1..=cluster.nodes.len() {
-        let node = cluster.node(id);
-        node.stop();
+    for node in &mut cluster.nodes {
         node.options_mut().properties.push(("thalweg.migration.interval.ms".to_owned(), "200".to_owned()));
-        upgrade(node);
-        await_balance(&cluster);
     }
-    cluster.get(1).await_log(&format!("the cluster is at level {}", KnownLevels::OURS.newest));
+    if is_previous(release) {
+        for id in 1..=cluster.nodes.len() {
+            cluster.node(id).stop();
+            upgrade(cluster.node(id));
+            await_balance(&cluster);
+        }
+    } else {
+        cluster.nodes.iter_mut().for_each(Broker::stop);
+        upgrade_all(&mut cluster);
+    }
+    cluster.get(1).await_log(&newest_level_line());
     await_balance(&cluster);
 
     let mut moves = Moves::default();

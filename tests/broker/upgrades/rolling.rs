@@ -1,12 +1,12 @@
-//! Three nodes of each release are upgraded as docs/operations/upgrades.md says, while `thalweg-bench verify` writes and
-//! reads.
+//! Three nodes of the previous release are upgraded as docs/operations/upgrades.md says, while `thalweg-bench verify`
+//! writes and reads.
 
 use serde_json::{Value, json};
-use thalweg_model::metadata::KnownLevels;
 use thalweg_testkit::{Cluster, Verifier};
 
-use super::{Release, for_each_release, upgrade};
+use super::{Release, newest_level_line, previous_release, upgrade};
 use crate::cluster::client::create_topic;
+use crate::links::becomes;
 use crate::metrics::page::eventually;
 
 /// The text of `cluster health`, once it exits with 0 and further records have arrived.
@@ -28,36 +28,38 @@ fn versions(cluster: &Cluster, asked: usize) -> Value {
 #[test]
 #[ignore = "long form: .ci/full upgrades"]
 fn a_rolling_upgrade_loses_no_record_and_shows_its_progress() {
-    for_each_release(|release| {
-        let (old, new) = (&release.version, env!("CARGO_PKG_VERSION"));
-        let mut cluster = Cluster::start::<3>(release.options().cores(1));
-        create_topic(&cluster.bootstrap(), "verified", 6, 3);
-        let verifier = Verifier::start(&cluster.bootstrap(), "verified");
-        assert!(!await_health(&cluster).contains("versions differ"));
-        for node in 1..=3 {
-            cluster.node(node).stop();
-            upgrade(cluster.node(node));
-            let health = await_health(&cluster);
-            assert_eq!(health.contains("versions differ"), node < 3 && old != new, "{health}");
-            if node == 1 {
-                // Nodes before 0.3.0 do not know this setting. They must pass it on.
-                Release::current().ok(cluster.get(1), "thalweg topic alter verified --set thalweg.write.caching=true");
-            }
-            if node == 1 && !release.has_services() {
-                let create = format!("link create early --from {} --topics .*", cluster.get(2).bootstrap());
-                let refusal = thalweg_testkit::try_operate(cluster.get(1).bootstrap(), &create).unwrap_err();
-                assert!(refusal.contains("older release"), "{refusal}");
-            }
-            let expected = json!([1, 2, 3].map(|other| if other <= node { new } else { old }));
-            for asked in [1, 3] {
-                eventually(|| Some(versions(&cluster, asked)).filter(|it| *it == expected).ok_or(health.clone()));
-            }
+    let release = previous_release();
+    let old = release.version.as_str();
+    let new = env!("CARGO_PKG_VERSION");
+
+    let mut cluster = Cluster::start::<3>(release.options().cores(1));
+    create_topic(&cluster.bootstrap(), "verified", 6, 3);
+    let verifier = Verifier::start(&cluster.bootstrap(), "verified");
+    assert!(!await_health(&cluster).contains("versions differ"));
+
+    for node in 1..=3 {
+        let is_raised = cluster.nodes.iter().any(|node| node.log().contains(&newest_level_line()));
+        assert!(!is_raised, "the level rose before node {node} was upgraded");
+
+        cluster.node(node).stop();
+        upgrade(cluster.node(node));
+        let health = await_health(&cluster);
+        assert_eq!(health.contains("versions differ"), node < 3, "{health}");
+
+        // The last node gets this change while it still runs the release.
+        if node == 1 {
+            Release::current().ok(cluster.get(1), "thalweg topic alter verified --set thalweg.write.caching=true");
         }
-        let level = format!("the cluster is at level {}", KnownLevels::OURS.newest);
-        cluster.nodes.iter().for_each(|node| node.await_log(&level));
-        let topic = Release::current().ok(cluster.get(3), "thalweg topic describe verified");
-        assert!(topic.contains("thalweg.write.caching"), "{topic}");
-        await_health(&cluster);
-        verifier.verdict();
-    });
+
+        let expected = json!([1, 2, 3].map(|other| if other <= node { new } else { old }));
+        for asked in [1, 3] {
+            becomes(expected.clone(), || versions(&cluster, asked));
+        }
+    }
+
+    cluster.nodes.iter().for_each(|node| node.await_log(&newest_level_line()));
+    let topic = Release::current().ok(cluster.get(3), "thalweg topic describe verified");
+    assert!(topic.contains("thalweg.write.caching"), "{topic}");
+    await_health(&cluster);
+    verifier.verdict();
 }

@@ -5,7 +5,14 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use thalweg_testkit::{Broker, eventually, scratch_dir};
 
-use super::{Ran, Release, for_each_release, releases};
+use super::{Ran, Release, for_each_release, is_previous, releases};
+
+/// Deprecated metrics that 0.5.0 removed. Its changelog names their successors.
+const REMOVED_METRICS: [&str; 3] = [
+    "thalweg_throttled_milliseconds_total",
+    "thalweg_compaction_milliseconds_total",
+    "thalweg_compaction_max_dirty_percent",
+];
 
 /// A line of `script.txt`.
 struct Step {
@@ -40,7 +47,10 @@ fn play(script: &Release, commands: &Release, server: &Release, metrics: &BTreeS
     let options = options.property("super.users", "User:ANONYMOUS");
     let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let broker = Broker::start(options.property("authorizer.class.name", authorizer));
-    let source = script.has_services().then(|| Broker::start(script.options().cores(1)));
+
+    // An older release forms no link with this checkout.
+    let of_source = if is_previous(script) { script } else { server };
+    let source = script.has_services().then(|| Broker::start(of_source.options().cores(1)));
 
     let mut results = Vec::new();
     for Step { code, line, .. } in steps(script) {
@@ -94,6 +104,7 @@ fn metric_names(broker: &Broker) -> BTreeSet<String> {
     page.lines()
         .filter(|line| !line.starts_with('#'))
         .filter_map(|line| line.split(['{', ' ']).next())
+        .filter(|name| !REMOVED_METRICS.contains(name))
         .map(str::to_owned)
         .collect()
 }
@@ -120,7 +131,14 @@ fn compare_scripts(release: &Release) {
     let current = Release::current();
     let before = play(release, release, release, &BTreeSet::new());
     assert!(!before.metrics.is_empty(), "the release has no metrics");
-    for (commands, server) in [(&current, &current), (release, &current), (&current, release)] {
+
+    // Only the previous release's programs are used together with this checkout's.
+    let mut pairs = vec![(&current, &current)];
+    if is_previous(release) {
+        pairs.extend([(release, &current), (&current, release)]);
+    }
+
+    for (commands, server) in pairs {
         let now = play(release, commands, server, &before.metrics);
         for ((step, expected), found) in steps.iter().zip(&before.results).zip(now.results) {
             let what = format!("thalweg {}, thalwegd {}: {}", commands.version, server.version, step.line);

@@ -1,8 +1,8 @@
-//! A release's schemas, remote store, backups and links go on after an upgrade.
+//! A release's schemas, remote store and backups go on after an upgrade.
 
 use thalweg_testkit::{Broker, Cluster, eventually, scratch_dir};
 
-use super::{Release, for_each_release, upgrade};
+use super::{Release, for_each_release_with_services, previous_release, upgrade};
 use crate::links::becomes;
 use crate::remote::{NO_CUTS, stored};
 
@@ -24,14 +24,6 @@ const READS: [&str; 5] = [
     "thalweg consume tiered -n 16 --json | sha256sum",
     "thalweg group reset-offsets billing --all-topics --to-current --export",
 ];
-
-fn for_each_release_with_services(test: impl Fn(&Release)) {
-    for_each_release(|release| {
-        if release.has_services() {
-            test(release);
-        }
-    });
-}
 
 fn read(broker: &Broker) -> [String; READS.len()] {
     READS.map(|line| Release::current().ok(broker, line))
@@ -80,133 +72,71 @@ fn schemas_tiered_records_and_backups_open_whole() {
 #[test]
 #[ignore = "long form: .ci/full upgrades"]
 fn backups_go_on_during_a_rolling_upgrade() {
-    for_each_release_with_services(|release| {
-        let store = scratch_dir();
-        let current = Release::current();
-        let options = || release.options_with_services(store.path()).cores(1);
-        let mut cluster = Cluster::start::<3>(options().property("default.replication.factor", 3));
-        release.ok(cluster.get(1), "thalweg topic create clicks -p 3 -c remote.storage.enable=true");
-
-        for node in 1..=3 {
-            cluster.node(node).stop();
-            upgrade(cluster.node(node));
-            eventually(|| thalweg_testkit::try_operate(&cluster.bootstrap(), "cluster health"));
-            for partition in 0..3 {
-                current
-                    .ok(cluster.get(node), &format!("echo {node}{partition} | thalweg produce clicks -p {partition}"));
-            }
-
-            let name = format!("upgraded-{node}");
-            current.ok(cluster.get(node), &format!("thalweg backup create {name} && thalweg backup verify {name}"));
-            if node == 2 {
-                let older = Broker::start(options().settings(&[NO_CUTS]));
-                release.ok(&older, &format!("thalweg cluster restore --backup {name}"));
-            }
-        }
-
-        for node in 1..=3 {
-            current.ok(cluster.get(1), &format!("thalweg topic restore clicks --backup upgraded-{node} --as c{node}"));
-            let restored = current.ok(cluster.get(1), &format!("thalweg consume c{node} -e"));
-            assert_eq!(restored.lines().count(), 3 * node, "{restored}");
-        }
-    });
-}
-
-#[test]
-#[ignore = "long form: .ci/full upgrades"]
-fn the_newest_cuts_stay_until_every_node_is_upgraded_and_wants_none() {
-    for_each_release_with_services(|release| {
-        let store = scratch_dir();
-        let count_cuts = || stored(store.path(), "cuts").len();
-        let mut cluster = Cluster::start::<3>(release.options_with_services(store.path()).cores(1));
-        release.ok(cluster.get(1), "thalweg topic create clicks -r 3 && thalweg backup create before");
-
-        let expiry = [NO_CUTS, "thalweg.remote.cut.retention.ms=0", "remote.log.manager.task.interval.ms=500"];
-        let upgrade_without_cuts = |node: &mut Broker| {
-            *node.options_mut() = node.options_mut().clone().settings(&expiry);
-            node.options_mut().program = None;
-            node.spawn();
-        };
-        // Each backup takes a cut, so only a collection brings their number back to two.
-        let assert_two_stay = |node: &Broker, backup: &str| {
-            Release::current().ok(node, &format!("thalweg backup create {backup}"));
-            eventually(|| if count_cuts() > 2 { Err("no cut expires".to_owned()) } else { Ok(()) });
-            assert!(count_cuts() >= 2);
-        };
-
-        for node in &mut cluster.nodes {
-            node.stop();
-        }
-        cluster.nodes[..2].iter_mut().for_each(upgrade_without_cuts);
-        eventually(|| thalweg_testkit::try_operate(cluster.get(1).bootstrap(), "topic create late -r 2"));
-        assert_two_stay(cluster.get(1), "without-node-3");
-
-        cluster.node(3).restart();
-        eventually(|| thalweg_testkit::try_operate(&cluster.bootstrap(), "cluster health"));
-        assert_two_stay(cluster.get(1), "with-node-3");
-        assert_two_stay(cluster.get(1), "with-node-3-again");
-
-        cluster.node(3).stop();
-        upgrade_without_cuts(cluster.node(3));
-        becomes(0, count_cuts);
-    });
-}
-
-/// Writes the numbers up to `last` at the source, and waits until the standby has exactly those.
-fn assert_mirrors(source: &Broker, standby: &Broker, last: usize) {
+    let release = previous_release();
+    let store = scratch_dir();
     let current = Release::current();
-    current.ok(source, &format!("seq {} {last} | thalweg produce clicks", last - 9));
-    let expected = current.ok(source, &format!("seq {last}"));
-    eventually(|| {
-        let ran = current.run_at(standby, "thalweg consume clicks -e");
-        if ran.stdout == expected { Ok(()) } else { Err(format!("{ran:?}")) }
-    });
+    let options = || release.options_with_services(store.path()).cores(1);
+    let mut cluster = Cluster::start::<3>(options().property("default.replication.factor", 3));
+    release.ok(cluster.get(1), "thalweg topic create clicks -p 3 -c remote.storage.enable=true");
+
+    for node in 1..=3 {
+        cluster.node(node).stop();
+        upgrade(cluster.node(node));
+        eventually(|| thalweg_testkit::try_operate(&cluster.bootstrap(), "cluster health"));
+        for partition in 0..3 {
+            current.ok(cluster.get(node), &format!("echo {node}{partition} | thalweg produce clicks -p {partition}"));
+        }
+
+        let name = format!("upgraded-{node}");
+        current.ok(cluster.get(node), &format!("thalweg backup create {name} && thalweg backup verify {name}"));
+        if node == 2 {
+            let older = Broker::start(options().settings(&[NO_CUTS]));
+            release.ok(&older, &format!("thalweg cluster restore --backup {name}"));
+        }
+    }
+
+    for node in 1..=3 {
+        current.ok(cluster.get(1), &format!("thalweg topic restore clicks --backup upgraded-{node} --as c{node}"));
+        let restored = current.ok(cluster.get(1), &format!("thalweg consume c{node} -e"));
+        assert_eq!(restored.lines().count(), 3 * node, "{restored}");
+    }
 }
 
 #[test]
 #[ignore = "long form: .ci/full upgrades"]
-fn a_link_goes_on_whichever_site_is_upgraded_first() {
-    for_each_release_with_services(|release| {
-        for order in [[0, 1], [1, 0]] {
-            let mut sites = [(); 2].map(|()| Broker::start(release.options().cores(1)));
-            let [source, standby] = &sites;
-            release.ok(source, "thalweg topic create clicks");
-            release.ok(standby, &format!("thalweg link create east --from {} --topics clicks", source.bootstrap()));
-            assert_mirrors(source, standby, 10);
+fn the_newest_cuts_stay_until_every_node_of_either_release_wants_none() {
+    let release = previous_release();
+    let store = scratch_dir();
+    let count_cuts = || stored(store.path(), "cuts").len();
+    let mut cluster = Cluster::start::<3>(release.options_with_services(store.path()).cores(1));
+    release.ok(cluster.get(1), "thalweg topic create clicks -r 3 && thalweg backup create before");
 
-            for (site, last) in order.into_iter().zip([20, 30]) {
-                sites[site].stop();
-                upgrade(&mut sites[site]);
-                let [source, standby] = &sites;
-                assert_mirrors(source, standby, last);
-            }
+    let expiry = [NO_CUTS, "thalweg.remote.cut.retention.ms=0", "remote.log.manager.task.interval.ms=500"];
+    let upgrade_without_cuts = |node: &mut Broker| {
+        *node.options_mut() = node.options_mut().clone().settings(&expiry);
+        node.options_mut().program = None;
+        node.spawn();
+    };
+    // Each backup takes a cut, so only a collection brings their number back to two.
+    let assert_two_stay = |node: &Broker, backup: &str| {
+        Release::current().ok(node, &format!("thalweg backup create {backup}"));
+        eventually(|| if count_cuts() > 2 { Err("no cut expires".to_owned()) } else { Ok(()) });
+        assert!(count_cuts() >= 2);
+    };
 
-            let [_, standby] = &sites;
-            Release::current().ok(standby, "thalweg link promote east");
-            assert_mirrors(standby, standby, 40);
-        }
-    });
-}
+    for node in &mut cluster.nodes {
+        node.stop();
+    }
+    cluster.nodes[..2].iter_mut().for_each(upgrade_without_cuts);
+    eventually(|| thalweg_testkit::try_operate(cluster.get(1).bootstrap(), "topic create late -r 2"));
+    assert_two_stay(cluster.get(1), "without-node-3");
 
-#[test]
-#[ignore = "long form: .ci/full upgrades"]
-fn sites_of_different_releases_switch_in_both_directions() {
-    for_each_release_with_services(|release| {
-        let current = Release::current();
-        for [of_source, of_standby] in [[release, &current], [&current, release]] {
-            let [source, standby] = &[of_source, of_standby].map(|it| Broker::start(it.options().cores(1)));
-            of_source.ok(source, "thalweg topic create clicks");
-            of_standby.ok(standby, &format!("thalweg link create east --from {} --topics clicks", source.bootstrap()));
-            assert_mirrors(source, standby, 10);
+    cluster.node(3).restart();
+    eventually(|| thalweg_testkit::try_operate(&cluster.bootstrap(), "cluster health"));
+    assert_two_stay(cluster.get(1), "with-node-3");
+    assert_two_stay(cluster.get(1), "with-node-3-again");
 
-            let has_cut = r#"thalweg link status east --json | grep -E '"cut_age_ms": *[0-9]'"#;
-            of_standby.ok(standby, &format!("until {has_cut}; do sleep 0.2; done"));
-            current.ok(standby, "thalweg link failover east");
-            of_standby.ok(standby, "thalweg link failback east");
-            assert_mirrors(standby, source, 20);
-
-            current.ok(source, "until thalweg link promote east; do sleep 0.2; done");
-            assert_mirrors(source, source, 30);
-        }
-    });
+    cluster.node(3).stop();
+    upgrade_without_cuts(cluster.node(3));
+    becomes(0, count_cuts);
 }
