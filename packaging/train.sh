@@ -15,22 +15,29 @@ command -v "$profdata" > /dev/null || { echo "$profdata is missing: name it in L
 # The counters live in a mapped file, because `compare` kills its brokers. Such a file has no room for profiles of values.
 # Symbols depend on Cargo's profile and on the features of all programs, so only flags may differ from the final build.
 flags='-Cprofile-generate -Cllvm-args=-runtime-counter-relocation -Cllvm-args=-disable-vp -Cdebuginfo=0'
-RUSTFLAGS="${RUSTFLAGS:-} $flags" cargo build --manifest-path "$(dirname "$0")/../Cargo.toml" --locked --profile dist \
-  --target-dir "$target" --target "$triple"
+build() {
+  RUSTFLAGS="${RUSTFLAGS:-} $flags" cargo build --manifest-path "$(dirname "$0")/../Cargo.toml" --locked --profile dist \
+    --target-dir "$target" --target "$triple" "$@"
+}
+build
+build --package thalweg-goals
+programs=$target/$triple/dist
 
 work=$(mktemp --directory "$target/training-XXXXXX")
 trap 'rm -rf "$work"' EXIT
 export LLVM_PROFILE_FILE=$work/%m%c.profraw
 
+# train COMMAND…
 train() {
-  "$target/$triple/dist/thalweg-bench" compare --scale quick --quiet 0 --work "$work" --out "$work/out" "$@" > /dev/null
+  "$@" --scale quick --quiet 0 --work "$work" --out "$work/out" > /dev/null
   rm -r "$work/out"
 }
 
-train --systems thalweg --memory-mib 0 --headline 1k,batches,scattered,lz4,zstd,transactions,shares
+train "$programs/thalweg-bench" compare --systems thalweg --memory-mib 0 --headline 1k,batches,scattered,lz4,zstd,transactions,shares
 # Each small request counts once, and each byte of a large one. So they run longer.
-train --systems thalweg,thalweg-cached --memory-mib 0 --measure 8 --headline clients,commits
-train --systems thalweg tail catch-up tls cluster registry console proxy
+train "$programs/thalweg-bench" compare --systems thalweg,thalweg-cached --memory-mib 0 --measure 8 --headline clients,commits
+train "$programs/thalweg-bench" compare --systems thalweg tail catch-up tls cluster
+train "$programs/thalweg-goals" --systems thalweg registry console proxy
 
 # Without --sparse, functions that have not run would be optimised for size.
 "$profdata" merge --sparse --output "$profile" "$work"/*.profraw

@@ -1,4 +1,4 @@
-//! `thalweg-bench compare` with a real broker: startup, saved results and cleanup.
+//! `thalweg-bench compare` and `thalweg-goals` with a real broker: startup, saved results and cleanup.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
@@ -30,9 +30,18 @@ impl Run {
         self.dir.path().join(name)
     }
 
+    /// Starts `thalweg-bench compare`.
     fn start(&self, thalwegd: &Path, args: &[&str]) -> Child {
-        let mut command = Command::new(Program::Bench.path());
-        command.args(["compare", "--systems", "thalweg", "--scale", "quick", "--quiet", "0"]);
+        self.spawn(Command::new(Program::Bench.path()).arg("compare"), thalwegd, args)
+    }
+
+    fn start_goals(&self, args: &[&str]) -> Child {
+        assert_eq!(Program::Bench.path().parent(), Program::Goals.path().parent());
+        self.spawn(&mut Command::new(Program::Goals.path()), Program::Broker.path(), args)
+    }
+
+    fn spawn(&self, command: &mut Command, thalwegd: &Path, args: &[&str]) -> Child {
+        command.args(["--systems", "thalweg", "--scale", "quick", "--quiet", "0"]);
         command.arg("--thalwegd").arg(thalwegd);
         command.arg("--out").arg(self.path("out")).arg("--work").arg(self.dir.path());
         command.env("PATH", format!("{}:{}", stores().display(), std::env::var("PATH").unwrap()));
@@ -116,7 +125,7 @@ fn phases_are_measured_saved_and_tabulated() {
 #[ignore = "long form: .ci/full slow"]
 fn the_registry_is_measured() {
     let run = Run::new();
-    let done = wait(run.start(Program::Broker.path(), &["registry", "--measure", "1"]));
+    let done = wait(run.start_goals(&["registry", "--measure", "1"]));
     assert!(done.status.success(), "{}", text(&done.stderr));
     let rows = run.rows("registry");
     let figures =
@@ -134,7 +143,7 @@ fn the_registry_is_measured() {
 fn a_link_is_measured() {
     assert_eq!(Program::CommandLine.path().parent(), Program::Broker.path().parent());
     let run = Run::new();
-    let done = wait(run.start(Program::Broker.path(), &["link", "--measure", "1"]));
+    let done = wait(run.start_goals(&["link", "--measure", "1"]));
     assert!(done.status.success(), "{}", text(&done.stderr));
     let rows = run.rows("link");
     assert_eq!(rows.len(), 4, "{}", text(&done.stderr));
@@ -152,7 +161,7 @@ fn the_remote_store_is_measured() {
     }
     assert_eq!(Program::CommandLine.path().parent(), Program::Broker.path().parent());
     let run = Run::new();
-    let done = wait(run.start(Program::Broker.path(), &["remote", "--measure", "1"]));
+    let done = wait(run.start_goals(&["remote", "--measure", "1"]));
     assert!(done.status.success(), "{}", text(&done.stderr));
     let rows = run.rows("remote");
     assert_eq!(rows.len(), 4, "{}", text(&done.stderr));
@@ -167,7 +176,7 @@ fn the_remote_store_is_measured() {
 #[ignore = "long form: .ci/full slow"]
 fn the_console_is_measured() {
     let run = Run::new();
-    let done = wait(run.start(Program::Broker.path(), &["console", "--measure", "1"]));
+    let done = wait(run.start_goals(&["console", "--measure", "1"]));
     assert!(done.status.success(), "{}", text(&done.stderr));
     let rows = run.rows("console");
     assert_eq!(rows.len(), 21, "{}", text(&done.stderr));
@@ -183,7 +192,7 @@ fn the_console_is_measured() {
 #[ignore = "long form: .ci/full slow"]
 fn the_proxy_is_measured() {
     let run = Run::new();
-    let done = wait(run.start(Program::Broker.path(), &["proxy", "--measure", "1"]));
+    let done = wait(run.start_goals(&["proxy", "--measure", "1"]));
     assert!(done.status.success(), "{}", text(&done.stderr));
     let rows: [_; 4] = run.rows("proxy").try_into().unwrap();
     for (row, figure) in rows.iter().zip(["requests_per_cpu_s", "mb_per_cpu_s", "mb_per_cpu_s", "http_p50_us"]) {
@@ -195,7 +204,7 @@ fn the_proxy_is_measured() {
 #[test]
 fn costs_are_measured_at_two_sizes() {
     let run = Run::new();
-    let done = wait(run.start(Program::Broker.path(), &["scale", "--grow", "unreplicated"]));
+    let done = wait(run.start_goals(&["scale", "--grow", "unreplicated"]));
     assert!(done.status.success(), "{}", text(&done.stderr));
 
     let [smaller, larger] = run.rows("scale").try_into().unwrap();
@@ -209,7 +218,7 @@ fn costs_are_measured_at_two_sizes() {
 fn goals_are_measured_on_one_broker_and_summarised() {
     let run = Run::new();
     let args = ["--goals", "p99,first-read,sessions", "--reps", "2", "--measure", "1", "--first-read-mb", "2"];
-    let done = wait(run.start(Program::Broker.path(), &args));
+    let done = wait(run.start_goals(&args));
     let (out, err) = (text(&done.stdout), text(&done.stderr));
     assert!(done.status.success(), "{err}");
     for goal in ["1k", "p99", "first-read", "sessions"] {
@@ -280,7 +289,7 @@ fn invalid_arguments_are_refused_before_anything_starts() {
         assert!(!done.status.success() && err.contains(message), "{args:?}: {err}");
     };
     refused(&["nonsense"], "nonsense");
-    refused(&["tail", "--goals"], "cannot be used with");
+    refused(&["tail", "--headline"], "cannot be used with");
     refused(&["--cores", "x"], "0-3,6");
     refused(&["--cores", "1000"], "core 1000");
     refused(&["--systems", "thalweg", "--thalwegd", "/nowhere/thalwegd"], "cargo build --profile dist");

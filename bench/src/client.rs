@@ -30,7 +30,7 @@ pub(crate) struct Target {
 
 /// The security settings of all connections. The default is plain TCP.
 #[derive(clap::Args, Clone, PartialEq, Debug, Default)]
-pub(crate) struct Access {
+pub struct Access {
     /// A client properties file with TLS and SASL settings, as for `thalweg`
     #[arg(long, value_name = "FILE", value_parser = load)]
     command_config: Option<ConfigFile>,
@@ -54,7 +54,7 @@ fn load(path: &str) -> thalweg_client::Result<ConfigFile> {
 
 impl Access {
     /// Connects to `host:port`. `timeout` also limits every later read and write.
-    pub(crate) fn open(&self, peer: &str, timeout: Duration) -> Result<Connection> {
+    pub fn open(&self, peer: &str, timeout: Duration) -> Result<Connection> {
         Ok(self.connector().open(peer, timeout)?)
     }
 
@@ -69,17 +69,17 @@ pub(crate) fn frame<Q: Request>(request: &Q, version: i16, correlation_id: i32) 
 }
 
 /// The version for Produce requests that name their topics and have no transaction.
-pub(crate) fn produce_version(connection: &mut Connection) -> Result<i16> {
+pub fn produce_version(connection: &mut Connection) -> Result<i16> {
     Ok(connection.versions()?.pick(ApiKey::Produce, PRODUCE_VERSIONS)?)
 }
 
 /// Fetches the brokers, and the topic if one is named.
-pub(crate) fn metadata(connection: &mut Connection, topic: Option<&str>) -> Result<MetadataResponse> {
+pub fn metadata(connection: &mut Connection, topic: Option<&str>) -> Result<MetadataResponse> {
     Ok(connection.call_within(&thalweg_client::metadata::request(Some(topic.as_slice())), METADATA_VERSIONS)?)
 }
 
 /// The topic's partition count and its leader's `host:port`. Fails unless one broker leads all partitions.
-pub(crate) fn single_leader(answer: &MetadataResponse) -> Result<(i32, String)> {
+pub fn single_leader(answer: &MetadataResponse) -> Result<(i32, String)> {
     let topic = answer.topics.first().context("the broker's response omits the topic")?;
     check("the topic", topic.error_code)?;
     let leader = topic.partitions.first().context("the topic has no partitions")?.leader_id;

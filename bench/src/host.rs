@@ -40,7 +40,7 @@ pub(crate) fn seconds(ticks: u64) -> f64 {
 }
 
 /// The Unix time in seconds.
-pub(crate) fn now_s() -> f64 {
+pub fn now_s() -> f64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0.0, |time| time.as_secs_f64())
 }
 

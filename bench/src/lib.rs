@@ -1,18 +1,23 @@
 //! `thalweg-bench`: measures the device, the host, and any broker that speaks Kafka's protocol.
 //!
 //! **Invariant:** never links the broker: it must be able to drive any Kafka.
+//!
+//! Apart from [`main`], an item is public only if `thalweg-goals` (`bench/goals`) needs it. That program adds its
+//! measurements to the harness in [`compare`], and describes their loads with [`load::scenario`].
 
-mod client;
-mod compare;
+#![warn(missing_docs)]
+
+pub mod client;
+pub mod compare;
 mod groups;
-mod host;
+pub mod host;
 mod latency;
-mod load;
+pub mod load;
 mod merge;
 mod probe;
 mod ready;
 mod report;
-mod result;
+pub mod result;
 mod shares;
 mod stalls;
 mod summary;

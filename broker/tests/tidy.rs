@@ -45,6 +45,7 @@ const CRATES: &[(&str, &str)] = &[
     ("tools/base", "admin client messages protocol schema storage text"),
     ("tools", "admin client host messages protocol schema text tools-base version"),
     ("bench", "client host protocol version"),
+    ("bench/goals", "bench client protocol"),
     ("tests/testkit", "client protocol"),
 ];
 
@@ -59,7 +60,7 @@ const OWN_TESTS: &[&str] = &[
     "tests/simulation/src",
     "tools/tests",
 ];
-const OUTSIDE_TESTS: &[&str] = &["tests/broker", "tests/cli", "tests/schemas"];
+const OUTSIDE_TESTS: &[&str] = &["bench/goals/tests", "tests/broker", "tests/cli", "tests/schemas"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
@@ -248,6 +249,7 @@ fn the_links_and_source_paths_of_the_docs_exist() {
         "bench/FEATURES.md",
         "bench/README.md",
         "bench/RESULTS.md",
+        "bench/goals/README.md",
         "ansible/README.md",
         "packaging/README.md",
         "monitoring/README.md",
@@ -345,7 +347,7 @@ fn the_merge_checks_run_each_test_program_that_cargo_test_leaves_out() {
     let script = read(".ci/run");
     let selected: Vec<_> = script.split("--test ").skip(1).filter_map(|rest| rest.split_whitespace().next()).collect();
 
-    for manifest in ["tests/Cargo.toml", "tests/testkit/service/Cargo.toml"] {
+    for manifest in ["bench/goals/Cargo.toml", "tests/Cargo.toml", "tests/testkit/service/Cargo.toml"] {
         for target in read(manifest).split("[[test]]").skip(1) {
             let name = target.split('"').nth(1).unwrap();
             assert!(selected.contains(&name), ".ci/run lacks `--test {name}`");
@@ -354,13 +356,17 @@ fn the_merge_checks_run_each_test_program_that_cargo_test_leaves_out() {
 }
 
 #[test]
-fn cargo_test_runs_the_unit_tests_of_every_crate() {
+fn a_suite_runs_the_unit_tests_of_every_crate() {
     let workspace = read("Cargo.toml");
     let default_members = workspace.split("default-members = [").nth(1).unwrap().split(']').next().unwrap();
 
     for &(folder, _) in CRATES {
         let is_member = default_members.contains(&format!("\"{folder}\""));
-        let is_tested = is_member && !read(&format!("{folder}/Cargo.toml")).contains("\ntest = false");
+        let manifest = read(&format!("{folder}/Cargo.toml"));
+        let package = manifest.split("\nname = ").nth(1).unwrap().split('"').nth(1).unwrap();
+        let is_in_merge_checks =
+            read(".ci/run").split("--bin ").skip(1).any(|rest| rest.split_whitespace().next() == Some(package));
+        let is_tested = (is_member || is_in_merge_checks) && !manifest.contains("\ntest = false");
         for (name, text) in sources(&format!("{folder}/src")) {
             assert!(is_tested || !text.contains("#[test]"), "no suite runs the tests of {name}");
         }

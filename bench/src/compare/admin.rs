@@ -1,30 +1,42 @@
-//! Requests outside a load: deleting topics, changing a setting, writing one record.
+//! Requests outside a load: creating and deleting topics, changing a setting, writing one record.
 
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, bail, ensure};
-use thalweg_client::coordinator::retry_while_moving;
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::metadata::address;
 use thalweg_client::offsets::{Moment, list_offsets};
 use thalweg_client::{Connection, check, text, topic_name};
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::{
-    DeleteTopicsRequest, GroupId, IncrementalAlterConfigsRequest, OffsetCommitRequest, ProduceRequest,
-    incremental_alter_configs_request as alter,
+    DeleteTopicsRequest, IncrementalAlterConfigsRequest, ProduceRequest, incremental_alter_configs_request as alter,
 };
 use thalweg_protocol::records::BatchBuilder;
 
 use super::interrupt::Interrupt;
-use crate::client::{Access, metadata, produce_version};
+use crate::client::{Access, Target, metadata, produce_version};
+use crate::topic;
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// Kafka's config resource type for topics.
 const TOPIC: i8 = 2;
 /// The pause between attempts to write a record.
 const RETRY: Duration = Duration::from_millis(2);
+
+/// Creates a topic with these `key=value` settings, and waits until the metadata names a leader of every partition.
+pub fn create_topic(
+    bootstrap: &str,
+    topic: &str,
+    partitions: u64,
+    replication: i16,
+    config: Vec<String>,
+    limit: Duration,
+) -> Result<()> {
+    let target = Target { bootstrap: bootstrap.to_owned(), topic: topic.to_owned(), access: Access::default() };
+    let partitions = i32::try_from(partitions)?;
+    topic::create(&topic::Args { target, partitions, replication, config, seconds: limit.as_secs() }).map(drop)
+}
 
 pub(super) fn delete_topics(bootstrap: &str, topics: &[String]) -> Result<()> {
     let names = topics.iter().map(|topic| topic_name(topic));
@@ -39,7 +51,8 @@ pub(super) fn brokers(bootstrap: &str) -> Result<Vec<String>> {
     Ok(answer.brokers.iter().map(address).collect())
 }
 
-pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &str) -> Result<()> {
+/// Sets one setting of a topic.
+pub fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &str) -> Result<()> {
     let config = alter::AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
     let resource = alter::AlterConfigsResource::default()
         .with_resource_type(TOPIC)
@@ -52,7 +65,7 @@ pub(super) fn set_topic_config(bootstrap: &str, topic: &str, key: &str, value: &
 }
 
 /// The number of records ever written to a topic, or `None` unless this broker leads all its partitions.
-pub(super) fn records(bootstrap: &str, topic: &str, partitions: u64) -> Result<Option<i64>> {
+pub fn records(bootstrap: &str, topic: &str, partitions: u64) -> Result<Option<i64>> {
     let ends = end_offsets(bootstrap, topic, partitions)?;
     Ok((ends.len() as u64 == partitions).then(|| ends.iter().sum()))
 }
@@ -67,7 +80,7 @@ fn end_offsets(bootstrap: &str, topic: &str, partitions: u64) -> Result<Vec<i64>
 }
 
 /// Waits until each partition of a topic is served by one of the brokers.
-pub(super) fn await_led(
+pub fn await_led(
     brokers: &[String],
     topic: &str,
     partitions: u64,
@@ -94,7 +107,7 @@ pub(super) fn await_led(
 }
 
 /// Retries until partition 0 of the topic acknowledges a record.
-pub(super) fn await_acknowledged(bootstrap: &str, topic: &str, limit: Duration, interrupt: &Interrupt) -> Result<()> {
+pub fn await_acknowledged(bootstrap: &str, topic: &str, limit: Duration, interrupt: &Interrupt) -> Result<()> {
     let deadline = Instant::now() + limit;
     loop {
         interrupt.check()?;
@@ -113,14 +126,15 @@ fn write_one(bootstrap: &str, topic: &str) -> Result<()> {
 }
 
 /// Writes one record of 100 B with acks=all.
-pub(super) fn write_to(connection: &mut Connection, topic: &str, partition: i32) -> Result<()> {
+pub fn write_to(connection: &mut Connection, topic: &str, partition: i32) -> Result<()> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;
     let mut batch = BatchBuilder::new();
     batch.push(TimestampMs(i64::try_from(now.as_millis())?), None, Some(&[7; 100]), &[])?;
     write_batch(connection, topic, partition, batch)
 }
 
-pub(super) fn write_batch(connection: &mut Connection, topic: &str, partition: i32, batch: BatchBuilder) -> Result<()> {
+/// Writes one batch with acks=all.
+pub fn write_batch(connection: &mut Connection, topic: &str, partition: i32, batch: BatchBuilder) -> Result<()> {
     let partition = PartitionProduceData::default().with_index(partition).with_records(Some(batch.build()?.freeze()));
     let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![partition]);
     let request = ProduceRequest::default().with_acks(-1).with_timeout_ms(30_000).with_topic_data(vec![data]);
@@ -131,22 +145,4 @@ pub(super) fn write_batch(connection: &mut Connection, topic: &str, partition: i
         Some(partition) => Ok(check("a record", partition.error_code)?),
         None => bail!("the broker's response has no partition"),
     }
-}
-
-/// Commits offset 0 of each partition, on a connection to the group's coordinator.
-pub(super) fn commit_start(coordinator: &mut Connection, group: &str, topic: &str, partitions: i32) -> Result<()> {
-    let offsets = (0..partitions).map(|index| OffsetCommitRequestPartition::default().with_partition_index(index));
-    let topic = OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(offsets.collect());
-    let request = OffsetCommitRequest::default()
-        .with_group_id(GroupId(text(group)))
-        .with_generation_id_or_member_epoch(-1)
-        .with_topics(vec![topic]);
-
-    let (code, ()) = retry_while_moving(LIMIT, || {
-        // Later versions have ids instead of names.
-        let answer = coordinator.call_within(&request, 2..=9)?;
-        let codes = answer.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
-        Ok((codes.max().unwrap_or(0), ()))
-    })?;
-    Ok(check("a commit", code)?)
 }

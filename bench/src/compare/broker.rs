@@ -15,12 +15,14 @@ use crate::ready::await_ready;
 const READY_LIMIT: Duration = Duration::from_secs(300);
 const STOP_LIMIT: Duration = Duration::from_secs(90);
 
-pub(super) struct Broker {
-    pub(super) bootstrap: String,
+/// A broker that the comparison has started, or one of `--address`.
+pub struct Broker {
+    /// The `host:port` of its listener without TLS.
+    pub bootstrap: String,
     /// The last start's duration, from before the fork to readiness.
     pub(super) ready_ms: f64,
     /// The time of the last start, in Unix seconds.
-    pub(super) started_s: f64,
+    pub started_s: f64,
     started: Option<Started>,
     /// The process id of an `--address` broker.
     external_pid: Option<u32>,
@@ -34,11 +36,7 @@ struct Started {
 
 impl Broker {
     /// Starts all brokers before it waits for any, because a cluster needs a quorum to become ready.
-    pub(super) fn start_together(
-        launches: Vec<Launch>,
-        programs: &Programs,
-        interrupt: &Interrupt,
-    ) -> Result<Vec<Self>> {
+    pub fn start_together(launches: Vec<Launch>, programs: &Programs, interrupt: &Interrupt) -> Result<Vec<Self>> {
         let begun: Vec<_> = launches.iter().map(|launch| spawn(launch, programs, interrupt)).collect::<Result<_>>()?;
         let serve = |(launch, (mut process, started_s)): (Launch, (Process, f64))| {
             let ready_ms = await_readiness(&launch, &mut process, started_s, interrupt)?;
@@ -60,20 +58,23 @@ impl Broker {
         self.started.as_ref()?.launch.tls_bootstrap()
     }
 
-    pub(super) fn admin_address(&self) -> Option<String> {
+    /// The `host:port` of a started Thalweg's admin listener.
+    pub fn admin_address(&self) -> Option<String> {
         Some(self.started.as_ref()?.launch.admin_address())
     }
 
-    pub(super) fn service_address(&self) -> Option<String> {
+    /// The `host:port` of the registry, console or proxy, if the broker serves one.
+    pub fn service_address(&self) -> Option<String> {
         self.started.as_ref()?.launch.service_address()
     }
 
-    pub(super) fn dir(&self) -> Option<&Path> {
+    /// The directory with a started broker's data and log.
+    pub fn dir(&self) -> Option<&Path> {
         self.started.as_ref().map(|started| started.launch.dir.as_path())
     }
 
     /// Fails if the process has exited.
-    pub(super) fn check(&mut self) -> Result<()> {
+    pub fn check(&mut self) -> Result<()> {
         let Some(started) = &mut self.started else { return Ok(()) };
         if !started.process.alive() {
             bail!("{}", started.process.exit_report());
@@ -90,7 +91,7 @@ impl Broker {
     }
 
     /// Sends SIGKILL.
-    pub(super) fn kill(&mut self) -> Result<()> {
+    pub fn kill(&mut self) -> Result<()> {
         self.started.as_mut().map_or(Ok(()), |started| started.process.kill())
     }
 

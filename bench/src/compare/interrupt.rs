@@ -7,8 +7,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
+/// Whether SIGINT, SIGTERM or SIGHUP has arrived.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Interrupt(Arc<AtomicBool>);
+pub struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
     /// From now on, these signals set the flag instead of ending the process.
@@ -24,14 +25,16 @@ impl Interrupt {
         self.0.load(Ordering::Relaxed)
     }
 
-    pub(super) fn check(&self) -> Result<()> {
+    /// Fails after an interrupt.
+    pub fn check(&self) -> Result<()> {
         if self.is_raised() {
             bail!("interrupted");
         }
         Ok(())
     }
 
-    pub(super) fn sleep(&self, time: Duration) -> Result<()> {
+    /// Sleeps for this time, and fails early after an interrupt.
+    pub fn sleep(&self, time: Duration) -> Result<()> {
         const STEP: Duration = Duration::from_millis(50);
         let deadline = std::time::Instant::now() + time;
         loop {

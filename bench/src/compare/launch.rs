@@ -32,7 +32,8 @@ const JVM: [&str; 6] = [
     "-Djava.awt.headless=true",
 ];
 const SERVER_LOG: &str = include_str!("../../kafka/log4j2-server.properties");
-pub(super) const TOOLS_LOG: &str = include_str!("../../kafka/log4j2-tools.properties");
+/// The logging configuration of Kafka's tools.
+pub const TOOLS_LOG: &str = include_str!("../../kafka/log4j2-tools.properties");
 /// Any 16 bytes in base64 will do.
 const CLUSTER_ID: &str = "dGhhbHdlZy1iZW5jaC0wMA";
 const FORMAT_LIMIT: Duration = Duration::from_secs(120);
@@ -42,13 +43,15 @@ const DELETE_DELAY: (&str, &str) = ("log.segment.delete.delay.ms", "200");
 
 /// A phase's requirements of its brokers.
 #[derive(Clone)]
-pub(super) struct Setup {
+pub struct Setup {
     /// Names the setup in the warm-up's table.
     pub(super) description: &'static str,
-    pub(super) nodes: u16,
+    /// The number of brokers.
+    pub nodes: u16,
     /// The number of data directories of each Thalweg node.
-    pub(super) drives: u32,
-    pub(super) settings: Vec<(&'static str, &'static str)>,
+    pub drives: u32,
+    /// The brokers' settings. Those of the system override them.
+    pub settings: Vec<(&'static str, &'static str)>,
     /// The broker's CPUs; by default, those of the comparison.
     pub(super) broker_cores: Option<Vec<usize>>,
     /// The load's CPUs; by default, those of the comparison.
@@ -61,11 +64,12 @@ pub(super) struct Setup {
     /// Thalweg serves its `registry`, `console` or `proxy`. That excludes TLS, whose port it takes.
     pub(super) service: Option<&'static str>,
     /// Thalweg takes that port for a listener that it advertises at this address, where a proxy delays the traffic.
-    pub(super) far: Option<String>,
+    pub far: Option<String>,
 }
 
 impl Setup {
-    pub(super) const fn single(description: &'static str) -> Self {
+    /// One broker with its defaults.
+    pub const fn single(description: &'static str) -> Self {
         Self {
             description,
             nodes: 1,
@@ -79,6 +83,11 @@ impl Setup {
             service: None,
             far: None,
         }
+    }
+
+    /// One Thalweg that serves its `registry`, `console` or `proxy`.
+    pub fn with_service(description: &'static str, service: &'static str) -> Self {
+        Self { service: Some(service), ..Self::single(description) }
     }
 }
 
@@ -100,7 +109,7 @@ impl Member {
 }
 
 /// A broker's directory, ports and settings. A restart reuses them.
-pub(super) struct Launch {
+pub struct Launch {
     pub(super) kind: Kind,
     pub(super) dir: PathBuf,
     ports: Ports,
@@ -125,7 +134,8 @@ fn settings_of(system: &System, setup: &Setup) -> Vec<(String, String)> {
 }
 
 impl Launch {
-    pub(super) fn new(kind: Kind, system: &System, dir: &Path, setup: &Setup) -> Result<Self> {
+    /// Creates the directory of a single broker, and chooses its ports.
+    pub fn new(kind: Kind, system: &System, dir: &Path, setup: &Setup) -> Result<Self> {
         let ports = free_ports(1)?.into_iter().next().context("no ports are assigned to the broker")?;
         Self::at(kind, system, dir, ports, setup)
     }
@@ -186,7 +196,7 @@ impl Launch {
     }
 
     /// The address for the proxy of [`Setup::far`].
-    pub(super) fn far_address(&self) -> String {
+    pub fn far_address(&self) -> String {
         let [.., port] = self.ports;
         format!("127.0.0.1:{port}")
     }
@@ -314,7 +324,8 @@ share.coordinator.state.topic.min.isr=1
     }
 }
 
-pub(super) fn java(libs: &Path, heap: &str, log_config: &Path) -> Command {
+/// A JVM with the flags of Kafka's scripts, and the jars in `libs`.
+pub fn java(libs: &Path, heap: &str, log_config: &Path) -> Command {
     let mut java = Command::new("java");
     java.arg(format!("-Xmx{heap}")).args(JVM);
     java.arg(format!("-Dlog4j2.configurationFile={}", log_config.display()));
@@ -331,7 +342,8 @@ pub(super) fn tool(programs: &Programs, dir: &Path, class: &str) -> Result<Comma
     Ok(java)
 }
 
-pub(super) fn free_ports(wanted: usize) -> Result<Vec<Ports>> {
+/// Finds this many sets of four free ports on loopback.
+pub fn free_ports(wanted: usize) -> Result<Vec<Ports>> {
     let count = PORTS.end - PORTS.start;
     // Concurrent runs start their search at different ports.
     let first = u16::try_from(std::process::id().wrapping_mul(31) % u32::from(count))?;

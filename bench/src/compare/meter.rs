@@ -1,13 +1,11 @@
 //! Samples CPU time, memory and other activity on the host during a load.
 
-use std::collections::HashMap;
-use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow};
 use thalweg_protocol::lean::LeanSort as _;
 
 use super::interrupt::Interrupt;
@@ -17,45 +15,22 @@ use crate::host::{allowed_cores, now_s, pin_thread_to, seconds, used_ticks};
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// A process's CPU seconds: user and system time of all threads.
-pub(super) fn cpu_s(pid: u32) -> Option<f64> {
+pub fn cpu_s(pid: u32) -> Option<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     used_ticks(&stat).map(seconds)
 }
 
-/// The CPU time of each running thread of these processes, to the nanosecond.
-pub(super) fn thread_times(pids: &[u32]) -> Result<HashMap<OsString, Duration>> {
-    let mut times = HashMap::new();
-    for pid in pids {
-        for thread in std::fs::read_dir(format!("/proc/{pid}/task")).context("a broker has ended")?.flatten() {
-            let stat = std::fs::read_to_string(thread.path().join("schedstat")).unwrap_or_default();
-            let time = stat.split(' ').next().and_then(|time_ns| time_ns.parse().ok()).map(Duration::from_nanos);
-            times.extend(time.map(|time| (thread.file_name(), time)));
-        }
-    }
-    ensure!(!times.is_empty(), "the kernel has no /proc/PID/schedstat");
-    Ok(times)
-}
-
-pub(super) fn rss_mib(pid: u32) -> Option<f64> {
+/// A process's resident memory.
+pub fn rss_mib(pid: u32) -> Option<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     let kib: f64 = line.trim().trim_end_matches(" kB").parse().ok()?;
     Some(kib / 1024.0)
 }
 
-/// The sum of a figure over a process and its running children, such as a broker's decoders.
-pub(super) fn with_children(pid: u32, figure: fn(u32) -> Option<f64>) -> Option<f64> {
-    let parent_line = format!("\nPPid:\t{pid}\n");
-    let is_child = |other: &u32| {
-        std::fs::read_to_string(format!("/proc/{other}/status")).is_ok_and(|status| status.contains(&parent_line))
-    };
-    let all = std::fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    Some(figure(pid)? + all.filter(is_child).filter_map(figure).sum::<f64>())
-}
-
 /// The CPUs of the comparison.
 #[derive(Clone, Debug)]
-pub(super) struct Cores(pub(super) Vec<usize>);
+pub struct Cores(pub Vec<usize>);
 
 impl Cores {
     /// The busy seconds of these cores: all but idle time and I/O wait.
@@ -192,7 +167,7 @@ fn take(brokers: &[u32], load: u32, observers: &[u32], cores: &Cores, last: Samp
 }
 
 /// The sum over all brokers; `None` if one has exited.
-pub(super) fn sum(brokers: &[u32], of: impl Fn(u32) -> Option<f64>) -> Option<f64> {
+pub fn sum(brokers: &[u32], of: impl Fn(u32) -> Option<f64>) -> Option<f64> {
     brokers.iter().map(|pid| of(*pid)).sum()
 }
 

@@ -15,7 +15,8 @@ const POLL: Duration = Duration::from_millis(5);
 /// The number of log lines in an error message.
 const END_LINES: usize = 20;
 
-pub(super) struct Process {
+/// A child process, which is killed on drop.
+pub struct Process {
     child: Child,
     what: String,
     /// The file with its stderr.
@@ -24,7 +25,7 @@ pub(super) struct Process {
 
 impl Process {
     /// Appends the process's stdout and stderr to `log`.
-    pub(super) fn start(command: &mut Command, what: &str, log: &Path) -> Result<Self> {
+    pub fn start(command: &mut Command, what: &str, log: &Path) -> Result<Self> {
         let file = File::options()
             .create(true)
             .append(true)
@@ -44,11 +45,13 @@ impl Process {
         Ok(Self { child, what: what.to_owned(), log: log.to_owned() })
     }
 
-    pub(super) fn pid(&self) -> u32 {
+    /// Its process id.
+    pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    pub(super) fn alive(&mut self) -> bool {
+    /// Whether it still runs.
+    pub fn alive(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
     }
 
@@ -78,7 +81,7 @@ impl Process {
     }
 
     /// The exit status and the end of the log.
-    pub(super) fn exit_report(&mut self) -> String {
+    pub fn exit_report(&mut self) -> String {
         let shutdown = match self.child.try_wait() {
             Ok(Some(status)) => format!("ended ({status})"),
             _ => "runs".to_owned(),
@@ -161,13 +164,7 @@ impl Tool {
 }
 
 /// Runs a program, and returns its output. A non-zero exit is an error.
-pub(super) fn output(
-    command: &mut Command,
-    what: &str,
-    dir: &Path,
-    limit: Duration,
-    interrupt: &Interrupt,
-) -> Result<String> {
+pub fn output(command: &mut Command, what: &str, dir: &Path, limit: Duration, interrupt: &Interrupt) -> Result<String> {
     match Tool::start(command, what, dir)?.finish(limit, || interrupt.check())? {
         (text, None) => Ok(text),
         (_, Some(failure)) => bail!("{failure}"),

@@ -10,14 +10,15 @@ use super::interrupt::Interrupt;
 use super::process::output;
 
 const POM: &str = include_str!("../../kafka/pom.xml");
-const MIRROR_MAKER_POM: &str = include_str!("../../kafka/mirror-maker.xml");
 const FETCH_LIMIT: Duration = Duration::from_secs(900);
 
-pub(super) struct Programs {
-    pub(super) bench: PathBuf,
+/// The paths of the programs that a comparison runs.
+pub struct Programs {
+    /// `thalweg-bench`, which generates the loads.
+    pub bench: PathBuf,
     pub(super) thalwegd: PathBuf,
     /// Kafka's jars.
-    pub(super) libs: PathBuf,
+    pub libs: PathBuf,
 }
 
 /// Cargo's target directory if this program is in one; otherwise `thalweg-bench` in the working directory.
@@ -30,7 +31,8 @@ pub(super) fn target_dir() -> Result<PathBuf> {
     }
 }
 
-fn fetch(what: &str, pom: &str, libs: &Path, out: &Path, interrupt: &Interrupt) -> Result<()> {
+/// Downloads the jars that a Maven `pom` lists into `libs`. Maven's own files go to `out`.
+pub fn fetch(what: &str, pom: &str, libs: &Path, out: &Path, interrupt: &Interrupt) -> Result<()> {
     eprintln!("fetching {what} into {}", libs.display());
     let file = out.join("pom.xml");
     std::fs::write(&file, pom)?;
@@ -43,18 +45,25 @@ fn fetch(what: &str, pom: &str, libs: &Path, out: &Path, interrupt: &Interrupt) 
 }
 
 impl Programs {
-    pub(super) fn find(thalwegd: Option<&Path>, libs: Option<&Path>) -> Result<Self> {
-        let bench = std::env::current_exe()?;
-        let run_monitored = bench.with_file_name("thalwegd");
+    pub(super) fn find(bench: &Path, thalwegd: Option<&Path>, libs: Option<&Path>) -> Result<Self> {
+        let neighbour = bench.with_file_name("thalwegd");
         let target = target_dir()?;
         Ok(Self {
-            thalwegd: thalwegd.map_or(run_monitored, Path::to_owned),
+            thalwegd: thalwegd.map_or(neighbour, Path::to_owned),
             libs: libs.map_or_else(|| target.join("kafka/libs"), Path::to_owned),
-            bench,
+            bench: bench.to_owned(),
         })
     }
 
-    pub(super) fn require_thalweg(&self) -> Result<()> {
+    pub(super) fn require_generator(&self) -> Result<()> {
+        if !self.bench.is_file() {
+            bail!("{} does not exist: build it with `cargo build --profile dist`", self.bench.display());
+        }
+        Ok(())
+    }
+
+    /// Fails unless `thalwegd` exists.
+    pub fn require_thalweg(&self) -> Result<()> {
         if !self.thalwegd.is_file() {
             bail!(
                 "{} does not exist: build it with `cargo build --profile dist`, or set --thalwegd",
@@ -82,15 +91,6 @@ impl Programs {
             bail!("Maven downloaded no Kafka jar into {}", self.libs.display());
         }
         Ok(())
-    }
-
-    /// The directory of MirrorMaker's jars, which are downloaded if they are missing.
-    pub(super) fn mirror_maker(&self, out: &Path, interrupt: &Interrupt) -> Result<PathBuf> {
-        let libs = self.libs.with_file_name("mirror-maker");
-        if !libs.is_dir() {
-            fetch("MirrorMaker 2", MIRROR_MAKER_POM, &libs, out, interrupt)?;
-        }
-        Ok(libs)
     }
 
     /// The name of Kafka's jar, such as `kafka_2.13-4.4.0`.

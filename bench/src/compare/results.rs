@@ -8,15 +8,15 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 /// Figures by name, in the order of their columns.
-pub(super) type Metrics = Vec<(String, f64)>;
+pub type Metrics = Vec<(String, f64)>;
 
 /// A measurement that is not yet a row: the description of its load, and its figures.
-pub(super) type Case = (String, Metrics);
+pub type Case = (String, Metrics);
 
 /// A row's side in a ratio.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Side {
+pub enum Side {
     /// The numerator.
     Ours,
     /// The denominator.
@@ -25,37 +25,51 @@ pub(super) enum Side {
 
 /// One repetition of one case on one system.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub(super) struct Row {
-    pub(super) phase: String,
-    pub(super) case: String,
-    pub(super) system: String,
-    pub(super) side: Side,
-    pub(super) rep: u32,
+pub struct Row {
+    /// The name of the measurement.
+    pub phase: String,
+    /// The description of the load. The rows of one phase and case form a table.
+    pub case: String,
+    /// The label of the table's line.
+    pub system: String,
+    /// Its side in the ratios.
+    pub side: Side,
+    /// The repetition, from 1.
+    pub rep: u32,
+    /// The figures.
     #[serde(with = "in_order")]
-    pub(super) metrics: Metrics,
+    pub metrics: Metrics,
 }
 
+/// A line of `results.jsonl`.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub(super) enum Line {
+pub enum Line {
     /// A line of the report's header: host, versions and options.
     About {
+        /// The line in markdown.
         text: String,
     },
+    /// A measurement.
     Row(Row),
     /// A failed or skipped measurement, with the reason.
     Missing {
+        /// The name of the measurement.
         phase: String,
+        /// The name of the system.
         system: String,
+        /// The repetition, from 1.
         rep: u32,
+        /// The reason. Tables show its first line.
         why: String,
     },
 }
 
 /// The file of raw lines.
-pub(super) struct Results {
+pub struct Results {
     file: File,
-    pub(super) lines: Vec<Line>,
+    /// The lines so far.
+    pub lines: Vec<Line>,
 }
 
 impl Results {
@@ -82,7 +96,7 @@ impl Results {
 }
 
 /// One figure of one system over all repetitions of a phase.
-pub(super) fn values(lines: &[Line], phase: &str, system: &str, metric: &str) -> Vec<f64> {
+pub fn values(lines: &[Line], phase: &str, system: &str, metric: &str) -> Vec<f64> {
     let rows = lines.iter().filter_map(|line| match line {
         Line::Row(row) if row.phase == phase && row.system == system => Some(&row.metrics),
         _ => None,
@@ -130,7 +144,8 @@ mod in_order {
     }
 }
 
-pub(super) fn metrics(figures: &[(&str, f64)]) -> Metrics {
+/// Builds [`Metrics`] from names and values.
+pub fn metrics(figures: &[(&str, f64)]) -> Metrics {
     figures.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect()
 }
 

@@ -3,7 +3,7 @@
 use crate::load::scenario::{Consume, Keys, Produce};
 
 /// Records without keys, which fill one partition's batch at a time. Without a rate, this is a closed loop.
-pub(super) fn plain(size: u32, rate: Option<u64>) -> Produce {
+pub fn plain(size: u32, rate: Option<u64>) -> Produce {
     Produce { producers: 2, rate, size: Some(size), ..Produce::default() }
 }
 
@@ -13,7 +13,7 @@ pub(super) fn keyed(size: u32, rate: Option<u64>) -> Produce {
 }
 
 /// Records of 1 KiB from producers that are tuned for throughput.
-pub(super) fn large(rate: Option<u64>) -> Produce {
+pub fn large(rate: Option<u64>) -> Produce {
     Produce { batch_bytes: 256 << 10, linger_ms: 20, ..plain(1024, rate) }
 }
 
@@ -23,7 +23,7 @@ pub(super) fn java_defaults(rate: Option<u64>) -> Produce {
 }
 
 /// One consumer of all partitions.
-pub(super) fn one_consumer() -> Consume {
+pub fn one_consumer() -> Consume {
     Consume::default()
 }
 

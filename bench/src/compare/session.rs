@@ -23,24 +23,30 @@ use crate::load::scenario::{Produce, Scenario, Topics};
 use crate::result::Role;
 
 /// The time limit of a load that writes or reads a fixed number of records.
-pub(super) const TRANSFER_LIMIT_S: u64 = 900;
+pub const TRANSFER_LIMIT_S: u64 = 900;
 
 /// The state that all sessions of a comparison share.
-pub(super) struct Bench {
-    pub(super) sizes: Sizes,
-    pub(super) programs: Programs,
-    pub(super) cores: Cores,
-    pub(super) interrupt: Interrupt,
-    pub(super) results: Results,
+pub struct Bench {
+    /// The durations and sizes of the loads.
+    pub sizes: Sizes,
+    /// The programs that are run.
+    pub programs: Programs,
+    /// The CPUs that brokers and loads share.
+    pub cores: Cores,
+    /// Every wait must check it.
+    pub interrupt: Interrupt,
+    /// The rows so far.
+    pub results: Results,
     /// The directory for results.
-    pub(super) out: PathBuf,
+    pub out: PathBuf,
     /// The directory for the brokers' data.
-    pub(super) work: PathBuf,
+    pub work: PathBuf,
     /// Each system's first measured maximum, in records of 1 KiB per second.
     pub(super) maxima: Vec<(String, f64)>,
     /// The same for three brokers.
     pub(super) cluster_maxima: Vec<(String, f64)>,
-    pub(super) systems: Vec<System>,
+    /// The systems, in running order.
+    pub systems: Vec<System>,
     /// The rates of `--rates`, which replace the percentages of a maximum.
     pub(super) rates: Vec<u64>,
     /// The replication factor of an `--address` broker's topics.
@@ -66,7 +72,7 @@ impl Bench {
     }
 
     /// Records a failed measurement. Only an interrupt ends the comparison.
-    pub(super) fn note(&mut self, phase: &str, system: &str, rep: u32, outcome: Result<()>) -> Result<()> {
+    pub fn note(&mut self, phase: &str, system: &str, rep: u32, outcome: Result<()>) -> Result<()> {
         if let Err(error) = self.interrupt.check() {
             self.skip(phase, system, rep, "the run was interrupted here, and nothing later was measured")?;
             return Err(error);
@@ -90,7 +96,7 @@ impl Bench {
 }
 
 /// A directory that is removed on drop.
-pub(super) struct Scratch(pub(super) PathBuf);
+pub struct Scratch(pub PathBuf);
 
 impl Drop for Scratch {
     fn drop(&mut self) {
@@ -103,16 +109,18 @@ impl Drop for Scratch {
 }
 
 /// The running brokers of one system. They can outlive a [`Session`], and then keep their warm-up.
-pub(super) struct Deployment {
-    pub(super) system: System,
+pub struct Deployment {
+    /// The system that the brokers belong to.
+    pub system: System,
     /// The broker that clients bootstrap from. Drop order matters: the brokers, their data, then the setup.
-    pub(super) broker: Broker,
+    pub broker: Broker,
     /// The other brokers of a cluster.
-    pub(super) others: Vec<Broker>,
+    pub others: Vec<Broker>,
     _scratch: Scratch,
-    pub(super) setup: Setup,
+    /// The setup that the brokers were started with.
+    pub setup: Setup,
     /// The topics created since the last deletion.
-    pub(super) topics: Vec<String>,
+    pub topics: Vec<String>,
     /// The number of deletions so far. It is part of topic names, so that no name is reused.
     pub(super) generation: u32,
     pub(super) is_warm: bool,
@@ -120,7 +128,7 @@ pub(super) struct Deployment {
 
 impl Deployment {
     /// Starts the brokers on empty directories, or attaches to an `--address` broker.
-    pub(super) fn start(bench: &Bench, system: &System, setup: &Setup) -> Result<Self> {
+    pub fn start(bench: &Bench, system: &System, setup: &Setup) -> Result<Self> {
         let parent = setup.disk.as_ref().map_or(&bench.work, |disk| &disk.mounted);
         let scratch = Scratch(parent.join(format!("data-{}", system.name)));
         let dir = &scratch.0;
@@ -153,7 +161,7 @@ impl Deployment {
     }
 
     /// Stops the brokers. An `--address` broker keeps running, and loses the benchmark's topics.
-    pub(super) fn end(mut self) -> Result<()> {
+    pub fn end(mut self) -> Result<()> {
         if self.system.kind().is_none() && !self.topics.is_empty() {
             let deleted = super::admin::delete_topics(&self.broker.bootstrap, &self.topics);
             return deleted.with_context(|| format!("cannot delete the topics {}", self.topics.join(", ")));
@@ -165,25 +173,29 @@ impl Deployment {
 }
 
 /// One repetition's measurements on a [`Deployment`].
-pub(super) struct Session<'a> {
-    pub(super) bench: &'a mut Bench,
-    pub(super) deployment: &'a mut Deployment,
+pub struct Session<'a> {
+    /// The state of the whole comparison.
+    pub bench: &'a mut Bench,
+    /// The measured brokers.
+    pub deployment: &'a mut Deployment,
     pub(super) rep: u32,
     /// The `--command-config` file of the loads.
     pub(super) client_config: Option<PathBuf>,
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(bench: &'a mut Bench, deployment: &'a mut Deployment, rep: u32) -> Self {
+    /// Begins the repetition `rep`, which counts from 1.
+    pub fn new(bench: &'a mut Bench, deployment: &'a mut Deployment, rep: u32) -> Self {
         Self { bench, deployment, rep, client_config: None }
     }
 
     /// The known process ids of the brokers.
-    pub(super) fn pids(&self) -> Vec<u32> {
+    pub fn pids(&self) -> Vec<u32> {
         self.brokers().filter_map(Broker::pid).collect()
     }
 
-    pub(super) fn brokers(&self) -> impl Iterator<Item = &Broker> {
+    /// All brokers of the deployment.
+    pub fn brokers(&self) -> impl Iterator<Item = &Broker> {
         self.deployment.brokers()
     }
 
@@ -192,7 +204,7 @@ impl<'a> Session<'a> {
     }
 
     /// A load on an existing topic.
-    pub(super) fn scenario(&self, name: &str, topic: &str, produce: Produce) -> Scenario {
+    pub fn scenario(&self, name: &str, topic: &str, produce: Produce) -> Scenario {
         Scenario {
             name: name.to_owned(),
             bootstrap: self.deployment.broker.bootstrap.clone(),
@@ -204,7 +216,8 @@ impl<'a> Session<'a> {
         }
     }
 
-    pub(super) fn load(&mut self, scenario: &Scenario) -> Result<Measured> {
+    /// Waits for a quiet host, and then runs a load.
+    pub fn load(&mut self, scenario: &Scenario) -> Result<Measured> {
         self.settle()?;
         load::run(self, scenario)
     }
@@ -217,14 +230,14 @@ impl<'a> Session<'a> {
     }
 
     /// Writes exactly `records` records in a closed loop, without waiting for a quiet host.
-    pub(super) fn fill(&mut self, topic: &str, records: u64, produce: &Produce) -> Result<Measured> {
+    pub fn fill(&mut self, topic: &str, records: u64, produce: &Produce) -> Result<Measured> {
         let done = self.write_for(topic, &Produce { records: Some(records), ..produce.clone() }, TRANSFER_LIMIT_S)?;
         done.expect_records(Role::Produce, records)?;
         Ok(done)
     }
 
     /// Syncs the page cache, and waits for a quiet host.
-    pub(super) fn settle(&self) -> Result<()> {
+    pub fn settle(&self) -> Result<()> {
         rustix::fs::sync();
         let Bench { cores, interrupt, sizes, .. } = &*self.bench;
         cores.await_quiet(sizes.quiet_s, interrupt)
@@ -247,24 +260,26 @@ impl<'a> Session<'a> {
     }
 
     /// Replaces an error with the broker's exit status and log, if the broker has died.
-    pub(super) fn explain<T>(&mut self, outcome: Result<T>) -> Result<T> {
+    pub fn explain<T>(&mut self, outcome: Result<T>) -> Result<T> {
         outcome.map_err(|error| self.deployment.broker.check().err().unwrap_or(error))
     }
 
     /// Runs `thalweg` against the measured broker.
-    pub(super) fn operate(&self, line: &str) -> Result<String> {
+    pub fn operate(&self, line: &str) -> Result<String> {
         let Bench { programs, out, interrupt, .. } = &*self.bench;
         let mut command = Command::new(programs.thalwegd.with_file_name("thalweg"));
         command.args(line.split(' ')).args(["-b", &self.deployment.broker.bootstrap]);
         super::process::output(&mut command, "thalweg", out, Duration::from_secs(TRANSFER_LIMIT_S), interrupt)
     }
 
-    pub(super) fn restart(&mut self) -> Result<()> {
+    /// Stops the first broker, and starts it again on its data.
+    pub fn restart(&mut self) -> Result<()> {
         self.deployment.broker.stop()?;
         self.deployment.broker.start_again(&self.bench.programs, &self.bench.interrupt)
     }
 
-    pub(super) fn row(&mut self, phase: &str, case: &str, metrics: Metrics) -> Result<()> {
+    /// Records the figures of one case, under this system's name.
+    pub fn row(&mut self, phase: &str, case: &str, metrics: Metrics) -> Result<()> {
         let (name, side) = (self.deployment.system.name.clone(), self.deployment.system.side());
         self.row_of(phase, case, &name, side, metrics)
     }
@@ -274,11 +289,13 @@ impl<'a> Session<'a> {
         self.bench.skip(phase, &self.deployment.system.name, self.rep, why)
     }
 
-    pub(super) fn record(&mut self, phase: &str, (case, metrics): Case) -> Result<()> {
+    /// Records a finished [`Case`], as [`Self::row`] does.
+    pub fn record(&mut self, phase: &str, (case, metrics): Case) -> Result<()> {
         self.row(phase, &case, metrics)
     }
 
-    pub(super) fn row_of(&mut self, phase: &str, case: &str, system: &str, side: Side, metrics: Metrics) -> Result<()> {
+    /// Records the figures of one case, under any name and side.
+    pub fn row_of(&mut self, phase: &str, case: &str, system: &str, side: Side, metrics: Metrics) -> Result<()> {
         let text = |text: &str| text.to_owned();
         let row = Row { phase: text(phase), case: text(case), system: text(system), side, rep: self.rep, metrics };
         self.bench.results.add(Line::Row(row))
@@ -295,7 +312,8 @@ impl<'a> Session<'a> {
         dir.join(format!("{}-{}-{name}-{number}.toml", self.rep, self.deployment.system.name))
     }
 
-    pub(super) fn pid(&self) -> Result<u32> {
+    /// The first broker's process id. Fails for an `--address` broker without `--pid`.
+    pub fn pid(&self) -> Result<u32> {
         self.deployment.broker.pid().context("the broker's process is not known: give --pid")
     }
 }

@@ -1,27 +1,30 @@
 //! Presets of durations and sizes: a full run or a quick check.
 
-use super::phases::scale::Dimension;
-
+/// The choice between the presets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub(crate) enum Scale {
+pub enum Scale {
     /// A few minutes; rough figures only
     Quick,
     /// Several hours for all phases, with three repetitions
     Full,
 }
 
+/// The durations and sizes of a comparison: a preset, with the changes that flags make.
 #[derive(Clone, Debug)]
-pub(super) struct Sizes {
+pub struct Sizes {
+    /// The preset from which the sizes come.
+    pub scale: Scale,
     pub(super) reps: u32,
     /// The longest wait for a quiet host before each load.
     pub(super) quiet_s: u64,
-    pub(super) idle_s: u64,
+    /// The time for which an idle broker is measured.
+    pub idle_s: u64,
     /// A fixed warm-up: this many records of 1 KiB, and a third as many of 100 B. Without it, the broker must settle.
     pub(super) warm_records: Option<u64>,
     /// No warm-up round starts after this time.
     pub(super) warm_max_s: u64,
     /// The measured time of each load, after its own warm-up of `settle_s`.
-    pub(super) measure_s: u64,
+    pub measure_s: u64,
     pub(super) settle_s: u64,
     pub(super) latency_records: u64,
     /// The rates of `rates`, as percentages of a maximum.
@@ -33,9 +36,6 @@ pub(super) struct Sizes {
     pub(super) partitions: Vec<u64>,
     pub(super) small_partitions: Vec<u64>,
     pub(super) catch_up_mib: u64,
-    pub(super) link_mib: u64,
-    pub(super) remote_mib: u64,
-    pub(super) failover_partitions: u64,
     pub(super) first_read_mb: u64,
     pub(super) session_partitions: u64,
     pub(super) fan_out_groups: Vec<u32>,
@@ -49,21 +49,14 @@ pub(super) struct Sizes {
     pub(super) image_mib: u64,
     pub(super) retention_s: u64,
     pub(super) recovery_mib: u64,
-    pub(super) schema_versions: u32,
-    /// Each has five partitions and a group.
-    pub(super) console_topics: u32,
-    pub(super) console_search_mib: u64,
     /// The number of kills, and of stops, of a leader in `cluster`.
     pub(super) cluster_stops: u32,
     pub(super) cluster_partitions: u64,
-    /// The smaller number of topics in `scale`. Its other sizes follow from it.
-    pub(super) scale_unit: u32,
-    pub(super) dimensions: Vec<Dimension>,
 }
 
 impl Sizes {
-    /// Shorter loads for `--goals`. Its brokers stay warm, and five repetitions replace the length of each.
-    pub(super) fn of_goals(scale: Scale) -> Self {
+    /// Shorter loads, for systems that take turns. The brokers stay warm, and five repetitions replace the length of each.
+    pub fn of_turns(scale: Scale) -> Self {
         match scale {
             Scale::Full => Self { reps: 5, quiet_s: 5, measure_s: 5, settle_s: 1, ..Self::of(scale) },
             Scale::Quick => Self::of(scale),
@@ -73,14 +66,16 @@ impl Sizes {
     /// A closed loop writes several times the broker's memory.
     pub(super) fn of_headline(scale: Scale) -> Self {
         match scale {
-            Scale::Full => Self { measure_s: 15, ..Self::of_goals(scale) },
+            Scale::Full => Self { measure_s: 15, ..Self::of_turns(scale) },
             Scale::Quick => Self::of(scale),
         }
     }
 
-    pub(super) fn of(scale: Scale) -> Self {
+    /// The preset for phases, in which one system runs at a time.
+    pub fn of(scale: Scale) -> Self {
         match scale {
             Scale::Full => Self {
+                scale,
                 reps: 3,
                 quiet_s: 20,
                 idle_s: 15,
@@ -95,9 +90,6 @@ impl Sizes {
                 partitions: vec![1, 100, 1_000, 10_000],
                 small_partitions: vec![100, 1_000],
                 catch_up_mib: 256,
-                link_mib: 1024,
-                remote_mib: 2048,
-                failover_partitions: 1000,
                 first_read_mb: 1_400,
                 session_partitions: 5_000,
                 fan_out_groups: vec![1, 4, 16],
@@ -109,15 +101,11 @@ impl Sizes {
                 image_mib: 4_096,
                 retention_s: 20,
                 recovery_mib: 2_048,
-                schema_versions: 100_000,
-                console_topics: 10_000,
-                console_search_mib: 400,
                 cluster_stops: 3,
                 cluster_partitions: 3_000,
-                scale_unit: 1_000,
-                dimensions: Vec::new(),
             },
             Scale::Quick => Self {
+                scale,
                 reps: 1,
                 quiet_s: 2,
                 idle_s: 2,
@@ -132,9 +120,6 @@ impl Sizes {
                 partitions: vec![1, 100, 1_000],
                 small_partitions: vec![100],
                 catch_up_mib: 16,
-                link_mib: 16,
-                remote_mib: 32,
-                failover_partitions: 20,
                 first_read_mb: 100,
                 session_partitions: 500,
                 fan_out_groups: vec![4],
@@ -146,13 +131,8 @@ impl Sizes {
                 image_mib: 2_048,
                 retention_s: 5,
                 recovery_mib: 64,
-                schema_versions: 2_000,
-                console_topics: 60,
-                console_search_mib: 2,
                 cluster_stops: 1,
                 cluster_partitions: 300,
-                scale_unit: 20,
-                dimensions: Vec::new(),
             },
         }
     }

@@ -8,13 +8,14 @@ use std::sync::LazyLock;
 use super::load::GRACE;
 
 /// The stall sampler. It needs real-time priority, because an ordinary thread would also wait for the load.
-pub(super) struct Watch {
+pub struct Watch {
     child: Child,
     file: PathBuf,
 }
 
 impl Watch {
-    pub(super) fn start(bench: &Path, dir: &Path) -> Option<Self> {
+    /// Starts the sampler, with its output in `dir`. Returns `None` if the user may not have real-time priority.
+    pub fn start(bench: &Path, dir: &Path) -> Option<Self> {
         let mut command = real_time(bench)?;
         let file = dir.join("stalls.tsv");
         command.arg("stalls").arg("--seconds").arg((10 * GRACE.as_secs()).to_string());
@@ -26,7 +27,8 @@ impl Watch {
         self.child.id()
     }
 
-    pub(super) fn finish(mut self) -> Stalls {
+    /// Stops the sampler, and returns the stalls since its start.
+    pub fn finish(mut self) -> Stalls {
         self.end();
         Stalls::parse(&std::fs::read_to_string(&self.file).unwrap_or_default())
     }
@@ -58,7 +60,7 @@ fn real_time(program: &Path) -> Option<Command> {
 
 /// Each stall's end in Unix seconds, and its length in milliseconds.
 #[derive(Debug, Default)]
-pub(super) struct Stalls(Vec<(f64, f64)>);
+pub struct Stalls(Vec<(f64, f64)>);
 
 /// The stalls of a period.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -80,7 +82,7 @@ impl Stalls {
     }
 
     /// Whether a core stalled at any time between two Unix times.
-    pub(super) fn overlap(&self, from_s: f64, to_s: f64) -> bool {
+    pub fn overlap(&self, from_s: f64, to_s: f64) -> bool {
         self.0.iter().any(|(end_s, ms)| from_s < *end_s && end_s - ms / 1e3 < to_s)
     }
 

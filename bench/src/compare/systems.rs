@@ -6,9 +6,9 @@ use anyhow::{Context, Result, bail};
 
 use super::results::Side;
 
-/// The systems that `compare` can start.
+/// The systems that a comparison can start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// Thalweg with its defaults: acknowledged records are durable
     Thalweg,
     /// Thalweg with thalweg.write.caching=true: responses do not wait for the drive
@@ -20,7 +20,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    pub(super) const fn name(self) -> &'static str {
+    /// The name in flags and tables.
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Thalweg => "thalweg",
             Self::ThalwegCached => "thalweg-cached",
@@ -48,29 +49,34 @@ pub(super) enum Source {
     },
 }
 
+/// A broker with its settings: one line of each table.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct System {
-    pub(super) name: String,
+pub struct System {
+    /// The name in flags and tables.
+    pub name: String,
     pub(super) source: Source,
     /// The broker settings of a `--variant`.
-    pub(super) settings: Vec<(String, String)>,
+    pub settings: Vec<(String, String)>,
     /// The `thalwegd` of a `--baseline`.
     pub(super) program: Option<PathBuf>,
 }
 
 impl System {
-    pub(super) fn of(kind: Kind) -> Self {
+    /// A system that is started with its defaults.
+    pub fn of(kind: Kind) -> Self {
         Self { name: kind.name().to_owned(), source: Source::Start(kind), settings: Vec::new(), program: None }
     }
 
-    pub(super) fn kind(&self) -> Option<Kind> {
+    /// The kind of a started system; `None` for an `--address` broker.
+    pub fn kind(&self) -> Option<Kind> {
         match self.source {
             Source::Start(kind) => Some(kind),
             Source::Address { .. } => None,
         }
     }
 
-    pub(super) fn is_thalweg(&self) -> bool {
+    /// Whether the comparison starts it as a Thalweg.
+    pub fn is_thalweg(&self) -> bool {
         self.kind().is_some_and(Kind::is_thalweg)
     }
 

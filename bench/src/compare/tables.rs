@@ -37,8 +37,8 @@ struct Case {
     systems: Vec<System>,
 }
 
-/// The whole report: the header, the tables, and the missing measurements.
-pub(super) fn markdown(lines: &[Line]) -> String {
+/// The whole report: the header, the tables, their summary, and the missing measurements.
+pub(super) fn markdown(lines: &[Line], summary: &str) -> String {
     let mut out = String::new();
     for line in lines {
         if let Line::About { text } = line {
@@ -47,7 +47,7 @@ pub(super) fn markdown(lines: &[Line]) -> String {
     }
     let cases = gather(lines);
     out.extend(cases.iter().map(render));
-    out.push_str(&super::goals::summary(lines));
+    out.push_str(summary);
     if cases.iter().any(|case| case.systems.iter().any(System::is_disturbed)) {
         let _ = writeln!(
             out,
@@ -135,7 +135,8 @@ impl System {
     }
 }
 
-pub(super) fn median(values: &[f64]) -> Option<f64> {
+/// The median; `None` without values.
+pub fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.lean_sort_by(f64::total_cmp);
     let upper = *sorted.get(sorted.len() / 2)?;
@@ -163,7 +164,8 @@ pub(super) fn ratio(ours: &[f64], theirs: &[f64]) -> String {
     }
 }
 
-pub(super) fn number(value: f64) -> String {
+/// A figure with two decimals below 10, one below 100, and otherwise none.
+pub fn number(value: f64) -> String {
     match value.abs() {
         size if size >= 100.0 => format!("{value:.0}"),
         size if size >= 10.0 => format!("{value:.1}"),
@@ -190,7 +192,7 @@ mod tests {
             row("thalweg", Side::Ours, 3, &[("rate", 300.0)]),
         ];
         assert_eq!(
-            markdown(&lines),
+            markdown(&lines, ""),
             "\n### produce: 1 KiB\n\n| | runs | rate | p50 |\n|---|---|---|---|\n\
              | thalweg | 3 | 300 (200–400) | 3.00 |\n| kafka | 1 | 100 | 6.00 |\n\
              | **thalweg ÷ kafka** | | 3.00× | 0.50× |\n"
@@ -204,7 +206,7 @@ mod tests {
             row("thalweg", Side::Ours, 2, &[("others_pct", 40.0)]),
             row("kafka", Side::Theirs, 1, &[("others_pct", 2.0)]),
         ];
-        let text = markdown(&lines);
+        let text = markdown(&lines, "");
         assert!(text.contains("| thalweg | 2 | 20.5 (1.00–40.0) ⚠ |"), "{text}");
         assert!(text.contains("| kafka | 1 | 2.00 |\n| **thalweg ÷ kafka** | |  |"), "{text}");
         assert!(text.contains("⚠: other processes used more than 5 %"), "{text}");
@@ -219,7 +221,10 @@ mod tests {
             why: "it died\nof this".to_owned(),
         };
         let about = Line::About { text: "a machine".to_owned() };
-        assert_eq!(markdown(&[about, missing]), "a machine\n\n### Missing\n\n- tail, kafka, repetition 2: it died\n");
+        assert_eq!(
+            markdown(&[about, missing], ""),
+            "a machine\n\n### Missing\n\n- tail, kafka, repetition 2: it died\n"
+        );
     }
 
     #[test]

@@ -8,15 +8,13 @@ use anyhow::{Result, ensure};
 use super::admin;
 use super::broker::Broker;
 use super::session::Session;
-use crate::client::{Access, Target};
-use crate::topic;
 
 const LIMIT: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(50);
 
 impl Session<'_> {
     /// The topic's name on the broker. An `--address` broker may have other users, so its topics get a prefix.
-    pub(super) fn topic(&self, name: &str) -> String {
+    pub fn topic(&self, name: &str) -> String {
         let generation = self.deployment.generation;
         let system = &self.deployment.system.name;
         match self.deployment.system.kind() {
@@ -26,7 +24,7 @@ impl Session<'_> {
     }
 
     /// Creates a measured topic, with the system's topic setting. Returns the time until every partition has a leader.
-    pub(super) fn create(&mut self, name: &str, partitions: u64, config: &[(&str, &str)]) -> Result<Duration> {
+    pub fn create(&mut self, name: &str, partitions: u64, config: &[(&str, &str)]) -> Result<Duration> {
         let config = config.iter().map(|(key, value)| format!("{key}={value}"));
         let config = self.deployment.system.topic_config().map(str::to_owned).into_iter().chain(config).collect();
         self.create_with(name, partitions, config)
@@ -49,13 +47,7 @@ impl Session<'_> {
             None => self.bench.replication,
         };
         let began = Instant::now();
-        let created = topic::create(&topic::Args {
-            target: Target { bootstrap: bootstrap.clone(), topic: topic.clone(), access: Access::default() },
-            partitions: i32::try_from(partitions)?,
-            replication,
-            config,
-            seconds: LIMIT.as_secs(),
-        });
+        let created = admin::create_topic(&bootstrap, &topic, partitions, replication, config, LIMIT);
         self.explain(created)?;
         self.deployment.topics.push(topic.clone());
         let led = admin::brokers(&bootstrap)
@@ -65,7 +57,7 @@ impl Session<'_> {
     }
 
     /// Deletes the session's topics. This bounds the disk usage, and spares the drive Kafka's unwritten pages.
-    pub(super) fn delete_topics(&mut self) -> Result<()> {
+    pub fn delete_topics(&mut self) -> Result<()> {
         let topics = std::mem::take(&mut self.deployment.topics);
         if topics.is_empty() {
             return Ok(());

@@ -10,7 +10,7 @@ mod plan;
 mod producer;
 mod recorder;
 mod records;
-pub(crate) mod scenario;
+pub mod scenario;
 mod shared;
 #[cfg(test)]
 mod tests;

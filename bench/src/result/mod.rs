@@ -58,7 +58,7 @@ pub(crate) struct Step {
 /// The kind of client in a flow.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Role {
+pub enum Role {
     /// Producers. Latencies: `latency` (a record's due time to its acknowledgement), `service` (the sending of its
     /// request to the acknowledgement) and `commit` (a transaction's end request to its response).
     Produce,

@@ -13,23 +13,26 @@ pub enum Program {
     Broker,
     CommandLine,
     Bench,
+    /// It needs [`Self::Bench`] beside it.
+    Goals,
 }
 
 impl Program {
     /// The program as its sources are now. Cargo builds only a test's own package, so this builds the others.
     pub fn path(self) -> &'static Path {
-        static PATHS: [OnceLock<PathBuf>; 3] = [const { OnceLock::new() }; 3];
+        static PATHS: [OnceLock<PathBuf>; 4] = [const { OnceLock::new() }; 4];
         let (name, package, test) = match self {
             Self::Broker => ("thalwegd", "thalweg-broker", "tidy"),
             Self::CommandLine => ("thalweg", "thalweg-tools", "cli"),
             Self::Bench => ("thalweg-bench", "thalweg-bench", "real_broker"),
+            Self::Goals => ("thalweg-goals", "thalweg-goals", "goals"),
         };
         PATHS[self as usize].get_or_init(|| {
             if let Some(folder) = env::var_os(PROGRAMS_VARIABLE) {
                 return repository().join(folder).join(name);
             }
             if !env::var("CARGO_PKG_NAME").is_ok_and(|own| own == package) {
-                build_test(test);
+                build_test(self, test);
             }
             profile_dir().join(name)
         })
@@ -45,9 +48,13 @@ impl Program {
 
 /// A package's programs come with its tests. `cargo build` would resolve other features than `cargo test`, and build
 /// them again. So would a selection without the broker, which alone links some crates that macros use too.
-fn build_test(test: &str) {
+fn build_test(program: Program, test: &str) {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| env!("CARGO").into()));
     cargo.args(["test", "--quiet", "--test", test, "--test", "layers", "--no-run"]);
+    if matches!(program, Program::Goals) {
+        // Its package is no default member.
+        cargo.arg("--workspace");
+    }
     if let Some(profile) = profile_dir().file_name().filter(|name| *name != "debug") {
         cargo.arg("--profile").arg(profile);
     }

@@ -6,14 +6,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
+use thalweg_bench::client::Access;
+use thalweg_bench::compare::launch::Setup;
+use thalweg_bench::compare::results::{Case, metrics};
+use thalweg_bench::compare::session::{Bench, Session};
+use thalweg_bench::compare::tables::median;
+use thalweg_bench::compare::{admin, meter};
 use thalweg_protocol::records::BatchBuilder;
 
 use super::http::Http;
-use crate::client::Access;
-use crate::compare::results::{Case, metrics};
-use crate::compare::session::Session;
-use crate::compare::tables::median;
-use crate::compare::{admin, meter};
 
 const PHASE: &str = "proxy";
 const TOPIC: &str = "posted";
@@ -46,6 +47,10 @@ impl Post {
         ensure!(answer.matches(r#""error":null"#).count() == self.records, "a record was refused: {answer:.300}");
         Ok(())
     }
+}
+
+pub(super) fn setup(_: &Bench) -> Result<Setup> {
+    Ok(Setup::with_service("one broker, for the proxy", "proxy"))
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {

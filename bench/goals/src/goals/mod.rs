@@ -1,17 +1,20 @@
-//! `compare --goals`: the loads of the project's performance goals, in the shortest run that measures them.
+//! `--goals`: the loads of the project's performance goals, in the shortest run that measures them.
 
 mod summary;
-pub(super) mod turns;
 
 use anyhow::{Context, Result};
+use thalweg_bench::compare::launch::Setup;
+use thalweg_bench::compare::phases::{cluster, dedicated, first_read, rates, sessions, small, throughput, writes};
+use thalweg_bench::compare::results::{Case, values};
+use thalweg_bench::compare::schedule::{Measurement, flag_value, take_turns};
+use thalweg_bench::compare::session::{Bench, Session};
+use thalweg_bench::compare::systems::{Kind, System};
+use thalweg_bench::compare::tables::median;
 
 pub(super) use self::summary::summary;
-use self::turns::{Turn, take_turns};
-use super::phases::{Stage, dedicated, first_read, rates, sessions, small, throughput, writes};
-use super::results::{Case, values};
-use super::session::{Bench, Session};
-use super::systems::{Kind, System};
-use super::tables::median;
+
+/// No goal is a ratio to `kafka-durable`.
+pub(super) const SYSTEMS: [Kind; 3] = [Kind::Thalweg, Kind::ThalwegCached, Kind::Kafka];
 
 const LOW_RATE: u64 = 5_000;
 const HIGH_RATE_PCT: u64 = 70;
@@ -43,17 +46,17 @@ pub(crate) enum Goal {
     Cluster,
 }
 
-impl Turn for Goal {
-    fn phase(self) -> String {
-        format!("goal {}", turns::flag_value(&self))
-    }
+/// The goals of a stage share their brokers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Shared,
+    Dedicated,
+    Cluster,
+}
 
-    fn stage(self) -> Stage {
-        match self {
-            Self::Dedicated => Stage::Dedicated,
-            Self::Cluster => Stage::Cluster,
-            _ => Stage::Shared,
-        }
+impl Measurement for Goal {
+    fn phase(self) -> String {
+        format!("goal {}", flag_value(&self))
     }
 
     fn applies_to(self, system: &System) -> bool {
@@ -62,6 +65,18 @@ impl Turn for Goal {
             Self::DeviceBytes | Self::Sessions => system.is_thalweg(),
             _ => self.stage() == Stage::Shared || system.kind().is_some(),
         }
+    }
+
+    fn setup(self, bench: &Bench) -> Result<Setup> {
+        match self.stage() {
+            Stage::Shared => Ok(Setup::single("one broker")),
+            Stage::Dedicated => dedicated::setup(bench),
+            Stage::Cluster => Ok(cluster::setup()),
+        }
+    }
+
+    fn shares_brokers_with(self, next: Self) -> bool {
+        self.stage() == next.stage()
     }
 
     fn take(self, session: &mut Session<'_>) -> Result<()> {
@@ -77,6 +92,14 @@ impl Turn for Goal {
 }
 
 impl Goal {
+    fn stage(self) -> Stage {
+        match self {
+            Self::Dedicated => Stage::Dedicated,
+            Self::Cluster => Stage::Cluster,
+            _ => Stage::Shared,
+        }
+    }
+
     fn measure(self, session: &mut Session<'_>) -> Result<Case> {
         match self {
             Self::Large | Self::Cluster => throughput::measure(session, 1024),

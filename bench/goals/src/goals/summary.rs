@@ -2,11 +2,12 @@
 
 use std::fmt::Write as _;
 
+use thalweg_bench::compare::results::{Line, values};
+use thalweg_bench::compare::schedule::Measurement as _;
+use thalweg_bench::compare::systems::Kind;
+use thalweg_bench::compare::tables::{median, number};
+
 use super::Goal;
-use super::turns::Turn as _;
-use crate::compare::results::{Line, values};
-use crate::compare::systems::Kind;
-use crate::compare::tables::{median, number};
 
 /// One row of the table.
 struct Figure {
@@ -47,7 +48,7 @@ const FIGURES: [Figure; 15] = [
 ];
 
 /// The table in markdown, or nothing if the results have none of its figures.
-pub(in crate::compare) fn summary(lines: &[Line]) -> String {
+pub(crate) fn summary(lines: &[Line]) -> String {
     let systems = systems(lines);
     let mut rows = String::new();
     for figure in &FIGURES {
@@ -101,7 +102,7 @@ impl Figure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compare::results::{Row, Side};
+    use thalweg_bench::compare::results::{Row, Side};
 
     fn row(goal: Goal, system: &str, p50_us: f64) -> Line {
         let (case, system, metrics) = (String::new(), system.to_owned(), vec![("p50_us".to_owned(), p50_us)]);

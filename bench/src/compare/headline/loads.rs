@@ -7,12 +7,13 @@ use anyhow::{Context as _, Result};
 use thalweg_protocol::records::Compression;
 
 use super::drive_limit_mb_s;
-use crate::compare::goals::turns::{Turn, flag_value};
+use crate::compare::launch::Setup;
 use crate::compare::load::{self, GRACE, cost};
-use crate::compare::phases::{Stage, latency, sustained, tail, throughput, writes};
+use crate::compare::phases::{latency, sustained, tail, throughput, writes};
 use crate::compare::results::Metrics;
 use crate::compare::scenario::{keyed, large, plain};
-use crate::compare::session::Session;
+use crate::compare::schedule::{Measurement, flag_value};
+use crate::compare::session::{Bench, Session};
 use crate::compare::systems::System;
 use crate::load::scenario::{Consume, Produce};
 use crate::result::Role;
@@ -163,16 +164,28 @@ impl Load {
     }
 }
 
-impl Turn for Load {
+impl Measurement for Load {
     fn phase(self) -> String {
         format!("headline {}", flag_value(&self))
     }
 
-    fn stage(self) -> Stage {
-        Stage::Headline
+    fn applies_to(self, _: &System) -> bool {
+        true
     }
 
-    fn applies_to(self, _: &System) -> bool {
+    fn setup(self, bench: &Bench) -> Result<Setup> {
+        let mut setup = sustained::setup(bench)?;
+        // With Kafka's defaults, the loads would measure these waits and buffers.
+        setup.settings.extend([
+            ("group.initial.rebalance.delay.ms", "0"),
+            ("add.partitions.to.txn.retry.backoff.ms", "1"),
+            ("socket.receive.buffer.bytes", "-1"),
+            ("socket.send.buffer.bytes", "-1"),
+        ]);
+        Ok(Setup { description: "one broker, for the headline loads", ..setup })
+    }
+
+    fn shares_brokers_with(self, _: Self) -> bool {
         true
     }
 

@@ -12,10 +12,10 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 
 pub(super) use self::loads::Load;
-use super::goals::turns::{Turn as _, take_turns};
 use super::load::GRACE;
 use super::process::output;
 use super::results::{Line, Row, Side, metrics, values};
+use super::schedule::{Measurement as _, take_turns};
 use super::session::Bench;
 use super::tables::median;
 use crate::probe::Limits;

@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 
 use super::{Load, PLOT_FILE, drive_limit_mb_s, measured};
-use crate::compare::goals::turns::Turn as _;
 use crate::compare::results::{Line, values};
+use crate::compare::schedule::Measurement as _;
 use crate::compare::systems::Kind;
 use crate::compare::tables::{cell, missing, ratio};
 

@@ -20,19 +20,20 @@ use crate::result::{Flow, Role, RunResult};
 pub(super) const GRACE: Duration = Duration::from_secs(120);
 
 /// The name of loads that only prepare data. They get no plot.
-pub(super) const FILL: &str = "fill";
+pub const FILL: &str = "fill";
 
 /// A load's figures, and the broker's resource usage.
-pub(super) struct Measured {
+pub struct Measured {
     flows: Vec<Flow>,
-    pub(super) seconds: f64,
+    /// The measured time.
+    pub seconds: f64,
     /// The time that catch-up consumers took to read everything once.
     pub(super) caught_up_s: Option<f64>,
     pub(super) usage: Usage,
 }
 
 /// Runs a scenario, and saves its full result.
-pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Measured> {
+pub fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Measured> {
     let is_spread = !session.bench.generators.is_empty() && scenario.name != FILL;
     let start_at_ms = if is_spread { Generators::next_start_ms() } else { scenario.start_at_ms };
     let scenario = &Scenario { start_at_ms, ..scenario.clone() };
@@ -76,7 +77,7 @@ pub(super) fn run(session: &mut Session<'_>, scenario: &Scenario) -> Result<Meas
 }
 
 /// Writes the scenario to `file`, and returns the generator's command line.
-pub(super) fn command(session: &Session<'_>, scenario: &Scenario, file: &Path) -> Result<Command> {
+pub fn command(session: &Session<'_>, scenario: &Scenario, file: &Path) -> Result<Command> {
     std::fs::write(file, toml::to_string(scenario)?).with_context(|| format!("cannot write {}", file.display()))?;
     let mut command = Command::new(&session.bench.programs.bench);
     command.arg("run").arg(file).arg("--json");
@@ -92,17 +93,20 @@ impl Measured {
         self.flows.iter().find(|flow| flow.role == role)
     }
 
-    pub(super) fn records(&self, role: Role) -> f64 {
+    /// The records that clients of this role wrote or read in the measured time.
+    pub fn records(&self, role: Role) -> f64 {
         self.flow(role).map_or(0.0, |flow| flow.records as f64)
     }
 
-    pub(super) fn expect_records(&self, role: Role, expected: u64) -> Result<()> {
+    /// Fails unless clients of this role wrote or read exactly this many records.
+    pub fn expect_records(&self, role: Role, expected: u64) -> Result<()> {
         let (records, refused) = self.flow(role).map(|flow| (flow.records, flow.refused.clone())).unwrap_or_default();
         ensure!(records == expected, "{}: {records} records instead of {expected}; errors: {refused:?}", role.name());
         Ok(())
     }
 
-    pub(super) fn bytes(&self, role: Role) -> f64 {
+    /// The bytes of values that clients of this role wrote or read in the measured time.
+    pub fn bytes(&self, role: Role) -> f64 {
         self.flow(role).map_or(0.0, |flow| flow.bytes as f64)
     }
 
@@ -111,13 +115,13 @@ impl Measured {
     }
 
     /// Records and megabytes per second.
-    pub(super) fn throughput(&self, role: Role, prefix: &str) -> Metrics {
+    pub fn throughput(&self, role: Role, prefix: &str) -> Metrics {
         let mb_s = self.bytes(role) / 1e6 / self.seconds.max(0.001);
         vec![(format!("{prefix}records_s"), self.records_s(role)), (format!("{prefix}mb_s"), mb_s)]
     }
 
     /// Percentiles in microseconds; empty if nothing was measured.
-    pub(super) fn latency(&self, role: Role, name: &str, prefix: &str) -> Metrics {
+    pub fn latency(&self, role: Role, name: &str, prefix: &str) -> Metrics {
         let latency = self.flow(role).and_then(|flow| flow.latencies.get(name)).filter(|latency| latency.count > 0);
         let Some(latency) = latency else { return Metrics::new() };
         let us = latency.us;
@@ -127,7 +131,7 @@ impl Measured {
     }
 
     /// The number of refused records; empty if there are none.
-    pub(super) fn refused(&self) -> Metrics {
+    pub fn refused(&self) -> Metrics {
         let refused: u64 = self.flows.iter().flat_map(|flow| flow.refused.values()).sum();
         if refused == 0 { Metrics::new() } else { vec![("refused".to_owned(), refused as f64)] }
     }
@@ -143,7 +147,7 @@ impl Measured {
     }
 
     /// The broker's CPU seconds in the measured period.
-    pub(super) fn cpu_s(&self) -> Result<f64> {
+    pub fn cpu_s(&self) -> Result<f64> {
         Ok(self.usage.broker.context("the broker's process is not known: give --pid")?.cpu_s)
     }
 }

@@ -8,7 +8,7 @@ use crate::compare::results::Case;
 use crate::compare::session::{Bench, Session};
 
 /// The broker is pinned from its start, so that Thalweg and the JVM size their threads for one CPU.
-pub(super) fn setup(bench: &Bench) -> Result<Setup> {
+pub fn setup(bench: &Bench) -> Result<Setup> {
     let Some((broker, load @ [_, ..])) = bench.cores.0.split_last() else { bail!("a dedicated CPU needs two CPUs") };
     Ok(Setup {
         broker_cores: Some(vec![*broker]),
@@ -17,7 +17,8 @@ pub(super) fn setup(bench: &Bench) -> Result<Setup> {
     })
 }
 
-pub(in crate::compare) fn measure(session: &mut Session<'_>) -> Result<Case> {
+/// Measures a closed loop of 1 KiB, on the brokers of [`setup`].
+pub fn measure(session: &mut Session<'_>) -> Result<Case> {
     let (title, metrics) = throughput::measure(session, 1024)?;
     Ok((format!("{title}, broker on its own CPU"), metrics))
 }

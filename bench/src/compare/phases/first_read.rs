@@ -11,7 +11,8 @@ use crate::result::Role;
 
 const PARTITIONS: u64 = 100;
 
-pub(in crate::compare) fn measure(session: &mut Session<'_>) -> Result<Case> {
+/// Fills a topic, and measures one consumer that reads it.
+pub fn measure(session: &mut Session<'_>) -> Result<Case> {
     let mb = session.bench.sizes.first_read_mb;
     let records = mb * 1_000_000 / 1024;
     session.create("first-read", PARTITIONS, &[])?;
@@ -27,7 +28,7 @@ pub(in crate::compare) fn measure(session: &mut Session<'_>) -> Result<Case> {
 }
 
 /// One consumer that reads the topic once from its start.
-pub(super) fn scenario(session: &Session<'_>, topic: &str) -> Scenario {
+pub fn scenario(session: &Session<'_>, topic: &str) -> Scenario {
     Scenario {
         warmup_s: 0,
         duration_s: TRANSFER_LIMIT_S,
@@ -38,7 +39,7 @@ pub(super) fn scenario(session: &Session<'_>, topic: &str) -> Scenario {
 }
 
 /// Runs a [`scenario`], which must find exactly `records` records.
-pub(super) fn read(session: &mut Session<'_>, scenario: &Scenario, records: u64) -> Result<Measured> {
+pub fn read(session: &mut Session<'_>, scenario: &Scenario, records: u64) -> Result<Measured> {
     let done = load::run(session, scenario)?;
     done.expect_records(Role::CatchUp, records)?;
     Ok(done)

@@ -19,8 +19,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-/// `origin` explains the rate in the title, and ends with a separator unless it is empty.
-pub(in crate::compare) fn measure(session: &mut Session<'_>, origin: &str, rate: u64) -> Result<Case> {
+/// Measures one rate. `origin` explains it in the title, and ends with a separator unless it is empty.
+pub fn measure(session: &mut Session<'_>, origin: &str, rate: u64) -> Result<Case> {
     session.create("rates", 6, &[])?;
     let scenario = session.scenario("rates", "rates", plain(1024, Some(rate)));
     let done = session.load(&scenario)?;
@@ -59,7 +59,7 @@ fn maxima(session: &mut Session<'_>) -> Result<Vec<(String, f64)>> {
 
 /// A percentage of `maximum`, rounded to hundreds of records per second.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, clippy::cast_precision_loss, reason = "a rate")]
-pub(in crate::compare) fn share(maximum: f64, percent: u64) -> u64 {
+pub fn share(maximum: f64, percent: u64) -> u64 {
     ((maximum * percent as f64 / 10_000.0).round() as u64).max(1) * 100
 }
 

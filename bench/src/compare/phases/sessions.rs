@@ -14,7 +14,8 @@ use crate::result::Role;
 /// Records per second. At this rate, a consumer that keeps up fetches each record on its own.
 const RATE: u64 = 1_000;
 
-pub(in crate::compare) fn measure(session: &mut Session<'_>) -> Result<Case> {
+/// Measures the broker's CPU time with a consumer of one partition, and with one of thousands.
+pub fn measure(session: &mut Session<'_>) -> Result<Case> {
     let partitions = session.bench.sizes.session_partitions;
     // Both topics exist during both loads, so that the cost of hosting the partitions is the same.
     session.create_once("session-one", 1)?;

@@ -15,7 +15,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     Ok(())
 }
 
-pub(in crate::compare) fn measure(session: &mut Session<'_>, partitions: u64) -> Result<Case> {
+/// Measures a closed loop of 100 B with keys over this many partitions.
+pub fn measure(session: &mut Session<'_>, partitions: u64) -> Result<Case> {
     let topic = format!("small-{partitions}");
     session.create(&topic, partitions, &[])?;
     let scenario = session.scenario(&topic, &topic, keyed(100, None));

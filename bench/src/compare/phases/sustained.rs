@@ -20,7 +20,7 @@ const TOPIC: &str = "sustained";
 const PARTITIONS: u64 = 6;
 const SEGMENT_BYTES: u64 = 64 << 20;
 
-pub(super) fn setup(bench: &Bench) -> Result<Setup> {
+pub(in crate::compare) fn setup(bench: &Bench) -> Result<Setup> {
     let mib = bench.sizes.memory_mib;
     let cap = (mib > 0 && bench.starts_brokers()).then(|| MemoryCap::create(mib, &bench.work)).transpose();
     let memory_cap = cap.context("cannot limit the broker's memory; --memory-mib 0 runs without a limit")?.map(Rc::new);

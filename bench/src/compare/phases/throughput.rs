@@ -14,7 +14,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.record("throughput", case)
 }
 
-pub(in crate::compare) fn measure(session: &mut Session<'_>, size: u32) -> Result<Case> {
+/// Measures a closed loop with records of `size` bytes.
+pub fn measure(session: &mut Session<'_>, size: u32) -> Result<Case> {
     let done = closed_loop(session, size)?;
     Ok((describe(session, size), metrics(&done)))
 }

@@ -12,7 +12,8 @@ use crate::result::Role;
 const RECORDS: u64 = 100;
 const LENGTH_MS: u64 = 20;
 
-pub(super) fn produce(rate: u64) -> Produce {
+/// Transactional producers of 1 KiB, at this many records per second.
+pub fn produce(rate: u64) -> Produce {
     Produce {
         idempotent: true,
         transactional: true,

@@ -26,7 +26,8 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.record("writes", case)
 }
 
-pub(in crate::compare) fn eight_producers(session: &mut Session<'_>) -> Result<Case> {
+/// Measures the device's bytes under a closed loop of eight producers.
+pub fn eight_producers(session: &mut Session<'_>) -> Result<Case> {
     let produce = Produce { producers: 8, ..plain(1024, None) };
     measure(session, "eight", "batches of 16 KiB from eight producers, closed loop", produce)
 }

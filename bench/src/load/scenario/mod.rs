@@ -1,5 +1,7 @@
 //! The scenario file. The flags of `run` override its keys.
 
+#![expect(missing_docs, reason = "the fields are the keys of a scenario file, which `run --help` explains")]
+
 mod check;
 mod produce;
 #[cfg(test)]
@@ -11,7 +13,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::produce::{Acks, Keys, Produce, Size, Spread};
+pub use self::produce::{Acks, Keys, Produce, Size, Spread};
 use crate::client::Access;
 
 /// The most steps of a run. Each has its own histograms.
@@ -19,30 +21,30 @@ pub(crate) const STEPS_MAX: usize = 100;
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Scenario {
-    pub(crate) name: String,
+pub struct Scenario {
+    pub name: String,
     /// `host:port` of a broker.
-    pub(crate) bootstrap: String,
+    pub bootstrap: String,
     /// Set by a flag only. Results include the scenario, and must not include credentials.
     #[serde(skip)]
-    pub(crate) access: Access,
-    pub(crate) warmup_s: u64,
+    pub access: Access,
+    pub warmup_s: u64,
     /// The unmeasured time of each step after the first.
-    pub(crate) settle_s: u64,
+    pub settle_s: u64,
     /// The measured time of each step.
-    pub(crate) duration_s: u64,
-    pub(crate) ramp_s: u64,
+    pub duration_s: u64,
+    pub ramp_s: u64,
     /// The start time in Unix milliseconds; 0 starts at once.
-    pub(crate) start_at_ms: u64,
+    pub start_at_ms: u64,
     /// The run id in each record's header; 0 picks a random one. Processes with the same id count each other's records.
-    pub(crate) run: u32,
-    pub(crate) topics: Topics,
+    pub run: u32,
+    pub topics: Topics,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) produce: Option<Produce>,
+    pub produce: Option<Produce>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) tail: Option<Consume>,
+    pub tail: Option<Consume>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) catch_up: Option<Consume>,
+    pub catch_up: Option<Consume>,
 }
 
 impl Default for Scenario {
@@ -67,7 +69,7 @@ impl Default for Scenario {
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Topics {
+pub struct Topics {
     /// The topic's name, or the prefix of several.
     pub(crate) name: String,
     pub(crate) count: u32,
@@ -105,19 +107,19 @@ impl Topics {
 /// Consumer settings. A group's consumers split the partitions of all topics, without a coordinator.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Consume {
+pub struct Consume {
     /// Each group reads every record.
-    pub(crate) groups: u32,
+    pub groups: u32,
     /// Consumers per group.
-    pub(crate) consumers: u32,
-    pub(crate) fetch_min_bytes: i32,
-    pub(crate) fetch_wait_ms: i32,
-    pub(crate) fetch_max_bytes: i32,
-    pub(crate) partition_max_bytes: i32,
-    pub(crate) read_committed: bool,
+    pub consumers: u32,
+    pub fetch_min_bytes: i32,
+    pub fetch_wait_ms: i32,
+    pub fetch_max_bytes: i32,
+    pub partition_max_bytes: i32,
+    pub read_committed: bool,
     /// Whether catch-up consumers restart at the end. Validation fills in the default.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) repeat: Option<bool>,
+    pub repeat: Option<bool>,
 }
 
 impl Default for Consume {

@@ -6,46 +6,46 @@ use thalweg_protocol::records::Compression;
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(crate) struct Produce {
-    pub(crate) producers: u32,
+pub struct Produce {
+    pub producers: u32,
     /// Records per second over all producers. Without it and `steps`, the run is a closed loop.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) rate: Option<u64>,
+    pub rate: Option<u64>,
     /// Rates that are offered in sequence.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) steps: Vec<u64>,
+    pub steps: Vec<u64>,
     /// Ends a closed loop after this many records, over all producers.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) records: Option<u64>,
+    pub records: Option<u64>,
     /// A shorthand for one size. Validation turns it into `sizes`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) size: Option<u32>,
-    pub(crate) sizes: Vec<Size>,
-    pub(crate) compressible: u8,
+    pub size: Option<u32>,
+    pub sizes: Vec<Size>,
+    pub compressible: u8,
     /// Values begin with this id in the registry's wire format, instead of with their due time.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) schema_id: Option<i32>,
+    pub schema_id: Option<i32>,
     #[serde(with = "codec")]
-    pub(crate) compression: Compression,
-    pub(crate) keys: Keys,
-    pub(crate) key_count: u64,
-    pub(crate) key_bytes: u32,
+    pub compression: Compression,
+    pub keys: Keys,
+    pub key_count: u64,
+    pub key_bytes: u32,
     /// Validation fills in the default.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) spread: Option<Spread>,
-    pub(crate) batch_bytes: u32,
-    pub(crate) linger_ms: u64,
-    pub(crate) in_flight: u32,
-    pub(crate) buffer_mib: u32,
+    pub spread: Option<Spread>,
+    pub batch_bytes: u32,
+    pub linger_ms: u64,
+    pub in_flight: u32,
+    pub buffer_mib: u32,
     /// A closed loop fills its buffer once, and then sends those batches again and again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) replay: bool,
-    pub(crate) acks: Acks,
-    pub(crate) idempotent: bool,
-    pub(crate) transactional: bool,
-    pub(crate) transaction_records: u64,
-    pub(crate) transaction_ms: u64,
-    pub(crate) abort_percent: u8,
+    pub replay: bool,
+    pub acks: Acks,
+    pub idempotent: bool,
+    pub transactional: bool,
+    pub transaction_records: u64,
+    pub transaction_ms: u64,
+    pub abort_percent: u8,
 }
 
 impl Produce {
@@ -89,7 +89,7 @@ impl Default for Produce {
 /// A value size, and its relative frequency.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Size {
+pub struct Size {
     pub(crate) bytes: u32,
     pub(crate) weight: u32,
 }
@@ -97,7 +97,7 @@ pub(crate) struct Size {
 /// The key distribution.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Keys {
+pub enum Keys {
     None,
     /// A different key for each record
     Unique,
@@ -110,7 +110,7 @@ pub(crate) enum Keys {
 /// The partitioning strategy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Spread {
+pub enum Spread {
     /// Stay on a partition until its batch is full, as Kafka's producer does without keys
     Batch,
     /// Round-robin by record, which gives many small batches
@@ -121,7 +121,7 @@ pub(crate) enum Spread {
 
 /// The acknowledgement level.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Acks {
+pub enum Acks {
     All,
     Leader,
     /// The broker sends no response.

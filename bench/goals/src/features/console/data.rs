@@ -4,15 +4,17 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde_json::json;
+use thalweg_bench::client::Access;
+use thalweg_bench::compare::admin;
+use thalweg_bench::compare::session::Session;
 use thalweg_client::coordinator::{self, Key, retry_while_moving};
 use thalweg_client::{Connection, NewTopics};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::BatchBuilder;
 
-use crate::client::Access;
-use crate::compare::admin;
-use crate::compare::phases::registry::orders::Format;
-use crate::compare::session::Session;
+use crate::features::offsets::commit_start;
+use crate::features::registry::orders::Format;
+use crate::features::sizes;
 
 const LIMIT: Duration = Duration::from_secs(300);
 const SEARCHED_PARTITIONS: u64 = 6;
@@ -64,7 +66,7 @@ pub(super) fn write_orders(session: &mut Session<'_>, format: Format) -> Result<
         bytes += batch.size_bytes() as u64;
         admin::write_batch(&mut connection, &topic, partition, batch)?;
         session.bench.interrupt.check()?;
-        if bytes >= session.bench.sizes.console_search_mib << 20 {
+        if bytes >= sizes::of(session.bench).console_search_mib << 20 {
             break;
         }
     }
@@ -86,7 +88,7 @@ pub(super) fn fill_cluster(session: &mut Session<'_>, count: u32) -> Result<(Str
     for name in &names {
         session.bench.interrupt.check()?;
         admin::write_to(&mut connection, name, 0)?;
-        admin::commit_start(&mut connection, &format!("readers-of-{name}"), name, PARTITIONS_PER_TOPIC)?;
+        commit_start(&mut connection, &format!("readers-of-{name}"), name, PARTITIONS_PER_TOPIC)?;
     }
     Ok((last.clone(), format!("readers-of-{last}")))
 }

@@ -9,15 +9,19 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use thalweg_bench::compare::launch::Setup;
+use thalweg_bench::compare::load;
+use thalweg_bench::compare::meter::rss_mib;
+use thalweg_bench::compare::results::{Case, metrics};
+use thalweg_bench::compare::scenario::plain;
+use thalweg_bench::compare::session::{Bench, Session};
+use thalweg_bench::result::Role;
 use thalweg_protocol::lean::LeanSort as _;
 
 use super::http::Http;
 use super::registry::orders::Format;
-use crate::compare::meter::{rss_mib, with_children};
-use crate::compare::results::{Case, metrics};
-use crate::compare::scenario::plain;
-use crate::compare::session::Session;
-use crate::result::Role;
+use super::usage::with_children;
+use crate::features::sizes;
 
 const PHASE: &str = "console";
 const SEARCHES: usize = 10;
@@ -29,6 +33,10 @@ const LOADS_PER_PAGE: usize = 9;
 const LOAD_INTERVAL: Duration = Duration::from_millis(250);
 /// No record matches them, so each reads everything.
 const FILTERS: [(&str, &str); 3] = [("key", "key%3Dnone"), ("text", "nowhere"), ("field", "value.total%3C0")];
+
+pub(super) fn setup(_: &Bench) -> Result<Setup> {
+    Ok(Setup::with_service("one broker, for the console", "console"))
+}
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let address = session.deployment.broker.service_address().context("the broker serves no console")?;
@@ -118,7 +126,7 @@ fn latency(session: &mut Session<'_>, address: &str) -> Result<Case> {
         let (done, peak) = thread::scope(|scope| {
             let (clients, peak): (Vec<_>, _) =
                 ((0..visitors).map(|it| scope.spawn(move || visit(it))).collect(), scope.spawn(peak));
-            let done = crate::compare::load::run(session, &scenario);
+            let done = load::run(session, &scenario);
             is_over.store(true, Ordering::Relaxed);
             clients.into_iter().try_for_each(|client| client.join().map_err(|_| anyhow!("a visitor panicked"))?)?;
             anyhow::Ok((done?, peak.join().map_err(|_| anyhow!("the sampler panicked"))?))
@@ -135,7 +143,7 @@ fn latency(session: &mut Session<'_>, address: &str) -> Result<Case> {
 
 /// The first load of a page counts too.
 fn pages(session: &mut Session<'_>, address: &str) -> Result<()> {
-    let count = session.bench.sizes.console_topics;
+    let count = sizes::of(session.bench).console_topics;
     let (topic, group) = data::fill_cluster(session, count)?;
     session.settle()?;
     let of_topic = ["", "/records", "/consumers", "/settings"].map(|view| format!("topics/{topic}{view}"));

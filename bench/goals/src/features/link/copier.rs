@@ -1,14 +1,16 @@
 //! The copier of the source's topics: the measured broker's own link, or MirrorMaker 2 for Kafka.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use rustix::process::{Pid, Signal, kill_process};
+use thalweg_bench::compare::launch::{TOOLS_LOG, java};
+use thalweg_bench::compare::meter;
+use thalweg_bench::compare::process::Process;
+use thalweg_bench::compare::programs::fetch;
+use thalweg_bench::compare::session::{Bench, Session};
 
-use crate::compare::launch::{TOOLS_LOG, java};
-use crate::compare::meter;
-use crate::compare::process::Process;
-use crate::compare::session::Session;
+const MIRROR_MAKER_POM: &str = include_str!("mirror-maker.xml");
 
 pub(super) struct Copier {
     mirror_maker: Option<Process>,
@@ -48,7 +50,7 @@ target.producer.linger.ms=1",
         ));
         let (file, log_config) = (dir.join(format!("{name}.properties")), dir.join("log4j2-tools.properties"));
         std::fs::write(&file, settings.join("\n")).and_then(|()| std::fs::write(&log_config, TOOLS_LOG))?;
-        let libs = session.bench.programs.mirror_maker(&session.bench.out, &session.bench.interrupt)?;
+        let libs = mirror_maker_libs(session.bench)?;
         let mut command = java(&libs, "1G", &log_config);
         command.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(file);
         let process = Process::start(&mut command, "MirrorMaker", &dir.join(format!("{name}.log")))?;
@@ -75,4 +77,13 @@ target.producer.linger.ms=1",
         kill_process(pid, Signal::CONT)?;
         outcome
     }
+}
+
+/// The directory of MirrorMaker's jars, which are downloaded if they are missing.
+fn mirror_maker_libs(bench: &Bench) -> Result<PathBuf> {
+    let libs = bench.programs.libs.with_file_name("mirror-maker");
+    if !libs.is_dir() {
+        fetch("MirrorMaker 2", MIRROR_MAKER_POM, &libs, &bench.out, &bench.interrupt)?;
+    }
+    Ok(libs)
 }

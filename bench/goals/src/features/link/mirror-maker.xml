@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- MirrorMaker 2's published jars for `thalweg-bench compare link`. Builds nothing. -->
+<!-- MirrorMaker 2's published jars for `thalweg-goals link`. Builds nothing. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>thalweg.bench</groupId>

@@ -7,23 +7,22 @@ mod copier;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use thalweg_bench::compare::broker::Broker;
+use thalweg_bench::compare::launch::{Launch, Setup};
+use thalweg_bench::compare::phases::{first_read, transactions};
+use thalweg_bench::compare::process::Process;
+use thalweg_bench::compare::results::{Metrics, metrics};
+use thalweg_bench::compare::scenario::{large, one_consumer, plain};
+use thalweg_bench::compare::session::{Bench, Scratch, Session, TRANSFER_LIMIT_S};
+use thalweg_bench::compare::systems::{Kind, System};
+use thalweg_bench::compare::{admin, load};
+use thalweg_bench::host::now_s;
+use thalweg_bench::load::scenario::{Produce, Scenario};
+use thalweg_bench::result::Role;
 
 use self::copier::Copier;
-use super::first_read;
-use crate::client::{Access, Target};
-use crate::compare::broker::Broker;
-use crate::compare::distance::Distance;
-use crate::compare::launch::{Launch, Setup};
-use crate::compare::process::Process;
-use crate::compare::results::{Metrics, metrics};
-use crate::compare::scenario::{large, one_consumer, plain};
-use crate::compare::session::{Scratch, Session, TRANSFER_LIMIT_S};
-use crate::compare::systems::{Kind, System};
-use crate::compare::{admin, load};
-use crate::host::now_s;
-use crate::load::scenario::{Produce, Scenario};
-use crate::result::Role;
-use crate::topic;
+use crate::features::distance::Distance;
+use crate::features::sizes;
 
 const PHASE: &str = "link";
 const PARTITIONS: u64 = 6;
@@ -42,6 +41,10 @@ struct Source {
     scratch: Scratch,
 }
 
+pub(super) fn setup(_: &Bench) -> Result<Setup> {
+    Ok(Setup::single("one broker, as a link's target"))
+}
+
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     session.bench.programs.require_thalweg()?;
     let mut source = Source::start(session)?;
@@ -49,7 +52,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         [("near", source.broker.bootstrap.clone(), Duration::ZERO), ("far", source.distance.address()?, FAR_ROUND_TRIP)]
     {
         source.create(session, name, PARTITIONS)?;
-        let records = session.bench.sizes.link_mib * 1024;
+        let records = sizes::of(session.bench).link_mib * 1024;
         source.fill(session, name, records)?;
         let read = Scenario { bootstrap: from.clone(), ..first_read::scenario(session, name) };
         let read = first_read::read(session, &read, records)?;
@@ -62,7 +65,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         if round_trip.is_zero() {
             figures.extend(write_limit(session)?);
         }
-        let (mib, round_trip) = (session.bench.sizes.link_mib, round_trip.as_millis());
+        let (mib, round_trip) = (sizes::of(session.bench).link_mib, round_trip.as_millis());
         session.row(
             PHASE,
             &format!("{mib} MiB of 1 KiB, then {RATE} records/s; round trip {round_trip} ms"),
@@ -80,7 +83,8 @@ impl Source {
     fn start(session: &Session<'_>) -> Result<Self> {
         let (bench, distance) = (&*session.bench, Distance::bind()?);
         let scratch = Scratch(bench.work.join("link-source"));
-        let setup = Setup { far: Some(distance.address()?), ..Setup::single("a link's source") };
+        let mut setup = Setup::single("a link's source");
+        setup.far = Some(distance.address()?);
         let launch = Launch::new(Kind::Thalweg, &System::of(Kind::Thalweg), &scratch.0, &setup)?;
         distance.serve(launch.far_address(), FAR_ROUND_TRIP, None)?;
         let broker = Broker::start_together(vec![launch], &bench.programs, &bench.interrupt)?.pop();
@@ -88,10 +92,7 @@ impl Source {
     }
 
     fn create(&self, session: &Session<'_>, name: &str, partitions: u64) -> Result<()> {
-        let target =
-            Target { bootstrap: self.broker.bootstrap.clone(), topic: session.topic(name), access: Access::default() };
-        let (partitions, seconds) = (partitions.try_into()?, COPY_LIMIT.as_secs());
-        topic::create(&topic::Args { target, partitions, replication: 1, config: Vec::new(), seconds }).map(drop)
+        admin::create_topic(&self.broker.bootstrap, &session.topic(name), partitions, 1, Vec::new(), COPY_LIMIT)
     }
 
     fn writes(&self, session: &Session<'_>, name: &str, topic: &str, produce: Produce) -> Scenario {
@@ -122,7 +123,7 @@ fn await_copied(session: &Session<'_>, copier: &mut Copier, topic: &str, records
 }
 
 fn catch_up(session: &mut Session<'_>, source: &Source, copier: &mut Copier, topic: &str) -> Result<Metrics> {
-    let records = session.bench.sizes.link_mib * 1024;
+    let records = sizes::of(session.bench).link_mib * 1024;
     session.settle()?;
     let cpu_s = copier.paused(|| source.fill(session, topic, records).and_then(|()| copier.cpu_s()))?;
     let began = Instant::now();
@@ -149,7 +150,7 @@ fn lag(session: &mut Session<'_>, source: &Source, topic: &str) -> Result<Metric
 fn write_limit(session: &mut Session<'_>) -> Result<Metrics> {
     session.create("limit", PARTITIONS, &[])?;
     session.settle()?;
-    let done = session.fill("limit", session.bench.sizes.link_mib * 1024, &large(None))?;
+    let done = session.fill("limit", sizes::of(session.bench).link_mib * 1024, &large(None))?;
     Ok(done.throughput(Role::Produce, "producer_"))
 }
 
@@ -167,10 +168,10 @@ fn beside_catch_up(session: &mut Session<'_>, source: &Source) -> Result<()> {
 
 /// The source is killed under transactions.
 fn fail_over(session: &mut Session<'_>, source: &mut Source) -> Result<()> {
-    let partitions = session.bench.sizes.failover_partitions;
+    let partitions = sizes::of(session.bench).failover_partitions;
     source.create(session, "wide", partitions)?;
     session.operate(&format!("link create wide --from {} --topics wide.*", source.broker.bootstrap))?;
-    let writes = source.writes(session, "link-wide", "wide", super::transactions::produce(RATE));
+    let writes = source.writes(session, "link-wide", "wide", transactions::produce(RATE));
     let _producer = source.start_load(session, &Scenario { duration_s: COPY_LIMIT.as_secs(), ..writes })?;
     session.bench.interrupt.sleep(Duration::from_secs(session.bench.sizes.measure_s))?;
     let deadline = Instant::now() + COPY_LIMIT;

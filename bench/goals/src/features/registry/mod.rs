@@ -9,19 +9,22 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow};
 use serde_json::{Value, json};
+use thalweg_bench::client::Access;
+use thalweg_bench::compare::launch::Setup;
+use thalweg_bench::compare::results::{Case, metrics};
+use thalweg_bench::compare::scenario::plain;
+use thalweg_bench::compare::session::{Bench, Session};
+use thalweg_bench::compare::{admin, load, meter};
+use thalweg_bench::host::now_s;
+use thalweg_bench::load::scenario::Produce;
+use thalweg_bench::result::Role;
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchBuilder, Compression};
 
 use self::orders::Format;
 use super::http::Http;
-use crate::client::Access;
-use crate::compare::results::{Case, metrics};
-use crate::compare::scenario::plain;
-use crate::compare::session::Session;
-use crate::compare::{admin, meter};
-use crate::host::now_s;
-use crate::load::scenario::Produce;
-use crate::result::Role;
+use super::usage::with_children;
+use crate::features::sizes;
 
 const PHASE: &str = "registry";
 const VERSIONS_PER_SUBJECT: u32 = 10;
@@ -29,6 +32,10 @@ const ORDERS_PER_BATCH: u64 = 100;
 const READERS: usize = 16;
 /// Records of 1 KiB per second, beside the busy registry.
 const RATE: u64 = 5_000;
+
+pub(super) fn setup(_: &Bench) -> Result<Setup> {
+    Ok(Setup::with_service("one broker, for the registry", "registry"))
+}
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
     let address = session.deployment.broker.service_address().context("the broker serves no registry")?;
@@ -100,7 +107,7 @@ fn load_time(session: &mut Session<'_>, address: &str) -> Result<Case> {
     };
     register(&mut Http::open(address)?, "first", &request("First", 1))?;
     let (_, empty_mib) = restart(session, 1)?;
-    let versions = session.bench.sizes.schema_versions;
+    let versions = sizes::of(session.bench).schema_versions;
     let text_mib = fill(session, versions)? as f64 / f64::from(1 << 20);
     let (seconds, full_mib) = restart(session, versions + 1)?;
     let figures =
@@ -110,7 +117,7 @@ fn load_time(session: &mut Session<'_>, address: &str) -> Result<Case> {
 
 fn reads(session: &mut Session<'_>, address: &str) -> Result<Case> {
     session.settle()?;
-    let (pid, versions) = (session.pid()?, u64::from(session.bench.sizes.schema_versions));
+    let (pid, versions) = (session.pid()?, u64::from(sizes::of(session.bench).schema_versions));
     let mut readers: Vec<_> = (0..READERS).map(|_| Http::open(address)).collect::<Result<_>>()?;
     let cpu_s = || meter::cpu_s(pid).context("the broker has exited");
     let (began, cpu_before, mut requests) = (Instant::now(), cpu_s()?, 0_u64);
@@ -165,7 +172,7 @@ fn payload_validation(session: &mut Session<'_>, address: &str, format: Format) 
         register(&mut Http::open(address)?, &subject, &json!({ "schemaType": kind, "schema": schema }).to_string())?;
 
     let mut connection = Access::default().open(&session.deployment.broker.bootstrap, Duration::from_secs(60))?;
-    let cpu_s = || meter::with_children(session.pid()?, meter::cpu_s).context("the broker has exited");
+    let cpu_s = || with_children(session.pid()?, meter::cpu_s).context("the broker has exited");
     let mut cost = |topic: &str| {
         let (topic, began, cpu_before) = (session.topic(topic), Instant::now(), cpu_s()?);
         let mut records = 0;
@@ -203,7 +210,7 @@ fn latency(session: &mut Session<'_>, address: &str) -> Result<Case> {
     let began = Instant::now();
     let (done, requests) = std::thread::scope(|scope| {
         let clients = [true, false, false].map(|registers| scope.spawn(move || busy(registers)));
-        let done = crate::compare::load::run(session, &scenario);
+        let done = load::run(session, &scenario);
         is_over.store(true, Ordering::Relaxed);
         (done, clients.map(|client| client.join().map_err(|_| anyhow!("a client of the registry panicked"))))
     });

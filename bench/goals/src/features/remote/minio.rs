@@ -7,10 +7,11 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use thalweg_bench::compare::launch::free_ports;
+use thalweg_bench::compare::process::{Process, output};
+use thalweg_bench::compare::session::{Bench, Scratch, TRANSFER_LIMIT_S};
 
-use crate::compare::launch::free_ports;
-use crate::compare::process::{Process, output};
-use crate::compare::session::{Bench, Scratch, TRANSFER_LIMIT_S};
+use crate::features::sizes;
 
 const MEMORY: &str = "/dev/shm";
 const BUCKET: &str = "records";
@@ -29,7 +30,7 @@ pub(super) struct Minio {
 
 pub(super) fn require(bench: &Bench) -> Result<()> {
     let memory = rustix::fs::statvfs(MEMORY).with_context(|| format!("the store needs {MEMORY}"))?;
-    let needed_mib = 5 * bench.sizes.remote_mib;
+    let needed_mib = 5 * sizes::of(bench).remote_mib;
     ensure!((memory.f_bavail * memory.f_frsize) >> 20 >= needed_mib, "the store needs {needed_mib} MiB in {MEMORY}");
     ["minio", "curl"].into_iter().try_for_each(|program| {
         let version =

@@ -7,22 +7,23 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use thalweg_bench::client::Access;
+use thalweg_bench::compare::broker::Broker;
+use thalweg_bench::compare::launch::{Launch, Setup};
+use thalweg_bench::compare::phases::first_read;
+use thalweg_bench::compare::process::Process;
+use thalweg_bench::compare::results::metrics;
+use thalweg_bench::compare::scenario::{one_consumer, plain};
+use thalweg_bench::compare::session::{Bench, Session};
+use thalweg_bench::compare::systems::Kind;
+use thalweg_bench::compare::{admin, load, meter};
+use thalweg_bench::load::scenario::{Consume, Scenario};
+use thalweg_bench::result::Role;
 use thalweg_protocol::lean::LeanSort as _;
 
 use self::minio::Minio;
-use super::first_read;
-use crate::client::Access;
-use crate::compare::broker::Broker;
-use crate::compare::distance::{Distance, GIGABIT};
-use crate::compare::launch::{Launch, Setup};
-use crate::compare::process::Process;
-use crate::compare::results::metrics;
-use crate::compare::scenario::{one_consumer, plain};
-use crate::compare::session::{Bench, Session};
-use crate::compare::systems::Kind;
-use crate::compare::{admin, load, meter};
-use crate::load::scenario::{Consume, Scenario};
-use crate::result::Role;
+use crate::features::distance::{Distance, GIGABIT};
+use crate::features::sizes;
 
 const PHASE: &str = "remote";
 const FAR_ROUND_TRIP: Duration = Duration::from_millis(30);
@@ -33,12 +34,13 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 pub(super) fn setup(bench: &Bench) -> Result<Setup> {
     minio::require(bench)?;
-    let settings = vec![
+    let mut setup = Setup::single("one broker, for the remote store");
+    setup.settings = vec![
         ("thalweg.remote.upload.interval.ms", "-1"),
         ("remote.log.manager.task.interval.ms", "500"),
         ("log.retention.check.interval.ms", "500"),
     ];
-    Ok(Setup { settings, ..Setup::single("one broker, for the remote store") })
+    Ok(setup)
 }
 
 pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
@@ -53,11 +55,11 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
         ("narrow", narrow.address()?, FAR_ROUND_TRIP, "; 1 Gbit/s"),
     ] {
         replace_broker(session, &dir, &endpoint, name)?;
-        let (mib, round_trip) = (session.bench.sizes.remote_mib, delay.as_millis());
+        let (mib, round_trip) = (sizes::of(session.bench).remote_mib, delay.as_millis());
         let case = format!("{mib} MiB of 1 KiB; round trip {round_trip} ms{bandwidth}");
         let (alone, uploading) = upload(session)?;
         let local_start = await_local_start(session)?;
-        let (topic, records) = (session.topic("cold"), session.bench.sizes.remote_mib * 1024);
+        let (topic, records) = (session.topic("cold"), sizes::of(session.bench).remote_mib * 1024);
         session.settle()?;
         let first_s = median(readers::first_records(session, &topic, local_start)?);
         let round_trip_s = median(store.round_trips(session.bench, &endpoint, name)?);
@@ -111,7 +113,7 @@ fn producer_p99(session: &mut Session<'_>) -> Result<f64> {
 
 /// Fills a partition, and then has it tiered. Returns the producer's p99 before and during the uploads.
 fn upload(session: &mut Session<'_>) -> Result<(f64, f64)> {
-    let bytes = session.bench.sizes.remote_mib << 20;
+    let bytes = sizes::of(session.bench).remote_mib << 20;
     session.create("own", 6, &[])?;
     session.create("cold", 1, &[("segment.bytes", &(bytes / 32).to_string())])?;
     session.fill("cold", bytes / 1024, &plain(1024, None))?;
@@ -123,7 +125,7 @@ fn upload(session: &mut Session<'_>) -> Result<(f64, f64)> {
 
 /// Waits until the local retention applies in full.
 fn await_local_start(session: &Session<'_>) -> Result<i64> {
-    let (deadline, least) = (Instant::now() + LIMIT, session.bench.sizes.remote_mib * 1024 * 85 / 100);
+    let (deadline, least) = (Instant::now() + LIMIT, sizes::of(session.bench).remote_mib * 1024 * 85 / 100);
     loop {
         let said = session.operate(&format!("topic describe {} --json", session.topic("cold")))?;
         let said: serde_json::Value = serde_json::from_str(&said)?;
@@ -148,7 +150,7 @@ fn beside_reads(session: &mut Session<'_>, dir: &Path) -> Result<f64> {
 
 /// From the command until each partition has taken a record.
 fn restore(session: &mut Session<'_>, dir: &Path, endpoint: &str) -> Result<()> {
-    let (partitions, mib) = (session.bench.sizes.failover_partitions, session.bench.sizes.remote_mib / 2);
+    let (partitions, mib) = (sizes::of(session.bench).failover_partitions, sizes::of(session.bench).remote_mib / 2);
     replace_broker(session, dir, endpoint, "lost")?;
     session.create("wide", partitions, &[])?;
     session.fill("wide", mib * 1024, &plain(1024, None))?;

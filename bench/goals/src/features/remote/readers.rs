@@ -4,14 +4,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use thalweg_bench::client::Access;
+use thalweg_bench::compare::meter;
+use thalweg_bench::compare::session::Session;
 use thalweg_client::{Connection, check, topic_name};
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use thalweg_protocol::records::batches;
-
-use crate::client::Access;
-use crate::compare::meter;
-use crate::compare::session::Session;
 
 const LIMIT: Duration = Duration::from_secs(120);
 const FIRST_READS: i64 = 7;

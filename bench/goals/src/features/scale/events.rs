@@ -3,16 +3,17 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use thalweg_bench::client::Access;
+use thalweg_bench::compare::admin;
+use thalweg_bench::compare::broker::Broker;
+use thalweg_bench::compare::meter::{cpu_s, rss_mib, sum};
+use thalweg_bench::compare::results::{Metrics, metrics};
+use thalweg_bench::compare::session::Session;
 
 use super::Shape;
 use super::state::{LIMIT, PROBE, await_leaders, await_true, connect, leader_of, new_topics};
-use crate::client::Access;
-use crate::compare::admin;
-use crate::compare::broker::Broker;
-use crate::compare::meter::{cpu_s, rss_mib, sum, thread_times};
-use crate::compare::phases::http::Http;
-use crate::compare::results::{Metrics, metrics};
-use crate::compare::session::Session;
+use crate::features::http::Http;
+use crate::features::usage::thread_times;
 
 const REQUESTS: u32 = 1000;
 const NEW_TOPICS: u32 = 40;

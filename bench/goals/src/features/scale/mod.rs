@@ -5,11 +5,12 @@ mod neighbours;
 mod state;
 
 use anyhow::Result;
+use thalweg_bench::compare::launch::Setup;
+use thalweg_bench::compare::results::Side;
+use thalweg_bench::compare::session::{Bench, Deployment, Session};
+use thalweg_bench::compare::systems::System;
 
-use crate::compare::launch::Setup;
-use crate::compare::results::Side;
-use crate::compare::session::{Bench, Deployment, Session};
-use crate::compare::systems::System;
+use crate::features::sizes;
 
 const PHASE: &str = "scale";
 const GROWTH: u32 = 10;
@@ -93,8 +94,8 @@ impl Dimension {
 }
 
 /// A failure is recorded, and the next dimension runs.
-pub(super) fn run(bench: &mut Bench, system: &System, rep: u32) -> Result<()> {
-    for dimension in bench.sizes.dimensions.clone() {
+pub(super) fn run(bench: &mut Bench, system: &System, rep: u32, dimensions: &[Dimension]) -> Result<()> {
+    for &dimension in dimensions {
         let outcome = measure(bench, system, rep, dimension);
         bench.note(PHASE, &system.name, rep, outcome)?;
     }
@@ -102,7 +103,7 @@ pub(super) fn run(bench: &mut Bench, system: &System, rep: u32) -> Result<()> {
 }
 
 fn measure(bench: &mut Bench, system: &System, rep: u32, dimension: Dimension) -> Result<()> {
-    let smaller = dimension.size(bench.sizes.scale_unit);
+    let smaller = dimension.size(sizes::of(bench).scale_unit);
     if dimension == Dimension::Neighbours {
         // The rebuild needs a second node. One core is the worst case for work beside a producer.
         let shape = Shape { nodes: 2, cores: 1, ..dimension.shape(smaller) };
@@ -129,8 +130,9 @@ fn with_cluster(
     shape: Shape,
     work: &dyn Fn(&mut Session<'_>) -> Result<()>,
 ) -> Result<()> {
-    let mut setup =
-        Setup { nodes: shape.nodes.try_into()?, drives: shape.drives, ..Setup::single("a cluster, for scale") };
+    let mut setup = Setup::single("a cluster, for scale");
+    setup.nodes = shape.nodes.try_into()?;
+    setup.drives = shape.drives;
     setup.settings.push(NO_BALANCER);
     if shape.nodes >= Shape::BASE.nodes {
         setup.settings.push(SMALL_LOGS);

@@ -5,6 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use hdrhistogram::Histogram;
+use thalweg_bench::client::metadata;
+use thalweg_bench::compare::admin;
+use thalweg_bench::compare::results::{Side, metrics};
+use thalweg_bench::compare::session::Session;
+use thalweg_bench::compare::stalls::Watch;
+use thalweg_bench::host::now_s;
 use thalweg_client::{Connection, NewTopics, check, topic_name, wall_clock};
 use thalweg_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use thalweg_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
@@ -16,12 +22,7 @@ use thalweg_protocol::records::BatchBuilder;
 use super::PHASE;
 use super::events::longest_task_ms;
 use super::state::{PROBE, await_true, connect, leader_of, new_topics, write_all};
-use crate::client::metadata;
-use crate::compare::admin;
-use crate::compare::results::{Side, metrics};
-use crate::compare::session::Session;
-use crate::compare::stalls::Watch;
-use crate::host::now_s;
+use crate::features::sizes;
 
 const ALONE: &str = "alone";
 const BULK: &str = "bulk";
@@ -54,7 +55,7 @@ fn prepare(session: &Session<'_>) -> Result<()> {
     new_topics(session, 1).create(&mut connect(session)?, &[RECEIVERS_PROBE], false)?;
     reassign(session, RECEIVERS_PROBE, &[2])?;
 
-    write_all(session, BULK, 2 * session.bench.sizes.scale_unit, &|number| {
+    write_all(session, BULK, 2 * sizes::of(session.bench).scale_unit, &|number| {
         let mut batch = BatchBuilder::new();
         for record in number * RECORDS_PER_BATCH..(number + 1) * RECORDS_PER_BATCH {
             // Compaction removes a fourth of the records.

@@ -5,6 +5,9 @@ use std::collections::hash_map::Entry;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
+use thalweg_bench::client::{Access, metadata, produce_version, single_leader};
+use thalweg_bench::compare::admin;
+use thalweg_bench::compare::session::Session;
 use thalweg_client::coordinator::{self, Key, retry_while_moving};
 use thalweg_client::{Connection, NewTopics, check, topic_name, wall_clock};
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -13,9 +16,7 @@ use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, TimestampMs};
 
 use super::Shape;
-use crate::client::{Access, metadata, produce_version, single_leader};
-use crate::compare::admin;
-use crate::compare::session::Session;
+use crate::features::offsets::commit_start;
 
 pub(super) const LIMIT: Duration = Duration::from_secs(300);
 /// The measured requests go to its only partition.
@@ -140,7 +141,7 @@ fn commit_groups(session: &Session<'_>, count: u32) -> Result<()> {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => unknown.insert(Access::default().open(&found.address, LIMIT)?),
         };
-        admin::commit_start(connection, &group, PROBE, 1)?;
+        commit_start(connection, &group, PROBE, 1)?;
     }
     Ok(())
 }

@@ -25,7 +25,8 @@ const WHAT: &str = "1 KiB, 6 partitions, 3 replicas, acks=all";
 /// The time for the brokers to settle after a topic's creation.
 const SETTLE: Duration = Duration::from_secs(10);
 
-pub(super) fn setup() -> Setup {
+/// Three brokers, of which one may be down.
+pub fn setup() -> Setup {
     Setup { nodes: NODES, settings: SETTINGS.to_vec(), ..Setup::single("three brokers") }
 }
 
