@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use thalweg_model::config::{Config, ConfigError, Environment, Loaded, manual};
 
+use crate::settings::TABLE;
+
 pub(crate) const USAGE: &str = "\
 usage: thalwegd [--check | --accept-data-loss] [--environment] [server.properties] [--override key=value]...
 
@@ -36,7 +38,7 @@ pub(crate) enum Parsed {
 impl Arguments {
     pub(crate) fn load(&self, further_overrides: &[String]) -> Result<Loaded, ConfigError> {
         let environment = if self.reads_environment { Environment::of_process() } else { Environment::default() };
-        Config::load_in(&environment, self.file.as_deref(), &[&self.overrides, further_overrides].concat())
+        Config::load_in(TABLE, &environment, self.file.as_deref(), &[&self.overrides, further_overrides].concat())
     }
 
     pub(crate) fn parse(mut given: impl Iterator<Item = String>) -> Result<Parsed, String> {
@@ -45,7 +47,7 @@ impl Arguments {
             match argument.as_str() {
                 "-h" | "--help" => return Ok(Parsed::Say(USAGE.to_owned())),
                 "-V" | "--version" => return Ok(Parsed::Version),
-                "--manual" => return Ok(Parsed::Say(manual::page(USAGE))),
+                "--manual" => return Ok(Parsed::Say(manual::page(TABLE, USAGE))),
                 "--health" => return Ok(Parsed::Health),
                 "--environment" => arguments.reads_environment = true,
                 "--check" => arguments.check = true,

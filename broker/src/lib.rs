@@ -4,6 +4,7 @@ mod allocator;
 mod arguments;
 mod health;
 pub mod process;
+mod settings;
 mod signals;
 
 pub use self::allocator::Allocator;

@@ -170,7 +170,7 @@ fn run(arguments: &Arguments, services: &[Prepare], commit: &'static str, began:
 }
 
 fn name_ignored_variables() {
-    let names = Environment::of_process().names_of_settings();
+    let names = Environment::of_process().names_of_settings(crate::settings::TABLE);
     if !names.is_empty() {
         tracing::warn!("these variables are ignored without --environment: {}", names.join(", "));
     }

@@ -12,7 +12,7 @@ use super::relations::has_twice;
 use super::schema::{Check, ConfigKey, UpdateMode, Use};
 use super::scope::{self, Scope};
 use super::value::split_list;
-use super::{TopicConfig, tables};
+use super::{BrokerTable, TopicConfig, tables};
 
 /// The operation on one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -164,10 +164,11 @@ pub fn alter_broker(
     alterations: &[Alteration],
     config: &Config,
 ) -> Result<Change, AlterError> {
-    let after = apply(current, alterations, Of::Broker)?;
+    let table = config.layers.table;
+    let after = apply(current, alterations, Of::Broker(table))?;
     check_broker(target, &after, config)?;
     refuse_foreign_plugins(current, &after)?;
-    Ok(difference(current, after, scope::row))
+    Ok(difference(current, after, |name| scope::row(table, name)))
 }
 
 /// AlterConfigs of a broker resource.
@@ -177,10 +178,11 @@ pub fn replace_broker(
     entries: &[(String, Option<String>)],
     config: &Config,
 ) -> Result<Change, AlterError> {
-    let after = apply(&Overrides::new(), &as_alterations(entries), Of::Broker)?;
+    let table = config.layers.table;
+    let after = apply(&Overrides::new(), &as_alterations(entries), Of::Broker(table))?;
     check_broker(target, &after, config)?;
     refuse_foreign_plugins(current, &after)?;
-    Ok(difference(current, after, scope::row))
+    Ok(difference(current, after, |name| scope::row(table, name)))
 }
 
 pub(super) fn as_alterations(entries: &[(String, Option<String>)]) -> Vec<Alteration> {
@@ -192,13 +194,11 @@ pub(super) fn as_alterations(entries: &[(String, Option<String>)]) -> Vec<Altera
     entries.iter().map(set).collect()
 }
 
-pub(super) type Lookup = fn(&str) -> Option<&'static ConfigKey>;
-
 /// The kind of resource being altered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Of {
     Topic,
-    Broker,
+    Broker(BrokerTable),
     Group,
     ClientMetrics,
 }
@@ -206,12 +206,12 @@ pub(super) enum Of {
 /// Returns the settings after `alterations`. Only the form of the request is validated.
 pub(super) fn apply(current: &Overrides, alterations: &[Alteration], of: Of) -> Result<Overrides, AlterError> {
     check_form(alterations)?;
-    let lookup: Lookup = match of {
-        Of::Topic => tables::topic_key,
-        Of::Broker => scope::row,
-        Of::Group => tables::group_key,
+    let lookup = |name: &str| match of {
+        Of::Topic => tables::topic_key(name),
+        Of::Broker(table) => scope::row(table, name),
+        Of::Group => tables::group_key(name),
         // Kafka's APPEND and SUBTRACT do not recognise these keys.
-        Of::ClientMetrics => |_| None,
+        Of::ClientMetrics => None,
     };
     let mut after = current.clone();
     for alteration in alterations {
@@ -234,10 +234,10 @@ pub(super) fn apply(current: &Overrides, alterations: &[Alteration], of: Of) -> 
 /// The text to store for a value. Kafka removes duplicates from a topic's list, but rejects them in a broker's.
 fn set_value(key: Option<&ConfigKey>, text: &str, of: Of) -> Result<String, AlterError> {
     let Some(key) = key.filter(|key| is_checked_list(key)) else { return Ok(text.to_owned()) };
-    let wrong = if of == Of::Broker { AlterError::InvalidRequest } else { AlterError::InvalidConfig };
+    let wrong = if matches!(of, Of::Broker(_)) { AlterError::InvalidRequest } else { AlterError::InvalidConfig };
     check_elements(key, text).map_err(wrong)?;
     match of {
-        Of::Broker if has_twice(text) => {
+        Of::Broker(_) if has_twice(text) => {
             Err(AlterError::request(format!("Configuration '{}' values must not be duplicated.", key.name)))
         }
         Of::Topic if has_twice(text) => Ok(change_list("", AlterOp::Append, text)),
@@ -260,7 +260,7 @@ pub(super) fn check_elements(key: &ConfigKey, text: &str) -> Result<(), String> 
 
 /// Kafka has two messages: its controller alters topics and groups, and each broker alters itself.
 fn not_a_list(op: AlterOp, name: &str, of: Of) -> String {
-    if of == Of::Broker {
+    if matches!(of, Of::Broker(_)) {
         format!("Config value {} is not allowed for config key: {name}", op.name().to_lowercase())
     } else {
         format!("Can't {} to key {name} because its type is not LIST.", op.name())
@@ -321,20 +321,22 @@ fn check_topic(before: &Overrides, overrides: &Overrides, layers: &BrokerLayers)
 
 /// Kafka's `DynamicBrokerConfig.validateConfigs`, which reports every error as INVALID_REQUEST (KAFKA-13609).
 fn check_broker(target: BrokerTarget, overrides: &Overrides, config: &Config) -> Result<(), AlterError> {
+    let table = config.layers.table;
     for name in overrides.keys() {
-        let (key, of) = scope::find(name).ok_or_else(|| AlterError::request(super::load::unknown(name)))?;
+        let (key, of) =
+            scope::find(table, name).ok_or_else(|| AlterError::request(super::load::unknown(table, name)))?;
         if of == Scope::Listener && !scope::is_kept_apart(key.name) {
             return Err(AlterError::request(format!("{name} would have no effect: {}", scope::why_not_apart(key))));
         }
     }
-    let none = |message: &str, wrong: &dyn Fn(&ConfigKey, Scope) -> bool| none_of(overrides, message, wrong);
+    let none = |message: &str, wrong: &dyn Fn(&ConfigKey, Scope) -> bool| none_of(table, overrides, message, wrong);
     none("Cannot update these configs dynamically", &|key, _| key.mode == UpdateMode::ReadOnly)?;
     none(
         "These security configs can be dynamically updated only per-listener using the listener prefix",
         &|key, of| of == Scope::Broker && key.mode == UpdateMode::PerBroker && key.name.starts_with("ssl."),
     )?;
     for (name, text) in overrides {
-        check_broker_value(name, text)?;
+        check_broker_value(table, name, text)?;
     }
     if target == BrokerTarget::Default {
         none("Cannot update these configs at default cluster level, broker id must be specified", &|key, _| {
@@ -361,14 +363,19 @@ fn refuse_foreign_plugins(before: &Overrides, after: &Overrides) -> Result<(), A
 }
 
 /// Fails if any key is `wrong`. The error is `message` followed by those keys.
-fn none_of(overrides: &Overrides, message: &str, wrong: &dyn Fn(&ConfigKey, Scope) -> bool) -> Result<(), AlterError> {
-    let names = overrides.keys().filter(|name| scope::find(name).is_some_and(|(key, of)| wrong(key, of)));
+fn none_of(
+    table: BrokerTable,
+    overrides: &Overrides,
+    message: &str,
+    wrong: &dyn Fn(&ConfigKey, Scope) -> bool,
+) -> Result<(), AlterError> {
+    let names = overrides.keys().filter(|name| scope::find(table, name).is_some_and(|(key, of)| wrong(key, of)));
     let names: Vec<&str> = names.map(String::as_str).collect();
     if names.is_empty() { Ok(()) } else { Err(AlterError::request(format!("{message}: [{}]", names.join(", ")))) }
 }
 
-fn check_broker_value(name: &str, text: &str) -> Result<(), AlterError> {
-    let Some(key) = scope::row(name) else { return Ok(()) };
+fn check_broker_value(table: BrokerTable, name: &str, text: &str) -> Result<(), AlterError> {
+    let Some(key) = scope::row(table, name) else { return Ok(()) };
     key.parse(text).map_err(|invalid| AlterError::request(invalid.to_string()))?;
     if matches!(name, "max.connections" | "max.connection.creation.rate") && text.trim() == "0" {
         return Err(AlterError::request(format!("Invalid {name} 0: no client could connect")));
@@ -381,7 +388,11 @@ fn check_broker_value(name: &str, text: &str) -> Result<(), AlterError> {
     }
 }
 
-pub(super) fn difference(before: &Overrides, after: Overrides, lookup: Lookup) -> Change {
+pub(super) fn difference(
+    before: &Overrides,
+    after: Overrides,
+    lookup: impl Fn(&str) -> Option<&'static ConfigKey>,
+) -> Change {
     let unset = before.keys().filter(|name| !after.contains_key(*name)).cloned().collect();
     let set: BTreeMap<String, String> =
         after.into_iter().filter(|(name, value)| before.get(name) != Some(value)).lean_collect();

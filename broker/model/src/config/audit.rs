@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use thalweg_messages::audit::{Event, matches_pattern};
 use thalweg_protocol::lean::LeanCollect as _;
 
-use super::{Overrides, ReplicationFactor, scope, tables};
+use super::{BrokerTable, Overrides, ReplicationFactor, scope, tables};
 
 /// Each field is the key of the same name; see `tables/audit.rs`.
 #[derive(Clone, PartialEq, Debug)]
@@ -56,7 +56,7 @@ impl AuditSettings {
 }
 
 /// Whether a setting's value may be recorded. An unknown key may be a misspelt secret, and a URL may hold credentials.
-pub fn is_public(name: &str, value: &str) -> bool {
-    let key = scope::row(name).or_else(|| tables::topic_key(name)).or_else(|| tables::group_key(name));
+pub fn is_public(table: BrokerTable, name: &str, value: &str) -> bool {
+    let key = scope::row(table, name).or_else(|| tables::topic_key(name)).or_else(|| tables::group_key(name));
     key.is_some_and(|key| !key.is_sensitive()) && !(value.contains("://") && value.contains(['@', '?']))
 }

@@ -21,7 +21,9 @@ use super::listeners::{HostPort, Listener};
 use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::MonitoringSettings;
-use super::services::{ConsoleSettings, DecoderSettings, ProxySettings, RegistrySettings, RemoteSettings};
+use super::services::{
+    ConsoleSettings, DecoderSettings, ProxySettings, RegistrySettings, RemoteSettings, ServiceValues,
+};
 use super::transactions::TransactionSettings;
 use crate::limits::{FileNeeds, FileShares, PEER_FRAME_EXTRA_BYTES};
 use crate::security::LoadBalancers;
@@ -206,6 +208,8 @@ pub struct Config {
     pub group_max_size: usize,
     pub group_consumer: GroupConsumerConfig,
 
+    /// The settings that the services declare. [`Config::service`] returns those of one.
+    pub services: ServiceValues,
     /// The settings of a topic without overrides.
     pub topic_defaults: TopicConfig,
     /// The raw values, for DescribeConfigs and topic defaults.

@@ -24,6 +24,7 @@ use super::machine::Machine;
 use super::monitoring::{Detail, MonitoringSettings};
 use super::reader::{Built, Reader};
 use super::relations::memory_bytes_min;
+use super::services::ServiceValues;
 use super::transactions::TransactionSettings;
 use super::value::{InvalidValue, Value};
 use crate::quota::rate::Windows;
@@ -37,7 +38,7 @@ impl Config {
         let sasl = super::sasl::read(&layers, &bound)?;
         let advertised = from.optional_list("advertised.listeners")?;
         let advertised_listeners = from.advertised(&bound, advertised, &machine)?;
-        Ok(Self {
+        let mut config = Self {
             node_id: from.node_id()?,
             broker_rack: from.optional_text("broker.rack")?.filter(|rack| !rack.is_empty()),
             registry: from.registry(&bound)?,
@@ -160,18 +161,24 @@ impl Config {
                 migration_policy: from.optional_text("group.consumer.migration.policy")?.unwrap_or_default(),
             },
             topic_defaults: TopicConfig::resolve(&Overrides::new(), &layers)?,
+            services: ServiceValues::default(),
             layers,
             machine,
-        })
+        };
+
+        config.services = ServiceValues::read(&config)?;
+        Ok(config)
     }
 
     /// Rebuilds the settings with new dynamic layers: this broker's and the cluster default.
     ///
     /// Their passwords are decrypted. One whose key is missing is left out, so that the other settings still apply.
     pub fn with_dynamic(&self, broker: Arc<Overrides>, default: Arc<Overrides>) -> Result<Self, InvalidValue> {
-        let fixed = Arc::clone(&self.layers.fixed);
-        let layers =
-            BrokerLayers { dynamic_broker: self.decrypted(&broker), dynamic_default: self.decrypted(&default), fixed };
+        let layers = BrokerLayers {
+            dynamic_broker: self.decrypted(&broker),
+            dynamic_default: self.decrypted(&default),
+            ..self.layers.clone()
+        };
         Ok(Self { secret_keys: Arc::clone(&self.secret_keys), ..Self::build(layers, self.machine.clone())? })
     }
 

@@ -104,7 +104,7 @@ fn group_entry(key: &'static ConfigKey, overrides: &Overrides, layers: &BrokerLa
 /// The settings of this broker. Sorted by name.
 pub fn broker(config: &Config, wanted: Wanted<'_>) -> Vec<Described> {
     let shown = |key: &&ConfigKey| !key.internal || config.layers.is_set(key.name);
-    let keys = tables::broker_keys().filter(|key| wanted.wants(key.name)).filter(shown);
+    let keys = config.layers.table.keys().filter(|key| wanted.wants(key.name)).filter(shown);
     let entries = keys.map(|key| broker_entry(key, config, wanted));
     sorted(entries.chain(listener_entries(&config.layers, wanted)).collect())
 }
@@ -113,7 +113,7 @@ pub fn broker(config: &Config, wanted: Wanted<'_>) -> Vec<Described> {
 fn listener_entries(layers: &BrokerLayers, wanted: Wanted<'_>) -> impl Iterator<Item = Described> {
     layers.of_listeners().into_iter().filter(move |(name, ..)| wanted.wants(name)).filter_map(
         move |(name, text, source)| {
-            let key = scope::row(name)?;
+            let key = scope::row(layers.table, name)?;
             let mut entry =
                 entry(key, Some(canonical(key, text)), key.mode == UpdateMode::ReadOnly, Vec::new(), wanted);
             (entry.name, entry.source) = (name.to_owned(), source);
@@ -145,10 +145,10 @@ fn broker_entry(key: &'static ConfigKey, config: &Config, wanted: Wanted<'_>) ->
 }
 
 /// The cluster-wide defaults that are set explicitly, sorted by name.
-pub fn broker_default(dynamic_default: &Overrides, wanted: Wanted<'_>) -> Vec<Described> {
-    let set = dynamic_default.iter().filter(|(name, _)| wanted.wants(name));
+pub fn broker_default(layers: &BrokerLayers, wanted: Wanted<'_>) -> Vec<Described> {
+    let set = layers.dynamic_default.iter().filter(|(name, _)| wanted.wants(name));
     let entries = set.filter_map(|(name, text)| {
-        let key = tables::broker_key(name)?;
+        let key = layers.table.key(name)?;
         let place = (key.name, text.as_str(), Source::DynamicDefaultBroker);
         Some(entry(key, Some(canonical(key, text)), false, vec![synonym(key, place)], wanted))
     });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::schema::ConfigKey;
-use super::tables::{self, Synonym};
+use super::tables::{BrokerTable, Synonym};
 use super::value::{InvalidValue, Value};
 
 /// The keys and values set explicitly on one resource.
@@ -41,6 +41,8 @@ pub struct BrokerLayers {
     pub dynamic_default: Arc<Overrides>,
     /// The properties file and `--override`.
     pub fixed: Arc<Overrides>,
+    /// The rows of all keys, with their defaults.
+    pub table: BrokerTable,
 }
 
 impl BrokerLayers {
@@ -59,7 +61,7 @@ impl BrokerLayers {
         for (source, layer) in self.set() {
             found.extend(names.iter().filter_map(|name| Some((*name, layer.get(*name)?.as_str(), source))));
         }
-        let default = |name: &&'static str| Some((*name, tables::broker_key(name)?.default.text()?, Source::Default));
+        let default = |name: &&'static str| Some((*name, self.table.key(name)?.default.text()?, Source::Default));
         found.extend(names.iter().filter_map(default));
         found
     }
@@ -83,7 +85,7 @@ impl BrokerLayers {
     /// The effective value as text; `None` if it is null.
     pub fn text(&self, name: &str) -> Option<&str> {
         let set = self.set().into_iter().find_map(|(_, layer)| layer.get(name));
-        set.map(String::as_str).or_else(|| tables::broker_key(name)?.default.text())
+        set.map(String::as_str).or_else(|| self.table.key(name)?.default.text())
     }
 
     /// The effective value for a listener: `listener.name.<listener>.[<mechanism>.]<key>`, or else the broker's.

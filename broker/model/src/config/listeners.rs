@@ -146,6 +146,7 @@ fn named(listener: &Listener, host_name: &str) -> Listener {
     listener
 }
 
-pub(super) fn invalid(name: &str, given: &str, expected: String) -> InvalidValue {
+/// The error for the value `given` of the key `name`.
+pub fn invalid(name: &str, given: &str, expected: String) -> InvalidValue {
     InvalidValue { name: name.to_owned(), given: given.to_owned(), expected }
 }

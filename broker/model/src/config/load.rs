@@ -28,7 +28,7 @@ use super::machine::Machine;
 use super::nearest::nearest;
 use super::schema::Use;
 use super::scope::{Scope, find, is_kept_apart, why_not_apart};
-use super::tables;
+use super::tables::{self, BrokerTable};
 
 /// A larger file is assumed to be the wrong file.
 const FILE_SIZE_MAX_BYTES: u64 = 4 * 1024 * 1024;
@@ -98,24 +98,25 @@ fn lines(mistakes: &[Mistake]) -> String {
 }
 
 impl Config {
-    /// Reads `path`, if given, and then `overrides` (each `key=value`), which take precedence.
+    /// Reads `path`, if given, and then `overrides` (each `key=value`), which take precedence. It knows no service's keys.
     pub fn load(path: Option<&Path>, overrides: &[String]) -> Result<Loaded, ConfigError> {
-        Self::load_in(&Environment::default(), path, overrides)
+        Self::load_in(BrokerTable::default(), &Environment::default(), path, overrides)
     }
 
-    /// Like [`Config::load`]. Variables take precedence over the file, and overrides over both.
+    /// Like [`Config::load`], for the keys of `table`. Variables take precedence over the file, and overrides over both.
     pub fn load_in(
+        table: BrokerTable,
         environment: &Environment,
         path: Option<&Path>,
         overrides: &[String],
     ) -> Result<Loaded, ConfigError> {
-        let is_bare = path.is_none() && overrides.is_empty() && environment.names_of_settings().is_empty();
+        let is_bare = path.is_none() && overrides.is_empty() && environment.names_of_settings(table).is_empty();
         let (file, text) = match path {
             Some(path) => (path.display().to_string(), read(path)?),
             None if is_bare => (String::new(), [WITHOUT_A_FILE, WITHOUT_SETTINGS].join("\n")),
             None => (String::new(), WITHOUT_A_FILE.to_owned()),
         };
-        let mut loaded = Self::from_sources(&file, &text, environment, overrides, Machine::this())?;
+        let mut loaded = Self::from_sources(table, &file, &text, environment, overrides, Machine::this())?;
         loaded.config.registry.is_optional |= is_bare;
         loaded.config.console.is_optional = is_bare;
         loaded.config.proxy.is_optional = is_bare;
@@ -124,17 +125,18 @@ impl Config {
 
     /// Like [`Config::load`], from text in memory. `file` is the name used in errors.
     pub fn from_text(file: &str, text: &str, overrides: &[String], machine: Machine) -> Result<Loaded, ConfigError> {
-        Self::from_sources(file, text, &Environment::default(), overrides, machine)
+        Self::from_sources(BrokerTable::default(), file, text, &Environment::default(), overrides, machine)
     }
 
     pub(super) fn from_sources(
+        table: BrokerTable,
         file: &str,
         text: &str,
         environment: &Environment,
         overrides: &[String],
         machine: Machine,
     ) -> Result<Loaded, ConfigError> {
-        let mut settings = Settings::default();
+        let mut settings = Settings::new(table);
         settings.add_file(file, text)?;
         let defaults = image::Defaults::take(&mut settings, environment)?;
         environment.add_to(&mut settings);
@@ -148,10 +150,10 @@ impl Config {
         let mut mistakes = std::mem::take(&mut settings.mistakes);
         let mut warnings = std::mem::take(&mut settings.warnings);
         for setting in settings.values() {
-            match judge(setting) {
-                Ok(None) => warnings.extend(setting.shell_syntax().map(|syntax| setting.warn(syntax.to_string()))),
+            match judge(table, setting) {
+                Ok(None) => warnings.extend(setting.shell_syntax(table).map(|syntax| setting.warn(syntax.to_string()))),
                 Ok(Some(reason)) => warnings.push(setting.warn(format!("has no effect: {reason}"))),
-                Err(message) => mistakes.push(setting.mistake(message)),
+                Err(message) => mistakes.push(settings.mistake(setting, message)),
             }
         }
         if !mistakes.is_empty() {
@@ -199,9 +201,9 @@ fn read(path: &Path) -> Result<String, ConfigError> {
 }
 
 /// Validates a setting. Returns a reason if it is accepted but has no effect.
-fn judge(setting: &Setting) -> Result<Option<String>, String> {
-    let Some((key, scope)) = find(&setting.key) else {
-        return foreign(setting);
+fn judge(table: BrokerTable, setting: &Setting) -> Result<Option<String>, String> {
+    let Some((key, scope)) = find(table, &setting.key) else {
+        return foreign(table, setting);
     };
     if scope == Scope::Listener && !is_kept_apart(key.name) {
         return Ok(Some(why_not_apart(key).to_owned()));
@@ -227,22 +229,22 @@ fn refusal(key: &str, value: &str, reason: &str) -> String {
 }
 
 /// Validates a key that is not in the tables.
-fn foreign(setting: &Setting) -> Result<Option<String>, String> {
+fn foreign(table: BrokerTable, setting: &Setting) -> Result<Option<String>, String> {
     match tables::usage_of_foreign(&setting.key) {
         Some(Use::Used) => Ok(None),
         Some(Use::NoEffect(reason)) => Ok(Some(reason.to_owned())),
         Some(Use::Refused(reason)) => Err(refusal(&setting.key, &setting.value, reason)),
-        None => Err(unknown(&setting.key)),
+        None => Err(unknown(table, &setting.key)),
     }
 }
 
 /// The error message for an unknown key, with a suggestion if there is one.
-pub(super) fn unknown(name: &str) -> String {
+pub(super) fn unknown(table: BrokerTable, name: &str) -> String {
     if let [synonym, ..] = tables::topic_synonyms(name) {
         return format!("{name} is a topic setting; its default for all topics is {}", synonym.name);
     }
     let foreign = tables::FOREIGN.iter().map(|(name, _)| *name);
-    match nearest(name, tables::broker_keys().map(|key| key.name).chain(foreign)) {
+    match nearest(name, table.keys().map(|key| key.name).chain(foreign)) {
         Some(known) => format!("unknown key {name}: did you mean {known}?"),
         None => {
             format!(
@@ -256,7 +258,7 @@ pub(super) fn unknown(name: &str) -> String {
 /// Builds the settings and adds the location to any error.
 fn build(settings: &Settings, machine: Machine) -> Result<Config, ConfigError> {
     let known = settings.values().filter(|setting| {
-        find(&setting.key).is_some_and(|(key, scope)| scope == Scope::Broker || is_kept_apart(key.name))
+        find(settings.table, &setting.key).is_some_and(|(key, scope)| scope == Scope::Broker || is_kept_apart(key.name))
     });
     // Listener prefixes are stored in lower case, regardless of the spelling in `listeners`.
     let known = known.map(|setting| match setting.key.strip_prefix("listener.name.") {
@@ -264,10 +266,10 @@ fn build(settings: &Settings, machine: Machine) -> Result<Config, ConfigError> {
         None => (setting.key.clone(), setting),
     });
     let fixed: Overrides = known.map(|(key, setting)| (key, setting.value.trim().to_owned())).lean_collect();
-    let layers = BrokerLayers { fixed: Arc::new(fixed), ..BrokerLayers::default() };
+    let layers = BrokerLayers { fixed: Arc::new(fixed), table: settings.table, ..BrokerLayers::default() };
     let mistake = |name: &str, message: String| {
         ConfigError::Invalid(vec![match settings.get(name) {
-            Some(setting) => setting.mistake(message),
+            Some(setting) => settings.mistake(setting, message),
             None => Mistake { origin: None, message },
         }])
     };

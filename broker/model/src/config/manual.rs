@@ -1,9 +1,7 @@
 //! Generates the man page of `thalwegd` from the tables.
 
-use thalweg_protocol::lean::LeanSort as _;
-
-use super::reference::{default, sentence};
-use super::tables::{Area, BROKER_AREAS, GROUP_AREAS, TOPIC_AREAS};
+use super::reference::{Section, default, sections, sentence};
+use super::tables::{BrokerTable, GROUP_AREAS, TOPIC_AREAS};
 
 const FILES: &str = "\
 .SH FILES
@@ -19,23 +17,23 @@ The data of thalweg.service.
 ";
 
 /// The page in roff, with the program's `usage` text.
-pub fn page(usage: &str) -> String {
+pub fn page(table: BrokerTable, usage: &str) -> String {
     let mut page = format!(
         ".TH THALWEGD 8 \"\" \"thalwegd {}\"\n.SH NAME\nthalwegd \\- a broker for Kafka's protocol\n.SH DESCRIPTION\n.nh\n.ad l\n",
         env!("CARGO_PKG_VERSION")
     );
     page.extend(usage.lines().filter(|line| !line.is_empty()).map(|line| format!(".PP\n{}\n", escape(line))));
-    for (title, areas) in [("BROKER", BROKER_AREAS), ("TOPIC", TOPIC_AREAS), ("GROUP", GROUP_AREAS)] {
+    let parts =
+        [("BROKER", sections(table.areas())), ("TOPIC", sections(TOPIC_AREAS)), ("GROUP", sections(GROUP_AREAS))];
+    for (title, sections) in parts {
         page += &format!(".SH {title} SETTINGS\n");
-        page.extend(areas.iter().map(area));
+        page.extend(sections.iter().map(subsection));
     }
     page + FILES
 }
 
-fn area(area: &Area) -> String {
-    let mut keys: Vec<_> = area.keys.iter().filter(|key| !key.internal).collect();
-    keys.lean_sort_by_key(|key| key.name);
-    let entries = keys.iter().map(|key| {
+fn subsection(section: &Section) -> String {
+    let entries = section.keys.iter().map(|key| {
         let values = Some(key.check.describe()).filter(|values| !values.is_empty());
         let values = values.map(|values| format!(" Values: {values}.")).unwrap_or_default();
         let text = format!("{} Type: {}. Default: {}.{values}", sentence(key), key.kind.name(), default(key));
@@ -45,7 +43,7 @@ fn area(area: &Area) -> String {
             escape(&text.replace(":*", ":").replace("*No ", "No ").replace("*Ref", "Ref"))
         )
     });
-    format!(".SS {}\n{}", area.title, entries.collect::<String>())
+    format!(".SS {}\n{}", section.title, entries.collect::<String>())
 }
 
 /// One line of text. `\&` keeps a leading dot from being a request.

@@ -3,6 +3,7 @@
 //! - [`tables`] defines each key's type, default, range and meaning.
 //! - [`Config::load`] reads Kafka's `server.properties`.
 //! - [`Config`] and [`TopicConfig`] hold the typed values that the broker reads.
+//! - [`ServiceSettings`] are those that a service declares in its own crate. A [`BrokerTable`] hands them to the loader.
 //! - [`describe`] and [`alter`] implement DescribeConfigs and (Incremental)AlterConfigs as pure functions.
 //! - [`reference`] generates `docs/reference/configuration.md`, and [`manual`] the man page.
 
@@ -37,15 +38,17 @@ pub mod value;
 
 pub use broker::{Config, ReplicationFactor};
 pub use layers::{BrokerLayers, Overrides, Source};
-pub use listeners::{HostPort, Listener};
+pub use listeners::{HostPort, Listener, invalid};
 pub use load::{ConfigError, Environment, Ignored, Loaded, Mistake, ShellSyntax, Warning, ignored_dynamic, properties};
 pub use machine::Machine;
-pub use scope::is_sensitive;
+pub use reader::Reader;
+pub(crate) use scope::is_sensitive;
 pub use services::{
     Color, ConnectCluster, ConsoleSettings, DecoderSettings, Mask, OidcSettings, ProxySettings, PublicUrl,
-    RegistrySettings, RemoteSettings, SchemaRule, SchemaRules, StoreUrl, SubjectStrategy,
+    RegistrySettings, RemoteSettings, SchemaRule, SchemaRules, ServiceSettings, ServiceTable, ServiceValues, StoreUrl,
+    SubjectStrategy,
 };
-pub use tables::TopicConfig;
+pub use tables::{BrokerTable, TopicConfig};
 pub use topic::CompressionType;
 pub use transactions::TransactionSettings;
 pub use value::InvalidValue;

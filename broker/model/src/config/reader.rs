@@ -5,23 +5,22 @@ use std::time::Duration;
 
 use super::layers::BrokerLayers;
 use super::listeners::invalid;
-use super::tables;
 use super::value::{InvalidValue, Value};
 
 pub(super) type Built<T> = Result<T, InvalidValue>;
 
 /// Reads rows of the broker table. A missing key or a wrong type is a bug in the caller, and panics.
-pub(super) struct Reader<'a> {
+pub struct Reader<'a> {
     pub(super) layers: &'a BrokerLayers,
 }
 
 impl Reader<'_> {
     pub(super) fn value(&self, name: &str) -> Built<Option<Value>> {
-        let Some(key) = tables::broker_key(name) else { panic!("{name} is not in the table of broker settings") };
+        let Some(key) = self.layers.table.key(name) else { panic!("{name} is not in the table of broker settings") };
         self.layers.value(key)
     }
 
-    pub(super) fn integer(&self, name: &str) -> Built<i64> {
+    pub fn integer(&self, name: &str) -> Built<i64> {
         match self.value(name)? {
             Some(Value::Integer(number)) => Ok(number),
             other => panic!("{name} is not a number in the table: {other:?}"),
@@ -41,7 +40,7 @@ impl Reader<'_> {
     }
 
     /// Negative counts as zero.
-    pub(super) fn size(&self, name: &str) -> Built<usize> {
+    pub fn size(&self, name: &str) -> Built<usize> {
         self.integer(name).map(|number| usize::try_from(number).unwrap_or(0))
     }
 
@@ -56,18 +55,18 @@ impl Reader<'_> {
     }
 
     /// Negative is forever.
-    pub(super) fn millis(&self, name: &str) -> Built<Duration> {
+    pub fn millis(&self, name: &str) -> Built<Duration> {
         Ok(u64::try_from(self.integer(name)?).map_or(Duration::MAX, Duration::from_millis))
     }
 
-    pub(super) fn boolean(&self, name: &str) -> Built<bool> {
+    pub fn boolean(&self, name: &str) -> Built<bool> {
         match self.value(name)? {
             Some(Value::Boolean(value)) => Ok(value),
             other => panic!("{name} is not a boolean in the table: {other:?}"),
         }
     }
 
-    pub(super) fn optional_text(&self, name: &str) -> Built<Option<String>> {
+    pub fn optional_text(&self, name: &str) -> Built<Option<String>> {
         match self.value(name)? {
             None => Ok(None),
             Some(Value::Text(text)) => Ok(Some(text)),
@@ -75,11 +74,11 @@ impl Reader<'_> {
         }
     }
 
-    pub(super) fn optional_file(&self, name: &str) -> Built<Option<PathBuf>> {
+    pub fn optional_file(&self, name: &str) -> Built<Option<PathBuf>> {
         Ok(self.optional_text(name)?.filter(|file| !file.is_empty()).map(PathBuf::from))
     }
 
-    pub(super) fn optional_url(&self, name: &str) -> Built<Option<String>> {
+    pub fn optional_url(&self, name: &str) -> Built<Option<String>> {
         match self.optional_text(name)?.filter(|url| !url.is_empty()) {
             Some(url) if !url.starts_with("http://") && !url.starts_with("https://") => {
                 Err(invalid(name, &url, "a URL that begins with http:// or https://".to_owned()))
@@ -96,7 +95,7 @@ impl Reader<'_> {
         }
     }
 
-    pub(super) fn list(&self, name: &str) -> Built<Vec<String>> {
+    pub fn list(&self, name: &str) -> Built<Vec<String>> {
         self.optional_list(name).map(Option::unwrap_or_default)
     }
 

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use thalweg_protocol::lean::LeanSort as _;
 
 use super::schema::{ConfigKey, DefaultValue, Use};
-use super::tables::{self, Area, BROKER_AREAS, GROUP_AREAS, TOPIC_AREAS};
+use super::tables::{self, Area, BrokerTable, GROUP_AREAS, TOPIC_AREAS};
 
 const INTRODUCTION: &str = "\
 # Configuration
@@ -28,52 +28,68 @@ Without a file, a single node listens on 127.0.0.1:9092, stores its data in `./t
 - The prefix `listener.name.<listener>.` sets an `ssl.` key, a `sasl.` key or `connections.max.reauth.ms` for one
   listener.
 
-This page is generated from the tables in `broker/model/src/config/tables/`, and a test fails if it is out of date.
-To regenerate it, run `THALWEG_WRITE_DOCS=1 cargo test -p thalweg-model reference_page`.
+This page is generated from the tables in `broker/model/src/config/tables/` and in each service's module `settings`.
+A test fails if it is out of date. To regenerate it, run `THALWEG_WRITE_DOCS=1 cargo test --lib reference_page`.
 ";
 
 /// The whole page.
-pub fn page() -> String {
+pub fn page(table: BrokerTable) -> String {
     let mut page = INTRODUCTION.to_owned();
     page.push_str("\n## Topics\n");
     page.push_str(
         "\nA setting that a topic does not override comes from the broker: from the first key under *default from* \
          that is set.\n",
     );
-    for area in TOPIC_AREAS {
-        write_area(&mut page, area, synonyms);
+    for section in sections(TOPIC_AREAS) {
+        write_section(&mut page, &section, "default from", synonyms);
     }
     page.push_str("\n## Groups\n");
     page.push_str(
         "\nThese settings belong to resources of type GROUP. A setting that a group does not override comes from the \
          broker.\n",
     );
-    for area in GROUP_AREAS {
-        write_area(&mut page, area, |key| tables::group_synonyms(key.name).default.map_or_else(String::new, code));
+    for section in sections(GROUP_AREAS) {
+        write_section(&mut page, &section, "default from", group_synonym);
     }
     page.push_str("\n## Broker\n");
-    for area in BROKER_AREAS {
-        write_area(&mut page, area, |key| key.mode.name().to_owned());
+    for section in sections(table.areas()) {
+        write_section(&mut page, &section, "update", |key| key.mode.name().to_owned());
     }
     write_foreign(&mut page);
     page
 }
 
-fn code(name: &str) -> String {
-    format!("`{name}`")
+/// The documented keys under one title, sorted by name.
+pub(super) struct Section {
+    pub(super) title: &'static str,
+    pub(super) keys: Vec<&'static ConfigKey>,
 }
 
-fn write_area(page: &mut String, area: &Area, place: impl Fn(&ConfigKey) -> String) {
-    let mut keys: Vec<&ConfigKey> = area.keys.iter().filter(|key| !key.internal).collect();
-    if keys.is_empty() {
+/// Areas with the same title form one section, in the place of the first.
+pub(super) fn sections(areas: impl IntoIterator<Item = &'static Area>) -> Vec<Section> {
+    let mut sections = Vec::<Section>::new();
+    for area in areas {
+        let documented = area.keys.iter().filter(|key| !key.internal);
+        match sections.iter_mut().find(|section| section.title == area.title) {
+            Some(section) => section.keys.extend(documented),
+            None => sections.push(Section { title: area.title, keys: documented.collect() }),
+        }
+    }
+
+    for section in &mut sections {
+        section.keys.lean_sort_by_key(|key| key.name);
+    }
+    sections
+}
+
+/// `place` gives a key's cell in `column`.
+fn write_section(page: &mut String, section: &Section, column: &str, place: impl Fn(&ConfigKey) -> String) {
+    if section.keys.is_empty() {
         return;
     }
-    keys.lean_sort_by_key(|key| key.name);
-    let of_broker = BROKER_AREAS.iter().any(|known| known.title == area.title);
-    let column = if of_broker { "update" } else { "default from" };
-    push(page, format_args!("\n### {}\n\n", area.title));
+    push(page, format_args!("\n### {}\n\n", section.title));
     push(page, format_args!("| key | type | default | values | {column} | |\n|---|---|---|---|---|---|\n"));
-    for key in keys {
+    for key in &section.keys {
         let place = place(key);
         push(
             page,
@@ -98,6 +114,10 @@ fn push(page: &mut String, text: std::fmt::Arguments<'_>) {
 fn synonyms(key: &ConfigKey) -> String {
     let names = tables::topic_synonyms(key.name).iter().map(|synonym| format!("`{}`", synonym.name));
     names.collect::<Vec<_>>().join(", ")
+}
+
+fn group_synonym(key: &ConfigKey) -> String {
+    tables::group_synonyms(key.name).default.map(|name| format!("`{name}`")).unwrap_or_default()
 }
 
 pub(super) fn default(key: &ConfigKey) -> String {

@@ -200,7 +200,8 @@ impl ConfigKey {
 }
 
 /// Defines table rows: `name: type = default, valid values, importance, update mode, use; help`.
-macro_rules! keys {
+#[macro_export]
+macro_rules! config_keys {
     ($($name:literal: $kind:ident = $default:expr, $check:expr, $importance:ident, $mode:ident, $usage:expr; $doc:literal)*) => {
         $crate::config::schema::keys!(internal = false; $($name: $kind = $default, $check, $importance, $mode, $usage; $doc)*)
     };
@@ -218,4 +219,4 @@ macro_rules! keys {
         }),*]
     };
 }
-pub(crate) use keys;
+pub use config_keys as keys;

@@ -1,7 +1,7 @@
 //! The scope of a broker setting: the whole broker, or one listener (`listener.name.<listener>.<key>`).
 
 use super::schema::{ConfigKey, Use};
-use super::tables;
+use super::tables::BrokerTable;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
@@ -10,21 +10,21 @@ pub(super) enum Scope {
 }
 
 /// The row and scope of a setting. A per-listener name may have a SASL mechanism before the key.
-pub(super) fn find(name: &str) -> Option<(&'static ConfigKey, Scope)> {
-    if let Some(key) = tables::broker_key(name) {
+pub(super) fn find(table: BrokerTable, name: &str) -> Option<(&'static ConfigKey, Scope)> {
+    if let Some(key) = table.key(name) {
         return Some((key, Scope::Broker));
     }
     let (_listener, mut rest) = name.strip_prefix("listener.name.")?.split_once('.')?;
     loop {
-        if let Some(key) = tables::broker_key(rest) {
+        if let Some(key) = table.key(rest) {
             return Some((key, Scope::Listener));
         }
         rest = rest.split_once('.')?.1;
     }
 }
 
-pub(super) fn row(name: &str) -> Option<&'static ConfigKey> {
-    find(name).map(|(key, _)| key)
+pub(super) fn row(table: BrokerTable, name: &str) -> Option<&'static ConfigKey> {
+    find(table, name).map(|(key, _)| key)
 }
 
 /// Whether a listener may have its own value of a key.
@@ -40,7 +40,7 @@ pub(super) fn why_not_apart(key: &ConfigKey) -> &'static str {
     }
 }
 
-/// Whether a broker's setting, with or without a listener's prefix, is a password or a key.
-pub fn is_sensitive(name: &str) -> bool {
-    row(name).is_some_and(|key| key.is_sensitive())
+/// Whether a dynamic setting, with or without a listener's prefix, is a password or a key. No service has such a one.
+pub(crate) fn is_sensitive(name: &str) -> bool {
+    row(BrokerTable::default(), name).is_some_and(|key| key.is_sensitive())
 }

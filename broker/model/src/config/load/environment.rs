@@ -7,7 +7,7 @@ use thalweg_protocol::lean::LeanCollect as _;
 
 use super::properties::{self, Origin};
 use super::{Setting, Settings, kafka_images, unknown};
-use crate::config::{scope, tables};
+use crate::config::{BrokerTable, scope, tables};
 
 const PREFIX: &str = "KAFKA_";
 pub(super) const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
@@ -49,22 +49,26 @@ impl Environment {
     }
 
     /// The variables that would change a broker's settings.
-    pub fn names_of_settings(&self) -> Vec<String> {
-        self.settings().filter(|setting| is_known(&setting.key)).map(|setting| setting.origin.to_string()).collect()
+    pub fn names_of_settings(&self, table: BrokerTable) -> Vec<String> {
+        self.settings(table)
+            .filter(|setting| is_known(table, &setting.key))
+            .map(|setting| setting.origin.to_string())
+            .collect()
     }
 
     /// An unknown variable is only a warning, because platforms and shells have their own with this prefix.
     pub(super) fn add_to(&self, settings: &mut Settings) {
-        for setting in self.settings() {
-            if !is_known(&setting.key) {
-                settings.warnings.push(setting.warn(format!("is ignored: {}", unknown(&setting.key))));
+        let table = settings.table;
+        for setting in self.settings(table) {
+            if !is_known(table, &setting.key) {
+                settings.warnings.push(setting.warn(format!("is ignored: {}", unknown(table, &setting.key))));
                 continue;
             }
             if let Some(other) = settings.variable(&setting.key)
                 && other.value != setting.value
             {
                 let message = format!("{} gives {} another value: remove one of the two", other.origin, other.key);
-                settings.mistakes.push(setting.mistake(message));
+                settings.refuse(&setting, message);
             }
             // Compose makes an empty variable of an unset `${NAME}`.
             if let Some(line) = settings.get(&setting.key).filter(|other| other.is_line() && !other.value.is_empty())
@@ -72,7 +76,7 @@ impl Environment {
             {
                 let message =
                     format!("it is empty, and would undo {} at {}: remove one of the two", line.key, line.origin);
-                settings.mistakes.push(setting.mistake(message));
+                settings.refuse(&setting, message);
             }
             settings.set(setting);
         }
@@ -88,18 +92,18 @@ impl Environment {
         Some(self.root.as_ref()?.join(absolute.trim_start_matches('/')))
     }
 
-    fn settings(&self) -> impl Iterator<Item = Setting> {
+    fn settings(&self, table: BrokerTable) -> impl Iterator<Item = Setting> {
         let meant = self.variables.iter().filter(|(name, _)| !is_no_setting(name));
-        meant.map(|(name, value)| Setting {
+        meant.map(move |(name, value)| Setting {
             origin: Origin::Variable(name.clone()),
-            key: key_of(name),
+            key: with_listener_mended(table, key_of(name)),
             value: unescape(value),
         })
     }
 }
 
-fn is_known(key: &str) -> bool {
-    scope::find(key).is_some() || tables::usage_of_foreign(key).is_some()
+fn is_known(table: BrokerTable, key: &str) -> bool {
+    scope::find(table, key).is_some() || tables::usage_of_foreign(key).is_some()
 }
 
 fn is_no_setting(name: &str) -> bool {
@@ -118,11 +122,15 @@ fn key_of(name: &str) -> String {
         return "thalweg.cluster.id".to_owned();
     }
     let rest = name.strip_prefix(BITNAMI_PREFIX).or_else(|| name.strip_prefix(PREFIX)).unwrap_or(name);
-    let key = rest.to_ascii_lowercase().replace('_', ".").replace("...", "-").replace("..", "_");
-    // Compose files often have one underscore in the names of these two listeners.
-    let mended =
-        key.replace(".name.sasl.plaintext.", ".name.sasl_plaintext.").replace(".name.sasl.ssl.", ".name.sasl_ssl.");
-    if is_known(&key) { key } else { mended }
+    rest.to_ascii_lowercase().replace('_', ".").replace("...", "-").replace("..", "_")
+}
+
+/// Compose files often have one underscore in the names of these two listeners.
+fn with_listener_mended(table: BrokerTable, key: String) -> String {
+    if is_known(table, &key) {
+        return key;
+    }
+    key.replace(".name.sasl.plaintext.", ".name.sasl_plaintext.").replace(".name.sasl.ssl.", ".name.sasl_ssl.")
 }
 
 /// The images write the value into a properties file, so backslashes escape and continue lines.

@@ -4,6 +4,7 @@
 use super::quorum::{self, BOOTSTRAP, ROLES, VOTERS};
 use super::settings::CONTROLLER_LISTENERS;
 use super::{Setting, Settings, Warning};
+use crate::config::BrokerTable;
 use crate::config::broker::Config;
 use crate::config::layers::BrokerLayers;
 use crate::config::listeners::{self, HostPort, Listener};
@@ -57,7 +58,7 @@ pub fn ignored_dynamic(layers: &BrokerLayers) -> Vec<String> {
 
 /// The problem of a setting that hands identities to Java code, with or without a listener's prefix.
 pub(in crate::config) fn foreign_plugin(key: &str, value: &str) -> Option<String> {
-    let name = scope::row(key)?.name;
+    let name = scope::row(BrokerTable::default(), key)?.name;
     let (_, built_in) = PLUGINS.iter().find(|(plugin, _)| *plugin == name)?;
     let value = value.trim();
     if value.is_empty() || built_in.iter().any(|known| known.eq_ignore_ascii_case(value)) {
@@ -140,7 +141,7 @@ fn identity(key: &str, value: &str, config: &Config) -> Option<Verdict> {
         return Some(Verdict::Tell(problem.to_owned()));
     }
 
-    let (row, scope) = scope::find(key)?;
+    let (row, scope) = scope::find(config.layers.table, key)?;
     let is_for =
         |listener: &str| key.to_lowercase().starts_with(&format!("listener.name.{}.", listener.to_lowercase()));
     if list(config, CONTROLLER_LISTENERS).iter().any(|listener| is_for(listener)) {

@@ -40,7 +40,7 @@ impl Defaults {
         if !settings.text(MARK).eq_ignore_ascii_case("true") {
             return Ok(Self::default());
         }
-        let defaults = Self(std::mem::take(settings));
+        let defaults = Self(std::mem::replace(settings, Settings::new(settings.table)));
         if let Some(path) = MOUNTED_FILES.iter().filter_map(|path| environment.path(path)).find(|path| path.exists()) {
             settings.add_file(&path.to_string_lossy(), &read(&path)?)?;
         }

@@ -70,7 +70,7 @@ fn add_tls(environment: &Environment, settings: &mut Settings) {
         let Some(file) = environment.get(name) else { continue };
         match read(&secrets.join(&file.value)) {
             Ok(password) => settings.set_over_file(file.derive(key, password.trim_end())),
-            Err(error) => settings.mistakes.push(file.mistake(error.to_string())),
+            Err(error) => settings.refuse(&file, error.to_string()),
         }
     }
     if let Some(demand) = environment.get(BITNAMI_CLIENT_AUTH) {
@@ -90,7 +90,7 @@ fn add_jaas_file(environment: &Environment, settings: &mut Settings) {
     }
     let text = match read(&path) {
         Ok(text) => text,
-        Err(error) => return settings.mistakes.push(options.mistake(error.to_string())),
+        Err(error) => return settings.refuse(&options, error.to_string()),
     };
 
     for listener in listeners {
@@ -116,9 +116,7 @@ fn add_bitnami_users(environment: &Environment, settings: &mut Settings) {
     let names = bitnami_list(&users.value);
     let passwords = environment.get(BITNAMI_PASSWORDS).map(|list| bitnami_list(&list.value)).unwrap_or_default();
     if names.len() != passwords.len() {
-        return settings
-            .mistakes
-            .push(users.mistake(format!("{BITNAMI_PASSWORDS} must have one password for each user")));
+        return settings.refuse(&users, format!("{BITNAMI_PASSWORDS} must have one password for each user"));
     }
 
     let options: Vec<_> =

@@ -45,9 +45,9 @@ pub(super) fn lines_for_a_cluster(beside: &Setting) -> String {
     format!("remove ZooKeeper or the separate controllers, and give each broker these lines:{}", spelled.concat())
 }
 
-fn unworkable(setting: &Setting, problem: &str) -> Mistake {
+fn unworkable(settings: &Settings, setting: &Setting, problem: &str) -> Mistake {
     let lines = lines_for_a_cluster(setting);
-    setting.mistake(format!("{} {problem}. Every node is broker and controller, so {lines}", setting.key))
+    settings.mistake(setting, format!("{} {problem}. Every node is broker and controller, so {lines}", setting.key))
 }
 
 /// `None` if the settings name no other node, or `Config::build` has the better message.
@@ -56,9 +56,13 @@ fn founders(settings: &Settings, machine: &Machine) -> Result<Option<Founders>, 
     if let Some(roles) = settings.get(ROLES) {
         match roles.value.trim() {
             "controller" => {
-                return Err(unworkable(roles, "must include broker: controller-only nodes are not supported"));
+                return Err(unworkable(
+                    settings,
+                    roles,
+                    "must include broker: controller-only nodes are not supported",
+                ));
             }
-            "broker" if has_others => return Err(unworkable(roles, "must include controller")),
+            "broker" if has_others => return Err(unworkable(settings, roles, "must include controller")),
             _ => {}
         }
     }
@@ -79,16 +83,16 @@ fn of_voters(voters: &Setting, settings: &Settings) -> Result<Founders, Mistake>
     for voter in settings.list(VOTERS) {
         let parsed = voter.split_once('@').and_then(|(id, address)| Some((id.trim(), HostPort::parse(address).ok()?)));
         let (id, address) =
-            parsed.ok_or_else(|| voters.mistake(format!("{voter} in {VOTERS} must be id@host:port")))?;
+            parsed.ok_or_else(|| settings.mistake(voters, format!("{voter} in {VOTERS} must be id@host:port")))?;
         if all.contains(&address) {
-            return Err(voters.mistake(format!("{VOTERS} has {address} twice")));
+            return Err(settings.mistake(voters, format!("{VOTERS} has {address} twice")));
         }
         if id == own_id {
             own = Some(address.clone());
         }
         all.push(address);
     }
-    let own = own.ok_or_else(|| unworkable(voters, &format!("lacks this node, whose id is {own_id}")))?;
+    let own = own.ok_or_else(|| unworkable(settings, voters, &format!("lacks this node, whose id is {own_id}")))?;
     Ok(Founders { list: voters.clone(), all, own })
 }
 
@@ -111,7 +115,8 @@ fn controller_address(settings: &Settings) -> Option<HostPort> {
 
 fn adopt(Founders { list, all, own }: &Founders, settings: &mut Settings) {
     let Some(bound) = controller_address(settings) else {
-        return settings.mistakes.push(unworkable(list, "needs a controller listener in `listeners`"));
+        let mistake = unworkable(settings, list, "needs a controller listener in `listeners`");
+        return settings.mistakes.push(mistake);
     };
     let addresses: Vec<_> = all.iter().map(HostPort::to_string).collect();
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::properties::{self, Origin};
 use super::{ConfigError, Mistake, ShellSyntax, Warning};
+use crate::config::BrokerTable;
 use crate::config::listeners::{self, Listener};
 use crate::config::schema::ValueKind;
 use crate::config::scope::find;
@@ -25,6 +26,7 @@ pub(super) struct Setting {
 /// The last setting of each key. The getters skip malformed values, which `Config::build` reports.
 #[derive(Default)]
 pub(super) struct Settings {
+    pub(super) table: BrokerTable,
     by_key: BTreeMap<String, Setting>,
     pub(super) warnings: Vec<Warning>,
     pub(super) mistakes: Vec<Mistake>,
@@ -48,18 +50,28 @@ impl Setting {
         Warning { origin: self.origin.clone(), key: self.key.clone(), problem }
     }
 
-    pub(super) fn mistake(&self, message: String) -> Mistake {
-        let cause = self.shell_syntax().map(|syntax| format!("; {} {syntax}", self.key)).unwrap_or_default();
-        Mistake { origin: Some(self.origin.clone()), message: message + &cause }
-    }
-
-    pub(super) fn shell_syntax(&self) -> Option<ShellSyntax> {
-        let is_list = find(&self.key).is_some_and(|(key, _)| key.kind == ValueKind::List);
+    pub(super) fn shell_syntax(&self, table: BrokerTable) -> Option<ShellSyntax> {
+        let is_list = find(table, &self.key).is_some_and(|(key, _)| key.kind == ValueKind::List);
         if is_list { self.value.split(',').find_map(ShellSyntax::find) } else { ShellSyntax::find(&self.value) }
     }
 }
 
 impl Settings {
+    pub(super) fn new(table: BrokerTable) -> Self {
+        Self { table, ..Self::default() }
+    }
+
+    /// A mistake in `setting`. Shell syntax in its value is named as a likely cause.
+    pub(super) fn mistake(&self, setting: &Setting, message: String) -> Mistake {
+        let cause = setting.shell_syntax(self.table).map(|syntax| format!("; {} {syntax}", setting.key));
+        Mistake { origin: Some(setting.origin.clone()), message: message + &cause.unwrap_or_default() }
+    }
+
+    /// Records a mistake in `setting`.
+    pub(super) fn refuse(&mut self, setting: &Setting, message: String) {
+        self.mistakes.push(self.mistake(setting, message));
+    }
+
     /// As in Java, the last line for a key wins. The lines before it get a warning.
     pub(super) fn add_file(&mut self, file: &str, text: &str) -> Result<(), ConfigError> {
         let at = |line| Origin::Line { file: file.to_owned(), line };

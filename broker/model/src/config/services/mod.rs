@@ -1,12 +1,14 @@
 //! The typed settings of the services that run in a node.
 
 mod console;
+mod declared;
 mod decoders;
 mod proxy;
 mod registry;
 mod remote;
 
 pub use self::console::{Color, ConnectCluster, ConsoleSettings, Mask, OidcSettings, PublicUrl};
+pub use self::declared::{ServiceSettings, ServiceTable, ServiceValues};
 pub use self::decoders::DecoderSettings;
 pub use self::proxy::ProxySettings;
 pub use self::registry::{RegistrySettings, SchemaRule, SchemaRules, SubjectStrategy};

@@ -2,6 +2,7 @@
 
 mod audit;
 mod authorizer;
+mod broker;
 mod cluster;
 mod group;
 mod groups;
@@ -28,8 +29,10 @@ mod transactions;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
+pub use broker::BrokerTable;
 pub use group::{GROUP_KEYS, GroupSynonyms, group_key, group_synonyms};
-pub(super) use retired::{FOREIGN, usage_of_foreign};
+pub(super) use retired::FOREIGN;
+pub use retired::usage_of_foreign;
 pub use synonyms::{Synonym, broker_synonyms, topic_synonyms};
 pub use topic::{TOPIC_SYNONYMS, TopicConfig};
 
@@ -43,8 +46,8 @@ pub struct Area {
     pub keys: &'static [ConfigKey],
 }
 
-/// All keys of `server.properties`.
-pub const BROKER_AREAS: &[Area] = &[
+/// The model's own keys of `server.properties`. A [`BrokerTable`] adds those of the services.
+const BROKER_AREAS: &[Area] = &[
     Area { title: "Thalweg settings", keys: thalweg::KEYS },
     Area { title: "Node and cluster", keys: cluster::KEYS },
     Area { title: "Listeners, connections, requests", keys: network::KEYS },
@@ -83,8 +86,8 @@ type Index = HashMap<&'static str, &'static ConfigKey>;
 static BROKER_INDEX: LazyLock<Index> = LazyLock::new(|| broker_keys().map(|key| (key.name, key)).collect());
 static TOPIC_INDEX: LazyLock<Index> = LazyLock::new(|| topic_keys().map(|key| (key.name, key)).collect());
 
-/// All broker rows.
-pub fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
+/// The model's own broker rows.
+pub(super) fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
     BROKER_AREAS.iter().flat_map(|area| area.keys)
 }
 
@@ -93,8 +96,8 @@ pub fn topic_keys() -> impl Iterator<Item = &'static ConfigKey> {
     TOPIC_AREAS.iter().flat_map(|area| area.keys)
 }
 
-/// The row of a broker key.
-pub fn broker_key(name: &str) -> Option<&'static ConfigKey> {
+/// The row of one of the model's own broker keys.
+pub(super) fn broker_key(name: &str) -> Option<&'static ConfigKey> {
     BROKER_INDEX.get(name).copied()
 }
 

@@ -46,7 +46,7 @@ pub(in crate::config) const FOREIGN: &[(&str, Use)] = &[
 ];
 
 /// The effect of a key outside the tables; `None` if the key is unknown.
-pub(in crate::config) fn usage_of_foreign(key: &str) -> Option<Use> {
+pub fn usage_of_foreign(key: &str) -> Option<Use> {
     let known = |name: &str| {
         if name.ends_with('.') { key.starts_with(name) } else { key == name }
     };

@@ -103,7 +103,7 @@ fn a_broker_describes_every_documented_key() {
 
 #[test]
 fn the_default_of_all_brokers_is_what_was_set() {
-    let entries = describe::broker_default(&overrides("log.retention.ms=5 max.connections=6"), ALL);
+    let entries = describe::broker_default(&layers("", "log.retention.ms=5 max.connections=6", ""), ALL);
     let found: Vec<_> = entries.iter().map(|it| (it.name.as_str(), it.value.as_deref(), it.source)).collect();
     let source = DynamicDefaultBroker;
     assert_eq!(found, [("log.retention.ms", Some("5"), source), ("max.connections", Some("6"), source)]);

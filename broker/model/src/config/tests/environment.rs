@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::machine;
-use crate::config::{Config, Environment, Listener, Loaded};
+use crate::config::{BrokerTable, Config, Environment, Listener, Loaded};
 
 const IMAGE: &str = include_str!("../../../../../packaging/container.properties");
 const COMBINED: &str =
@@ -31,7 +31,7 @@ impl Container {
         let overrides: Vec<_> = overrides.split_whitespace().map(str::to_owned).collect();
         let file = IMAGE.replace("/var/lib/thalweg", self.0.path().join("data").to_str().unwrap());
 
-        let loaded = Config::from_sources("image", &file, &environment, &overrides, machine())
+        let loaded = Config::from_sources(BrokerTable::default(), "image", &file, &environment, &overrides, machine())
             .map_err(|error| error.to_string())?;
         match loaded.ignored.iter().find(|setting| setting.stops_fresh_node) {
             Some(refused) => Err(refused.warning.to_string()),

@@ -127,23 +127,3 @@ fn topic_defaults_come_from_the_same_broker_keys_as_in_kafka() {
         assert!(tables::broker_key(name).is_some(), "{name} is in no table");
     }
 }
-
-#[test]
-fn rows_are_unique_and_their_defaults_pass_their_own_checks() {
-    for keys in [tables::broker_keys().collect::<Vec<_>>(), tables::topic_keys().collect()] {
-        let names: BTreeSet<&str> = keys.iter().map(|key| key.name).collect();
-        assert_eq!(names.len(), keys.len(), "a name stands in the table twice");
-        for key in keys {
-            let value = key.default_value();
-            assert_eq!(value.is_some(), key.default.text().is_some());
-            assert!(key.doc.ends_with('.') && !key.doc.contains('|'), "{}: {}", key.name, key.doc);
-        }
-    }
-}
-
-#[test]
-fn no_key_is_both_in_a_table_and_known_as_foreign() {
-    for key in tables::broker_keys() {
-        assert_eq!(tables::usage_of_foreign(key.name), None, "{}", key.name);
-    }
-}

@@ -7,7 +7,6 @@ mod groups;
 mod ignored;
 mod kafka_tables;
 mod loading;
-mod page;
 mod property_syntax;
 mod topics;
 
@@ -47,5 +46,6 @@ fn layers(fixed: &str, dynamic_default: &str, dynamic_broker: &str) -> BrokerLay
         fixed: Arc::new(overrides(fixed)),
         dynamic_default: Arc::new(overrides(dynamic_default)),
         dynamic_broker: Arc::new(overrides(dynamic_broker)),
+        ..BrokerLayers::default()
     }
 }

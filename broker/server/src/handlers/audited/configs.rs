@@ -26,7 +26,7 @@ impl Audited for AlterConfigsRequest {
         for (resource, result) in self.resources.iter().zip(&response.responses) {
             let changes = resource.configs.iter().map(|config| ("set", &config.name, &config.value));
             let (kind, name) = (resource.resource_type, &resource.resource_name);
-            context.audit(entry("config.replace", kind, name, result.error_code, changes));
+            context.audit(entry(context, "config.replace", kind, name, result.error_code, changes));
         }
     }
 }
@@ -40,7 +40,7 @@ impl Audited for IncrementalAlterConfigsRequest {
         for (resource, result) in self.resources.iter().zip(&response.responses) {
             let changes = resource.configs.iter().map(|it| (verb(it.config_operation), &it.name, &it.value));
             let (kind, name) = (resource.resource_type, &resource.resource_name);
-            context.audit(entry("config.alter", kind, name, result.error_code, changes));
+            context.audit(entry(context, "config.alter", kind, name, result.error_code, changes));
         }
     }
 }
@@ -56,6 +56,7 @@ fn verb(operation: i8) -> &'static str {
 }
 
 fn entry<'a>(
+    context: &Context,
     action: &'static str,
     kind: i8,
     name: &str,
@@ -75,13 +76,14 @@ fn entry<'a>(
     let entry = Entry::new(action, resource_type, if name.is_empty() { DEFAULT } else { name }).code(code);
     changes.fold(entry, |entry, (verb, key, value)| {
         let value = value.as_deref().unwrap_or_default();
-        entry.with(&format!("{verb}:{}", key.as_str()), if is_harmless { value } else { shown(key, value) })
+        entry.with(&format!("{verb}:{}", key.as_str()), if is_harmless { value } else { shown(context, key, value) })
     })
 }
 
 /// A setting's value as the audit log shows it.
-pub(super) fn shown<'a>(key: &str, value: &'a str) -> &'a str {
-    if value.is_empty() || is_public(key, value) { value.trim() } else { HIDDEN }
+pub(super) fn shown<'a>(context: &Context, key: &str, value: &'a str) -> &'a str {
+    let table = context.core.shared.config.layers.table;
+    if value.is_empty() || is_public(table, key, value) { value.trim() } else { HIDDEN }
 }
 
 /// The resource is the entity, such as `client-id=<default>,user=alice`. A value of `None` removes a quota.

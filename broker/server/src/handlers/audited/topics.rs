@@ -27,7 +27,7 @@ impl Audited for CreateTopicsRequest {
                 entry = entry.with("partitions", topic.partitions.len()).with("replication_factor", factor);
             }
             for config in configs.get(&result.name).copied().into_iter().flatten() {
-                let value = shown(&config.name, config.value.as_deref().unwrap_or_default());
+                let value = shown(context, &config.name, config.value.as_deref().unwrap_or_default());
                 entry = entry.with(&format!("set:{}", config.name.as_str()), value);
             }
             context.audit(entry.code(result.error_code));
