@@ -52,6 +52,7 @@ pub struct ProxyFigures {
     pub failed_records: Figure,
     pub delivered_records: Figure,
     pub consumers: Figure,
+    pub consumers_max: usize,
     pub unwritten_bytes: Figure,
     pub unread_bytes: Figure,
 }
@@ -66,6 +67,7 @@ pub struct RegistryFigures {
     pub versions: usize,
     pub schemas: usize,
     pub memory_bytes: usize,
+    pub memory_bytes_max: usize,
     pub skipped_records: u64,
     /// Another registry writes to the topic.
     pub has_rival: bool,

@@ -3,9 +3,16 @@
 #[cfg(test)]
 mod tests;
 
+use thalweg_console::ConsoleSettings;
 use thalweg_model::config::{BrokerTable, ServiceTable};
+use thalweg_proxy::ProxySettings;
+use thalweg_registry::RegistrySettings;
 
-const SERVICE_TABLES: &[ServiceTable] = &[];
+const SERVICE_TABLES: &[ServiceTable] = &[
+    ServiceTable::of::<RegistrySettings>(),
+    ServiceTable::of::<ConsoleSettings>(),
+    ServiceTable::of::<ProxySettings>(),
+];
 
 /// The model's keys, and those that the services declare.
 pub(crate) const TABLE: BrokerTable = BrokerTable::with(SERVICE_TABLES);

@@ -23,6 +23,7 @@ mod params;
 mod problem;
 mod records;
 mod routes;
+mod settings;
 mod ui;
 mod visit;
 
@@ -32,7 +33,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use thalweg_decoder::{Failure, Job, Source};
-use thalweg_model::config::{Config, ConsoleSettings, HostPort};
+use thalweg_model::config::{Config, HostPort};
 use thalweg_service::http::{HttpServer, OpenTo, SharedTls};
 use thalweg_service::schemas::Schemas;
 use thalweg_service::workers::{self, Workers};
@@ -43,6 +44,7 @@ use self::problem::Problem;
 pub use self::records::JOBS;
 #[cfg(any(test, feature = "fuzzing"))]
 pub use self::records::fuzzing;
+pub use self::settings::ConsoleSettings;
 
 /// The name of the service, in client ids and the audit log.
 const NAME: &str = "console";
@@ -79,16 +81,16 @@ impl Console {
 
 /// Binds the console's port. Without one, the console does not start.
 pub fn prepare(config: &Config) -> Result<Start, String> {
-    let settings = &config.console;
+    let listener = &config.http.console;
     let stay_off: Start = Box::new(|_: Broker| Ok(()));
-    let Some(mut address) = settings.listener.clone() else { return Ok(stay_off) };
+    let Some(mut address) = listener.address.clone() else { return Ok(stay_off) };
 
     let host = if address.host.is_empty() { "0.0.0.0" } else { &address.host };
     let socket = match TcpListener::bind((host, address.port)) {
         Ok(socket) => socket,
         Err(error) => {
             let why = format!("cannot listen on {address} (thalweg.console.listener): {error}");
-            if !settings.is_optional {
+            if !listener.is_optional {
                 return Err(why);
             }
             tracing::warn!("this node serves no console: {why}");
@@ -100,7 +102,7 @@ pub fn prepare(config: &Config) -> Result<Start, String> {
 }
 
 fn start(broker: Broker, socket: TcpListener, address: &HostPort) -> Result<(), String> {
-    let settings = broker.host().config().console.clone();
+    let settings = broker.host().config().service::<ConsoleSettings>().clone();
     let has_tls = broker.host().tls(settings.security_listener).is_some();
     let base = format!("{}/", settings.url.as_ref().map_or("", |url| &url.prefix));
     tracing::info!("the console is at {}://{address}{base}", if has_tls { "https" } else { "http" });
@@ -129,9 +131,10 @@ fn run(
     socket.set_nonblocking(true)?;
     let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(socket) })?;
     let config = broker.host().config();
-    let open_to = if config.console.needs_login { OpenTo::Nobody } else { OpenTo::Browsers };
+    let settings = config.service::<ConsoleSettings>();
+    let open_to = if settings.needs_login { OpenTo::Nobody } else { OpenTo::Browsers };
     let server = HttpServer::new(socket, &broker.host().sockets().console, &config, open_to)
-        .with_tls(SharedTls { broker: broker.clone(), listener: config.console.security_listener });
+        .with_tls(SharedTls { broker: broker.clone(), listener: settings.security_listener });
     workers::start_thread(NAME, move || {
         LocalSet::new().block_on(&runtime, async {
             let console = Rc::new(console(broker));

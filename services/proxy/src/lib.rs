@@ -20,6 +20,7 @@ mod http;
 mod limits;
 mod produce;
 mod routes;
+mod settings;
 
 use std::io;
 use std::net::TcpListener;
@@ -28,7 +29,7 @@ use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
 use thalweg_messages::relay::{Relay, Relayed};
-use thalweg_model::config::{Config, ProxySettings};
+use thalweg_model::config::Config;
 use thalweg_service::figures::ProxyFigures;
 use thalweg_service::hooks::ProxyHook;
 use thalweg_service::http::{BodyMemory, HttpServer, Logins, OpenTo, SharedTls};
@@ -39,6 +40,7 @@ use tokio::task::LocalSet;
 use self::budget::Budget;
 use self::consume::relay::{self, Arrival};
 pub use self::formats::JOBS;
+pub use self::settings::ProxySettings;
 
 /// The name of the service, in client ids and the audit log.
 const NAME: &str = thalweg_service::PROXY;
@@ -86,9 +88,9 @@ impl ProxyHook for Hook {
 /// Binds the proxy's port, if it has one.
 pub fn prepare(config: &Config) -> Result<Start, String> {
     let idle: Start = Box::new(|_| Ok(()));
-    let Some(address) = &config.proxy.listener else { return Ok(idle) };
+    let Some(address) = &config.http.proxy.address else { return Ok(idle) };
     let socket = match bind(&address.to_string(), "thalweg.proxy.listener") {
-        Err(why) if config.proxy.is_optional => {
+        Err(why) if config.http.proxy.is_optional => {
             tracing::warn!("this node serves no HTTP proxy: {why}");
             return Ok(idle);
         }
@@ -100,7 +102,7 @@ pub fn prepare(config: &Config) -> Result<Start, String> {
 fn start(broker: Broker, socket: TcpListener) -> io::Result<()> {
     let host = broker.host();
     let config = host.config();
-    let listener = config.proxy.security_listener;
+    let listener = config.http.proxy.security_listener;
     tracing::info!("the HTTP proxy is at {}://{}", scheme(&broker), socket.local_addr()?);
 
     let runtime = workers::runtime(NAME)?;
@@ -109,7 +111,8 @@ fn start(broker: Broker, socket: TcpListener) -> io::Result<()> {
     let server = HttpServer::new(socket, &host.sockets().proxy, &config, OpenTo::of_api(host, listener))
         .with_tls(SharedTls { broker: broker.clone(), listener });
 
-    let figures = Arc::<ProxyFigures>::default();
+    let consumers_max = config.service::<ProxySettings>().consumers_max;
+    let figures = Arc::new(ProxyFigures { consumers_max, ..ProxyFigures::default() });
     let (arrivals, arrived) = mpsc::unbounded_channel();
     host.hooks().proxy.get_or_init(|| Box::new(Hook { arrivals, figures: Arc::clone(&figures) }));
 
@@ -125,16 +128,17 @@ fn start(broker: Broker, socket: TcpListener) -> io::Result<()> {
 
 fn scheme(broker: &Broker) -> &'static str {
     let host = broker.host();
-    if host.tls(host.config().proxy.security_listener).is_some() { "https" } else { "http" }
+    if host.tls(host.config().http.proxy.security_listener).is_some() { "https" } else { "http" }
 }
 
 impl Proxy {
     fn new(broker: Broker, figures: Arc<ProxyFigures>) -> Self {
-        let settings = broker.host().config().proxy.clone();
+        let config = broker.host().config();
+        let settings = config.service::<ProxySettings>().clone();
         let quarter = settings.memory_bytes / 4;
         Self {
             figures,
-            logins: Logins::new(NAME, broker.clone(), settings.security_listener),
+            logins: Logins::new(NAME, broker.clone(), config.http.proxy.security_listener),
             requests: BodyMemory::new(quarter),
             responses: BodyMemory::new(quarter),
             unwritten: Budget::new(quarter, "unwritten records (thalweg.proxy.memory.bytes)"),

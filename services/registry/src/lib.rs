@@ -16,6 +16,7 @@ mod jobs;
 mod limits;
 mod model;
 mod service;
+mod settings;
 mod sources;
 mod store;
 #[cfg(test)]
@@ -33,6 +34,7 @@ use tokio::task::LocalSet;
 
 pub use self::jobs::JOBS;
 use self::service::Service;
+pub use self::settings::RegistrySettings;
 
 /// The name of the service, in client ids and the audit log.
 const NAME: &str = "registry";
@@ -88,8 +90,8 @@ fn start(broker: Broker, listener: Option<TcpListener>) -> Result<(), String> {
 }
 
 fn listen(config: &Config) -> Result<Option<TcpListener>, String> {
-    let settings = &config.registry;
-    let Some(address) = &settings.listener else { return Ok(None) };
+    let settings = &config.http.registry;
+    let Some(address) = &settings.address else { return Ok(None) };
     match bind(&address.to_string(), "thalweg.registry.listener") {
         Err(why) if settings.is_optional => {
             tracing::warn!(target: START_LOGGER, "this node serves no schema registry: {why}");
@@ -100,8 +102,8 @@ fn listen(config: &Config) -> Result<Option<TcpListener>, String> {
 }
 
 fn announce(config: &Config, listener: &TcpListener) {
-    let settings = &config.registry;
-    let Some(mut address) = settings.listener.clone() else { return };
+    let settings = &config.http.registry;
+    let Some(mut address) = settings.address.clone() else { return };
     address.port = listener.local_addr().map_or(address.port, |bound| bound.port());
     let has_tls = config.listeners.get(settings.security_listener).is_some_and(|listener| listener.protocol.has_tls());
     let scheme = if has_tls { "https" } else { "http" };

@@ -199,6 +199,7 @@ impl Service {
             versions,
             schemas,
             memory_bytes: snapshot.state.size_bytes(),
+            memory_bytes_max: self.store.state_bytes_max,
             skipped_records: self.store.skipped_records.get(),
             has_rival: self.store.rival().is_some(),
             refused_batches: self.refused_batches.get(),

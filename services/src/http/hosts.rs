@@ -36,7 +36,7 @@ pub(super) struct HostCheck {
 
 impl HostCheck {
     pub(super) fn new(config: &Config, open_to: OpenTo) -> Self {
-        let names = config.http_host_names.iter().chain(config.console.url.as_ref().map(|url| &url.host));
+        let names = config.http.host_names.iter().chain(config.http.console_url.as_ref().map(|url| &url.host));
         Self { open_to, names: names.map(|name| without_port(name).to_owned()).collect() }
     }
 

@@ -21,9 +21,7 @@ use super::listeners::{HostPort, Listener};
 use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::MonitoringSettings;
-use super::services::{
-    ConsoleSettings, DecoderSettings, ProxySettings, RegistrySettings, RemoteSettings, ServiceValues,
-};
+use super::services::{DecoderSettings, HttpSettings, RemoteSettings, ServiceValues};
 use super::transactions::TransactionSettings;
 use crate::limits::{FileNeeds, FileShares, PEER_FRAME_EXTRA_BYTES};
 use crate::security::LoadBalancers;
@@ -184,12 +182,9 @@ pub struct Config {
 
     pub sasl: SaslSettings,
     pub audit: AuditSettings,
-    pub registry: RegistrySettings,
+    pub http: HttpSettings,
     pub remote: RemoteSettings,
-    pub console: ConsoleSettings,
-    pub proxy: ProxySettings,
     pub decoders: DecoderSettings,
-    pub http_host_names: Vec<String>,
     pub balance: BalanceSettings,
     pub transactions: TransactionSettings,
     pub share: ShareSettings,
@@ -342,9 +337,9 @@ impl Config {
                 + 2 * self.log_dirs.len()
                 + if self.wal_dir.is_some() { self.cores + 1 } else { 0 },
             has_peers: self.rpc_listener.is_some(),
-            has_registry: self.registry.listener.is_some(),
-            has_console: self.console.listener.is_some(),
-            has_proxy: self.proxy.listener.is_some(),
+            has_registry: self.http.registry.address.is_some(),
+            has_console: self.http.console.address.is_some(),
+            has_proxy: self.http.proxy.address.is_some(),
             has_store: self.remote.url.is_some(),
         }
     }

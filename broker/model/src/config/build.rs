@@ -41,12 +41,9 @@ impl Config {
         let mut config = Self {
             node_id: from.node_id()?,
             broker_rack: from.optional_text("broker.rack")?.filter(|rack| !rack.is_empty()),
-            registry: from.registry(&bound)?,
+            http: from.http(&bound)?,
             remote: from.remote()?,
-            console: from.console(&bound)?,
-            proxy: from.proxy(&bound)?,
             decoders: from.decoders(&machine)?,
-            http_host_names: from.list("thalweg.http.host.names")?,
             load_balancers: from.load_balancers(&bound)?,
             listeners: bound,
             advertised_listeners,
@@ -207,8 +204,8 @@ impl Reader<'_> {
         }
     }
 
-    /// The replication factor of a coordinator's topic.
-    pub(super) fn replication_factor(&self, name: &str) -> Built<ReplicationFactor> {
+    /// The replication factor of an internal topic.
+    pub fn replication_factor(&self, name: &str) -> Built<ReplicationFactor> {
         Ok(ReplicationFactor { wanted: self.factor(name)?, explicit: self.layers.is_set(name) })
     }
 
@@ -365,7 +362,7 @@ impl Reader<'_> {
     }
 
     /// `authorizer.class.name` and the keys that Kafka passes to that class.
-    pub(super) fn authorizer(&self) -> Built<Option<Arc<Authorizer>>> {
+    fn authorizer(&self) -> Built<Option<Arc<Authorizer>>> {
         let (name, class) = ("authorizer.class.name", self.optional_text("authorizer.class.name")?.unwrap_or_default());
         match class.as_str() {
             "" => Ok(None),

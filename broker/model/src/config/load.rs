@@ -117,9 +117,9 @@ impl Config {
             None => (String::new(), WITHOUT_A_FILE.to_owned()),
         };
         let mut loaded = Self::from_sources(table, &file, &text, environment, overrides, Machine::this())?;
-        loaded.config.registry.is_optional |= is_bare;
-        loaded.config.console.is_optional = is_bare;
-        loaded.config.proxy.is_optional = is_bare;
+        loaded.config.http.registry.is_optional |= is_bare;
+        loaded.config.http.console.is_optional = is_bare;
+        loaded.config.http.proxy.is_optional = is_bare;
         Ok(loaded)
     }
 
@@ -160,7 +160,7 @@ impl Config {
             return Err(ConfigError::Invalid(in_order(mistakes)));
         }
         let mut config = build(&settings, machine)?;
-        config.registry.is_optional = is_registry_optional;
+        config.http.registry.is_optional = is_registry_optional;
 
         let mut ignored = ignored::find(&settings, &config);
         ignored.lean_sort_by_key(|setting| order(&Some(setting.warning.origin.clone())));

@@ -44,9 +44,8 @@ pub use machine::Machine;
 pub use reader::Reader;
 pub(crate) use scope::is_sensitive;
 pub use services::{
-    Color, ConnectCluster, ConsoleSettings, DecoderSettings, Mask, OidcSettings, ProxySettings, PublicUrl,
-    RegistrySettings, RemoteSettings, SchemaRule, SchemaRules, ServiceSettings, ServiceTable, ServiceValues, StoreUrl,
-    SubjectStrategy,
+    DecoderSettings, HttpListener, HttpSettings, PublicUrl, RemoteSettings, SchemaRule, SchemaRules, ServiceSettings,
+    ServiceTable, ServiceValues, StoreUrl, SubjectStrategy,
 };
 pub use tables::{BrokerTable, TopicConfig};
 pub use topic::CompressionType;

@@ -52,7 +52,7 @@ impl Services {
                 config.decoders.memory_bytes,
                 config.decoders.cpu_time,
                 config.cores,
-                config.proxy.listener.is_some(),
+                config.http.proxy.address.is_some(),
             ),
             brake: Brake::default(),
             jobs: jobs.into(),
@@ -63,8 +63,9 @@ impl Services {
             places: Arc::new(Semaphore::new(shares.service_connections())),
             places_total: shares.service_connections(),
             proxy_places: config
+                .http
                 .proxy
-                .listener
+                .address
                 .is_some()
                 .then(|| Arc::new(Semaphore::new(shares.proxy_cluster_connections()))),
             opened: AtomicUsize::new(0),

@@ -34,10 +34,10 @@ pub(super) fn report(series: &mut Series, shared: &Shared, config: &Config) {
     super::links::report(series, shared);
     super::remote::report(series, shared);
     if let Some(registry) = shared.services.hooks.registry.get() {
-        report_registry(series, &registry.figures(), config);
+        report_registry(series, &registry.figures());
     }
     if let Some(proxy) = shared.services.hooks.proxy.get() {
-        report_proxy(series, proxy.figures(), config);
+        report_proxy(series, proxy.figures());
     }
     shared.services.decoders.figures().iter().for_each(|pool| report_decoders(series, pool));
     for (dir, encryption) in &shared.encryption {
@@ -130,7 +130,7 @@ fn report_security(series: &mut Series, shared: &Shared, config: &Config) {
     }
 }
 
-fn report_proxy(series: &mut Series, figures: &thalweg_service::figures::ProxyFigures, config: &Config) {
+fn report_proxy(series: &mut Series, figures: &thalweg_service::figures::ProxyFigures) {
     for (status, count) in figures.requests.by_class() {
         series.add(Metric::proxy_requests_total, &[status.into()], count);
     }
@@ -138,12 +138,12 @@ fn report_proxy(series: &mut Series, figures: &thalweg_service::figures::ProxyFi
     series.add(Metric::proxy_records_total, &["failed".into()], figures.failed_records.get());
     series.add(Metric::proxy_records_total, &["delivered".into()], figures.delivered_records.get());
     series.add(Metric::proxy_consumers, &[], figures.consumers.get());
-    series.add(Metric::proxy_consumers_limit, &[], config.proxy.consumers_max);
+    series.add(Metric::proxy_consumers_limit, &[], figures.consumers_max);
     series.add(Metric::proxy_memory_bytes, &["unwritten".into()], figures.unwritten_bytes.get());
     series.add(Metric::proxy_memory_bytes, &["unread".into()], figures.unread_bytes.get());
 }
 
-fn report_registry(series: &mut Series, stats: &thalweg_service::figures::RegistryFigures, config: &Config) {
+fn report_registry(series: &mut Series, stats: &thalweg_service::figures::RegistryFigures) {
     for (status, count) in stats.requests {
         series.add(Metric::registry_requests_total, &[status.into()], count);
     }
@@ -153,7 +153,7 @@ fn report_registry(series: &mut Series, stats: &thalweg_service::figures::Regist
     series.add(Metric::registry_versions, &[], stats.versions);
     series.add(Metric::registry_schemas, &[], stats.schemas);
     series.add(Metric::registry_memory_bytes, &[], stats.memory_bytes);
-    series.add(Metric::registry_memory_limit_bytes, &[], config.registry.memory_bytes);
+    series.add(Metric::registry_memory_limit_bytes, &[], stats.memory_bytes_max);
     series.add(Metric::registry_skipped_records_total, &[], stats.skipped_records);
     series.add(Metric::registry_refused_batches_total, &[], stats.refused_batches);
 }

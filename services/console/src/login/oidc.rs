@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use hyper::header::HOST;
-use thalweg_model::config::OidcSettings;
 use thalweg_model::security::Principal;
 use thalweg_protocol::ErrorCode;
 use thalweg_service::{Caller, Event};
@@ -19,6 +18,7 @@ use crate::http::cookies::Cookie;
 use crate::http::{Reply, guards};
 use crate::params::Params;
 use crate::problem::{Problem, Result};
+use crate::settings::OidcSettings;
 use crate::visit::Visit;
 
 const ATTEMPT_LIFETIME: Duration = Duration::from_secs(600);

@@ -9,13 +9,14 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use thalweg_model::config::{OidcSettings, PublicUrl};
+use thalweg_model::config::PublicUrl;
 use thalweg_service::http_client;
 use thalweg_service::jwt::{self, Key, Token};
 use thalweg_service::workers::Workers;
 
 use crate::now_ms;
 use crate::params::escaped;
+use crate::settings::OidcSettings;
 
 const DISCOVERY_LIFETIME: Duration = Duration::from_secs(300);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;

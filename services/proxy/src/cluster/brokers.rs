@@ -29,7 +29,7 @@ pub(crate) async fn clusters(call: &Call) -> Result<Reply> {
 pub(crate) async fn get(call: &Call) -> Result<Reply> {
     let running = call.client().running_nodes().await?;
     let config = call.proxy.broker.host().config();
-    let listener = config.listeners.get(config.proxy.security_listener).map(|listener| &listener.name);
+    let listener = config.listeners.get(config.http.proxy.security_listener).map(|listener| &listener.name);
     let image = call.proxy.broker.host().image();
 
     let mut listing = Listing::new(call, "KafkaBroker", "broker");

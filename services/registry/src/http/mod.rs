@@ -21,7 +21,7 @@ struct Server {
 pub(crate) async fn serve(service: Arc<Service>, socket: TcpListener) {
     let host = service.broker.host();
     let config = host.config();
-    let security = config.registry.security_listener;
+    let security = config.http.registry.security_listener;
     let http = HttpServer::new(socket, &host.sockets().registry, &config, OpenTo::of_api(host, security))
         .with_tls(SharedTls { broker: service.broker.clone(), listener: security });
 

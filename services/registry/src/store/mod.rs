@@ -22,6 +22,7 @@ pub(crate) use self::writer::Appended;
 use self::writer::Turn;
 use crate::limits::CALL_TIMEOUT;
 use crate::model::State;
+use crate::settings::RegistrySettings;
 
 const TOPIC: &str = "_schemas";
 /// Marks our records. Its value tells a writer whether an append with an unknown outcome was stored.
@@ -77,7 +78,7 @@ impl Store {
             turn: Default::default(),
             rivals: Rivals::default(),
             incarnation: Uuid::new_v4().as_u64_pair().1.to_be_bytes(),
-            state_bytes_max: broker.host().config().registry.memory_bytes,
+            state_bytes_max: broker.host().config().service::<RegistrySettings>().memory_bytes,
             skipped_records: Figure::default(),
             broker,
         }

@@ -18,6 +18,7 @@ use super::{HEADER, Snapshot, Store, TOPIC};
 use crate::error::{Code, Error, Result, refuse};
 use crate::limits::{CALL_TIMEOUT, RETRY_BACKOFF};
 use crate::model::Encoded;
+use crate::settings::RegistrySettings;
 
 const TOPIC_SETTINGS: &[(&str, &str)] = &[
     ("cleanup.policy", "compact"),
@@ -109,7 +110,7 @@ impl Writer<'_> {
     async fn create_topic(&self) -> thalweg_client::Result<()> {
         let host = self.store.broker.host();
         let brokers = host.image().brokers.values().filter(|broker| broker.state != NodeState::Decommissioning).count();
-        let replicas = host.config().registry.topic_replication_factor.among(brokers);
+        let replicas = host.config().service::<RegistrySettings>().topic_replication_factor.among(brokers);
         let setting = |(name, value): &(&'static str, &'static str)| {
             let value = Some(StrBytes::from_static_str(value));
             CreatableTopicConfig::default().with_name(StrBytes::from_static_str(name)).with_value(value)

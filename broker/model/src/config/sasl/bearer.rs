@@ -28,8 +28,11 @@ fn class_of_kafka(class: &str) -> Option<&str> {
     Some(rest.strip_prefix("secured.").unwrap_or(rest))
 }
 
-pub(in crate::config) fn groups_claim(layers: &BrokerLayers) -> Option<String> {
-    layers.text("thalweg.oauth.groups.claim").filter(|claim| !claim.is_empty()).map(str::to_owned)
+impl BrokerLayers {
+    /// The claim of OAuth and OpenID tokens that lists the user's groups.
+    pub fn groups_claim(&self) -> Option<String> {
+        self.text("thalweg.oauth.groups.claim").filter(|claim| !claim.is_empty()).map(str::to_owned)
+    }
 }
 
 impl Own<'_> {

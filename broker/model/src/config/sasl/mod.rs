@@ -1,6 +1,6 @@
 //! Reads `sasl.*`, `connections.max.reauth.ms` and `delegation.token.*`. A listener's value overrides the broker's.
 
-pub(super) mod bearer;
+mod bearer;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,7 +103,7 @@ impl Own<'_> {
                 sasl.bearer = rules;
             }
         }
-        sasl.bearer.groups_claim = bearer::groups_claim(self.layers);
+        sasl.bearer.groups_claim = self.layers.groups_claim();
         Ok(sasl)
     }
 

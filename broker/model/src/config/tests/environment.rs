@@ -90,7 +90,9 @@ fn listeners_follow_each_images_convention() {
 fn the_images_registry_gives_way_to_two_security_protocols() {
     let two = "listeners=PLAINTEXT://:1,SASL_PLAINTEXT://:2 sasl.enabled.mechanisms=SCRAM-SHA-512";
     let has_registry = |more| {
-        Container::with(&[]).start("", &format!("{two} {more}")).map(|loaded| loaded.config.registry.listener.is_some())
+        Container::with(&[])
+            .start("", &format!("{two} {more}"))
+            .map(|loaded| loaded.config.http.registry.address.is_some())
     };
 
     assert_eq!(has_registry(""), Ok(false));
@@ -174,7 +176,7 @@ fn the_images_registry_gives_way_to_listeners_with_their_own_logins() {
     let two = "listeners=A://:1,B://:2 advertised.listeners=A://a:1,B://a:2 sasl.enabled.mechanisms=SCRAM-SHA-512 \
         listener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT";
     let has_registry =
-        |more| Container::with(&[]).start("", &format!("{two} {more}")).unwrap().config.registry.listener.is_some();
+        |more| Container::with(&[]).start("", &format!("{two} {more}")).unwrap().config.http.registry.address.is_some();
     assert!(has_registry(""));
     assert!(!has_registry("listener.name.b.sasl.enabled.mechanisms=SCRAM-SHA-256"));
 }

@@ -8,13 +8,13 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use hyper::{Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
-use thalweg_model::config::ConnectCluster;
 use thalweg_service::http_client;
 use thalweg_service::workers::Workers;
 use tokio::sync::Semaphore;
 
 use crate::limits::{CHANGE_TIMEOUT, READ_TIMEOUT};
 use crate::problem::{Problem, Result};
+use crate::settings::ConnectCluster;
 
 const ANSWER_BYTES_MAX: u64 = 8 << 20;
 const CONNECTING_TIME_MAX: Duration = Duration::from_secs(2);

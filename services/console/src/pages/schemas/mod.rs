@@ -81,7 +81,7 @@ async fn level(visit: &Visit, subject: &str) -> Result<String> {
 }
 
 fn is_served(visit: &Visit) -> bool {
-    visit.console.broker.host().config().registry.listener.is_some()
+    visit.console.broker.host().config().http.registry.address.is_some()
 }
 
 fn kind(schema_type: &str) -> &str {

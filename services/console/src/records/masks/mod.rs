@@ -7,13 +7,13 @@ mod disguises;
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
-use thalweg_model::config::ConsoleSettings;
 use thalweg_schema::OPAQUE_MEMBER;
 use thalweg_schema::json::{Json, Members};
 use thalweg_schema::limits::PAYLOAD_DEPTH_MAX;
 
 use self::disguises::{decodings, has_words, unescaped};
 use crate::limits::DECODED_BYTES_MAX;
+use crate::settings::ConsoleSettings;
 
 pub(super) const MASK: &str = "••••";
 /// A document in a string counts as this many levels, because its text is read once more.

@@ -1,4 +1,4 @@
-//! Settings of the services that run in a node.
+//! Those settings of the services that the node itself acts on.
 
 pub(super) mod console;
 pub(super) mod proxy;

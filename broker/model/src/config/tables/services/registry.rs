@@ -1,4 +1,5 @@
-//! Settings of the schema registry, and of the validation of a topic's records.
+//! The listener of the schema registry, the decoders, and the validation of a topic's records. The registry's crate
+//! declares its other settings.
 
 use crate::config::schema::Check::{Any, AtLeast, OneOf};
 use crate::config::schema::DefaultValue::{Is, Unset};
@@ -12,17 +13,12 @@ pub(crate) const KEYS: &[ConfigKey] = keys! {
     "thalweg.registry.security.listener": String = Unset, Any, High, ReadOnly, Used;
         "Name of the Kafka listener whose TLS and users the registry shares. If unset, the first one; it must be set \
          if the listeners have different security protocols."
-    "thalweg.registry.memory.bytes": Long = Is("536870912"), AtLeast(1_048_576), Medium, ReadOnly, Used;
-        "Memory limit for stored schemas and their settings. At the limit, registrations are refused. Use the same \
-         value on all nodes."
     "thalweg.decoder.memory.bytes": Long = Unset, AtLeast(134_217_728), Low, ReadOnly, Used;
         "Memory limit for all decoders, the child processes that parse schemas and decode records. Each gets a \
          quarter of it, or with the HTTP proxy a fifth, and at most 512 MiB. If unset, it is a quarter of \
          the available memory."
     "thalweg.decoder.time.ms": Long = Is("10000"), AtLeast(100), Low, ReadOnly, Used;
         "CPU time after which a decoder's job fails. A job is one schema, 1 MiB of a batch, or one fetch of a search."
-    "thalweg.registry.topic.replication.factor": Short = Is("3"), AtLeast(1), Medium, ReadOnly, Used;
-        "Replication factor of `_schemas` at its creation. If unset, it is capped by the number of brokers."
 };
 
 const CONFLUENT: &str = "io.confluent.kafka.serializers.subject.TopicNameStrategy";

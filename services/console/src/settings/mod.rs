@@ -1,16 +1,16 @@
 //! The typed settings of the console, and the rules on who may reach it.
 
+mod table;
+
 use std::time::Duration;
 
 use thalweg_messages::audit::matches_pattern;
-
-use crate::config::listeners::invalid;
-use crate::config::reader::{Built, Reader};
-use crate::config::sasl::bearer::groups_claim;
-use crate::config::{HostPort, Listener};
-use crate::security::sasl::Secret;
+use thalweg_model::config::tables::Area;
+use thalweg_model::config::{Config, InvalidValue, PublicUrl, Reader, ServiceSettings, invalid};
+use thalweg_model::security::sasl::Secret;
 
 const LISTENER: &str = "thalweg.console.listener";
+const SECURITY_LISTENER: &str = "thalweg.console.security.listener";
 const URL: &str = "thalweg.console.url";
 const MASKS: &str = "thalweg.console.masks";
 const ALLOWED: &str = "thalweg.console.allowed.fields";
@@ -24,71 +24,59 @@ const SECRET_CHARACTERS_MIN: usize = 16;
 /// `thalweg.console.*`
 #[derive(Clone, PartialEq, Debug)]
 pub struct ConsoleSettings {
-    pub listener: Option<HostPort>,
-    /// The listener is a default, so a taken port does not stop the node.
-    pub is_optional: bool,
     /// An index into `listeners`.
-    pub security_listener: usize,
+    pub(crate) security_listener: usize,
     /// False only on loopback or a trusted network, in a cluster without users and access rules.
-    pub needs_login: bool,
-    pub url: Option<PublicUrl>,
-    pub is_read_only: bool,
-    pub name: Option<String>,
-    pub color: Color,
-    pub masks: Vec<Mask>,
+    pub(crate) needs_login: bool,
+    pub(crate) url: Option<PublicUrl>,
+    pub(crate) is_read_only: bool,
+    pub(crate) name: Option<String>,
+    pub(crate) color: Color,
+    pub(crate) masks: Vec<Mask>,
     /// Each has the fields that stay visible.
-    pub allowed: Vec<Mask>,
-    pub connect: Vec<ConnectCluster>,
-    pub session: Duration,
-    pub oidc: Option<OidcSettings>,
+    pub(crate) allowed: Vec<Mask>,
+    pub(crate) connect: Vec<ConnectCluster>,
+    pub(crate) session: Duration,
+    pub(crate) oidc: Option<OidcSettings>,
 }
 
 /// Red, green and blue.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Color(pub [u8; 3]);
+pub(crate) struct Color(pub(crate) [u8; 3]);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ConnectCluster {
-    pub name: String,
+pub(crate) struct ConnectCluster {
+    pub(crate) name: String,
     /// Without a login and a final slash.
-    pub urls: Vec<String>,
+    pub(crate) urls: Vec<String>,
     /// `USER:PASSWORD`, percent-encoded.
-    pub login: Option<Secret>,
+    pub(crate) login: Option<Secret>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct PublicUrl {
-    pub is_secure: bool,
-    /// With its port, if the URL has one.
-    pub host: String,
-    /// Empty, or a path without a final slash.
-    pub prefix: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Mask {
+pub(crate) struct Mask {
     /// A name, or a prefix followed by `*`.
-    pub topics: String,
-    pub fields: Vec<String>,
+    pub(crate) topics: String,
+    pub(crate) fields: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct OidcSettings {
-    pub issuer: String,
-    pub client_id: String,
-    pub client_secret: Secret,
-    pub scopes: Vec<String>,
-    pub user_claim: String,
-    pub groups_claim: Option<String>,
+pub(crate) struct OidcSettings {
+    pub(crate) issuer: String,
+    pub(crate) client_id: String,
+    pub(crate) client_secret: Secret,
+    pub(crate) scopes: Vec<String>,
+    pub(crate) user_claim: String,
+    pub(crate) groups_claim: Option<String>,
 }
 
 impl ConsoleSettings {
-    pub fn masked_fields(&self, topic: &str) -> Vec<String> {
+    pub(crate) fn masked_fields(&self, topic: &str) -> Vec<String> {
         matching(&self.masks, topic).flat_map(|mask| mask.fields.iter().cloned()).collect()
     }
 
     /// The list with the topic's own name, or else with its longest prefix. Empty if there is none.
-    pub fn allowed_fields(&self, topic: &str) -> Vec<String> {
+    pub(crate) fn allowed_fields(&self, topic: &str) -> Vec<String> {
         let closest = matching(&self.allowed, topic).max_by_key(|list| (list.topics == topic, list.topics.len()));
         closest.map(|list| list.fields.clone()).unwrap_or_default()
     }
@@ -135,109 +123,85 @@ impl ConnectCluster {
     }
 }
 
-impl PublicUrl {
-    pub fn parse(text: &str) -> Option<Self> {
-        let (scheme, rest) = text.split_once("://").filter(|(scheme, _)| ["http", "https"].contains(scheme))?;
-        let (host, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        let is_made_of =
-            |text: &str, more: &str| text.chars().all(|it| it.is_ascii_alphanumeric() || more.contains(it));
-        let prefix = prefix.trim_end_matches('/');
-        let is_valid = !host.is_empty() && is_made_of(host, ".-_:[]") && is_made_of(prefix, "/.-_~");
-        let url = Self { is_secure: scheme == "https", host: host.to_ascii_lowercase(), prefix: prefix.to_owned() };
-        (is_valid && !prefix.contains("//")).then_some(url)
-    }
+impl ServiceSettings for ConsoleSettings {
+    const AREA: Area = Area { title: "Console", keys: table::KEYS };
 
-    /// Whether the traffic has TLS or stays on loopback.
-    pub fn is_private(&self) -> bool {
-        let address = HostPort::parse(&self.host).or_else(|_| HostPort::parse(&format!("{}:80", self.host)));
-        self.is_secure || address.is_ok_and(|address| address.is_loopback())
-    }
-}
-
-impl Reader<'_> {
-    pub(in crate::config) fn console(&self, listeners: &[Listener]) -> Built<ConsoleSettings> {
-        let (listener, key) = (self.host_port(LISTENER)?, "thalweg.console.security.listener");
-        let mut settings = ConsoleSettings {
-            security_listener: self.security_listener(key, "console", listener.is_some(), listeners)?,
-            listener,
-            is_optional: false,
+    fn read(from: &Reader<'_>, config: &Config) -> Result<Self, InvalidValue> {
+        let mut settings = Self {
+            security_listener: config.http.console.security_listener,
             needs_login: true,
-            url: self.public_url(URL)?,
-            is_read_only: self.boolean("thalweg.console.read.only")?,
-            name: self.optional_text("thalweg.console.name")?.filter(|name| !name.is_empty()),
-            color: color(&self.optional_text(COLOR)?.unwrap_or_default())?,
-            masks: masks(MASKS, &self.optional_text(MASKS)?.unwrap_or_default())?,
-            allowed: masks(ALLOWED, &self.optional_text(ALLOWED)?.unwrap_or_default())?,
-            connect: connect_clusters(&self.optional_text(CONNECT)?.unwrap_or_default())?,
-            session: self.millis("thalweg.console.session.ms")?,
-            oidc: self.oidc()?,
+            url: config.http.console_url.clone(),
+            is_read_only: from.boolean("thalweg.console.read.only")?,
+            name: from.optional_text("thalweg.console.name")?.filter(|name| !name.is_empty()),
+            color: color(&from.optional_text(COLOR)?.unwrap_or_default())?,
+            masks: masks(MASKS, &from.optional_text(MASKS)?.unwrap_or_default())?,
+            allowed: masks(ALLOWED, &from.optional_text(ALLOWED)?.unwrap_or_default())?,
+            connect: connect_clusters(&from.optional_text(CONNECT)?.unwrap_or_default())?,
+            session: from.millis("thalweg.console.session.ms")?,
+            oidc: oidc(from, config)?,
         };
-        let (Some(address), Some(shared)) = (&settings.listener, listeners.get(settings.security_listener)) else {
-            return Ok(settings);
-        };
-        let refuse = |why: String| Err(invalid(LISTENER, &address.to_string(), why));
-        let (has_tls, has_users) = (shared.protocol.has_tls(), shared.protocol.has_sasl() || settings.oidc.is_some());
-        let has_rules = self.authorizer()?.is_some();
-        let is_exposed = !address.is_loopback() && !self.boolean("thalweg.console.trusted.network")?;
+        let Some(address) = &config.http.console.address else { return Ok(settings) };
+        let Some(shared) = config.listeners.get(settings.security_listener) else { return Ok(settings) };
+
+        let has_tls = shared.protocol.has_tls();
+        let has_users = shared.protocol.has_sasl() || settings.oidc.is_some();
+        let has_rules = config.authorizer.is_some();
+        let is_exposed = !address.is_loopback() && !from.boolean("thalweg.console.trusted.network")?;
         let needs_login = has_users || has_rules || is_exposed;
+
+        let refuse = |why: String| Err(invalid(LISTENER, &address.to_string(), why));
         if needs_login && !has_users && !has_tls {
             let cause = if has_rules { "with an authorizer" } else { "on other addresses than loopback" };
             return refuse(format!(
-                "{cause}, the console needs a login: name a SASL listener in {key}, or set {ISSUER}"
+                "{cause}, the console needs a login: name a SASL listener in {SECURITY_LISTENER}, or set {ISSUER}"
             ));
         }
         if is_exposed && !has_tls && !settings.url.as_ref().is_some_and(|url| url.is_secure) {
             return refuse(format!(
-                "on other addresses than loopback, the console needs TLS: name a listener with TLS in {key}, or set \
-                 {URL} to the https address of a proxy"
+                "on other addresses than loopback, the console needs TLS: name a listener with TLS in \
+                 {SECURITY_LISTENER}, or set {URL} to the https address of a proxy"
             ));
         }
         settings.needs_login = needs_login;
         Ok(settings)
     }
-
-    fn public_url(&self, key: &'static str) -> Built<Option<PublicUrl>> {
-        let Some(text) = self.optional_url(key)? else { return Ok(None) };
-        let expected = "must be a URL without a user or a query, such as https://ops.example.com/kafka";
-        PublicUrl::parse(&text).map(Some).ok_or_else(|| invalid(key, &text, expected.to_owned()))
-    }
-
-    fn oidc(&self) -> Built<Option<OidcSettings>> {
-        let (Some(url), Some(issuer)) = (self.public_url(ISSUER)?, self.optional_text(ISSUER)?) else {
-            return Ok(None);
-        };
-        if !url.is_private() {
-            return Err(invalid(ISSUER, &issuer, "must begin with https://, unless it is on loopback".to_owned()));
-        }
-        let required = |key: &'static str| {
-            let text = self.optional_text(key)?.filter(|text| !text.is_empty());
-            text.ok_or_else(|| invalid(key, "(unset)", format!("must be set with {ISSUER}")))
-        };
-        let client_secret = required(CLIENT_SECRET)?;
-        if client_secret.chars().count() < SECRET_CHARACTERS_MIN {
-            return Err(invalid(
-                CLIENT_SECRET,
-                "[hidden]",
-                format!("must have {SECRET_CHARACTERS_MIN} characters or more"),
-            ));
-        }
-        Ok(Some(OidcSettings {
-            issuer,
-            client_id: required("thalweg.console.oidc.client.id")?,
-            client_secret: Secret::new(client_secret),
-            scopes: self.list("thalweg.console.oidc.scopes")?,
-            user_claim: required("thalweg.console.oidc.user.claim")?,
-            groups_claim: groups_claim(self.layers),
-        }))
-    }
 }
 
-fn color(text: &str) -> Built<Color> {
+fn oidc(from: &Reader<'_>, config: &Config) -> Result<Option<OidcSettings>, InvalidValue> {
+    let (Some(url), Some(issuer)) = (from.public_url(ISSUER)?, from.optional_text(ISSUER)?) else {
+        return Ok(None);
+    };
+    if !url.is_private() {
+        return Err(invalid(ISSUER, &issuer, "must begin with https://, unless it is on loopback".to_owned()));
+    }
+    let required = |key: &'static str| {
+        let text = from.optional_text(key)?.filter(|text| !text.is_empty());
+        text.ok_or_else(|| invalid(key, "(unset)", format!("must be set with {ISSUER}")))
+    };
+    let client_secret = required(CLIENT_SECRET)?;
+    if client_secret.chars().count() < SECRET_CHARACTERS_MIN {
+        return Err(invalid(
+            CLIENT_SECRET,
+            "[hidden]",
+            format!("must have {SECRET_CHARACTERS_MIN} characters or more"),
+        ));
+    }
+    Ok(Some(OidcSettings {
+        issuer,
+        client_id: required("thalweg.console.oidc.client.id")?,
+        client_secret: Secret::new(client_secret),
+        scopes: from.list("thalweg.console.oidc.scopes")?,
+        user_claim: required("thalweg.console.oidc.user.claim")?,
+        groups_claim: config.layers.groups_claim(),
+    }))
+}
+
+fn color(text: &str) -> Result<Color, InvalidValue> {
     let expected = "must be gray, red, orange, yellow, green, teal, blue, purple, or like #b42318";
     Color::parse(&text.to_ascii_lowercase()).ok_or_else(|| invalid(COLOR, text, expected.to_owned()))
 }
 
-fn connect_clusters(text: &str) -> Built<Vec<ConnectCluster>> {
+fn connect_clusters(text: &str) -> Result<Vec<ConnectCluster>, InvalidValue> {
     let expected = "must be like main=http://a:8083,http://b:8083;cdc=http://c:8083, with different names";
     let mut clusters = Vec::<ConnectCluster>::new();
     for entry in text.split(';').filter(|entry| !entry.trim().is_empty()) {
@@ -249,7 +213,7 @@ fn connect_clusters(text: &str) -> Built<Vec<ConnectCluster>> {
 }
 
 /// A mistake here would show secrets, so whatever could be one is refused.
-fn masks(key: &'static str, text: &str) -> Built<Vec<Mask>> {
+fn masks(key: &'static str, text: &str) -> Result<Vec<Mask>, InvalidValue> {
     let mask = |entry: &str| {
         let (topics, fields) = entry.split_once(':')?;
         let (topics, fields) = (topics.trim(), fields.split(',').map(str::trim));
@@ -265,15 +229,19 @@ fn masks(key: &'static str, text: &str) -> Built<Vec<Mask>> {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{Config, ConsoleSettings, Machine};
+    use thalweg_model::config::{BrokerTable, Config, Environment, ServiceTable};
 
+    use super::ConsoleSettings;
+
+    const TABLE: BrokerTable = BrokerTable::with(&[ServiceTable::of::<ConsoleSettings>()]);
     const SASL: &str = "listeners=SASL_PLAINTEXT://127.0.0.1:1\nsasl.enabled.mechanisms=SCRAM-SHA-512\n";
     const RULES: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
 
     fn load(address: &str, more: &str) -> Result<ConsoleSettings, String> {
         let text = format!("thalweg.console.listener={address}\n{more}");
-        let loaded = Config::from_text("file", &text, &[], Machine::this());
-        loaded.map(|loaded| loaded.config.console).map_err(|error| error.to_string())
+        let overrides: Vec<_> = text.lines().map(str::to_owned).collect();
+        let loaded = Config::load_in(TABLE, &Environment::default(), None, &overrides);
+        loaded.map(|loaded| loaded.config.service::<ConsoleSettings>().clone()).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -1,32 +1,6 @@
-//! The typed settings of the schema registry, and of a topic's validation.
+//! The typed settings of a topic's validation against schemas.
 
-use crate::config::reader::{Built, Reader};
-use crate::config::{HostPort, Listener, Overrides, ReplicationFactor};
-
-/// `thalweg.registry.*`
-#[derive(Clone, PartialEq, Debug)]
-pub struct RegistrySettings {
-    pub listener: Option<HostPort>,
-    /// The listener is a default, so a taken port does not stop the node.
-    pub is_optional: bool,
-    /// An index into `listeners`.
-    pub security_listener: usize,
-    pub memory_bytes: usize,
-    pub topic_replication_factor: ReplicationFactor,
-}
-
-impl Reader<'_> {
-    pub(in crate::config) fn registry(&self, listeners: &[Listener]) -> Built<RegistrySettings> {
-        let (listener, key) = (self.host_port("thalweg.registry.listener")?, "thalweg.registry.security.listener");
-        Ok(RegistrySettings {
-            security_listener: self.security_listener(key, "registry", listener.is_some(), listeners)?,
-            listener,
-            is_optional: false,
-            memory_bytes: self.size("thalweg.registry.memory.bytes")?,
-            topic_replication_factor: self.replication_factor("thalweg.registry.topic.replication.factor")?,
-        })
-    }
-}
+use crate::config::Overrides;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SubjectStrategy {
