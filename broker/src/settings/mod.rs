@@ -7,9 +7,11 @@ use thalweg_console::ConsoleSettings;
 use thalweg_model::config::{BrokerTable, ServiceTable};
 use thalweg_proxy::ProxySettings;
 use thalweg_registry::RegistrySettings;
+use thalweg_remote::RemoteSettings;
 
 const SERVICE_TABLES: &[ServiceTable] = &[
     ServiceTable::of::<RegistrySettings>(),
+    ServiceTable::of::<RemoteSettings>(),
     ServiceTable::of::<ConsoleSettings>(),
     ServiceTable::of::<ProxySettings>(),
 ];

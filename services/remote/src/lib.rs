@@ -10,6 +10,7 @@
 //! | `recovery` | a recovered partition's node | continues the partition from the store |
 //! | `lead` | the controller's leader | takes cuts, collects unused objects, and runs operators' jobs |
 //! | `point`, `surroundings` | | the content of a cut's file |
+//! | `settings` | | the rows and the validation of the store's settings |
 //! | [`Node`] | every node | starts those tasks, and answers requests |
 //! | `service` | the thread `remote` of `thalwegd` | `object_store`, credentials and the way to the cores |
 //!
@@ -29,6 +30,7 @@ mod point;
 mod reader;
 mod recovery;
 mod service;
+mod settings;
 mod site;
 mod surroundings;
 mod transfer;
@@ -38,5 +40,6 @@ pub use self::error::{Error, Result};
 pub use self::node::Node;
 pub use self::parts::Parts;
 pub use self::service::start;
+pub use self::settings::{RemoteSettings, StoreUrl};
 pub use self::site::{Listing, PageToken, Site, Store, Stored};
 pub use self::transfer::Progress;

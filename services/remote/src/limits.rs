@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_model::config::RemoteSettings;
+use crate::settings::RemoteSettings;
 
 /// The leaders' partitions are checked for work this often.
 pub(crate) const SCAN_INTERVAL: Duration = Duration::from_millis(500);

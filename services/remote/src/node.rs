@@ -27,6 +27,7 @@ use crate::pages::{Pager, Pages};
 use crate::point::{FileError, Point};
 use crate::reader::Reader;
 use crate::recovery::{self, Recoveries};
+use crate::settings::RemoteSettings;
 use crate::upload::{Auditor, Uploader, Wish};
 use crate::{Error, Result, Site};
 
@@ -166,7 +167,7 @@ impl<S: Site> Shared<S> {
 
 impl<S: Site> Node<S> {
     pub fn new(site: S) -> Rc<Self> {
-        let (bucket, sizes) = (Rc::new(Bucket::new(site.clone())), Sizes::of(&site.settings().remote));
+        let (bucket, sizes) = (Rc::new(Bucket::new(site.clone())), Sizes::of(site.settings().service()));
         let reader = Rc::new(Reader::new(site.clone(), Rc::clone(&bucket), sizes));
         Rc::new_cyclic(|node: &std::rc::Weak<Self>| {
             let shared = Rc::new(Shared {
@@ -374,7 +375,7 @@ impl<S: Site> Node<S> {
         let is_paused = |configs| settings.topic_config(configs).retention_paused;
         let paused = image.topics.values().filter(|topic| is_paused(&topic.configs));
         StoreStatus {
-            url: settings.remote.url.as_ref().map(ToString::to_string).unwrap_or_default(),
+            url: settings.service::<RemoteSettings>().url.as_ref().map(ToString::to_string).unwrap_or_default(),
             is_enabled: settings.remote.is_enabled,
             folder: image.remote.owner.map(folder_name),
             cut_interval_ms: settings.remote.cut_interval.map(|interval| interval.as_millis() as u64),

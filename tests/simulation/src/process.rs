@@ -18,12 +18,13 @@ use thalweg_cluster::clocks::NodeClock;
 use thalweg_cluster::controller::recovery::{Generations, Lineage};
 use thalweg_cluster::controller::{self, Controller, GROUP};
 use thalweg_cluster::peer::{Life, Liveness};
-use thalweg_model::config::Config;
+use thalweg_model::config::{BrokerTable, Config, Environment, ServiceTable};
 use thalweg_model::metadata::{ClusterImage, KnownLevels};
 use thalweg_protocol::{KafkaOffset, NodeId, TimestampMs};
 use thalweg_raft::{GroupReady, MultiRaft, RaftConfig};
 use thalweg_raft_types::{GroupId, HardState, Limit, Term};
 use thalweg_reactor::Signal;
+use thalweg_remote::RemoteSettings;
 use thalweg_replica::partition::PartitionRef;
 use thalweg_replica::replication::forgetting::Witness;
 use thalweg_replica::replication::{
@@ -536,12 +537,18 @@ pub(super) fn shut_down(birth: Birth, disk: &SimDisk) -> Result<(), StorageError
 
 /// Read once, because processes start all the time.
 static CONFIG: LazyLock<Config> = LazyLock::new(|| {
-    let mut config = Config::load(None, &["log.dirs=/data".to_owned()]).unwrap().config;
+    const TABLE: BrokerTable = BrokerTable::with(&[ServiceTable::of::<RemoteSettings>()]);
+
+    let overrides = ["log.dirs=/data".to_owned()];
+    let mut config = Config::load_in(TABLE, &Environment::default(), None, &overrides).unwrap().config;
+
     // Only the runs with a store start its tasks. An object holds a few batches.
-    let remote = &mut config.remote;
-    (remote.is_enabled, remote.memory_bytes) = (true, 32 << 10);
-    (remote.cut_interval, remote.timeout) =
-        (Some(std::time::Duration::from_secs(1)), std::time::Duration::from_secs(2));
+    config.remote.is_enabled = true;
+    config.remote.cut_interval = Some(std::time::Duration::from_secs(1));
+    let mut remote = config.service::<RemoteSettings>().clone();
+    remote.memory_bytes = 32 << 10;
+    remote.timeout = std::time::Duration::from_secs(2);
+    config.set_service(remote);
     config
 });
 

@@ -21,7 +21,7 @@ use super::listeners::{HostPort, Listener};
 use super::loggers::LogFormat;
 use super::machine::Machine;
 use super::monitoring::MonitoringSettings;
-use super::services::{DecoderSettings, HttpSettings, RemoteSettings, ServiceValues};
+use super::services::{DecoderSettings, HttpSettings, RemoteUse, ServiceValues};
 use super::transactions::TransactionSettings;
 use crate::limits::{FileNeeds, FileShares, PEER_FRAME_EXTRA_BYTES};
 use crate::security::LoadBalancers;
@@ -183,7 +183,7 @@ pub struct Config {
     pub sasl: SaslSettings,
     pub audit: AuditSettings,
     pub http: HttpSettings,
-    pub remote: RemoteSettings,
+    pub remote: RemoteUse,
     pub decoders: DecoderSettings,
     pub balance: BalanceSettings,
     pub transactions: TransactionSettings,
@@ -321,7 +321,7 @@ impl Config {
     /// The id for a cluster that this node founds, unless it must be random. A chosen id repeats after a wipe, and the
     /// remote store's objects would then pass for the fresh cluster's.
     pub fn founding_id(&self) -> Option<&str> {
-        self.wanted_cluster_id.as_deref().filter(|_| self.remote.url.is_none())
+        self.wanted_cluster_id.as_deref().filter(|_| !self.remote.has_url)
     }
 
     /// The connection limit of all Kafka listeners together.
@@ -340,7 +340,7 @@ impl Config {
             has_registry: self.http.registry.address.is_some(),
             has_console: self.http.console.address.is_some(),
             has_proxy: self.http.proxy.address.is_some(),
-            has_store: self.remote.url.is_some(),
+            has_store: self.remote.has_url,
         }
     }
 

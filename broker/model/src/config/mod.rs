@@ -44,8 +44,8 @@ pub use machine::Machine;
 pub use reader::Reader;
 pub(crate) use scope::is_sensitive;
 pub use services::{
-    DecoderSettings, HttpListener, HttpSettings, PublicUrl, RemoteSettings, SchemaRule, SchemaRules, ServiceSettings,
-    ServiceTable, ServiceValues, StoreUrl, SubjectStrategy,
+    DecoderSettings, HttpListener, HttpSettings, PublicUrl, RemoteUse, SchemaRule, SchemaRules, ServiceSettings,
+    ServiceTable, ServiceValues, SubjectStrategy,
 };
 pub use tables::{BrokerTable, TopicConfig};
 pub use topic::CompressionType;

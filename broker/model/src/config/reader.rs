@@ -1,4 +1,4 @@
-//! Reads a broker setting as a number, a text or a list. `build.rs` puts the values together.
+//! Reads a broker setting as a number, a text or a list. `build.rs` and the services put the values together.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,7 +20,7 @@ impl Reader<'_> {
         self.layers.value(key)
     }
 
-    pub fn integer(&self, name: &str) -> Built<i64> {
+    pub(super) fn integer(&self, name: &str) -> Built<i64> {
         match self.value(name)? {
             Some(Value::Integer(number)) => Ok(number),
             other => panic!("{name} is not a number in the table: {other:?}"),
@@ -56,7 +56,12 @@ impl Reader<'_> {
 
     /// Negative is forever.
     pub fn millis(&self, name: &str) -> Built<Duration> {
-        Ok(u64::try_from(self.integer(name)?).map_or(Duration::MAX, Duration::from_millis))
+        Ok(self.optional_millis(name)?.unwrap_or(Duration::MAX))
+    }
+
+    /// Negative counts as "not set".
+    pub fn optional_millis(&self, name: &str) -> Built<Option<Duration>> {
+        Ok(u64::try_from(self.integer(name)?).ok().map(Duration::from_millis))
     }
 
     pub fn boolean(&self, name: &str) -> Built<bool> {

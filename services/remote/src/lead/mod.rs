@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
-use thalweg_model::config::RemoteSettings;
+use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, RemoteCommand};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::tasks::unless;
@@ -34,6 +34,7 @@ use crate::layout::{File, Kind, mark_path};
 use crate::limits::{RETRY_MAX, RETRY_MIN, SCAN_INTERVAL};
 use crate::node::Shared;
 use crate::point::Point;
+use crate::settings::RemoteSettings;
 use crate::{Error, Result, Site};
 
 /// The problems that only the controller's leader has.
@@ -68,7 +69,7 @@ pub(crate) struct Lead<S> {
 /// Paces one periodic task, and tells its failures.
 struct Routine {
     subject: &'static str,
-    interval: fn(&RemoteSettings) -> Duration,
+    interval: fn(&Config) -> Duration,
     began: Instant,
     retry_pause: Duration,
 }
@@ -82,14 +83,14 @@ struct Turn {
 }
 
 impl Routine {
-    const fn new(subject: &'static str, interval: fn(&RemoteSettings) -> Duration, began: Instant) -> Self {
+    const fn new(subject: &'static str, interval: fn(&Config) -> Duration, began: Instant) -> Self {
         Self { subject, interval, began, retry_pause: RETRY_MIN }
     }
 
     /// Waits until the next attempt is due.
     async fn rest<S: Site>(&mut self, shared: &Shared<S>, outcome: Result<()>) {
         let site = &shared.site;
-        let interval = || (self.interval)(&site.settings().remote).max(SCAN_INTERVAL);
+        let interval = || (self.interval)(&site.settings()).max(SCAN_INTERVAL);
         if let Err(error) = outcome {
             // A single failure is usual while leaders change.
             if self.retry_pause > 2 * RETRY_MIN {
@@ -291,12 +292,12 @@ impl<S: Site> Lead<S> {
     }
 }
 
-fn round_interval(settings: &RemoteSettings) -> Duration {
-    settings.cut_interval.unwrap_or(settings.collection_interval)
+fn round_interval(config: &Config) -> Duration {
+    config.remote.cut_interval.unwrap_or(config.service::<RemoteSettings>().collection_interval)
 }
 
-fn sign_interval(settings: &RemoteSettings) -> Duration {
-    round_interval(settings).min(SIGN_INTERVAL_MAX)
+fn sign_interval(config: &Config) -> Duration {
+    round_interval(config).min(SIGN_INTERVAL_MAX)
 }
 
 /// The metadata, with all that was committed before this call.

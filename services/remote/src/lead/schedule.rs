@@ -12,6 +12,7 @@ use super::restore::inspect::{Depth, Inspector};
 use crate::bucket::{File, Kind};
 use crate::error::Lost;
 use crate::limits::BACKUPS_MAX;
+use crate::settings::RemoteSettings;
 use crate::{Result, Site};
 
 pub(super) const SCHEDULED: &str = "scheduled-";
@@ -48,7 +49,7 @@ impl<S: Site> Lead<S> {
     /// The name for a scheduled backup, if one is due.
     pub(super) async fn scheduled_backup(&self) -> Result<Option<String>> {
         let site = &self.shared.site;
-        let Some(interval) = site.settings().remote.backup_interval else { return Ok(None) };
+        let Some(interval) = site.settings().service::<RemoteSettings>().backup_interval else { return Ok(None) };
         let backups = self.shared.bucket.files(self.shared.owner()?, Kind::Backups).await?;
         let now_ms = site.date_ms().unsigned_abs();
 
@@ -79,8 +80,9 @@ impl<S: Site> Lead<S> {
     /// Deletes the oldest backups if that is due, but never the newest whole one. Returns the flaw of the newest.
     async fn rotate(&self) -> Result<Option<String>> {
         let shared = &self.shared;
-        let settings = shared.site.settings();
-        if settings.remote.backup_interval.is_none() {
+        let config = shared.site.settings();
+        let settings = config.service::<RemoteSettings>();
+        if settings.backup_interval.is_none() {
             return Ok(None);
         }
 
@@ -94,7 +96,7 @@ impl<S: Site> Lead<S> {
                 shared.request_audits().await;
             }
             let mut expired = scheduled;
-            expired.truncate(expired.len().saturating_sub(settings.remote.backups_kept.min(BACKUPS_MAX)));
+            expired.truncate(expired.len().saturating_sub(settings.backups_kept.min(BACKUPS_MAX)));
             expired.retain(|file| Some(file) != newest_whole.as_ref());
             self.delete_backups(&expired).await?;
             self.rotation.added_count.update(|count| count - added_count);

@@ -19,6 +19,7 @@ use super::ask_replica;
 use super::head::{self, ListedHead, PartitionId};
 use crate::lead::signs;
 use crate::node::Shared;
+use crate::settings::RemoteSettings;
 use crate::{Error, Result, Site};
 
 const WRITERS_MAX: usize = 8;
@@ -163,7 +164,7 @@ pub(crate) async fn tidy_heads<S: Site>(shared: &Shared<S>, owner: u64) -> Resul
     let listed = list(shared, owner).await?;
     let image = shared.site.image();
     let now = shared.site.now();
-    let retention = shared.site.settings().remote.unnamed_retention;
+    let retention = shared.site.settings().service::<RemoteSettings>().unnamed_retention;
 
     let unknown_before = shared.recoveries.heads.unknown_since.take();
     let mut unknown_since = BTreeMap::new();

@@ -11,12 +11,12 @@ use object_store::list::PaginatedListStore;
 use object_store::local::LocalFileSystem;
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
 use reqwest::{Certificate, Url};
-use thalweg_model::config::RemoteSettings;
 
 use super::credentials::{Access, AwsKey, AzureAccount, AzureSecret};
 use super::directory::Directory;
 use super::failure::SetupError;
 use super::http::Connector;
+use crate::settings::RemoteSettings;
 
 /// The tasks repeat what fails after that.
 const RETRIES_MAX: usize = 2;

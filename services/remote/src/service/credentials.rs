@@ -5,10 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
-use thalweg_model::config::{RemoteSettings, StoreUrl};
-
 use super::failure::SetupError;
 use super::profiles::{Profile, Profiles};
+use crate::settings::{RemoteSettings, StoreUrl};
 
 const FILE_SETTING: &str = "thalweg.remote.credentials.file";
 const DEFAULT_REGION: &str = "us-east-1";
@@ -268,7 +267,7 @@ fn decode(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use thalweg_model::config::Config;
+    use thalweg_model::config::{BrokerTable, Config, Environment, ServiceTable};
 
     use super::*;
 
@@ -286,17 +285,21 @@ mod tests {
         Ok(text.into_bytes())
     }
 
+    const TABLE: BrokerTable = BrokerTable::with(&[ServiceTable::of::<RemoteSettings>()]);
+
     /// Describes the access that these settings and variables give. No client is built.
     fn found(settings: &str, variables: &str) -> String {
         let mut properties = vec!["log.dirs=/data".to_owned(), "thalweg.remote.url=s3://bucket".to_owned()];
         properties.extend(settings.split_whitespace().map(|setting| format!("thalweg.remote.{setting}")));
-        let Ok(loaded) = Config::load(None, &properties) else { return "wrong setting".to_owned() };
+        let Ok(loaded) = Config::load_in(TABLE, &Environment::default(), None, &properties) else {
+            return "wrong setting".to_owned();
+        };
         let variables = |name: &str| {
             let mut pairs = variables.split_whitespace();
             pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
         };
 
-        let sources = Sources { settings: &loaded.config.remote, variables: &variables, files: &file };
+        let sources = Sources { settings: loaded.config.service(), variables: &variables, files: &file };
         match sources.access() {
             Ok(Access::S3 { region, key: Some(key), .. }) => format!("{} in {region}", key.id),
             Ok(Access::Azure { account: Some(account), .. }) => {

@@ -30,6 +30,7 @@ use tokio::task::LocalSet;
 
 use self::site::{Local, read_keys};
 use self::source::Stores;
+use crate::settings::RemoteSettings;
 use crate::{Error, Node, Result};
 
 /// The client id, and the name in the audit log.
@@ -60,7 +61,7 @@ struct Remote {
 
 /// Starts the store's threads, if the node has a store.
 pub fn start(broker: Broker) -> Result<(), String> {
-    if broker.host().config().remote.url.is_some() {
+    if broker.host().config().remote.has_url {
         let remote = Remote::start(broker.clone())?;
         broker.host().hooks().store.get_or_init(|| Box::new(remote));
     }
@@ -82,7 +83,7 @@ impl Remote {
         let mut io = tokio::runtime::Builder::new_multi_thread();
         io.worker_threads(IO_THREADS).max_blocking_threads(BLOCKING_THREADS_MAX).thread_name("remote-io");
         let io = io.on_thread_start(be_nice).enable_io().enable_time().build().map_err(no_thread)?;
-        let settings = broker.host().config().remote.clone();
+        let settings = broker.host().config().service::<RemoteSettings>().clone();
         let connections = broker.host().config().file_shares().store;
         let store = Stores::open(&settings, connections, io.handle().clone()).map_err(|error| error.to_string())?;
         let keys = read_keys(&settings)?;

@@ -10,7 +10,6 @@ use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To};
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::remote::{NodeRequest, StoreReply, StoreRequest};
-use thalweg_model::config::RemoteSettings;
 use thalweg_protocol::ErrorCode;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::remote::{Done, Inventory, Order, Standing};
@@ -20,6 +19,7 @@ use thalweg_storage::object::Keys;
 
 use super::NAME;
 use super::source::Stores;
+use crate::settings::RemoteSettings;
 use crate::{Error, Result, Site};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -63,7 +63,7 @@ impl Local {
 
     /// Reads the files of keys and credentials again. After a failure the earlier ones stay in use.
     pub(super) fn renew(&self) -> Result<(), String> {
-        let keys = read_keys(&self.settings().remote).map(|keys| drop(self.0.keys.replace(Arc::new(keys))));
+        let keys = read_keys(self.settings().service()).map(|keys| drop(self.0.keys.replace(Arc::new(keys))));
         self.0.store.renew().map_err(|error| error.to_string()).and(keys)
     }
 }

@@ -8,12 +8,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use thalweg_model::config::RemoteSettings;
 use tokio::runtime::Handle;
 
 use super::failure::SetupError;
 use super::store::Objects;
 use crate::bucket::mark_path;
+use crate::settings::RemoteSettings;
 use crate::{Error, Listing, PageToken, Parts, Progress, Result, Store, Stored};
 
 /// The homes of further folders are looked up for each request.

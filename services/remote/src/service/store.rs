@@ -13,7 +13,6 @@ use object_store::path::Path;
 use object_store::{
     Attribute, GetOptions, GetResult, GetResultPayload, ObjectMeta, ObjectStore, PutOptions, PutPayload,
 };
-use thalweg_model::config::{RemoteSettings, StoreUrl};
 use thalweg_protocol::TimestampMs;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -24,6 +23,7 @@ use super::directory::Directory;
 use super::failure::{SetupError, interpret, may_refuse_checksums};
 use super::http::Upload;
 use crate::lead::check;
+use crate::settings::{RemoteSettings, StoreUrl};
 use crate::transfer::is_object;
 use crate::{Error, Listing, PageToken, Parts, Progress, Result, Store, Stored};
 

@@ -12,7 +12,6 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use thalweg_model::config::RemoteSettings;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::figures::{Counters, Operation};
 use thalweg_service::tasks::unless;
@@ -22,6 +21,7 @@ pub use self::progress::Progress;
 use self::progress::{Flow, Watch};
 use self::rate::Rate;
 use self::window::Window;
+use crate::settings::RemoteSettings;
 use crate::{Error, Parts, Result, Site, Store as _};
 
 /// A transfer up to this size needs no place in a window.
@@ -141,7 +141,7 @@ impl<S: Site> Transfers<S> {
 
         let mut rate = lane.rate.lock().await;
         loop {
-            let bytes_per_second = (lane.bytes_per_second)(&self.site.settings().remote);
+            let bytes_per_second = (lane.bytes_per_second)(self.site.settings().service());
             match rate.try_spend(size_bytes, bytes_per_second, self.site.now()) {
                 Ok(()) => return place,
                 Err(wait) => self.site.sleep(wait.min(RATE_CHECK_INTERVAL)).await,
@@ -157,7 +157,7 @@ impl<S: Site> Transfers<S> {
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let began = self.site.now();
-        let mut watch = Watch::new(self.site.settings().remote.timeout);
+        let mut watch = Watch::new(self.site.settings().service::<RemoteSettings>().timeout);
         let mut work = pin!(work);
         let outcome = loop {
             if let Some(outcome) = unless(self.site.sleep(watch.interval()), &mut work).await {

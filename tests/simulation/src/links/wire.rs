@@ -12,6 +12,7 @@ use thalweg_link::{Error, Record, Result};
 use thalweg_messages::link::Cut;
 use thalweg_model::config::Config;
 use thalweg_protocol::NodeId;
+use thalweg_remote::RemoteSettings;
 use uuid::Uuid;
 
 use super::LinkFault;
@@ -73,13 +74,15 @@ impl Wire {
         }
 
         let mut config = Config::clone(&core.config);
-        let remote = &mut config.remote;
         if !has_backups {
-            remote.cut_interval = None;
+            config.remote.cut_interval = None;
         }
+
+        let mut remote = config.service::<RemoteSettings>().clone();
         remote.cut_retention = self.periods.cut_retention;
         remote.unnamed_retention = self.periods.unnamed_retention.unwrap_or(remote.unnamed_retention);
         remote.collection_interval = self.periods.collection_interval.unwrap_or(remote.collection_interval);
+        config.set_service(remote);
 
         let config = Arc::new(config);
         known.insert(core.birth.node, Arc::clone(&config));

@@ -11,5 +11,5 @@ mod schema_rules;
 pub use self::declared::{ServiceSettings, ServiceTable, ServiceValues};
 pub use self::decoders::DecoderSettings;
 pub use self::http::{HttpListener, HttpSettings, PublicUrl};
-pub use self::remote::{RemoteSettings, StoreUrl};
+pub use self::remote::RemoteUse;
 pub use self::schema_rules::{SchemaRule, SchemaRules, SubjectStrategy};

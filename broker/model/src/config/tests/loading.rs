@@ -214,7 +214,6 @@ const REFUSED: &[(&str, &str)] = &[
     ("super.users=User:admin,alice;bob", "must be User:name entries separated by semicolons"),
     ("security.inter.broker.protocol=SASL_SSL", "must be PLAINTEXT or SSL"),
     ("create.topic.policy.class.name=com.example.Policy", "cannot be honoured"),
-    ("remote.log.storage.system.enable=true", "must name the remote store"),
     ("config.providers=file", "would not be replaced"),
     ("process.roles=controller", "must include broker"),
     ("process.roles=zookeeper", "String must be one of: broker, controller"),

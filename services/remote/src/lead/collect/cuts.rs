@@ -15,6 +15,7 @@ use crate::lead::ending::Ending;
 use crate::lead::folders::date_of;
 use crate::node::Shared;
 use crate::point::{Point, SavedTopic};
+use crate::settings::RemoteSettings;
 use crate::{Error, Result, Site};
 
 const NEWEST_KEPT: usize = 2;
@@ -87,7 +88,8 @@ impl Cuts {
     }
 
     fn fates<S: Site>(&self, shared: &Shared<S>, newest_kept: usize) -> Vec<Fate> {
-        let policy = Policy { retention: shared.site.settings().remote.cut_retention, newest_kept };
+        let retention = shared.site.settings().service::<RemoteSettings>().cut_retention;
+        let policy = Policy { retention, newest_kept };
         let summaries: Vec<_> = self.0.values().map(|known| known.summary).collect();
         policy.fates(&summaries, shared.site.agreed_date_ms().map(TimestampMs))
     }

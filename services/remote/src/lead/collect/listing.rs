@@ -12,6 +12,7 @@ use super::unnamed::{Review, Unnamed};
 use crate::layout::{File, Kind, forgotten_path};
 use crate::lead::Turn;
 use crate::node::Shared;
+use crate::settings::RemoteSettings;
 use crate::{Result, Site};
 
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
@@ -92,7 +93,7 @@ fn retention<S: Site>(shared: &Shared<S>) -> Duration {
     if PlantedBug::CollectedUnnamed.is_planted() {
         return Duration::ZERO;
     }
-    shared.site.settings().remote.unnamed_retention
+    shared.site.settings().service::<RemoteSettings>().unnamed_retention
 }
 
 /// Deletes the unnamed objects whose time is over.

@@ -18,6 +18,7 @@ pub(super) use self::faults::Losses;
 use self::pass::Pass;
 use super::Uploader;
 use crate::limits::{RETRY_MAX, RETRY_MIN};
+use crate::settings::RemoteSettings;
 use crate::{Error, Result, Site};
 
 /// A pass is followed by a pause of this many times its duration, so that elections cause no constant listing.
@@ -62,7 +63,7 @@ impl<S: Site> Auditor<S> {
         }
         let site = &self.uploader.shared.site;
         self.report(led);
-        if site.now() - self.began.get() >= site.settings().remote.audit_interval {
+        if site.now() - self.began.get() >= site.settings().service::<RemoteSettings>().audit_interval {
             self.request();
         }
         if self.next_pass.get().is_none_or(|at| site.now() < at) {
