@@ -32,7 +32,7 @@ pub struct Cut {
     /// The ties of the commits before the marks that this cut lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ties: Vec<Tie>,
-    /// The ties of the commits that it has. Needs cluster level 6.
+    /// The ties of the commits that it has. A cut that was stored below cluster level 6 lacks them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tie_log: Option<TieLog>,
 }
@@ -100,13 +100,13 @@ pub struct GroupOffset {
     pub has_epoch: bool,
 }
 
-/// The rounds of a cut, which go to every node, and the steps around a rewind. Those after `Compaction` need cluster
-/// level 6.
+/// The rounds of a cut, which go to every node, and the steps around a rewind.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CutStep {
-    /// The transaction coordinators finish the markers in progress, and begin no others.
-    Hold {
+    /// The transaction coordinators finish the markers in progress, and begin no others. One whose markers do not finish
+    /// reports [`Survey::unmarked`].
+    HoldLeniently {
         id: u64,
     },
     /// The leaders report these topics, and the groups that match the expression.
@@ -122,10 +122,6 @@ pub enum CutStep {
     Compaction {
         group: u64,
         end: i64,
-    },
-    /// Like `Hold`, but a coordinator whose markers do not finish reports [`Survey::unmarked`].
-    HoldLeniently {
-        id: u64,
     },
     /// Begins or ends a pause of all log starts, and of the compaction of these Raft groups.
     PauseDeletion {

@@ -5,7 +5,7 @@
 
 use thalweg_messages::link::{Bounds, CutStep};
 use thalweg_model::internal_topics::TRANSACTIONS_TOPIC;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::lean::LeanSort as _;
 
 use super::{Findings, Led, ask};
@@ -30,7 +30,7 @@ impl Rounds {
         ask(cluster, image, &up, CutStep::Read { topics, groups: None }).await
     }
 
-    /// The other rounds, for these sorted topics. From cluster level 6 on, a missing marker does not prevent the hold.
+    /// The other rounds, for these sorted topics. A missing marker does not prevent the hold.
     ///
     /// # Errors
     /// When internal topics, or those for which `is_selected` holds, are created or deleted meanwhile.
@@ -46,9 +46,8 @@ impl Rounds {
         let ask_all = |step| ask(cluster, image, &starts.nodes, step);
         let read = |groups: Option<&str>| CutStep::Read { topics: topics.to_vec(), groups: groups.map(str::to_owned) };
         let id = cluster.unique_id().as_u64_pair().1;
-        let is_lenient = image.level >= ClusterLevel::IDENTITIES;
 
-        let held = ask_all(if is_lenient { CutStep::HoldLeniently { id } } else { CutStep::Hold { id } }).await;
+        let held = ask_all(CutStep::HoldLeniently { id }).await;
         let offsets = if groups.is_some() { ask_all(read(groups)).await } else { Findings::default() };
         let ends = ask_all(read(None)).await;
         let released = ask_all(CutStep::Release { id }).await;

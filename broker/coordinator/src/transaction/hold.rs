@@ -12,28 +12,19 @@ use crate::{MonotonicMs, Now};
 #[derive(Debug)]
 pub(super) struct Hold {
     id: u64,
-    /// The holder allows for the markers that are missing.
-    is_lenient: bool,
     pub(super) until: MonotonicMs,
     /// The transactions that were decided meanwhile.
     pub(super) waiting: BTreeSet<StrBytes>,
 }
 
 impl TransactionShard {
-    /// Begins a hold that ends by itself at `until`. Returns false during another hold, or while markers fail.
+    /// Begins a hold that ends by itself at `until`. Returns false during another hold.
+    ///
+    /// Earlier commits may stay unfinished, so the holder must ask for [`Self::unmarked`].
     pub fn hold(&mut self, id: u64, until: MonotonicMs) -> bool {
-        self.retries.is_empty() && self.begin_hold(Hold { id, is_lenient: false, until, waiting: BTreeSet::new() })
-    }
-
-    /// Like [`Self::hold`], but earlier commits may stay unfinished. The holder must ask for [`Self::unmarked`].
-    pub fn hold_leniently(&mut self, id: u64, until: MonotonicMs) -> bool {
-        self.begin_hold(Hold { id, is_lenient: true, until, waiting: BTreeSet::new() })
-    }
-
-    fn begin_hold(&mut self, hold: Hold) -> bool {
         let may_hold = self.check_serving().is_ok() && self.hold.is_none();
         if may_hold {
-            self.hold = Some(hold);
+            self.hold = Some(Hold { id, until, waiting: BTreeSet::new() });
         }
         may_hold
     }
@@ -54,21 +45,14 @@ impl TransactionShard {
         deciding.map(|transaction| (transaction.current.producer.id, &transaction.current.partitions))
     }
 
-    /// Whether the hold is lenient, or no transaction has only a part of its markers. `None` if the hold has ended.
-    pub fn is_held(&self, id: u64) -> Option<bool> {
-        let hold = self.hold.as_ref().filter(|hold| hold.id == id && self.check_serving().is_ok())?;
-        let decided = self.transactions.values().filter(|it| it.current.state.decision().is_some());
-        Some(hold.is_lenient || decided.count() <= hold.waiting.len())
-    }
-
     /// Ends a hold. Also returns whether it lasted until now.
     pub fn release(&mut self, id: u64, now: Now) -> (bool, Vec<Effect>) {
         self.begin(now);
-        let is_held = self.is_held(id);
-        if is_held.is_some() {
+        let is_held = self.check_serving().is_ok() && self.hold.as_ref().is_some_and(|hold| hold.id == id);
+        if is_held {
             self.end_hold();
         }
-        (is_held == Some(true), self.finish())
+        (is_held, self.finish())
     }
 
     pub(super) fn end_hold(&mut self) {

@@ -43,19 +43,7 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
     let mut survey = Survey { topics_versions: vec![image.topics_version], ..Survey::default() };
     let here = |topic: &str| replicas_of(host, &image, topic);
     match step {
-        CutStep::Hold { id } => {
-            let until = coordinator_time(host).monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
-            let mut shards: Vec<_> = here(STATE_TOPIC).into_iter().filter_map(|it| host.transactions(it)).collect();
-            shards.retain(|hosted| hosted.shard.borrow_mut().hold(*id, until));
-            shards.iter().for_each(|hosted| host.note_deadline(hosted.as_ref()));
-            let is_held = |hosted: &Rc<Hosted<TransactionShard>>| hosted.shard.borrow().is_held(*id);
-            let began = host.instant();
-            while shards.iter().any(|it| is_held(it) == Some(false)) && host.instant() < began + SETTLE_TIME_MAX {
-                host.sleep(SETTLE_INTERVAL).await;
-            }
-            let held: Vec<_> = shards.iter().filter(|it| is_held(it) == Some(true)).map(|it| it.group).collect();
-            here(STATE_TOPIC).into_iter().for_each(|group| report(host, group, held.contains(&group), &mut survey));
-        }
+        CutStep::HoldLeniently { id } => hold(host, &image, *id, &mut survey).await,
         CutStep::Read { topics, groups } => {
             if let Some(Ok(selection)) = groups.as_deref().map(Selection::parse) {
                 let is_topic = |name: &str| topics.binary_search_by(|it| it.as_str().cmp(name)).is_ok();
@@ -96,7 +84,6 @@ pub async fn survey(host: &impl CutHost, step: &CutStep) -> Survey {
                 report(host, GroupId(*group), false, &mut survey);
             }
         }
-        CutStep::HoldLeniently { id } => hold_leniently(host, &image, *id, &mut survey).await,
         CutStep::PauseDeletion { is_paused, compacted } => pause_deletion(host, *is_paused, compacted),
         CutStep::Ties { topics, from } => {
             history::report_ties(host, topics, from, &mut survey).await;
@@ -118,11 +105,11 @@ pub fn coordinator_of<'a>(image: &'a ClusterImage, group: &str) -> Option<&'a Pa
     partitions.get(partition_for(group, partitions.len() as u32).0 as usize)
 }
 
-async fn hold_leniently(host: &impl CutHost, image: &ClusterImage, id: u64, survey: &mut Survey) {
+async fn hold(host: &impl CutHost, image: &ClusterImage, id: u64, survey: &mut Survey) {
     let until = coordinator_time(host).monotonic.plus(HOLD_TIME_MAX.as_millis() as i64);
     let replicas = replicas_of(host, image, STATE_TOPIC);
     let mut shards: Vec<_> = replicas.iter().filter_map(|group| host.transactions(*group)).collect();
-    shards.retain(|hosted| hosted.shard.borrow_mut().hold_leniently(id, until));
+    shards.retain(|hosted| hosted.shard.borrow_mut().hold(id, until));
     for hosted in &shards {
         host.note_deadline(hosted.as_ref());
         for (producer, partitions) in hosted.shard.borrow().deciding() {
