@@ -170,20 +170,9 @@ pub enum LinkRequest {
     },
     Switch(Switch),
     Follow(Follow),
-    /// A [`Switch`] as release 0.3.0 asks for it.
-    Promote {
-        name: String,
-        topics: Option<String>,
-        quiet_ms: u64,
-    },
     /// Ends a promotion that still waits.
     Cancel {
         name: String,
-    },
-    /// The same for a failover.
-    Failover {
-        name: String,
-        is_forced: bool,
     },
     /// `from` and `login` are for the old site, to reach this cluster.
     Failback {
@@ -213,6 +202,8 @@ pub enum LinkRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RemoteRequest {
+    /// Asks for the receiver's cluster level. Release 0.4.0 lacks this request.
+    Level,
     Offer(OfferRequest),
     Roles {
         with_ends: bool,
@@ -236,12 +227,12 @@ pub enum RemoteRequest {
         link: Uuid,
         topics: Vec<String>,
     },
-    /// The offer of release 0.3.0, which has all topics or fails. The expressions select topics and groups.
+    /// A link of release 0.4.0 probes its source with a cut of no topic. It takes a source that finds the request invalid
+    /// for Kafka. A cut of any other topics is refused.
     Cut {
         topics: String,
-        groups: Option<String>,
     },
-    /// The claim of release 0.3.0, and of a source below cluster level 6.
+    /// Lifts fences that have no recorded owner, as release 0.3.0 has set them. It is refused with `is_on`.
     Fence {
         link: String,
         topics: Vec<String>,
@@ -294,7 +285,8 @@ pub enum LinkReply {
     Roles(Roles),
     Entries(BTreeSet<String>),
     Fenced(FencedEnds),
-    /// The source's release or cluster level lacks the request.
+    Level(u16),
+    /// The source's release or cluster level lacks the request. For `CopiedOffsets`: its link has no cuts.
     Unsupported,
     Cut(Cut),
     Progress(Progress),

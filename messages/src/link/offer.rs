@@ -14,7 +14,7 @@ pub struct OfferRequest {
     pub groups: Option<String>,
     /// Of the offsets that the link has from earlier offers.
     pub known_groups: Digests,
-    /// Asks for [`Offer::history`].
+    /// The beginning of [`Offer::history`]. Only a link below cluster level 6 omits it, and is refused.
     pub since: Option<Since>,
     /// The link's own cluster. Positions that came from there are not offered back.
     pub cluster: Option<String>,
@@ -71,9 +71,9 @@ pub struct LinkMark {
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Offer {
     pub topics: BTreeMap<String, OfferedTopic>,
-    /// Those of the buckets in `changed`, or all without it.
+    /// Those of the buckets in `changed`.
     pub groups: GroupOffsets,
-    pub changed: Option<Digests>,
+    pub changed: Digests,
     /// The share groups' positions that came from the link's own cluster. The link reads those groups itself.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub brought_shares: BTreeSet<GroupPosition>,

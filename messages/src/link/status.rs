@@ -48,7 +48,7 @@ pub enum Stop {
     Truncated {
         end: i64,
         source_end: i64,
-        /// The first offset at which the source has other records, if it has any. Needs cluster level 6.
+        /// The first offset at which the source has other records, if it has any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         fork: Option<i64>,
     },
@@ -269,9 +269,7 @@ pub struct Drill {
     pub recovery_point_ms: u64,
     pub written: u64,
     pub lost: u64,
-    /// The real link's longest lag, or the age of its oldest cut. Release 0.3.0 does not tell it.
-    #[serde(default)]
-    pub link_behind_ms: Option<u64>,
-    #[serde(default)]
+    /// The real link's longest lag, or the age of its oldest cut.
+    pub link_behind_ms: u64,
     pub problems: Vec<String>,
 }

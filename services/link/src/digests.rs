@@ -42,20 +42,17 @@ pub(crate) fn changes(mut groups: GroupOffsets, known: &Digests) -> (GroupOffset
 
 impl KnownGroups {
     /// Takes an offer's fields, and returns all groups.
-    pub(crate) fn update(&mut self, groups: GroupOffsets, changed: Option<Digests>) -> Rc<GroupOffsets> {
-        match changed {
-            None => *self = Self { digests: Digests::new(), groups: Rc::new(groups) },
-            Some(changed) if changed.is_empty() && !self.digests.is_empty() => {}
-            Some(changed) => {
-                let is_kept = |bucket| self.digests.contains_key(&bucket) && !changed.contains_key(&bucket);
-                let all = Rc::make_mut(&mut self.groups);
-                all.retain(|group, _| is_kept(bucket_of(group)));
-                all.extend(groups);
-
-                self.digests.extend(changed);
-                self.digests.retain(|_, digest| *digest != 0);
-            }
+    pub(crate) fn update(&mut self, groups: GroupOffsets, changed: Digests) -> Rc<GroupOffsets> {
+        if changed.is_empty() {
+            return Rc::clone(&self.groups);
         }
+
+        let all = Rc::make_mut(&mut self.groups);
+        all.retain(|group, _| !changed.contains_key(&bucket_of(group)));
+        all.extend(groups);
+
+        self.digests.extend(changed);
+        self.digests.retain(|_, digest| *digest != 0);
         Rc::clone(&self.groups)
     }
 }
@@ -75,8 +72,6 @@ mod tests {
     #[test]
     fn only_changed_groups_travel_and_the_link_has_all() {
         let mut known = KnownGroups::default();
-        known.update(offsets(&[("of release 0.3.0", 1)]), None);
-
         for (source, sent) in [
             (&[("a", 1), ("b", 1)][..], 2),
             (&[("a", 1), ("b", 1)], 0),
@@ -86,7 +81,7 @@ mod tests {
         ] {
             let (groups, changed) = changes(offsets(source), &known.digests);
             assert_eq!(groups.len(), sent);
-            assert_eq!(*known.update(groups, Some(changed)), offsets(source));
+            assert_eq!(*known.update(groups, changed), offsets(source));
         }
     }
 }

@@ -9,6 +9,7 @@
 //! | `life` | the controller's leader | the state machine of a link and its mirrors. Sans-IO. |
 //! | `lead` | the controller's leader | drives `life`; follows topics, cuts, positions and rules |
 //! | `operate` | the node that an operator asks | checks requests, and turns them into changes of the metadata |
+//! | `level` | both sites | refuses a site that is too old |
 //! | `serve` | a node of the source | answers a link: cuts, roles and fences |
 //! | `service` | the threads `links` and `links-N` of `thalwegd` | Kafka's protocol, keys and drills |
 //!
@@ -19,6 +20,7 @@ mod copy;
 mod digests;
 mod fork;
 mod lead;
+mod level;
 mod life;
 mod limits;
 mod node;

@@ -1,17 +1,17 @@
-//! A link's requests to a Thalweg source. Each falls back on what release 0.3.0 offers.
+//! A link's requests to a Thalweg source.
 
 use std::collections::BTreeSet;
 
 use thalweg_client::offsets::Moment;
 use thalweg_messages::link::{
-    Claim, ClaimRequest, Cut, FencedEnds, LinkReply, MetadataVersion, Offer, OfferRequest, OfferedTopic, RemoteRequest,
-    Roles, Stage, TopicGeneration,
+    Claim, ClaimRequest, FencedEnds, LinkReply, MetadataVersion, Offer, OfferRequest, RemoteRequest, Roles, Stage,
+    TopicGeneration,
 };
 use thalweg_model::metadata::{Link, Topic};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
 
+use crate::level::TooOld;
 use crate::{Error, Result, Site, SourceCluster};
 
 pub(crate) const LATEST: Moment = Moment::Latest { read_committed: false };
@@ -37,15 +37,24 @@ pub(crate) fn is_final(error: &Error) -> bool {
     code_of(error).is_some_and(|code| code != ErrorCode::BrokerNotAvailable && !code.is_retriable())
 }
 
-/// `None` if the source does not tell them.
+/// Sends a request that every source of a link must know.
+pub(crate) async fn ask(source: &impl SourceCluster, request: RemoteRequest) -> Result<LinkReply> {
+    match source.ask(request).await? {
+        LinkReply::Unsupported => Err(TooOld::Source.into()),
+        reply => Ok(reply),
+    }
+}
+
+/// `None` for Kafka, and if the link's user may not read them.
 pub(crate) async fn roles(source: &impl SourceCluster, link: &Link, with_ends: bool) -> Result<Option<Roles>> {
     if !link.is_thalweg {
         return Ok(None);
     }
-    match source.ask(RemoteRequest::Roles { with_ends }).await {
+    match ask(source, RemoteRequest::Roles { with_ends }).await {
         Ok(LinkReply::Roles(roles)) => Ok(Some(roles)),
-        Err(error) if !is_forbidden(&error) => Err(error),
-        _ => Ok(None),
+        Ok(_) => Err(Error::unexpected_reply()),
+        Err(error) if is_forbidden(&error) => Ok(None),
+        Err(error) => Err(error),
     }
 }
 
@@ -58,9 +67,9 @@ pub(crate) async fn copied_entries(
     if !link.has_cuts || !link.spec.prefix.is_empty() {
         return Ok(BTreeSet::new());
     }
-    match source.ask(RemoteRequest::CopiedEntries { cluster: site.cluster_id() }).await? {
+    match ask(source, RemoteRequest::CopiedEntries { cluster: site.cluster_id() }).await? {
         LinkReply::Entries(keys) => Ok(keys),
-        _ => Ok(BTreeSet::new()),
+        _ => Err(Error::unexpected_reply()),
     }
 }
 
@@ -69,23 +78,10 @@ pub(crate) fn generation(roles: Option<&Roles>, topic: &str) -> TopicGeneration 
 }
 
 pub(crate) async fn offer(source: &impl SourceCluster, request: OfferRequest) -> Result<Offer> {
-    let earlier = RemoteRequest::Cut { topics: request.topics.clone(), groups: request.groups.clone() };
-    match source.ask(RemoteRequest::Offer(request)).await? {
+    match ask(source, RemoteRequest::Offer(request)).await? {
         LinkReply::Offer(offer) => Ok(offer),
-        LinkReply::Unsupported => match source.ask(earlier).await? {
-            LinkReply::Cut(cut) => Ok(offer_of(cut)),
-            _ => Err(Error::unexpected_reply()),
-        },
         _ => Err(Error::unexpected_reply()),
     }
-}
-
-/// It has no history, so its topics move only together.
-fn offer_of(cut: Cut) -> Offer {
-    let topics = cut.topics.into_iter().map(|(name, topic)| {
-        (name, OfferedTopic { id: topic.id, partitions: topic.partitions, ..OfferedTopic::default() })
-    });
-    Offer { topics: topics.lean_collect(), groups: cut.groups, ..Offer::default() }
 }
 
 /// A link's word on the fences of some topics of its source.
@@ -132,10 +128,10 @@ impl FenceOrder {
         let topics = self.topics.iter().map(|topic| (topic.id, topic.generation)).collect();
         let request = ClaimRequest { name: name.clone(), claim, topics, is_on: self.is_on };
 
-        let reply = source.ask(RemoteRequest::Claim(request)).await?;
-        if reply == LinkReply::Unsupported || !self.is_on && self.has_ownerless {
+        ask(source, RemoteRequest::Claim(request)).await?;
+        if !self.is_on && self.has_ownerless {
             let topics = self.topics.iter().map(|topic| topic.name.clone()).collect();
-            source.ask(RemoteRequest::Fence { link: name, topics, is_on: self.is_on }).await?;
+            ask(source, RemoteRequest::Fence { link: name, topics, is_on: false }).await?;
         }
         Ok(())
     }
@@ -156,14 +152,9 @@ pub(crate) async fn lift_fences(site: &impl Site, source: &impl SourceCluster, l
     Ok(following.iter().map(|topic| topic.name.to_string()).collect())
 }
 
-/// `None` if the source does not tell them.
-pub(crate) async fn fenced_ends(
-    source: &impl SourceCluster,
-    link: &Link,
-    topics: Vec<String>,
-) -> Result<Option<FencedEnds>> {
-    match source.ask(RemoteRequest::Fenced { name: link.spec.name.clone(), link: link.id, topics }).await? {
-        LinkReply::Fenced(ends) => Ok(Some(ends)),
-        _ => Ok(None),
+pub(crate) async fn fenced_ends(source: &impl SourceCluster, link: &Link, topics: Vec<String>) -> Result<FencedEnds> {
+    match ask(source, RemoteRequest::Fenced { name: link.spec.name.clone(), link: link.id, topics }).await? {
+        LinkReply::Fenced(ends) => Ok(ends),
+        _ => Err(Error::unexpected_reply()),
     }
 }

@@ -44,12 +44,11 @@ pub(super) struct Skipping {
 const PURGED_SUFFIXES: [&str; 3] = ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
 
 impl Skipping {
-    /// Below cluster level 6, the metadata does not say whether an operator has accepted the gap.
-    pub(super) fn of(topic: &str, mirror: &Mirror, known: &MirrorPartition, knows_resumes: bool) -> Self {
+    pub(super) fn of(topic: &str, mirror: &Mirror, known: &MirrorPartition) -> Self {
         let is_purged = mirror.follows_start && PURGED_SUFFIXES.iter().any(|suffix| topic.ends_with(suffix));
         Self {
             before: if is_purged { i64::MAX } else { known.may_skip_to },
-            is_only_at_start: knows_resumes && !mirror.follows_start && !known.is_resumed,
+            is_only_at_start: !mirror.follows_start && !known.is_resumed,
         }
     }
 

@@ -203,12 +203,7 @@ impl<S: Site> Copier<S> {
         }
         match topic.partitions.get(replica.index as usize).map(|it| (it.leader, it.leader_epoch)) {
             Some((Some(broker), epoch)) => {
-                let skipping = follow::Skipping::of(
-                    &topic.name,
-                    mirror,
-                    known,
-                    self.run.site.image().version_for_links().is_some(),
-                );
+                let skipping = follow::Skipping::of(&topic.name, mirror, known);
                 Job::Follow(follow::Route { broker, epoch, topic_id: topic.id, skipping })
             }
             // A partition that only the old site had stays empty after a failback.
@@ -255,7 +250,6 @@ impl<S: Site> Copier<S> {
         if let Err(Error::Stopped(stop)) = &outcome
             && let Some(noticed) = stop.lost_from()
             && self.run.link.has_cuts
-            && self.run.site.image().version_for_links().is_some()
         {
             replica.status.borrow_mut().confirmed_epoch = None;
             let fork = self.find_fork(replica).await?;

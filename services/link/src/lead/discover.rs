@@ -12,7 +12,7 @@ use super::plan::{self, Skip};
 use crate::life::is_other_topic;
 use crate::limits::{DISCOVERY_INTERVAL, SETTINGS_INTERVAL};
 use crate::remote::{self, FenceOrder, LATEST};
-use crate::{Error, Resource, Result, Site, SourceCluster as _};
+use crate::{Error, Resource, Result, Site, SourceCluster as _, level};
 
 /// A mirror that is being copied, with its source.
 type Copied<'a> = (&'a Topic, &'a metadata::Topic);
@@ -45,6 +45,11 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
 
 /// A failure of one step does not prevent the others.
 async fn round<S: Site>(lead: &Lead<S>, link: &Link, with_settings: bool) -> Result<()> {
+    if !lead.is_source_checked.get() {
+        level::check_source(&lead.control, link).await?;
+        lead.is_source_checked.set(true);
+    }
+
     let began = lead.site.now();
     let listing = Listing::read(&lead.control, link, false).await?;
     lead.note_heard();
@@ -121,7 +126,7 @@ async fn learn_generations<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>], roles
     let mut commands = Vec::new();
     for (local, topic) in copied {
         let generation = remote::generation(Some(roles), &topic.name);
-        if generation > local.succession.generation && lead.site.image().version_for_links().is_some() {
+        if generation > local.succession.generation {
             commands.push(LinkChange::Learn { id: local.id, generation }.into());
         }
     }
@@ -149,7 +154,6 @@ async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>]) -> Resu
     let names: Vec<&str> = copied.iter().map(|(_, topic)| topic.name.as_str()).collect();
     let all = lead.control.settings(Resource::Topic, &names).await?;
     let config = lead.site.settings();
-    let remembers = lead.site.image().version_for_links().is_some();
 
     let mut commands = Vec::new();
     let mut failure = None;
@@ -169,13 +173,6 @@ async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>]) -> Resu
             let reason =
                 "its source is compacted, and a compacted topic cannot be tiered; turn remote.storage.enable off";
             failure.get_or_insert_with(|| Error::Unavailable(format!("`{}`: {reason}", local.name)));
-        } else if !remembers {
-            let (set, unset) = plan::difference(&local.configs, settings);
-            commands.extend((!set.is_empty() || !unset.is_empty()).then_some(Command::SetTopicConfigs {
-                id: local.id,
-                set,
-                unset,
-            }));
         } else if local.mirror.as_ref().is_some_and(|mirror| mirror.settings.as_ref() != Some(&settings)) {
             commands.push(LinkChange::Configure { id: local.id, settings }.into());
         }

@@ -26,7 +26,8 @@ pub(crate) async fn inspect(
     let names: Vec<&str> = mirrors.iter().map(|seen| seen.source_name).collect();
     let mut inspection = Inspection::default();
     if is_fenced {
-        inspection.fenced = remote::fenced_ends(source, link, names.iter().map(ToString::to_string).collect()).await?;
+        let names = names.iter().map(ToString::to_string).collect();
+        inspection.fenced = Some(remote::fenced_ends(source, link, names).await?);
     }
     inspection.roles = remote::roles(source, link, false).await?;
 

@@ -141,10 +141,7 @@ impl Missing {
                     .into_iter()
                     .map(|end| MirrorPartition { may_skip_to: end, ..Default::default() })
                     .collect(),
-                generation: image
-                    .version_for_links()
-                    .map(|_| remote::generation(roles, &topic.name))
-                    .unwrap_or_default(),
+                generation: remote::generation(roles, &topic.name),
                 ..NewMirror::default()
             };
             self.mirrors.push((mirror, planned));

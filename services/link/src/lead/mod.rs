@@ -56,6 +56,8 @@ struct Lead<S: Site> {
     roles: RefCell<Option<Roles>>,
     /// The beginning of the last discovery that has listed the source's topics.
     discovered_at: Cell<Option<Instant>>,
+    /// The source is new enough for this release. A cluster's level never falls.
+    is_source_checked: Cell<bool>,
 }
 
 #[derive(Default)]
@@ -82,6 +84,7 @@ pub(crate) async fn run<S: Site>(run: Rc<Running<S>>) {
         baseline: Mutex::default(),
         roles: RefCell::default(),
         discovered_at: Cell::default(),
+        is_source_checked: Cell::default(),
         run,
     };
     join_all([

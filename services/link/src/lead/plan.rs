@@ -146,16 +146,6 @@ pub(crate) fn settings(link: &Link, config: &Config, source: &Settings) -> (BTre
     (taken, dropped)
 }
 
-/// Below cluster level 6: the settings to set and to unset, so that a mirror has `wanted` beside its local ones.
-pub(crate) fn difference(
-    current: &BTreeMap<String, String>,
-    mut wanted: BTreeMap<String, String>,
-) -> (BTreeMap<String, String>, Vec<String>) {
-    let unset = current.keys().filter(|key| !is_local_setting(key) && !wanted.contains_key(*key)).cloned().collect();
-    wanted.retain(|key, value| current.get(key) != Some(value));
-    (wanted, unset)
-}
-
 pub(crate) fn replication_factor(link: &Link, config: &Config, image: &ClusterImage, topic: &metadata::Topic) -> usize {
     let usual = topic.replication_factor().max(config.default_replication_factor.into()).min(image.brokers.len());
     link.spec.replication_factor.map_or(usual, usize::from)

@@ -90,7 +90,7 @@ impl Drain {
         }
 
         assert!(self.is_fenced || !link.is_thalweg, "a promotion seals before its fence");
-        seal(view, &mirrors, inspection)
+        seal(&mirrors, inspection)
     }
 
     /// For a fence that has failed.
@@ -162,9 +162,8 @@ fn missing(view: &View, seen: &Seen<'_>, inspection: &Inspection) -> Option<Stri
             return Some(format!("for {name}-{index}, which ends at offset {end} and its source at {source_end}"));
         }
 
-        // Leaders of release 0.3.0 report no epoch.
         let is_compared = own.and_then(|status| status.confirmed_epoch) >= source.epoch;
-        if end > 0 && !is_compared && view.image.version_for_links().is_some() {
+        if end > 0 && !is_compared {
             return Some(format!("for {name}-{index} to be compared with the source's leader"));
         }
         // A fenced source aborts its open transactions itself, so that none can commit there afterwards.
@@ -175,12 +174,12 @@ fn missing(view: &View, seen: &Seen<'_>, inspection: &Inspection) -> Option<Stri
     None
 }
 
-fn seal(view: &View, mirrors: &[Seen<'_>], inspection: &Inspection) -> Verdict {
+fn seal(mirrors: &[Seen<'_>], inspection: &Inspection) -> Verdict {
     let mut lessons = Vec::new();
     let mut ends = Vec::new();
     for seen in mirrors {
         let generation = remote::generation(inspection.roles.as_ref(), seen.source_name);
-        if view.image.version_for_links().is_some() && generation > seen.topic.succession.generation {
+        if generation > seen.topic.succession.generation {
             lessons.push(LinkChange::Learn { id: seen.topic.id, generation });
         }
 

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use thalweg_messages::link::{Cut, CutKind, End, LinkState, Problem, Stage};
+use thalweg_messages::link::{Cut, CutKind, End, LinkState, MetadataVersion, Problem, Stage};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, LinkChange};
 use thalweg_protocol::lean::LeanCollect as _;
@@ -350,7 +350,8 @@ impl Life {
 
 fn advance(view: &View, topics: Vec<(Uuid, Vec<End>)>, from: Stage, to: Stage) -> LinkChange {
     let link = view.link.spec.name.clone();
-    LinkChange::Advance { link, topics, from: vec![from], to, quiet_ms: 0, as_of: view.image.version_for_links() }
+    let as_of = Some(MetadataVersion(view.image.version));
+    LinkChange::Advance { link, topics, from: vec![from], to, quiet_ms: 0, as_of }
 }
 
 fn submit(change: LinkChange) -> (Step, Action) {
@@ -382,7 +383,7 @@ fn join_promotion(view: &View, following: &[Seen<'_>]) -> (Step, Action) {
         from: vec![Stage::Following],
         to: Stage::Draining,
         quiet_ms: quiet_ms.unwrap_or(QUIET_DEFAULT_MS),
-        as_of: view.image.version_for_links(),
+        as_of: Some(MetadataVersion(view.image.version)),
     })
 }
 

@@ -5,11 +5,11 @@
 //! reply shows, or before that, which voids the source's change unless the source has begun later. Not every cluster of
 //! a circle can begin later than its follower, so one of them is refused.
 
-use thalweg_messages::link::{LinkReply, Mirrored, RemoteRequest, Roles, TopicGeneration};
+use thalweg_messages::link::{LinkReply, MetadataVersion, Mirrored, RemoteRequest, Roles, TopicGeneration};
 use thalweg_model::metadata::{ClusterImage, Link, NewMirror};
 
 use super::Refusal;
-use crate::{Result, SourceCluster, remote};
+use crate::{Error, Result, SourceCluster, remote};
 
 /// Fails if the source of a returning mirror has switched since its roles were `checked` against `image`.
 pub(super) async fn announce(
@@ -19,22 +19,22 @@ pub(super) async fn announce(
     checked: Option<&Roles>,
     mut returning: Vec<&mut NewMirror>,
 ) -> Result<()> {
-    // Kafka and release 0.3.0 tell no roles.
+    // Kafka tells no roles, and Thalweg none to a user without the right.
     let Some(checked) = checked else { return Ok(()) };
     if returning.is_empty() {
         return Ok(());
     }
 
-    let as_of = image.version_for_links();
     for mirror in &mut returning {
-        mirror.as_of = as_of;
+        mirror.as_of = Some(MetadataVersion(image.version));
     }
 
     let topics = returning.iter().map(|mirror| mirror.source_id).collect();
-    let present = match source.ask(RemoteRequest::Announce { topics }).await {
+    let present = match remote::ask(source, RemoteRequest::Announce { topics }).await {
         Ok(LinkReply::Roles(roles)) => roles,
-        Err(error) if !remote::is_forbidden(&error) => return Err(error),
-        _ => return Ok(()),
+        Ok(_) => return Err(Error::unexpected_reply()),
+        Err(error) if remote::is_forbidden(&error) => return Ok(()),
+        Err(error) => return Err(error),
     };
 
     for mirror in returning {

@@ -11,7 +11,7 @@ use crate::lead::plan::Skip;
 use crate::limits::{LINKS_MAX, NAME_BYTES_MAX};
 use crate::remote::{self, LATEST};
 use crate::status::View;
-use crate::{Error, Record, Result, Site, SourceCluster};
+use crate::{Error, Record, Result, Site, SourceCluster, level};
 
 const ADDRESSES_BYTES_MAX: usize = 4096;
 
@@ -56,6 +56,7 @@ pub(super) async fn probe<S: Site>(site: &S, spec: LinkSpec, login: &Login) -> R
     if link.source_cluster == site.cluster_id() {
         return Err(Refusal::OwnCluster(link.spec.from).into());
     }
+    level::check_source(&source, &link).await?;
     Ok((link, source))
 }
 

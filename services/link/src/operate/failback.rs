@@ -13,7 +13,7 @@ use super::{Refusal, find};
 use crate::lead::entries::{self, Baseline};
 use crate::lead::missing::{Listing, Missing};
 use crate::lead::plan::{self, Skip};
-use crate::{Error, Record, Result, Site, SourceCluster as _, remote};
+use crate::{Error, Record, Result, Site, level, remote};
 
 /// The fields of [`RemoteRequest::Return`].
 pub(super) struct Return {
@@ -38,6 +38,7 @@ pub(super) async fn fail_back(
     let topics = shared_topics(&image, &link)?;
     let source = site.source(&link);
     let of_old_site = |error| Error::Unavailable(format!("the old site at {}: {error}", link.spec.from));
+    level::check_source(&source, &link).await.map_err(of_old_site)?;
 
     // A repetition is harmless only while the old site still follows.
     if link.state == LinkState::Turned {
@@ -52,7 +53,7 @@ pub(super) async fn fail_back(
     let spec = LinkSpec { from, ..link.spec.clone() };
     let shared_entries = entries::load(site, link.id).await?.keys();
     let request = RemoteRequest::Return { spec, login, cluster: site.cluster_id(), topics, shared_entries, is_dry };
-    let reply = source.ask(request).await.map_err(of_old_site)?;
+    let reply = remote::ask(&source, request).await.map_err(of_old_site)?;
     if !is_dry {
         site.submit(vec![LinkChange::SetState { link: name.to_owned(), state: LinkState::Turned }.into()]).await?;
     }

@@ -22,9 +22,6 @@ pub(super) async fn fail_over(
 ) -> Result<SwitchPlan> {
     let Switching { request, view, selection, selected } = switching;
     let link = &view.link;
-    if selection.is_some() && view.image.version_for_links().is_none() {
-        return Err(Refusal::Level.into());
-    }
     let is_undecided = |seen: &Seen<'_>| UNDECIDED.contains(&seen.mirror.stage);
     let is_needed = selected.iter().any(is_undecided);
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
-use thalweg_messages::link::{End, Follow, LinkSpec, LinkState, Mirrored, Plan, Role, Stage, Stop};
+use thalweg_messages::link::{End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, Role, Stage, Stop};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, Topic};
 use thalweg_model::selection::Selection;
 use thalweg_protocol::lean::LeanCollect as _;
@@ -22,7 +22,7 @@ use crate::{Error, Record, Result, Site, remote};
 
 pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let image = site.image();
-    let as_of = image.version_for_links().ok_or(Refusal::Level)?;
+    let as_of = MetadataVersion(image.version);
     let before = find(&image, &request.name)?;
 
     let login = match &request.login {

@@ -17,7 +17,8 @@ use std::sync::Arc;
 
 use futures::future::{FutureExt as _, LocalBoxFuture, join_all};
 use thalweg_messages::link::{
-    End, LinkReply, LinkRequest, LinkState, Problem, RemoteRequest, Stage, Switch, SwitchKind, SwitchPlan,
+    Cut, End, LinkReply, LinkRequest, LinkState, MetadataVersion, Problem, RemoteRequest, Stage, Switch, SwitchKind,
+    SwitchPlan,
 };
 use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, Topic};
 use thalweg_model::selection::Selection;
@@ -26,11 +27,14 @@ use thalweg_protocol::lean::LeanCollect as _;
 pub(crate) use self::define::{check_free, put};
 use self::refusal::Refusal;
 use crate::lead::entries;
+use crate::level::TooOld;
 use crate::status::{Seen, View};
 use crate::{Error, Result, Site, serve};
 
 /// Each attempt fails only if a mirror of the link moves at that moment.
 const MOVE_ATTEMPTS_MAX: usize = 20;
+/// The expression with which a link of release 0.4.0 probes its source. No topic has this name.
+const PROBED_TOPICS: &str = "/";
 
 /// Answers all requests but those between nodes, and drills.
 pub fn answer<S: Site>(site: &S, request: LinkRequest) -> LocalBoxFuture<'_, Result<LinkReply>> {
@@ -48,19 +52,24 @@ pub fn answer<S: Site>(site: &S, request: LinkRequest) -> LocalBoxFuture<'_, Res
 
 /// A node with older metadata would overlook topics.
 const fn needs_current_metadata(request: &LinkRequest) -> bool {
-    use RemoteRequest::{CopiedEntries, CopiedOffsets, Cut, Fenced, Offer, Roles};
+    use RemoteRequest::{CopiedEntries, CopiedOffsets, Cut, Fenced, Level, Offer, Roles};
 
     !matches!(
         request,
         LinkRequest::Status { .. }
             | LinkRequest::Remote(
-                Offer(_) | Cut { .. } | Roles { .. } | Fenced { .. } | CopiedOffsets { .. } | CopiedEntries { .. }
+                Level
+                    | Offer(_)
+                    | Cut { .. }
+                    | Roles { .. }
+                    | Fenced { .. }
+                    | CopiedOffsets { .. }
+                    | CopiedEntries { .. }
             )
     )
 }
 
 async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkReply> {
-    let names = |plan: SwitchPlan| LinkReply::Topics(plan.topics.into_iter().map(|topic| topic.name).collect());
     Ok(match request {
         LinkRequest::Status { name } => {
             let image = site.image();
@@ -78,14 +87,6 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
         LinkRequest::Resume { name, topics } => LinkReply::Topics(define::resume(site, &name, &topics).await?),
 
         LinkRequest::Switch(request) => LinkReply::Switch(switch(site, &request).await?),
-        LinkRequest::Promote { name, topics, quiet_ms } => {
-            let kind = SwitchKind::Promotion { quiet_ms };
-            names(switch(site, &Switch { name, kind, topics, is_forced: false, is_dry: false }).await?)
-        }
-        LinkRequest::Failover { name, is_forced } => {
-            let kind = SwitchKind::Failover { max_age_ms: None };
-            names(switch(site, &Switch { name, kind, topics: None, is_forced, is_dry: false }).await?)
-        }
         LinkRequest::Cancel { name } => LinkReply::Topics(promotion::cancel(site, &name).await?),
 
         LinkRequest::Follow(request) => LinkReply::Plan(follow::follow(site, request).await?),
@@ -94,7 +95,7 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
         }
         LinkRequest::Unfence { topics } => {
             let selection = Selection::parse(&topics)?;
-            LinkReply::Topics(serve::set_fences(site, None, &|topic| selection.has(&topic.name)).await?)
+            LinkReply::Topics(serve::unfence(site, &|topic| selection.has(&topic.name)).await?)
         }
         LinkRequest::Drill { .. } | LinkRequest::Node(_) | LinkRequest::Remote(_) => LinkReply::Unsupported,
     })
@@ -102,21 +103,22 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
 
 async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkReply> {
     Ok(match request {
+        RemoteRequest::Level => LinkReply::Level(site.image().level.0),
         RemoteRequest::Offer(request) => LinkReply::Offer(serve::offer(site, &request).await?),
-        RemoteRequest::Cut { topics, groups } => LinkReply::Cut(serve::whole_cut(site, topics, groups).await?),
         RemoteRequest::Roles { with_ends } => LinkReply::Roles(serve::roles(&site.image(), with_ends)),
         RemoteRequest::CopiedOffsets { cluster } => serve::copied_offsets(site, &cluster).await?,
         RemoteRequest::CopiedEntries { cluster } => LinkReply::Entries(copied_entries(site, &cluster).await?),
         RemoteRequest::Claim(request) => serve::claim(site, request).await?,
         RemoteRequest::Announce { topics } => serve::note_follower(site, topics).await?,
         RemoteRequest::Fenced { name, link, topics } => serve::fenced_ends(site, &name, link, topics).await,
-        RemoteRequest::Fence { link, topics, is_on } => {
+        RemoteRequest::Fence { topics, is_on: false, .. } => {
             let names: BTreeSet<String> = topics.into_iter().lean_collect();
-            let is_wanted = |topic: &Topic| {
-                names.contains(&*topic.name) && topic.fence_owner().is_none_or(|owner| owner.link.is_none())
-            };
-            LinkReply::Topics(serve::set_fences(site, is_on.then_some(&link), &is_wanted).await?)
+            let is_ownerless = |topic: &Topic| topic.fence_owner().is_some_and(|owner| owner.link.is_none());
+            let is_wanted = |topic: &Topic| names.contains(&*topic.name) && is_ownerless(topic);
+            LinkReply::Topics(serve::unfence(site, &is_wanted).await?)
         }
+        RemoteRequest::Cut { topics } if topics == PROBED_TOPICS => LinkReply::Cut(Cut::default()),
+        RemoteRequest::Cut { .. } | RemoteRequest::Fence { is_on: true, .. } => return Err(TooOld::Follower.into()),
         RemoteRequest::Return { spec, login, cluster, topics, shared_entries, is_dry } => {
             let request = failback::Return { spec, login, cluster, topics, shared_entries, is_dry };
             LinkReply::Plan(failback::turn_around(site, request).await?)
@@ -237,7 +239,7 @@ impl Move<'_> {
                 return Ok(());
             }
 
-            let as_of = image.version_for_links();
+            let as_of = Some(MetadataVersion(image.version));
             let (from, to, quiet_ms) = (self.from.to_vec(), self.to, self.quiet_ms);
             site.submit(vec![LinkChange::Advance { link: name.clone(), topics, from, to, quiet_ms, as_of }.into()])
                 .await?;

@@ -77,9 +77,8 @@ fn lag_note(seen: &Seen<'_>) -> Option<String> {
 
 fn left_behind(switching: &Switching<'_>, missing: &Missing) -> BTreeMap<String, LeftBehind> {
     let view = switching.view;
-    // From cluster level 6 on, the promotion waits for such a topic's mirror.
-    let is_awaited = |skip: &Skip| skip.is_passing() && view.image.version_for_links().is_some();
-    let skipped = missing.skipped.iter().filter(|(_, skip)| !is_awaited(skip));
+    // The promotion waits for the mirror of a topic whose reason passes.
+    let skipped = missing.skipped.iter().filter(|(_, skip)| !skip.is_passing());
     let skipped = skipped.filter_map(|(topic, skip)| Some((topic.clone(), skip.left_behind()?)));
 
     // Only the link's leader knows the hidden ones.

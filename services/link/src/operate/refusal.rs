@@ -14,8 +14,6 @@ pub(crate) enum Refusal {
     NoSuchLink { name: String, known: Vec<String> },
     #[error("link `{0}` has no such mirror")]
     NoSuchMirror(String),
-    #[error("this needs cluster level 6; finish the upgrade first")]
-    Level,
 
     #[error(
         "a link's name has up to {NAME_BYTES_MAX} letters, digits, `.`, `_` and `-`, and begins with a letter or digit"

@@ -48,8 +48,7 @@ pub(super) async fn prepare<S: Site>(
     let own = site.own();
     let mut returns = Returns::default();
     // Without them, the plan names the records that do not come back.
-    let may_start_over = link.spec.follows.log_start && site.image().version_for_links().is_some();
-    let readers = match may_start_over {
+    let readers = match link.spec.follows.log_start {
         true => positions::read(source, link, &[GroupKind::Consumer, GroupKind::Share]).await.ok(),
         false => None,
     };
@@ -79,7 +78,7 @@ pub(super) async fn prepare<S: Site>(
                 (Ok(mut found), Some((topic, _))) => {
                     note_readers(&topic.name, &mut found, readers.as_ref());
                     returns.notes.extend(parting::notes(&candidate.local.name, &found, link.spec.follows.log_start));
-                    returns.mirrors.push(mirror_of(site, &candidate, topic, &found));
+                    returns.mirrors.push(mirror_of(&candidate, topic, &found));
                 }
                 (found, _) => {
                     returns.failed.insert(candidate.local.name.to_string(), found.err().unwrap_or(Error::Moved));
@@ -121,12 +120,7 @@ async fn search<C: SourceCluster>(
     Ok(Parting::new(End { offset, stable }, own_offsets, Some(other.extent.start.0..other.extent.end.0)))
 }
 
-fn mirror_of(
-    site: &impl Site,
-    candidate: &Candidate<'_>,
-    source: &metadata::Topic,
-    partings: &[Parting],
-) -> (NewMirror, PlannedTopic) {
+fn mirror_of(candidate: &Candidate<'_>, source: &metadata::Topic, partings: &[Parting]) -> (NewMirror, PlannedTopic) {
     let local = candidate.local;
     let mut planned = PlannedTopic {
         name: local.name.to_string(),
@@ -139,13 +133,13 @@ fn mirror_of(
         id: local.id,
         source_id: source.id,
         is_returning: true,
-        generation: site.image().version_for_links().map(|_| candidate.generation).unwrap_or_default(),
-        known_settings: site.image().version_for_links().and_then(|_| candidate.known_settings.clone()),
+        generation: candidate.generation,
+        known_settings: candidate.known_settings.clone(),
         ..NewMirror::default()
     };
 
     // Any other topic may take a record before it becomes a mirror.
-    let is_still = local.fence.is_some() && site.image().version_for_links().is_some();
+    let is_still = local.fence.is_some();
     for (parting, index) in partings.iter().zip(0..) {
         let Parting { fork, own, source, starts_over } = parting;
         planned.offsets += parting.offsets_to_copy();

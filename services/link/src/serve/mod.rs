@@ -11,7 +11,7 @@ use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_service::cut::ask;
 use uuid::Uuid;
 
-pub(crate) use self::offer::{offer, whole_cut};
+pub(crate) use self::offer::offer;
 use crate::lead::positions;
 use crate::limits::NAME_BYTES_MAX;
 use crate::{Result, Site};
@@ -53,19 +53,11 @@ pub(crate) async fn copied_offsets(site: &impl Site, cluster: &str) -> Result<Li
     Ok(LinkReply::Cut(copied))
 }
 
-fn fence_of(site: &impl Site, link: &str) -> Fence {
-    Fence { link: format!("{link:.NAME_BYTES_MAX$}"), at_ms: site.date_ms() }
-}
-
 pub(crate) async fn claim(site: &impl Site, request: ClaimRequest) -> Result<LinkReply> {
     let ClaimRequest { name, claim, mut topics, is_on } = request;
     let image = site.image();
-    if image.version_for_links().is_none() {
-        return Ok(LinkReply::Unsupported);
-    }
-
     topics.retain(|(id, _)| image.topic_by_id(*id).is_some_and(|topic| !topic.internal));
-    let fence = is_on.then(|| fence_of(site, &name));
+    let fence = is_on.then(|| Fence { link: format!("{name:.NAME_BYTES_MAX$}"), at_ms: site.date_ms() });
     site.submit(vec![LinkChange::Claim { claim, topics, fence }.into()]).await?;
     Ok(LinkReply::Done)
 }
@@ -73,29 +65,19 @@ pub(crate) async fn claim(site: &impl Site, request: ClaimRequest) -> Result<Lin
 /// The roles are read after the announcement, so they show each change that it has not prevented.
 pub(crate) async fn note_follower(site: &impl Site, topics: Vec<Uuid>) -> Result<LinkReply> {
     let image = site.image();
-    if image.version_for_links().is_none() {
-        return Ok(LinkReply::Unsupported);
-    }
-
     let known: BTreeSet<Uuid> = topics.into_iter().filter(|id| image.topic_by_id(*id).is_some()).lean_collect();
     site.submit(vec![LinkChange::Announce { topics: known.into_iter().collect() }.into()]).await?;
     Ok(LinkReply::Roles(roles(&site.image(), false)))
 }
 
-/// Sets fences that have no recorded owner, or with `None` lifts any. Returns the names of the changed topics.
-pub(crate) async fn set_fences(
-    site: &impl Site,
-    link: Option<&str>,
-    is_wanted: &dyn Fn(&Topic) -> bool,
-) -> Result<Vec<String>> {
+/// Lifts the fences of these topics, whoever has set them. Returns the names of the changed topics.
+pub(crate) async fn unfence(site: &impl Site, is_wanted: &dyn Fn(&Topic) -> bool) -> Result<Vec<String>> {
     let image = site.image();
-    let wanted = image.topics.values().filter(|topic| !topic.internal && is_wanted(topic));
-    let changed = wanted.filter(|topic| topic.fence.is_some() != link.is_some());
-    let (topics, names): (Vec<Uuid>, Vec<String>) = changed.map(|topic| (topic.id, topic.name.to_string())).unzip();
+    let fenced = image.topics.values().filter(|topic| !topic.internal && topic.fence.is_some() && is_wanted(topic));
+    let (topics, names): (Vec<Uuid>, Vec<String>) = fenced.map(|topic| (topic.id, topic.name.to_string())).unzip();
 
     if !topics.is_empty() {
-        let fence = link.map(|link| fence_of(site, link));
-        site.submit(vec![LinkChange::Fence { topics, fence }.into()]).await?;
+        site.submit(vec![LinkChange::Fence { topics, fence: None }.into()]).await?;
     }
     Ok(names)
 }
@@ -103,9 +85,6 @@ pub(crate) async fn set_fences(
 /// A leader with older metadata may still take records, so each must confirm the fence.
 pub(crate) async fn fenced_ends(site: &impl Site, name: &str, link: Uuid, mut topics: Vec<String>) -> LinkReply {
     let image = site.image();
-    if image.version_for_links().is_none() {
-        return LinkReply::Unsupported;
-    }
     topics.retain(|topic| {
         image.topic(topic).and_then(|topic| topic.fence_owner()).is_some_and(|owner| owner.is(link, name))
     });

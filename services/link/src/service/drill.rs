@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_client::{Brokers as _, check_with_message, topic_name};
-use thalweg_messages::link::{Drill, Follows, LinkRequest, LinkSpec, LinkState, LinkStatus, MirrorCut, Stage};
+use thalweg_messages::link::{
+    Drill, Follows, LinkRequest, LinkSpec, LinkState, LinkStatus, MirrorCut, Stage, Switch, SwitchKind,
+};
 use thalweg_model::metadata::{Command, Link};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
@@ -38,7 +40,7 @@ pub(super) async fn run(site: &Local, link: &str) -> Result<Drill> {
     let status = View::observe(site, &real).await.status;
     let link_behind_ms = behind_ms(&status)?;
     let recovery_point_ms = drill.recovery_point_ms.max(link_behind_ms);
-    Ok(Drill { recovery_point_ms, link_behind_ms: Some(link_behind_ms), problems: status.all_problems(), ..drill })
+    Ok(Drill { recovery_point_ms, link_behind_ms, problems: status.all_problems(), ..drill })
 }
 
 /// The time of records that a failover of the real link would lose now. Fails if that is unknown.
@@ -62,8 +64,7 @@ fn behind_ms(status: &LinkStatus) -> Result<u64> {
             return unknown(format!("{name}-{} is stopped or has no leader", partition.partition));
         }
 
-        // A leader of release 0.3.0 reports only the link's cut.
-        let cut_age_ms = mirror.cut.as_ref().map_or(status.cut_age_ms, |cut| cut.age_ms);
+        let cut_age_ms = mirror.cut.as_ref().and_then(|cut| cut.age_ms);
         if status.has_cuts && cut_age_ms.is_none() {
             return unknown(format!("`{name}` has no cut"));
         }
@@ -127,7 +128,9 @@ async fn measure(site: &Local, source: &Kafka, link: &Arc<Link>) -> Result<Drill
     unless(write, flow).await;
     // The source counts as lost from here on.
     let (lost_at, end) = (Instant::now(), arrived().await);
-    operate::answer(site, LinkRequest::Failover { name: name.to_owned(), is_forced: false }).await?;
+    let kind = SwitchKind::Failover { max_age_ms: None };
+    let failover = Switch { name: name.to_owned(), kind, topics: None, is_forced: false, is_dry: false };
+    operate::answer(site, LinkRequest::Switch(failover)).await?;
     while site.append(name, record(TimestampMs(site.date_ms()))?).await.is_err() {
         site.sleep(POLL_INTERVAL).await;
     }
@@ -138,7 +141,7 @@ async fn measure(site: &Local, source: &Kafka, link: &Arc<Link>) -> Result<Drill
         recovery_point_ms: lost.first().map_or(0, |(_, at)| lost_at.duration_since(*at).as_millis() as u64),
         written: written.len() as u64,
         lost: lost.len() as u64,
-        link_behind_ms: None,
+        link_behind_ms: 0,
         problems: Vec::new(),
     })
 }

@@ -13,7 +13,7 @@ use thalweg_messages::link::{
     LinkReply, LinkRequest, LinkSpec, LinkState, Login, NodeRequest, Progress, RemoteRequest,
 };
 use thalweg_model::metadata::{Link, SealedLogin};
-use thalweg_protocol::{ErrorCode, LeaderEpoch};
+use thalweg_protocol::LeaderEpoch;
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order};
 use thalweg_service::cluster::{Cluster as _, LocalCluster};
@@ -24,7 +24,7 @@ use uuid::Uuid;
 use super::kafka::{self, Kafka};
 use super::threads::Threads;
 use super::{NAME, Shared, access, fenced, keys, store};
-use crate::{Edit, Error, Node, Record, Result, Site, Subject};
+use crate::{Edit, Error, Node, Record, Result, Site, SourceCluster as _, Subject, remote};
 
 /// Less than the time for which the command line waits.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(7);
@@ -106,14 +106,13 @@ async fn identify(source: &Kafka) -> Result<(String, bool, bool)> {
         return Ok((cluster, false, false));
     }
 
-    // No topic has this name.
-    let request = LinkRequest::Remote(RemoteRequest::Cut { topics: "/".to_owned(), groups: None });
-    let refusal = match source.ask_links(To::Any, request).await {
-        Err(Error::Admin(thalweg_admin::Error::Refused { code, .. })) => code,
-        other => other.map(|_| ErrorCode::None)?,
+    // This request needs the same right as a cut, and costs the source nothing.
+    let has_cuts = match source.ask(RemoteRequest::CopiedEntries { cluster: String::new() }).await {
+        Ok(_) => true,
+        Err(error) if remote::is_forbidden(&error) => false,
+        Err(error) => return Err(error),
     };
-    let is_thalweg = !matches!(refusal, ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion);
-    Ok((cluster, is_thalweg, is_thalweg && refusal != ErrorCode::ClusterAuthorizationFailed))
+    Ok((cluster, true, has_cuts))
 }
 
 impl Site for Local {

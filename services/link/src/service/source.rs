@@ -33,8 +33,8 @@ const RESOURCES_PER_REQUEST_MAX: usize = 500;
 const OWN_SOURCES: [i8; 2] = [1, 8];
 /// Version 0 lists only subscriptions to clients' metrics.
 const LIST_RESOURCES_VERSION: i16 = 1;
-/// The start of a refusal for a request that the release does not know.
-const UNKNOWN_REQUEST: &str = "unreadable admin request";
+/// The start of a refusal for a request that the release does not know. The second is that of 0.1.0.
+const UNKNOWN_REQUEST: [&str; 2] = ["unreadable admin request", "not understood"];
 
 /// `ConfigResource.Type`.
 pub(super) const fn resource_type(resource: Resource) -> i8 {
@@ -47,6 +47,11 @@ pub(super) const fn resource_type(resource: Resource) -> i8 {
 
 fn leader_of(partition: &Partition) -> Result<To> {
     partition.leader.map(To::Node).ok_or(Error::Moved)
+}
+
+/// Whether a refusal means that the source's release or cluster level lacks the request.
+fn is_unsupported(code: ErrorCode, message: &str) -> bool {
+    code == ErrorCode::UnsupportedVersion || UNKNOWN_REQUEST.iter().any(|start| message.starts_with(start))
 }
 
 fn settings_of(result: &DescribeConfigsResult) -> Result<Settings, SettingsError> {
@@ -226,11 +231,9 @@ impl SourceCluster for Kafka {
     }
 
     async fn ask(&self, request: RemoteRequest) -> Result<LinkReply> {
-        let is_cut = matches!(request, RemoteRequest::Offer(_) | RemoteRequest::Cut { .. });
+        let is_cut = matches!(request, RemoteRequest::Offer(_));
         match self.ask_links(To::Any, LinkRequest::Remote(request)).await {
-            Err(Error::Admin(thalweg_admin::Error::Refused { message, .. }))
-                if message.starts_with(UNKNOWN_REQUEST) =>
-            {
+            Err(Error::Admin(thalweg_admin::Error::Refused { code, message })) if is_unsupported(code, &message) => {
                 Ok(LinkReply::Unsupported)
             }
             Err(error) if is_cut => {

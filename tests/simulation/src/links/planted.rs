@@ -25,7 +25,7 @@ pub(crate) enum LinkFault {
     UntiedChain,
     /// A cluster follows another without announcing itself there.
     NoAnnouncement,
-    /// A promotion's fence does not reach the source, which does not tell either.
+    /// A promotion's fence does not reach the source, which hides its roles and confirms the fence.
     NoFence,
     /// A link does not find the topics that are created after it.
     NoDiscovery,
@@ -83,7 +83,6 @@ impl LinkFault {
                 }
                 LinkReply::Offer(offer)
             }
-            (Self::NoFence, LinkReply::Roles(_) | LinkReply::Fenced(_)) => LinkReply::Unsupported,
             (_, reply) => reply,
         }
     }

@@ -13,7 +13,7 @@ use thalweg_link::{
     Entries, EpochEnd, Error, Fetched, GroupKind, Groups, Lane, Resource, Result, Setting, Settings, SettingsError,
     SourceCluster, Subject, Wanted, answer,
 };
-use thalweg_messages::link::{GroupOffsets, LinkReply, LinkRequest, RemoteRequest};
+use thalweg_messages::link::{End, FencedEnds, GroupOffsets, LinkReply, LinkRequest, RemoteRequest};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::records::{BatchHeader, without_fillers};
 use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
@@ -97,6 +97,20 @@ impl SimSource {
 
     async fn entries(&self, subject: Subject) -> Result<Entries> {
         self.there(async move |site| Ok(site.wire.entries.borrow().of(site.site, subject))).await
+    }
+
+    /// Reports the ends of topics that may still take records.
+    async fn feign_fences(&self, names: &[String]) -> Result<LinkReply> {
+        let topics = self.topics(Some(&names.iter().map(String::as_str).collect::<Vec<_>>())).await?;
+        let ends = self.bounds(&topics, Moment::Latest { read_committed: false }).await?;
+        let stable = self.bounds(&topics, Moment::Latest { read_committed: true }).await?;
+
+        let mut fenced = FencedEnds::new();
+        for (topic, (ends, stable)) in topics.into_iter().zip(ends.into_iter().zip(stable)) {
+            let ends = ends.into_iter().zip(stable).map(|(end, stable)| Some(End { offset: end?, stable: stable? }));
+            fenced.extend(ends.collect::<Option<Vec<_>>>().map(|ends| (topic.name, ends)));
+        }
+        Ok(LinkReply::Fenced(fenced))
     }
 
     async fn fetch(&self, broker: i32, asked: Vec<Asked>) -> Result<Vec<Fetched>> {
@@ -218,6 +232,14 @@ impl SourceCluster for SimSource {
     async fn ask(&self, request: RemoteRequest) -> Result<LinkReply> {
         let fault = self.asker.wire.fault;
         let Some(request) = fault.alter_request(request) else { return Ok(LinkReply::Done) };
+        match (fault, &request) {
+            (LinkFault::NoFence, RemoteRequest::Roles { .. }) => {
+                thalweg_client::check("the roles", ErrorCode::ClusterAuthorizationFailed.code())?;
+            }
+            (LinkFault::NoFence, RemoteRequest::Fenced { topics, .. }) => return self.feign_fences(topics).await,
+            _ => {}
+        }
+
         let held = matches!(request, RemoteRequest::Return { .. }).then(|| Rc::clone(&self.asker.wire.under_way));
         let work = async move |site: SimSite| {
             let _held = held;

@@ -10,7 +10,7 @@ use thalweg_messages::link::{
 use thalweg_text::escape::printable;
 use thalweg_text::rate;
 
-use super::{ask, connect, lines, status, too_old, unexpected};
+use super::{ask, connect, lines, status, unexpected};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -221,7 +221,7 @@ pub(super) fn follow(global: &Global, arguments: &Follow) -> Result<(), Failure>
         is_dry: *dry_run,
     });
     let done = format!("this cluster follows its source; `thalweg link status {name}` shows the progress");
-    show(global, &mut connect(global)?, request, (!dry_run).then_some(done)).map_err(too_old)
+    show(global, &mut connect(global)?, request, (!dry_run).then_some(done))
 }
 
 fn show(global: &Global, cluster: &mut Cluster, request: LinkRequest, done: Option<String>) -> Result<(), Failure> {

@@ -19,7 +19,7 @@ pub(super) fn run(global: &Global, name: &str) -> Result<(), Failure> {
 
 fn text_of(drill: &Drill) -> String {
     let records = format!("{} of {} had not arrived", drill.lost, count(drill.written, "record"));
-    let behind = drill.link_behind_ms.map_or("an unknown time".to_owned(), time);
+    let behind = time(drill.link_behind_ms);
     [
         format!("recovery time:  {}\n", time(drill.recovery_time_ms)),
         format!("recovery point: {}; {records}\n", time(drill.recovery_point_ms)),

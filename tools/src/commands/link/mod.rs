@@ -123,7 +123,7 @@ pub(super) fn connect(global: &Global) -> Result<Cluster, Failure> {
 }
 
 fn ask(cluster: &mut Cluster, request: LinkRequest) -> Result<LinkReply, Failure> {
-    match cluster.admin(&AdminRequest::Link(Box::new(request)))? {
+    match cluster.admin(&AdminRequest::Link(Box::new(request))).map_err(explain_unknown)? {
         AdminReply::Link(reply) => Ok(*reply),
         _ => Err(unexpected()),
     }
@@ -133,13 +133,9 @@ fn topics_of(cluster: &mut Cluster, request: LinkRequest) -> Result<Vec<String>,
     if let LinkReply::Topics(topics) = ask(cluster, request)? { Ok(topics) } else { Err(unexpected()) }
 }
 
-/// Whether the broker's release lacks the request.
-fn is_unknown(failure: &Failure) -> bool {
-    failure.to_string().contains("unreadable admin request")
-}
-
-fn too_old(failure: Failure) -> Failure {
-    if !is_unknown(&failure) {
+/// The broker's release may lack the request.
+fn explain_unknown(failure: Failure) -> Failure {
+    if !failure.to_string().contains("unreadable admin request") {
         return failure;
     }
     Failure::new("the broker does not support this request").hint("upgrade the cluster first")

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use thalweg_messages::link::{
-    LinkReply, LinkRequest, LinkState, LinkStatus, Problem, Stage, Switch, SwitchKind, SwitchPlan, SwitchedTopic,
+    LinkReply, LinkRequest, LinkState, LinkStatus, Problem, Stage, Switch, SwitchKind, SwitchPlan,
 };
 use thalweg_text::escape::printable;
 use thalweg_text::time::duration_of;
@@ -93,7 +93,9 @@ fn run(global: &Global, request: &Switch, manner: &Manner) -> Result<(), Failure
     let mut cluster = connect(global)?;
     let began = Instant::now();
     let before = status::of(&mut cluster, &request.name)?;
-    let plan = begin(&mut cluster, request)?;
+    let LinkReply::Switch(plan) = ask(&mut cluster, LinkRequest::Switch(request.clone()))? else {
+        return Err(unexpected());
+    };
     if request.is_dry {
         global.output().emit(&plan, |plan| outcome::plan_text(plan, request.kind))?;
         return plan.refusal.map_or(Ok(()), |refusal| Err(Failure::new(refusal).context("it would be refused")));
@@ -113,27 +115,6 @@ fn run(global: &Global, request: &Switch, manner: &Manner) -> Result<(), Failure
         }
         None => Ok(()),
     }
-}
-
-/// A broker of release 0.3.0 gets its own request, if that says the same.
-fn begin(cluster: &mut Cluster, request: &Switch) -> Result<SwitchPlan, Failure> {
-    let failure = match ask(cluster, LinkRequest::Switch(request.clone())) {
-        Ok(LinkReply::Switch(plan)) => return Ok(plan),
-        Ok(_) => return Err(unexpected()),
-        Err(failure) if super::is_unknown(&failure) => failure,
-        Err(failure) => return Err(failure),
-    };
-
-    let Switch { name, kind, topics, is_forced, is_dry } = request.clone();
-    let older = match (kind, is_dry) {
-        (SwitchKind::Promotion { quiet_ms }, false) => LinkRequest::Promote { name, topics, quiet_ms },
-        (SwitchKind::Failover { max_age_ms: None }, false) if topics.is_none() => {
-            LinkRequest::Failover { name, is_forced }
-        }
-        _ => return Err(super::too_old(failure)),
-    };
-    let topics = topics_of(cluster, older)?.into_iter().map(|name| SwitchedTopic { name, ..SwitchedTopic::default() });
-    Ok(SwitchPlan { topics: topics.collect(), ..SwitchPlan::default() })
 }
 
 /// Returns the status of the switched mirrors. A promotion of the whole link includes those that are found meanwhile.

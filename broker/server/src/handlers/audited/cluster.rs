@@ -76,11 +76,7 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
             let action = if request.is_on { "link.fence" } else { "link.unfence" };
             link(action, &request.name).with("count", request.topics.len())
         }
-        LinkRequest::Promote { name, topics, .. } => {
-            link("link.promote", name).with("topics", topics.as_deref().unwrap_or(".*"))
-        }
         LinkRequest::Cancel { name } => link("link.cancel", name),
-        LinkRequest::Failover { name, is_forced } => link("link.failover", name).with("forced", is_forced),
         LinkRequest::Failback { name, is_dry: false, .. } => link("link.failback", name),
         LinkRequest::Resume { name, topics } => link("link.resume", name).with("topics", topics),
         LinkRequest::Drill { name } => link("link.drill", name),

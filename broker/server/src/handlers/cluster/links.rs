@@ -1,11 +1,9 @@
 //! The admin API's requests for the link service.
 
 use thalweg_messages::link::{LinkReply, LinkRequest, RemoteRequest};
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
-use crate::handlers::changes::await_level;
 use crate::refused::Refused;
 use crate::request::Context;
 
@@ -13,7 +11,9 @@ use crate::request::Context;
 pub(crate) const fn operation(request: &LinkRequest) -> Operation {
     match request {
         LinkRequest::Status { .. }
-        | LinkRequest::Remote(RemoteRequest::Roles { .. } | RemoteRequest::Fenced { .. }) => Operation::Describe,
+        | LinkRequest::Remote(RemoteRequest::Level | RemoteRequest::Roles { .. } | RemoteRequest::Fenced { .. }) => {
+            Operation::Describe
+        }
         LinkRequest::Remote(
             RemoteRequest::Offer(_)
             | RemoteRequest::Cut { .. }
@@ -27,18 +27,11 @@ pub(crate) const fn operation(request: &LinkRequest) -> Operation {
 }
 
 pub(crate) async fn answer(context: &Context, request: LinkRequest) -> Result<LinkReply, Refused> {
-    let core = &context.core;
-    match request {
-        LinkRequest::Node(_) if !context.client.is_service_itself() => {
-            return Err(Refused::new(
-                ErrorCode::ClusterAuthorizationFailed,
-                "only the cluster's nodes send this request",
-            ));
-        }
-        LinkRequest::Status { .. } => {}
-        _ => await_level(core, ClusterLevel::INCARNATIONS).await?,
+    if matches!(request, LinkRequest::Node(_)) && !context.client.is_service_itself() {
+        return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "only the cluster's nodes send this request"));
     }
+
     let starting = || Refused::new(ErrorCode::BrokerNotAvailable, "this node is starting");
-    let links = core.shared.services.hooks.links.get().ok_or_else(starting)?;
+    let links = context.core.shared.services.hooks.links.get().ok_or_else(starting)?;
     links.ask(request).await.map_err(|refused| Refused::new(refused.code, refused.message))
 }

@@ -68,8 +68,7 @@ pub(super) fn check(
             continue;
         }
 
-        // Leaders of release 0.3.0 report no epoch.
-        let epoch = offered.epochs.get(index).copied().filter(|_| view.image.version_for_links().is_some());
+        let epoch = offered.epochs.get(index).copied();
         match seen.status.partitions.get(index) {
             Some(status) => troubles.extend(check_partition(status, bounds, epoch).err()),
             None if view.link.spec.follows.partitions => troubles.push(Trouble::Unextended(index)),

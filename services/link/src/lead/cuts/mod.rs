@@ -102,7 +102,7 @@ impl Asker {
             topics: pending.expression.clone(),
             groups: spec.follows.offsets.then(|| spec.groups.clone()),
             known_groups: self.groups.digests.clone(),
-            since: image.version_for_links().map(|_| since),
+            since: Some(since),
             cluster: spec.follows.offsets.then(|| lead.site.cluster_id()),
         };
         pending.offer = remote::offer(&lead.control, request).await?;
@@ -111,7 +111,8 @@ impl Asker {
             lead.pace.borrow_mut().forgive(lead.control.received_bytes(), lead.site.now());
         }
 
-        pending.groups = self.groups.update(std::mem::take(&mut pending.offer.groups), pending.offer.changed.take());
+        let changed = std::mem::take(&mut pending.offer.changed);
+        pending.groups = self.groups.update(std::mem::take(&mut pending.offer.groups), changed);
         if let Some(shares) = self.shares.as_mut().filter(|_| !pending.offer.brought_shares.is_empty()) {
             positions::withhold(Rc::make_mut(shares), &pending.offer.brought_shares);
         }
@@ -201,7 +202,7 @@ async fn store<S: Site>(lead: &Lead<S>, cuts: &mut Cuts) -> Result<()> {
 
 /// Stores the ties of the sealed mirrors' last commits, for the next link of a chain.
 pub(super) async fn store_last_ties<S: Site>(lead: &Lead<S>, view: &View) -> Result<()> {
-    if !lead.link.has_cuts || view.image.version_for_links().is_none() {
+    if !lead.link.has_cuts {
         return Ok(());
     }
     let since = loaded(lead, &mut lead.standby.lock().await.cuts).await?.since(lead.site.date_ms());

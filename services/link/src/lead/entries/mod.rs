@@ -128,7 +128,7 @@ async fn read_source<S: Site>(lead: &Lead<S>, subject: Subject, baseline: &Basel
     Ok(Some(Sighted { entries, groups: Some(described) }))
 }
 
-/// Only a share group's settings decide which records it gets. Links of release 0.3.0 needed no right to any.
+/// Only a share group's settings decide which records it gets. A link needs no right to those of other groups.
 async fn tell_undescribed<S: Site>(lead: &Lead<S>, all: &BTreeSet<String>, described: &BTreeSet<String>) {
     let mut shares = Vec::new();
     if described.len() < all.len() {

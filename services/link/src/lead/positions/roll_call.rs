@@ -25,12 +25,6 @@ impl RollCall {
             return;
         }
         let image = site.image();
-        if image.version_for_links().is_none() {
-            // Nodes before cluster level 6 lack the step, so the sessions must expire.
-            self.ends_at = Some(site.now() + DEAD_MEMBERS_PATIENCE);
-            return;
-        }
-
         let findings = ask(site, &image, &site.members().await.up, CutStep::EndSessions { topics }).await;
         self.was_missed |= partitions(&image, OFFSETS_TOPIC).any(|info| findings.leader(info).is_none());
         self.ends_at = Some(site.now() + ROLL_CALL_PATIENCE);

@@ -6,7 +6,7 @@ mod marks;
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_messages::link::{
-    Bounds, Cut, CutKind, CutTopic, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
+    Bounds, Cut, CutKind, Digests, GroupOffsets, MirrorCut, Offer, OfferRequest, OfferedTopic, Since, Stage,
 };
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, Link, is_mirrorable};
@@ -18,7 +18,8 @@ use thalweg_service::tasks::unless;
 
 use super::relay::{self, Relay};
 use crate::lead::positions::{Brought, withhold};
-use crate::{Error, Record, Result, Site, digests};
+use crate::level::TooOld;
+use crate::{Record, Result, Site, digests};
 
 /// The reason why a topic has no bounds in an offer.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -53,6 +54,7 @@ struct OwnCut {
 }
 
 pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Offer> {
+    let since = request.since.as_ref().ok_or(TooOld::Follower)?;
     let image = site.image();
     let topics = Selection::parse(&request.topics)?;
     let groups = request.groups.as_deref().map(Selection::parse).transpose()?;
@@ -70,45 +72,23 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     }
     draft.add_marks(&rounds);
 
-    if let Some(since) = request.since.as_ref().filter(|_| image.version_for_links().is_some()) {
-        let since = draft.check_marks(site, &rounds, since).await;
-        draft.add_history(site, &rounds, &since).await;
-    }
+    let checked = draft.check_marks(site, &rounds, since).await;
+    draft.add_history(site, &rounds, &checked).await;
     draft.distrust_unheld();
     draft.drop_silent_marks();
 
     let active: BTreeSet<String> = rounds.offsets.rest.active_groups.drain(..).lean_collect();
     for link in image.links.values() {
-        draft.add_link(site, link, request.since.as_ref(), &active).await;
+        draft.add_link(site, link, since, &active).await;
     }
-    if let Some(since) = &request.since {
-        relay::add_lost_links(&mut draft.offer, &image, since);
-    }
+    relay::add_lost_links(&mut draft.offer, &image, since);
     Ok(draft.finish(&request.known_groups))
-}
-
-/// The cut for a link of release 0.3.0, which has every topic or none.
-pub(crate) async fn whole_cut(site: &impl Site, topics: String, groups: Option<String>) -> Result<Cut> {
-    let offer = offer(site, &OfferRequest { topics, groups, ..OfferRequest::default() }).await?;
-    if let Some(index) = offer.silent_coordinators.first() {
-        return Err(Error::Unavailable(format!("the leader of {OFFSETS_TOPIC}-{index} is busy or has changed")));
-    }
-
-    let mut cut = Cut { groups: offer.groups, ..Cut::default() };
-    for (name, topic) in offer.topics {
-        if let Some(trouble) = topic.trouble {
-            return Err(Error::Unavailable(format!("`{name}`: {trouble}")));
-        }
-        cut.topics.insert(name, CutTopic { id: topic.id, partitions: topic.partitions, ..CutTopic::default() });
-    }
-    Ok(cut)
 }
 
 impl Draft<'_> {
     fn add_topics(&mut self, rounds: &Rounds, names: &[String]) {
         let unmarked: BTreeSet<u64> = rounds.held.rest.unmarked.iter().copied().lean_collect();
         let mirrored: BTreeSet<u64> = rounds.ends.rest.mirrored.iter().copied().lean_collect();
-        let are_mirrors_reported = self.image.version_for_links().is_some();
 
         for topic in names.iter().filter_map(|name| self.image.topic(name)) {
             let is_copy = topic.mirror.is_some() || !topic.succession.generation.is_first() || topic.origin.is_some();
@@ -118,7 +98,7 @@ impl Draft<'_> {
                 if unmarked.contains(&info.group.0) {
                     return Err(Trouble::Unmarked(index));
                 }
-                if are_mirrors_reported && mirrored.contains(&info.group.0) != topic.active_mirror().is_some() {
+                if mirrored.contains(&info.group.0) != topic.active_mirror().is_some() {
                     return Err(Trouble::Switching);
                 }
                 offered.partitions.push(bounds);
@@ -169,13 +149,7 @@ impl Draft<'_> {
     }
 
     /// Offers the mirrors of one of this cluster's links at that link's cut, with the ties that it has learnt.
-    async fn add_link(
-        &mut self,
-        site: &impl Site,
-        link: &Link,
-        since: Option<&Since>,
-        active_groups: &BTreeSet<String>,
-    ) {
+    async fn add_link(&mut self, site: &impl Site, link: &Link, since: &Since, active_groups: &BTreeSet<String>) {
         let Some(relay) = Relay::new(self.image, link, &self.offer, since) else { return };
         if relay.has_no_news() {
             return relay.repeat_mark(&mut self.offer);
@@ -240,7 +214,7 @@ impl Draft<'_> {
 
     fn finish(self, known: &Digests) -> Offer {
         let (groups, changed) = digests::changes(self.groups, known);
-        Offer { groups, changed: Some(changed), ..self.offer }
+        Offer { groups, changed, ..self.offer }
     }
 }
 

@@ -16,14 +16,14 @@ pub(super) struct Relay<'a> {
     link: &'a Link,
     /// The offered ones, by their names at the link's source.
     mirrors: BTreeMap<&'a str, (&'a Topic, &'a Mirror)>,
-    /// The request's. `None` if it wants no history.
-    since: Option<LinkMark>,
+    /// The request's.
+    since: LinkMark,
     version: MetadataVersion,
 }
 
 impl<'a> Relay<'a> {
     /// `None` if the offer has no mirror of the link.
-    pub(super) fn new(image: &'a ClusterImage, link: &'a Link, offer: &Offer, since: Option<&Since>) -> Option<Self> {
+    pub(super) fn new(image: &'a ClusterImage, link: &'a Link, offer: &Offer, since: &Since) -> Option<Self> {
         let mut mirrors = BTreeMap::new();
         for (topic, mirror) in image.mirrors(&link.spec.name) {
             if offer.topics.contains_key(&*topic.name) {
@@ -31,7 +31,7 @@ impl<'a> Relay<'a> {
             }
         }
 
-        let since = since.map(|since| since.link_marks.get(&link.id).copied().unwrap_or_default());
+        let since = since.link_marks.get(&link.id).copied().unwrap_or_default();
         (!mirrors.is_empty()).then_some(Self { link, mirrors, since, version: MetadataVersion(image.version) })
     }
 
@@ -42,15 +42,13 @@ impl<'a> Relay<'a> {
     /// Whether the link's cut adds nothing to the offer, so that it need not be read.
     pub(super) fn has_no_news(&self) -> bool {
         let is_known =
-            |mark: LinkMark| mark.is_final && self.mirrors.values().all(|(_, mirror)| mirror.changed <= mark.version);
-        self.is_final() && (!self.link.has_cuts || self.since.is_none_or(is_known))
+            self.since.is_final && self.mirrors.values().all(|(_, mirror)| mirror.changed <= self.since.version);
+        self.is_final() && (!self.link.has_cuts || is_known)
     }
 
     pub(super) fn repeat_mark(&self, offer: &mut Offer) {
-        if let Some(mark) = self.since
-            && self.link.has_cuts
-        {
-            offer.link_marks.insert(self.link.id, mark);
+        if self.link.has_cuts {
+            offer.link_marks.insert(self.link.id, self.since);
         }
     }
 
@@ -71,8 +69,7 @@ impl<'a> Relay<'a> {
         let step = cut.tie_log.as_ref().map(|log| log.last_step).unwrap_or_default();
         offer.link_marks.insert(self.link.id, LinkMark { step, version: self.version, is_final: self.is_final() });
 
-        let Some(since) = self.since else { return };
-        let ties = self.ties_after(since, cut, offer).unwrap_or_else(|| vec![self.tie_of_all(offer)]);
+        let ties = self.ties_after(self.since, cut, offer).unwrap_or_else(|| vec![self.tie_of_all(offer)]);
         if let Some(history) = &mut offer.history {
             history.ties.extend(ties);
         }

@@ -40,7 +40,7 @@ fn ask(middle: &Standby, cut: &Cut, since: &mut Since) -> Vec<Tie> {
     let topics = OFFERED.map(|name| (name.to_owned(), OfferedTopic::default())).into();
     let mut offer = Offer { topics, coordinators: 4, history: Some(History::default()), ..Offer::default() };
     for link in middle.image.links.values() {
-        Relay::new(&middle.image, link, &offer, Some(since)).unwrap().add(&mut offer, Some(cut));
+        Relay::new(&middle.image, link, &offer, since).unwrap().add(&mut offer, Some(cut));
     }
     add_lost_links(&mut offer, &middle.image, since);
 

@@ -165,8 +165,7 @@ impl Cuts {
                 continue;
             }
 
-            let components = view.image.version_for_links().and_then(|_| self.components(offered));
-            let spread = components.map(|components| self.spread(offered, &judged, &components));
+            let spread = self.components(offered).map(|components| self.spread(offered, &judged, &components));
             let may_split = spread.is_some();
             let held = spread.unwrap_or_else(|| hold_all(&judged));
             if !std::mem::replace(&mut has_decided, true) {
@@ -355,7 +354,7 @@ impl Cuts {
 
         let before = self.cut.clone();
         let mut cut = before.as_deref().cloned().unwrap_or_default();
-        cut.tie_log = view.image.version_for_links().map(|_| self.tie_log_after(pending, &judged));
+        cut.tie_log = Some(self.tie_log_after(pending, &judged));
         if is_newest {
             note_uncovered(&mut cut, before.as_deref(), view, pending, &judged);
             self.adopt_ties(&mut cut, view, pending, held);

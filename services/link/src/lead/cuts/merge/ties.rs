@@ -63,7 +63,7 @@ impl Cuts {
         let has_topic = |name: &String| {
             pending.offer.topics.contains_key(name) || cut.is_some_and(|cut| cut.topics.contains_key(name))
         };
-        // A cut from below cluster level 6 has commits without logged ties.
+        // A cut that was stored below cluster level 6 has commits without logged ties.
         let is_logged = cut.is_none_or(|cut| cut.tie_log.is_some());
         let added = match self.components(pending) {
             Some(components) if is_logged => components.ties_with(&|part| judged.ready.contains_key(part)),
