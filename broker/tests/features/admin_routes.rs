@@ -26,7 +26,7 @@ fn each_route_has_its_status_header_and_body() {
         ("GET /ready?unknown", 200, PLAIN, "ready\n"),
         ("HEAD /ready", 200, "content-length: 6", ""),
         ("HEAD /metrics", 200, "content-type: text/plain; version=0.0.4", ""),
-        ("GET /metrics?deprecated=%74rue", 400, PLAIN, "deprecated must be true or false\n"),
+        ("GET /metrics?detail=%6eode", 400, PLAIN, "the detail must be node, topic or partition\n"),
         ("POST /in-sync", 405, "allow: GET,HEAD", ""),
         ("OPTIONS /metrics", 405, "allow: GET,HEAD", ""),
         ("GET /ready/", 404, "content-length: 0", ""),

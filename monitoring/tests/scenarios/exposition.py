@@ -16,7 +16,7 @@ def partition_detail(site: Site) -> None:
         site.panel_names("topics", "Busiest partitions", topic="orders")
         site.prometheus.await_series("count_over_time(thalweg_group_partition_lag_records[5s]) > 2")
         for each in site.nodes.values():
-            run("promtool", "check", "metrics", stdin=each.get("/metrics?deprecated=false"))
+            run("promtool", "check", "metrics", stdin=each.get("/metrics"))
         with setting(node.id, "thalweg.metrics.series.max", 2):
             dropped.fires()
     dropped.ends()

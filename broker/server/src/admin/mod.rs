@@ -107,12 +107,8 @@ async fn metrics(shared: Arc<Shared>, parameters: &str) -> Response<String> {
 fn parse_query(parameters: &str) -> Result<Query, &'static str> {
     let mut query = Query::default();
     for (name, value) in parameters.split('&').filter_map(|parameter| parameter.split_once('=')) {
-        match name {
-            "detail" => query.detail = Some(value.parse()?),
-            "deprecated" => {
-                query.omits_deprecated = !value.parse::<bool>().or(Err("deprecated must be true or false"))?
-            }
-            _ => {}
+        if name == "detail" {
+            query.detail = Some(value.parse()?);
         }
     }
     Ok(query)

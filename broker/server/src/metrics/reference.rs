@@ -46,6 +46,6 @@ fn names_follow_the_conventions() {
         assert_eq!(row.name.ends_with("_total"), row.kind == Kind::Counter, "{row:?}");
         assert!(!row.name.starts_with("client_"), "that prefix is for the metrics that clients push: {row:?}");
         let has_odd_unit = row.name.split('_').any(|word| ["ms", "milliseconds", "percent"].contains(&word));
-        assert_eq!(has_odd_unit, row.successor.is_some(), "{row:?}");
+        assert!(!has_odd_unit, "{row:?}");
     }
 }

@@ -2,8 +2,6 @@
 
 use thalweg_model::config::monitoring::Detail;
 
-use super::Metric;
-
 /// The prefix of all names.
 pub(crate) const PREFIX: &str = "thalweg_";
 
@@ -29,18 +27,13 @@ pub(crate) struct Row {
     pub(crate) labels: &'static [&'static str],
     /// The lowest detail that includes the metric, or `None` if all do.
     pub(crate) detail: Option<Detail>,
-    /// The replacement, if the metric is deprecated.
-    pub(crate) successor: Option<Metric>,
     pub(crate) help: &'static str,
 }
 
 impl Row {
-    /// The help text as whole sentences, with the deprecation.
+    /// The help text as whole sentences.
     pub(crate) fn description(&self) -> String {
-        match self.successor {
-            Some(successor) => format!("{}. Deprecated: use {PREFIX}{}.", self.help, successor.row().name),
-            None => format!("{}.", self.help),
-        }
+        format!("{}.", self.help)
     }
 
     /// Whether clients decide the number of series, so that `thalweg.metrics.series.max` applies.
@@ -53,7 +46,7 @@ macro_rules! metrics {
     (@optional) => { None };
     (@optional $value:expr) => { Some($value) };
     ($($area:literal {
-        $($name:ident: $kind:ident[$($label:ident),*] $(from $detail:ident)? $(for $successor:ident)?, $help:literal;)*
+        $($name:ident: $kind:ident[$($label:ident),*] $(from $detail:ident)?, $help:literal;)*
     })*) => {
         #[expect(non_camel_case_types, reason = "a search for a metric's name finds its source")]
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -72,7 +65,6 @@ macro_rules! metrics {
                         kind: super::schema::Kind::$kind,
                         labels: &[$(stringify!($label)),*],
                         detail: metrics!(@optional $(thalweg_model::config::monitoring::Detail::$detail)?),
-                        successor: metrics!(@optional $(Self::$successor)?),
                         help: $help,
                     },)*)*
                 }

@@ -1,7 +1,7 @@
 //! The table of all metrics. The exposition, `docs/reference/metrics.md` and the tests read it.
 //!
 //! A row has the name without `thalweg_`, the type, the labels and the help text. `from` is the lowest
-//! `thalweg.metrics.detail` that includes the metric. `for` names the replacement of a deprecated metric.
+//! `thalweg.metrics.detail` that includes the metric.
 
 use super::schema::metrics;
 
@@ -20,8 +20,6 @@ metrics! {
         slow_requests_total: Counter[api], "Requests that took longer than thalweg.slow.request.ms";
         throttled_requests_total: Counter[quota], "Requests of clients that were over a quota";
         throttled_seconds_total: Counter[quota], "Time for which clients were throttled";
-        throttled_milliseconds_total: Counter[quota] for throttled_seconds_total,
-            "Time for which clients were throttled";
     }
     "Records and partitions of a node" {
         produced_batches_total: Counter[], "Record batches accepted";
@@ -127,10 +125,7 @@ metrics! {
         compaction_read_bytes_total: Counter[core], "Bytes of segments that compaction replaced";
         compaction_written_bytes_total: Counter[core], "Bytes of segments that compaction wrote";
         compaction_seconds_total: Counter[core], "Time in passes, waiting included";
-        compaction_milliseconds_total: Counter[core] for compaction_seconds_total, "Time in passes, waiting included";
         compaction_max_dirty_ratio: Gauge[core], "Largest dirty share of a compacted partition";
-        compaction_max_dirty_percent: Gauge[core] for compaction_max_dirty_ratio,
-            "Largest dirty share of a compacted partition";
         compaction_uncleanable_partitions: Gauge[core], "Partitions too damaged to be compacted";
     }
     "Cores and memory" {

@@ -27,7 +27,6 @@ impl Throttled {
             let (quota, time_ms) = (&[kind.key().into()], time_ms.get());
             series.add(Metric::throttled_requests_total, quota, requests.get());
             series.add(Metric::throttled_seconds_total, quota, Duration::from_millis(time_ms));
-            series.add(Metric::throttled_milliseconds_total, quota, time_ms);
         }
     }
 }

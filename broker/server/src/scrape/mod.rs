@@ -42,7 +42,6 @@ pub(crate) struct Query {
     pub(crate) detail: Option<Detail>,
     /// The beginnings of the wanted names. Empty for all metrics, including those that clients push.
     pub(crate) prefixes: Vec<String>,
-    pub(crate) omits_deprecated: bool,
 }
 
 impl Query {
@@ -50,7 +49,6 @@ impl Query {
         let row = metric.row();
         let name = format!("{PREFIX}{}", row.name);
         row.detail <= Some(detail)
-            && !(self.omits_deprecated && row.successor.is_some())
             && (self.prefixes.is_empty() || self.prefixes.iter().any(|prefix| name.starts_with(prefix)))
     }
 }

@@ -84,9 +84,7 @@ fn report_store(series: &mut Series, store: &Store, id: &[Label]) {
     series.add(Metric::compaction_read_bytes_total, id, compaction.read_bytes);
     series.add(Metric::compaction_written_bytes_total, id, compaction.written_bytes);
     series.add(Metric::compaction_seconds_total, id, compaction.time);
-    series.add(Metric::compaction_milliseconds_total, id, compaction.time.as_millis() as u64);
     series.add(Metric::compaction_max_dirty_ratio, id, compaction.max_dirty_ratio);
-    series.add(Metric::compaction_max_dirty_percent, id, (compaction.max_dirty_ratio * 100.0).trunc());
     series.add(Metric::compaction_uncleanable_partitions, id, compaction.uncleanable_logs);
 }
 

@@ -39,7 +39,7 @@ pub enum State {
     /// The node is up, but has no rates in this sample.
     Restarted,
     Down(Failure),
-    /// The node runs an older release, or another broker.
+    /// The node is another broker, or its reply cannot be read.
     Unsupported(Failure),
     Refused(Failure),
 }
@@ -184,10 +184,10 @@ fn read(id: i32, reply: Result<Option<AdminReply>, Failure>) -> Result<Page, Sta
             let failure = Failure::refused(format!("cannot read the metrics of node {id}"), code, None);
             Err(State::Refused(failure.hint("the user needs the operation DescribeConfigs on the cluster")))
         }
-        Ok(Some(AdminReply::Refused { code, message })) if code != ErrorCode::InvalidRequest.code() => {
+        Ok(Some(AdminReply::Refused { code, message })) => {
             Err(State::Refused(Failure::refused(format!("cannot read the metrics of node {id}"), code, Some(&message))))
         }
-        Ok(Some(_)) => Err(unsupported("runs an older release, which serves its metrics only over HTTP", upgrade)),
+        Ok(Some(_)) => Err(unsupported("sent a reply that does not fit the request", upgrade)),
         Ok(None) => Err(unsupported(
             "is not a Thalweg broker, and Kafka's protocol has no request for a broker's metrics",
             "`thalweg group lag` and `thalweg cluster health` work with any broker",

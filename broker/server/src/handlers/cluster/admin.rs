@@ -124,7 +124,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Metrics { prefixes, detail } => {
             let detail = detail.as_deref().map(str::parse).transpose();
             let detail = detail.map_err(|why: &str| Refused::new(ErrorCode::InvalidRequest, why))?;
-            let query = Query { detail, prefixes, omits_deprecated: true };
+            let query = Query { detail, prefixes };
             Ok(AdminReply::Metrics(scrape(Arc::clone(&core.shared), query).await))
         }
         AdminRequest::Refusing => {
