@@ -20,6 +20,7 @@ use thalweg_model::security::Principal;
 use thalweg_reactor::{Class, Stream, spawn_in, within};
 use thalweg_transport::TlsSession;
 
+use super::LOGGER;
 use super::handshake::{Answer, Call, Purpose, Refusal, check};
 use super::secret::demand;
 use super::serve::{Arrival, serve};
@@ -197,11 +198,15 @@ fn log_once(host: &impl PeerHost, line: String, log: impl FnOnce(&str) + Send + 
 fn refuse(host: &impl PeerHost, address: SocketAddr, refusal: Refusal) -> Answer {
     match refusal {
         Refusal::Wrong(why) => {
-            log_once(host, why.clone(), move |why| tracing::error!(from = %address.ip(), "refusing a node: {why}"));
+            log_once(
+                host,
+                why.clone(),
+                move |why| tracing::error!(target: LOGGER, from = %address.ip(), "refusing a node: {why}"),
+            );
             Answer::Refused(why)
         }
         Refusal::Later(why) => {
-            tracing::debug!(from = %address.ip(), "refusing a node for now: {why}");
+            tracing::debug!(target: LOGGER, from = %address.ip(), "refusing a node for now: {why}");
             Answer::Later(why)
         }
     }
@@ -210,7 +215,7 @@ fn refuse(host: &impl PeerHost, address: SocketAddr, refusal: Refusal) -> Answer
 fn turned_away(host: &impl PeerHost, address: SocketAddr, why: &str) {
     host.node().figures.peer_refused.add(1);
     let line = format!("closing a connection from {} to thalweg.rpc.listener: {why}", address.ip());
-    log_once(host, line, |line| tracing::warn!("{line}"));
+    log_once(host, line, |line| tracing::warn!(target: LOGGER, "{line}"));
 }
 
 #[cfg(test)]

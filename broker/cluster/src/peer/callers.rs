@@ -16,6 +16,7 @@ use thalweg_model::limits::{
 use thalweg_protocol::NodeId;
 use thalweg_reactor::Signal;
 
+use super::LOGGER;
 use super::handshake::Facts;
 use super::traffic::NodeTraffic;
 use super::wire::Progress;
@@ -139,7 +140,7 @@ impl Callers {
     pub(super) fn reap(&self, now: Instant) {
         for caller in self.open.borrow().values() {
             if let Some(why) = caller.stuck(now) {
-                tracing::debug!(node = caller.facts.node, address = %caller.address, "closing a peer connection: {why}");
+                tracing::debug!(target: LOGGER, node = caller.facts.node, address = %caller.address, "closing a peer connection: {why}");
                 caller.abort.abort();
             }
         }
@@ -165,7 +166,7 @@ impl Caller {
         let bytes = size_of_reply(&pieces);
         self.replies_bytes.set(self.replies_bytes.get() + bytes);
         if self.replies_bytes.get() > PEER_REPLIES_MAX_BYTES {
-            tracing::warn!(node = self.facts.node, address = %self.address, "closing the connection of a peer that does not read its responses");
+            tracing::warn!(target: LOGGER, node = self.facts.node, address = %self.address, "closing the connection of a peer that does not read its responses");
             self.replies.borrow_mut().clear();
             self.abort.abort();
             return;

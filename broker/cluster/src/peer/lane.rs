@@ -15,6 +15,7 @@ use thalweg_raft::PeerMessage;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::Signal;
 
+use super::LOGGER;
 use super::dial::{CallError, call};
 use super::frame::{self, Frame, Kind};
 use super::handshake::{Facts, Purpose};
@@ -128,6 +129,7 @@ impl Lane {
         let stuck = |since| now.saturating_duration_since(since) > PEER_WRITE_TIME_MAX;
         if self.writing_since.get().is_some_and(stuck) {
             tracing::warn!(
+                target: LOGGER,
                 node = self.node.0,
                 "closing a peer connection: a write was blocked for {PEER_WRITE_TIME_MAX:?}"
             );
@@ -163,7 +165,7 @@ pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
                 lane.traffic.connects.add(1);
                 lane.reached(&peers, &facts);
                 let ended = connection(&lane, wire).await;
-                tracing::debug!(node = lane.node.0, core = lane.core, %ended, "the connection to a node ended");
+                tracing::debug!(target: LOGGER, node = lane.node.0, core = lane.core, %ended, "the connection to a node ended");
                 lane.broke(&peers);
             }
             Err(error) => {
@@ -209,7 +211,7 @@ impl Lane {
         }
         let complaint = format!("node {} is unreachable: {error}", self.node);
         if error.is_lasting() && peers.recent_lines.is_news(&complaint, Instant::now()) {
-            tracing::error!("{complaint}");
+            tracing::error!(target: LOGGER, "{complaint}");
         }
         self.complaint.replace(Some(complaint));
     }

@@ -69,6 +69,9 @@ pub use self::serve::Asker;
 pub use self::traffic::{NodeTraffic, Traffic};
 use crate::LocalNode;
 
+/// The target of the lines about connections between nodes.
+const LOGGER: &str = "thalweg_broker::peer";
+
 /// The other nodes, as one core sees them.
 pub struct Peers {
     inner: Rc<Inner>,

@@ -9,6 +9,7 @@ use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::lean::LeanCollect as _;
 
+use super::LOGGER;
 use super::handshake::Facts;
 use super::{Event, PeerState};
 use crate::PeerHost;
@@ -88,10 +89,10 @@ fn gone(host: &impl PeerHost, node: NodeId) {
 
 fn tell_all(host: &impl PeerHost, node: NodeId, state: PeerState) {
     match state {
-        PeerState::Down => tracing::warn!(node = node.0, "a node is down"),
-        PeerState::Up(_) => tracing::info!(node = node.0, "a node is up"),
+        PeerState::Down => tracing::warn!(target: LOGGER, node = node.0, "a node is down"),
+        PeerState::Up(_) => tracing::info!(target: LOGGER, node = node.0, "a node is up"),
         PeerState::Restarted(_) => {
-            tracing::info!(node = node.0, "a node is up after a restart");
+            tracing::info!(target: LOGGER, node = node.0, "a node is up after a restart");
             forget_leader(&host.metadata(), node);
         }
     }

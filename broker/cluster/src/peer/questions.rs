@@ -13,6 +13,7 @@ use thalweg_raft::MessageLimits;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 
+use super::LOGGER;
 use super::dial::{CallError, call};
 use super::frame::{self, Frame, FrameError, Kind};
 use super::handshake::Purpose;
@@ -170,7 +171,7 @@ impl super::Peers {
             return AskError::Unreached(error.to_string());
         }
         if self.inner.recent_lines.is_news(&line, std::time::Instant::now()) {
-            tracing::error!("{line}");
+            tracing::error!(target: LOGGER, "{line}");
         }
         AskError::Refused(error.to_string())
     }

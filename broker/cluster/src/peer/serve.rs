@@ -16,6 +16,7 @@ use thalweg_reactor::{Permit, Stream, spawn, yield_now};
 use thalweg_replica::settings;
 use thalweg_transport::{TlsSession, Transport};
 
+use super::LOGGER;
 use super::callers::{Caller, LaneEnds, Opening, size_of_reply};
 use super::frame::{self, Frame, FrameError, Head, Kind};
 use super::handshake::Facts;
@@ -102,7 +103,7 @@ pub(super) async fn serve(host: impl PeerHost, arrival: Arrival) {
     if !matches!(closed, Closed::Ended(Ended::Closed | Ended::Midway | Ended::Io(_))) {
         let line = format!("closing a connection from node {} at {}: {closed}", caller.facts.node, address.ip());
         if host.peers().inner.recent_lines.is_news(&line, Instant::now()) {
-            tracing::warn!("{line}");
+            tracing::warn!(target: LOGGER, "{line}");
         }
     }
 }
@@ -232,7 +233,7 @@ fn take_message<H: PeerHost>(host: &H, caller: &Caller, group: GroupId, message:
     host.tell(owner, move |host| {
         relayed.release(size_bytes);
         if let Err(error) = step(&host, message) {
-            tracing::warn!(%group, %error, "closing a peer's connections: invalid Raft message");
+            tracing::warn!(target: LOGGER, %group, %error, "closing a peer's connections: invalid Raft message");
             host.tell(here, move |host| host.peers().inner.callers.cut_node(node));
         }
     });
@@ -244,7 +245,7 @@ fn is_in_order(stepped: Result<(), RaftError>) -> Result<(), RaftError> {
     match stepped {
         Err(error @ RaftError::BadMessage { .. }) => Err(error),
         Err(error) => {
-            tracing::debug!(%error, "ignoring a Raft message");
+            tracing::debug!(target: LOGGER, %error, "ignoring a Raft message");
             Ok(())
         }
         Ok(()) => Ok(()),

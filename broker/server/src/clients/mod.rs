@@ -31,6 +31,8 @@ use crate::quota::{Pause, Quotas};
 use crate::security::sasl::Session;
 pub use origin::{Origin, endpoint};
 
+const LOGGER: &str = "thalweg_broker::net";
+
 /// The part of a client id that a connection keeps for the list of connections.
 const CLIENT_ID_KEPT_CHARS: usize = 128;
 
@@ -188,15 +190,15 @@ impl Connections {
             let idle = client.requests_in_flight.get() == 0 && now.duration_since(client.active.get()) > idle_max;
             let stuck = client.frame_began.get().is_some_and(|began| now.duration_since(began) > frame_max);
             if stuck {
-                tracing::warn!(client = %client.address, "closing a connection whose request did not arrive whole within {frame_max:?}");
+                tracing::warn!(target: LOGGER, client = %client.address, "closing a connection whose request did not arrive whole within {frame_max:?}");
             }
             let unread = client.sending.get().is_some_and(|last| now.duration_since(last) > idle_max);
             if unread {
-                tracing::warn!(client = %client.address, "closing a connection whose client stopped reading its response for {idle_max:?}");
+                tracing::warn!(target: LOGGER, client = %client.address, "closing a connection whose client stopped reading its response for {idle_max:?}");
             }
             let undecided = client.sasl().map_or(Duration::ZERO, |session| session.borrow().undecided_for(now));
             if undecided > AUTHENTICATION_TIME_MAX {
-                tracing::warn!(client = %client.address, "closing a connection that did not authenticate within {AUTHENTICATION_TIME_MAX:?}");
+                tracing::warn!(target: LOGGER, client = %client.address, "closing a connection that did not authenticate within {AUTHENTICATION_TIME_MAX:?}");
             }
             if client.requests_in_flight.get() > 0 && now.duration_since(client.active.get()) > HANG_UP_NOTICED_AFTER {
                 client.looks.raise();

@@ -28,19 +28,6 @@ const OTHER_MODULES: [&str; 5] = [
     "thalweg_storage::store",
     "thalweg_storage::wal",
 ];
-/// Modules of 0.1.0, and the modules that write their lines.
-const ALIASES: [(&str, &[&str]); 2] = [
-    (
-        "thalweg_broker::reactor",
-        &[
-            "thalweg_broker::cores",
-            "thalweg_broker::replicas",
-            "thalweg_broker::replication",
-            "thalweg_broker::coordination",
-        ],
-    ),
-    ("thalweg_broker::coordinator", &["thalweg_broker::shards"]),
-];
 
 /// `kafka-configs` alters only the loggers that the broker lists, so modules are listed before their first line.
 static MODULES: LazyLock<Vec<String>> = LazyLock::new(|| {
@@ -203,18 +190,11 @@ pub(super) fn load_environment() -> Result<(), ParseError> {
 }
 
 fn parse(text: &str) -> Result<Vec<Directive>, ParseError> {
-    let given: Vec<_> = text.split(',').map(str::trim).filter(|part| !part.is_empty()).flat_map(expand_alias).collect();
+    let given: Vec<_> = text.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
     if given.is_empty() {
         return Ok(vec![Directive::new(ROOT_LOGGER, LevelFilter::ERROR)]);
     }
-    given.iter().map(|directive| Directive::parse(directive)).collect()
-}
-
-fn expand_alias(directive: &str) -> Vec<String> {
-    match ALIASES.iter().find_map(|(alias, modules)| Some((directive.strip_prefix(alias)?, modules))) {
-        Some((rest, modules)) => modules.iter().map(|module| format!("{module}{rest}")).collect(),
-        None => vec![directive.to_owned()],
-    }
+    given.into_iter().map(Directive::parse).collect()
 }
 
 #[cfg(test)]
@@ -226,9 +206,9 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_selects_levels_as_in_the_first_release() {
+    fn the_environment_selects_levels() {
         for (text, expected) in [
-            ("warn,thalweg_broker::reactor::turn=debug,thalweg_broker=off", LevelFilter::DEBUG),
+            ("warn,thalweg_broker::replicas::turn=debug,thalweg_broker=off", LevelFilter::DEBUG),
             ("WARN,thalweg_broker::net=debug,", LevelFilter::WARN),
             ("thalweg_storage=debug", LevelFilter::OFF),
             ("thalweg", LevelFilter::TRACE),

@@ -1,4 +1,6 @@
-//! The names of loggers. Operators' settings use them, so they do not depend on the crate that has a module.
+//! The names of loggers. A module logs under its path, and the broker's crates share the root `thalweg_broker`.
+//!
+//! A line whose subject belongs to another of the loggers in `docs/operations/logging.md` names that one as its `target`.
 
 use std::borrow::Cow;
 
@@ -8,77 +10,54 @@ pub(super) const BROKER_LOGGERS: &[&str] = &[
     "allocator",
     "append",
     "audit",
-    "clocks",
+    "audit_topic",
+    "clients",
     "cluster",
-    "controller",
     "coordination",
     "cores",
+    "creation",
     "debug",
     "dispatch",
     "drives",
     "errors",
     "handlers",
+    "host",
     "logging",
     "metrics",
     "net",
+    "node",
     "partition",
     "peer",
     "preflight",
     "probe",
     "process",
     "quota",
+    "reads",
     "refused",
     "replicas",
     "replication",
+    "request",
+    "scrape",
     "security",
     "service_manager",
     "services",
     "settings",
     "shards",
     "signals",
+    "startup_io",
     "telemetry",
     "timeline",
     "traces",
 ];
 
-/// A module, and its logger. The first match counts.
-const LOGGERS_BY_MODULE: &[(&str, &str)] = &[
-    ("thalweg_server::clients", "thalweg_broker::net"),
-    ("thalweg_server::creation", "thalweg_broker::cluster::creation"),
-    ("thalweg_server::host::clocks", "thalweg_broker::clocks::report"),
-    ("thalweg_server::host::reconcile", "thalweg_broker::replicas::reconcile"),
-    ("thalweg_server::host::registration", "thalweg_broker::cores::start"),
-    ("thalweg_server::host", "thalweg_broker::cluster"),
-    ("thalweg_server::node::tokens", "thalweg_broker::security::tokens"),
-    ("thalweg_server::node", "thalweg_broker::cores"),
-    ("thalweg_server::reads", "thalweg_broker::handlers::fetch"),
-    ("thalweg_server::request::acl", "thalweg_broker::security::acl"),
-    ("thalweg_server::request", "thalweg_broker::dispatch"),
-    ("thalweg_server::scrape", "thalweg_broker::metrics"),
-    ("thalweg_server::startup_io", "thalweg_broker::preflight"),
-    ("thalweg_server::audit_topic", "thalweg_broker::audit::topic"),
-    ("thalweg_server", "thalweg_broker"),
-    ("thalweg_cluster::clocks", "thalweg_broker::clocks"),
-    ("thalweg_cluster::controller", "thalweg_broker::controller"),
-    ("thalweg_cluster::leadership", "thalweg_broker::cluster"),
-    ("thalweg_cluster::membership", "thalweg_broker::cluster"),
-    ("thalweg_cluster::peer", "thalweg_broker::peer"),
-    ("thalweg_cluster", "thalweg_broker::cluster"),
-    ("thalweg_replica", "thalweg_broker"),
-    ("thalweg_transport::tls", "thalweg_broker::security::tls"),
-    ("thalweg_transport", "thalweg_broker::net"),
-];
-
 /// The logger of an event's target, which is usually a module's path.
 pub(super) fn logger_of(target: &str) -> Cow<'_, str> {
-    for (module, logger) in LOGGERS_BY_MODULE {
-        if let Some(rest) = target.strip_prefix(module)
-            && (rest.is_empty() || rest.starts_with("::"))
-        {
-            return format!("{logger}{rest}").into();
-        }
+    let (crate_name, path) = target.split_at(target.find("::").unwrap_or(target.len()));
+    match crate_name {
+        "thalweg_server" | "thalweg_replica" => format!("thalweg_broker{path}").into(),
+        "thalweg_cluster" => format!("thalweg_broker::cluster{path}").into(),
+        _ => target.into(),
     }
-    target.into()
 }
 
 #[cfg(test)]
@@ -87,17 +66,13 @@ mod tests {
     use crate::logging::levels::exists;
 
     #[test]
-    fn modules_log_under_their_released_names() {
+    fn the_brokers_crates_log_under_one_root() {
         for (target, logger) in [
             ("thalweg_replica::replication::ready", "thalweg_broker::replication::ready"),
-            ("thalweg_cluster::membership::join", "thalweg_broker::cluster::join"),
-            ("thalweg_cluster::peer::lane", "thalweg_broker::peer::lane"),
-            ("thalweg_server::request::acl", "thalweg_broker::security::acl"),
+            ("thalweg_cluster::membership::join", "thalweg_broker::cluster::membership::join"),
             ("thalweg_server::net::listener", "thalweg_broker::net::listener"),
-            ("thalweg_server::node::tokens", "thalweg_broker::security::tokens"),
-            ("thalweg_server::audit_topic", "thalweg_broker::audit::topic"),
-            ("thalweg_server::host::reconcile", "thalweg_broker::replicas::reconcile"),
-            ("thalweg_server::host::registration", "thalweg_broker::cores::start"),
+            ("thalweg_server", "thalweg_broker"),
+            ("thalweg_broker::peer", "thalweg_broker::peer"),
             ("thalweg_storage::wal", "thalweg_storage::wal"),
         ] {
             assert_eq!(logger_of(target), logger);

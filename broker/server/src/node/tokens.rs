@@ -6,6 +6,8 @@ use thalweg_reactor::sleep;
 
 use crate::cores::Core;
 
+const LOGGER: &str = "thalweg_broker::security";
+
 /// Periodically removes expired tokens while this node leads the controller.
 pub(super) async fn run_token_expiry(core: Core) {
     let Some(interval) = core.shared.config.sasl.tokens.as_ref().map(|tokens| tokens.expiry_check_interval) else {
@@ -25,9 +27,9 @@ pub(super) async fn run_token_expiry(core: Core) {
         if commands.is_empty() {
             continue;
         }
-        tracing::info!(tokens = commands.len(), "removing expired delegation tokens");
+        tracing::info!(target: LOGGER, tokens = commands.len(), "removing expired delegation tokens");
         if let Err(error) = propose::change_all(&core, commands).await {
-            tracing::warn!(%error, "cannot remove expired delegation tokens; will retry");
+            tracing::warn!(target: LOGGER, %error, "cannot remove expired delegation tokens; will retry");
         }
     }
 }

@@ -10,6 +10,8 @@ use thalweg_protocol::error::ErrorCode;
 
 use crate::request::Context;
 
+const LOGGER: &str = "thalweg_broker::security";
+
 /// The value of a response's authorized operations if the client did not request them.
 pub const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
 
@@ -35,7 +37,7 @@ impl Context {
             return Ok(());
         }
         self.core.shared.metrics.requests_denied.add(1);
-        tracing::debug!(principal = %self.client.principal(), client = %self.client.address, ?operation, ?resource, name, "denied");
+        tracing::debug!(target: LOGGER, principal = %self.client.principal(), client = %self.client.address, ?operation, ?resource, name, "denied");
         self.audit_denial(operation, resource, name);
         Err(resource.refusal())
     }

@@ -13,6 +13,8 @@ use super::TlsError;
 use super::settings::TlsSettings;
 use super::stores::{self, Identity};
 
+const LOGGER: &str = "thalweg_broker::security";
+
 /// Expiry warnings begin this many days ahead.
 const WARNING_DAYS: i64 = 30;
 
@@ -62,7 +64,7 @@ fn certified(settings: &TlsSettings, identity: Identity, provider: &CryptoProvid
         .map_err(|error| refuse(format!("the private key cannot be used: {error}")))?;
     let now = ASN1Time::now().timestamp();
     for doubt in identity.chain.iter().filter_map(|certificate| doubt(certificate, now)) {
-        tracing::warn!("{}", refuse(doubt));
+        tracing::warn!(target: LOGGER, "{}", refuse(doubt));
     }
     let certified = CertifiedKey::new(identity.chain, key);
     match certified.keys_match() {

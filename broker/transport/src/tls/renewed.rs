@@ -9,6 +9,8 @@ use thalweg_model::security::SecurityProtocol;
 use super::TlsError;
 use super::settings::TlsSettings;
 
+const LOGGER: &str = "thalweg_broker::security";
+
 type Make<T> = Box<dyn Fn(&TlsSettings) -> Result<T, TlsError> + Send + Sync>;
 
 /// The TLS of one listener.
@@ -88,13 +90,13 @@ impl<T> Renewed<T> {
     fn replace(&self, from: Source) -> Result<(), TlsError> {
         let tls = Arc::new((self.make)(&from.settings)?);
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Made { from, tls, refused: None };
-        tracing::info!(listener = self.listener, "new connections get the new TLS settings");
+        tracing::info!(target: LOGGER, listener = self.listener, "new connections get the new TLS settings");
         Ok(())
     }
 }
 
 fn report(error: &TlsError) {
-    tracing::error!("new connections keep the previous TLS settings: {error}");
+    tracing::error!(target: LOGGER, "new connections keep the previous TLS settings: {error}");
 }
 
 impl Source {
