@@ -37,7 +37,7 @@
         name: thalweg
         tasks_from: change
 
-# Once all of them have the secret: after the first run with a release that knows of it, on a cluster that had none.
+# Once all of them have the secret: after the first run with one, on a cluster that had none.
 - name: Have brokers refuse who does not know their secret, one by one
   hosts: "{{ groups['thalweg_to_close'] | default([]) }}"
   become: true

@@ -106,7 +106,7 @@ thalweg:
       thalweg.cores: 1
       listeners: SASL_PLAINTEXT://{{ thalweg_address }}:9093,PLAINTEXT://{{ thalweg_address }}:9092
       sasl.enabled.mechanisms: [PLAIN]
-      # As 0.1.0 left them: brokers without a secret.
+      # The brokers begin without a secret.
       thalweg.rpc.secret.file: ''
     thalweg_secret_properties:
       listener.name.sasl_plaintext.plain.sasl.jaas.config: >-
@@ -206,8 +206,15 @@ await_query 'count(thalweg_brokers{job="thalweg", cluster="tested"}) == 3'
 rules=$(cat "$here"/../../monitoring/prometheus/{alerts,recording}.yml | grep --count --extended-regexp '^ *- (alert|record):')
 loaded=$(prometheus_api rules | grep --only-matching --extended-regexp '"type":"(alerting|recording)"' | wc -l || true)
 [ "$loaded" -eq "$rules" ] || fail "Prometheus has $loaded of $rules rules"
-[[ $(prometheus_api targets) == *"$(address 1):9644/metrics\""* ]] || fail 'Prometheus does not scrape all released metrics'
+[[ $(prometheus_api targets) == *"$(address 1):9644/metrics\""* ]] || fail 'Prometheus does not scrape the broker'
 on 4 systemctl stop prometheus
+pass
+
+step 'a broker before 0.4.0 is not upgraded alone'
+on 1 mv /usr/local/bin/thalweg /root/thalweg
+on 1 sh -c 'printf "#!/bin/sh\necho thalweg 0.3.0\n" > /usr/local/bin/thalweg && chmod +x /usr/local/bin/thalweg'
+refused too-old 'Stop all brokers' site.yml --limit broker-1
+on 1 mv /root/thalweg /usr/local/bin/thalweg
 pass
 
 step 'restarts, another setting, another release and a secret, while records are written'
@@ -218,7 +225,7 @@ verify=$!
 began=$(now)
 play restart rolling-restart.yml
 stopped_since "$began" 1 2 3
-sed -i '/0.1.0 left them/,+1 d' "$work/hosts.yml"
+sed -i '/begin without a secret/,+1 d' "$work/hosts.yml"
 began=$(now)
 play change site.yml --extra-vars "thalweg_release=$second thalweg_rack=z"
 stopped_since "$began" 1 2 3

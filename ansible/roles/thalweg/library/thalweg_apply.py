@@ -26,13 +26,9 @@ EXIT_DRIFT = 3
 FILES_DIR = "/etc/thalweg"
 
 
-def require_command(module: AnsibleModule) -> None:
-    program = module.params["program"]
-    if not os.path.exists(program):
+def require_program(module: AnsibleModule) -> None:
+    if not os.path.exists(module.params["program"]):
         module.fail_json(msg="Thalweg is not installed on this host.", unsupported=True)
-    code, _, _ = module.run_command([program, "apply", "--help"])
-    if code != 0:
-        module.fail_json(msg="This release lacks `thalweg apply`, which needs 0.4.0 or later.", unsupported=True)
 
 
 def key_of_each_line(value: object, key: str) -> Iterator[str]:
@@ -93,7 +89,7 @@ def describe(change: dict[str, Any]) -> str:
 
 def main() -> None:
     module = AnsibleModule(argument_spec=ARGUMENTS, supports_check_mode=True)
-    require_command(module)
+    require_program(module)
     run_apply(module, ["--check"], {})
     environment = passwords(module)
     if module.params["validate_only"]:

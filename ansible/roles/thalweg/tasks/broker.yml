@@ -14,6 +14,11 @@
 - name: Bring the release to the host
   ansible.builtin.import_tasks: release.yml
 
+- name: Check the releases
+  ansible.builtin.import_tasks: versions.yml
+  # A dry run brings no release that could be asked.
+  when: __thalweg_installed.stat.exists or not ansible_check_mode
+
 - name: Check thalweg_apply
   ansible.builtin.include_tasks: apply_check.yml
   vars:
@@ -40,19 +45,9 @@
   ansible.builtin.include_tasks: selinux.yml
   when: ansible_facts['selinux']['status'] | default('') == 'enabled'
 
-# Releases before 0.4.0 refuse this setting, and always demand io_uring.
-- name: Ask the release whether it has several I/O back ends
-  ansible.builtin.command:
-    cmd: "{{ __thalweg_release_dir }}/thalwegd --check /dev/stdin"
-    stdin: thalweg.io.backend=epoll
-  register: __thalweg_backend_known
-  changed_when: false
-  check_mode: false
-  failed_when: false
-
 - name: Allow io_uring
   ansible.builtin.import_tasks: io_uring.yml
-  when: __thalweg_all_properties['thalweg.io.backend'] | default('io_uring') == 'io_uring'
+  when: __thalweg_all_properties['thalweg.io.backend'] == 'io_uring'
 
 - name: See to the secret that brokers share
   ansible.builtin.include_tasks: secret.yml

@@ -46,18 +46,19 @@
     label: "{{ item.item }}"
   when: "'DISTURBED' in item.stdout | default('')"
 
-# 0.1.0 lacks this command, and prints nothing. The limits are this shell's, and the unit has its own.
+# The limits are this shell's, and the unit has its own.
 - name: Check the host
   ansible.builtin.command: "{{ __thalweg_release_dir }}/thalweg host check --json {{ thalweg_data_dirs | join(' ') }}"
   register: __thalweg_host
   changed_when: false
-  failed_when: false
+  # A failed check is only reported.
+  failed_when: __thalweg_host.stdout | length == 0
 
 - name: Say what could be better
   ansible.builtin.debug:
     msg: ["{{ item.check }}: {{ item.found }}", "why: {{ item.why }}", "how: {{ item.how }}"]
   loop: >-
-    {{ (__thalweg_host.stdout | default('{}', true) | from_json).checks | default([]) | selectattr('status', 'in', ['warning', 'failed'])
+    {{ (__thalweg_host.stdout | default('{}') | from_json).checks | default([]) | selectattr('status', 'in', ['warning', 'failed'])
        | rejectattr('check', 'in', ['open-files', 'locked-memory'] + thalweg_tune) | list }}
   loop_control:
     label: "{{ item.check }}"

@@ -6,7 +6,7 @@
     that: ansible_facts['kernel'] is version('5.11', '>=')
     fail_msg: >-
       This host has Linux {{ ansible_facts['kernel'] }}, and io_uring needs 5.11 or newer.
-      With 0.4.0 or later, set thalweg.io.backend to auto in thalweg_properties.
+      Set thalweg.io.backend to auto in thalweg_properties.
     quiet: true
 
 - name: Look whether the kernel allows io_uring

@@ -1,16 +1,6 @@
 ---
 # The secret by which brokers know each other, the same on all hosts. It is on the hosts alone: made once, and taken from another host later.
 
-# Releases from before there was one do not start with it.
-- name: Ask the release whether it knows of a secret
-  ansible.builtin.command:
-    cmd: "{{ __thalweg_release_dir }}/thalwegd --check /dev/stdin"
-    stdin: thalweg.rpc.secret.required=true
-  register: __thalweg_secret_known
-  changed_when: false
-  check_mode: false
-  failed_when: false
-
 - name: Look for the secret on this host
   ansible.builtin.slurp:
     src: /etc/thalweg/nodes.secret
@@ -61,7 +51,3 @@
     group: thalweg
     mode: "0640"
   no_log: true
-
-- name: Note whether brokers are to know each other by it
-  ansible.builtin.set_fact:
-    __thalweg_has_secret: "{{ 'unknown key' not in __thalweg_secret_known.stderr | default('') }}"

@@ -8,6 +8,8 @@ __thalweg_release_dir: /opt/thalweg/{{ __thalweg_release_sha256[:16] }}
 __thalweg_is_package: "{{ thalweg_release is search('[.](deb|rpm)([?].*)?$') }}"
 __thalweg_release_kind: "{{ thalweg_release | regex_replace('^.*?[.](deb|rpm)([?].*)?$', '\\1') if __thalweg_is_package else 'archive' }}"
 __thalweg_programs: "{{ '/usr/bin' if __thalweg_is_package else __thalweg_release_dir }}"
+# The output of `thalweg --version`.
+__thalweg_before_0_4: thalweg 0[.][123][.]
 
 # The commands run in the release's directory.
 __thalweg_formats:
@@ -106,16 +108,14 @@ __thalweg_written_dirs: "{{ thalweg_data_dirs + [thalweg_properties['thalweg.wal
 __thalweg_encryption_property: "{{ {} if thalweg_encryption == 'none' else {'thalweg.encryption.required': true} }}"
 # A host that loses io_uring must not become slower unnoticed. RHEL ships it switched off, and the role leaves that choice to the operator.
 __thalweg_backend: "{{ 'auto' if __thalweg_is_rhel else 'io_uring' }}"
-# Only a release that refuses the key goes without it.
-__thalweg_backend_property: >-
-  {{ {} if 'unknown key thalweg.io.backend' in __thalweg_backend_known.stderr | default('') else {'thalweg.io.backend': __thalweg_backend} }}
+__thalweg_backend_property: "{{ {'thalweg.io.backend': __thalweg_backend} }}"
 # Where the inventory says nothing of how brokers know each other, they do so by a secret that the role makes (tasks/secret.yml).
 __thalweg_makes_secret: >-
   {{ 'thalweg.rpc.secret.file' not in thalweg_properties
      and thalweg_properties['security.inter.broker.protocol'] | default('PLAINTEXT') == 'PLAINTEXT' }}
 __thalweg_secret_file: /etc/thalweg/nodes.secret
 __thalweg_secret_property: >-
-  {{ {'thalweg.rpc.secret.file': __thalweg_secret_file} if __thalweg_makes_secret and __thalweg_has_secret | default(false) else {} }}
+  {{ {'thalweg.rpc.secret.file': __thalweg_secret_file} if __thalweg_makes_secret else {} }}
 __thalweg_open_property: >-
   {{ {'thalweg.rpc.secret.required': false} if __thalweg_secret_property and __thalweg_strangers_taken | default(false) else {} }}
 __thalweg_all_properties: >-
