@@ -7,7 +7,7 @@ chart=$(realpath "$here/../../helm/thalweg")
 # shellcheck source=.ci/tally.sh
 . "$here/../../../.ci/tally.sh"
 kept=$THALWEG_CACHE/kubernetes
-export commit_0_3=e52b822
+export commit_0_4=49bcd1a
 export chart PATH=$kept/helm/bin:$kept/plane/bin:$kept/runtime/usr/bin:$kept/runtime/usr/sbin:$PATH
 
 die() { echo "$*" >&2; exit 1; }

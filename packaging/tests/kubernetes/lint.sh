@@ -42,7 +42,6 @@ seccomp.profile=,seccomp.installer.enabled=false RuntimeDefault
 seccomp.profile=thalweg/io-uring.json DaemonSet Localhost RuntimeDefault
 seccomp.installer.enabled=false Localhost RuntimeDefault
 seccomp.installer.kubeletDir=/kubelet DaemonSet Localhost RuntimeDefault
-image.tag=0.3.0 DaemonSet Localhost RuntimeDefault
 END
 
 http_proxy_lines() { words 'thalweg[.]proxy[.].*|[A-Za-z]+: 8082' "$@"; }
@@ -81,12 +80,10 @@ says '^apply-[^ ]+$' data_file
 [ "$(data_file)" != "$(data_file --set applyPrune=true)" ] || fail 'a Job that prunes can read the data of another revision'
 says 'Prune=false' quick --show-only templates/guards.yaml
 
-# The chart 0.3.0 accepts these empty values.
+# These values may be empty.
 says 'kind: StatefulSet' quick --set image.tag=null,settings=null,external.enabled=true,external.domain=kafka.test
-
-# With --reuse-values, a release of 0.3.0 gets no defaults for the values that it lacks.
 says 'runAsUser: 65532' full \
-  --set podUser=null,proxy=null,external.advertisedPort=null,apply=null,applyPrune=null,applySecretMounts=null,applyEnv=null,applyFiles=null
+  --set external.advertisedPort=null,apply=null,applyPrune=null,applySecretMounts=null,applyEnv=null,applyFiles=null
 
 # A changed pod template would restart all nodes.
 template() { full --show-only templates/statefulset.yaml "$@" | grep --invert-match '^  replicas:'; }
@@ -125,6 +122,9 @@ needs.tls console.enabled=true,tls.enabled=false
 remote.url remote.endpoint=https://store.test
 tls.principal tls.principal=User:CN=other
 podUser podUser=root
+reset-then-reuse-values podUser=null
+reset-then-reuse-values proxy=null
+0.4.0.or.later image.tag=0.3.0
 advertisedPort external.advertisedPort=65536
 topic apply.topic.orders.partitions=1
 password apply.users.alice.password=inline

@@ -55,8 +55,7 @@ super.users: {{ join ";" . | quote }}
 {{- if $values.registry.enabled }}
 thalweg.registry.listener: 0.0.0.0:8081
 {{- end }}
-{{- /* With --reuse-values, a release of 0.3.0 has no `proxy`. */}}
-{{- if ($values.proxy).enabled }}
+{{- if $values.proxy.enabled }}
 thalweg.proxy.listener: 0.0.0.0:8082
 {{- end }}
 {{- if $values.console.enabled }}

@@ -29,7 +29,7 @@ spec:
     {{- if .Values.registry.enabled }}
     - {name: registry, port: 8081}
     {{- end }}
-    {{- if (.Values.proxy).enabled }}
+    {{- if .Values.proxy.enabled }}
     - {name: proxy, port: 8082}
     {{- end }}
 {{- $external := .Values.external }}

@@ -107,7 +107,7 @@ spec:
             {{- if .Values.registry.enabled }}
             - {name: registry, containerPort: 8081}
             {{- end }}
-            {{- if (.Values.proxy).enabled }}
+            {{- if .Values.proxy.enabled }}
             - {name: proxy, containerPort: 8082}
             {{- end }}
           # A day: a restart helps neither a long recovery nor a node that waits for its peers.
