@@ -121,7 +121,7 @@ impl Partition {
         };
         let bytes = valid.bytes.len() as u64;
         let base_offset = self.log.borrow().next_offset();
-        let is_cached = admitted == Admitted::FromClient && self.may_cache(core, &valid.header, now.monotonic);
+        let is_cached = admitted == Admitted::FromClient && self.may_cache(&valid.header, now.monotonic);
         if let Err(error) = self.propose_batch(core, valid.bytes, is_cached.then_some(now.monotonic)) {
             // The cause may be temporary: a leadership transfer that can still fail, or too much uncommitted data.
             let rejection = ProduceRejection::new(ErrorCode::NotLeaderOrFollower, error.to_string());

@@ -16,8 +16,6 @@ impl Partition {
     pub fn role_changed(&mut self, change: &RoleChange) -> bool {
         if change.is_leader() {
             self.replication = Replication::of(self.replicas.len());
-            // An unclean election may reuse the offsets that the earlier leader deleted.
-            self.announced_start = KafkaOffset::ZERO;
         }
         self.verifications.forget();
         self.forget_cached();

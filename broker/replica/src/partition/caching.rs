@@ -11,7 +11,7 @@ use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_raft_types::RaftIndex;
 
-use super::{Host, Partition};
+use super::Partition;
 
 /// A leader's uncommitted cached batches, within one term.
 #[derive(Default)]
@@ -56,9 +56,8 @@ impl Cached {
 
 impl Partition {
     /// Whether a client's batch may be acknowledged before it is durable.
-    pub(super) fn may_cache(&self, core: &impl Host, header: &BatchHeader, now: MonotonicMs) -> bool {
-        // Nodes before cluster level 5 know no receipts.
-        if !self.config.write_caching || header.attributes.is_transactional() || !core.store().has_level_5() {
+    pub(super) fn may_cache(&self, header: &BatchHeader, now: MonotonicMs) -> bool {
+        if !self.config.write_caching || header.attributes.is_transactional() {
             return false;
         }
         let log = self.log.borrow();

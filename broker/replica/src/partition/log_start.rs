@@ -30,15 +30,4 @@ impl Partition {
         self.replication.proposed_start_index = index;
         self.replication.proposed_start = self.replication.proposed_start.max(offset);
     }
-
-    /// Records the log start in a leader's notice. Below cluster level 5 followers learn it in no other way.
-    pub(crate) fn note_announced_log_start(&mut self, offset: KafkaOffset) {
-        self.announced_start = self.announced_start.max(offset);
-    }
-
-    /// The announced log start, once this follower's high watermark has reached it.
-    pub(crate) fn log_start_to_follow(&self) -> Option<KafkaOffset> {
-        let wanted = self.announced_start;
-        (!self.leads() && wanted > self.log_start_offset() && wanted <= self.high_watermark()).then_some(wanted)
-    }
 }

@@ -83,8 +83,6 @@ pub struct Partition {
     resigned: Option<LeaderEpoch>,
     replication: in_sync::Replication,
     cached: caching::Cached,
-    /// See [`Self::note_announced_log_start`].
-    announced_start: KafkaOffset,
     /// Writes that wait for the high watermark, in append order.
     acks: VecDeque<Ack>,
     /// Writes that wait only for local durability (acks=1), in append order.
@@ -161,7 +159,6 @@ impl Partition {
             resigned: None,
             replication: in_sync::Replication::default(),
             cached: caching::Cached::default(),
-            announced_start: KafkaOffset::ZERO,
             acks: VecDeque::new(),
             written_acks: VecDeque::new(),
             watchers: Watchers::default(),

@@ -1,7 +1,6 @@
 //! Moves a partition's log start, for DeleteRecords and for retention.
 //!
-//! The leader proposes an entry with the offset, and each replica applies it at the commit. Below cluster level 5 the
-//! leader records the offset locally, and its followers learn it from its notices.
+//! The leader proposes an entry with the offset, and each replica applies it at the commit.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -11,8 +10,7 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::ProposeError;
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex};
 
-use super::{Event, ReplicaHost};
-use crate::errors;
+use super::ReplicaHost;
 
 /// The interval between checks of the followers' commit indexes.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -72,9 +70,6 @@ pub async fn delete_records(
         }
         (partition.log.clone(), partition.term(), offset.max(partition.log_start_offset()))
     };
-    if !host.replicas().has_incarnations() {
-        return delete_locally(host, group, start).await;
-    }
     let index = if start > log.borrow().replicated_log_start() {
         propose(host, group, start).map_err(|_| ErrorCode::NotLeaderOrFollower)?
     } else {
@@ -95,7 +90,7 @@ pub async fn delete_records(
 /// Proposes the log start that retention has found, if this core leads the partition.
 pub(super) fn replicate_retention(host: &impl ReplicaHost, group: GroupId) {
     let replicas = host.replicas();
-    if !replicas.has_incarnations() {
+    if !replicas.is_reconciled() {
         return;
     }
 
@@ -119,28 +114,4 @@ pub(super) fn propose(host: &impl ReplicaHost, group: GroupId, start: KafkaOffse
     replicas.with(group, |partition| partition.note_proposed_log_start(start, index));
     replicas.turn.raise();
     Ok(index)
-}
-
-async fn delete_locally(host: &impl ReplicaHost, group: GroupId, start: KafkaOffset) -> Result<KafkaOffset, ErrorCode> {
-    host.store().persist_log_start(group, start).map_err(|_| ErrorCode::OffsetOutOfRange)?;
-    host.store().sync().await.map_err(|error| errors::of_storage(&error))?;
-    host.notify(group, Event::NoticeChanged);
-    Ok(start)
-}
-
-pub(super) fn follow_notice(host: &impl ReplicaHost, group: GroupId, start: KafkaOffset) {
-    host.replicas().with(group, |partition| partition.note_announced_log_start(start));
-    follow(host, group);
-}
-
-/// Adopts the announced log start, as soon as this replica knows the records before it to be committed.
-pub(super) fn follow(host: &impl ReplicaHost, group: GroupId) {
-    // A leader announces its start until it has seen the cluster's level, and a rewind may have lowered it meanwhile.
-    if host.replicas().has_incarnations() {
-        return;
-    }
-    if let Some(start) = host.replicas().with(group, |partition| partition.log_start_to_follow()).flatten() {
-        // The offset is at or below the high watermark, so it is in range.
-        let _ = host.store().persist_log_start(group, start);
-    }
 }

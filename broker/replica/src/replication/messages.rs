@@ -120,7 +120,7 @@ pub(super) fn deliver_early(host: &impl ReplicaHost, group: GroupId) {
 
 pub(super) fn send(host: &impl ReplicaHost, group: GroupId, mut message: PeerMessage) {
     if host.store().is_damaged(group) {
-        message.damaged = is_response(&message) && host.replicas().has_incarnations();
+        message.damaged = is_response(&message);
     }
     if !message.entries.is_empty()
         && let Some(log) = host.store().log(group)

@@ -49,7 +49,6 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
 use thalweg_raft::MultiRaft;
 use thalweg_raft_types::{GroupId, GroupMap};
@@ -80,8 +79,6 @@ pub struct ReplicaSet {
     /// This core's copy of the state of the node's drives and its peers'.
     pub drives: RefCell<slow_drives::Outlook>,
     stuck_drives: slow_drives::StuckDrives,
-    /// The cluster level in the last reconciled image, if there was one.
-    level: Cell<Option<ClusterLevel>>,
     is_reconciled: Cell<bool>,
     /// Closed replicas that the next reconciliation opens again.
     restarts: RefCell<BTreeSet<GroupId>>,
@@ -110,7 +107,6 @@ impl ReplicaSet {
             gate: forgetting::Gate::default(),
             drives: RefCell::default(),
             stuck_drives: slow_drives::StuckDrives::default(),
-            level: Cell::default(),
             is_reconciled: Cell::default(),
             restarts: RefCell::default(),
             reconciler: RefCell::default(),
@@ -165,11 +161,6 @@ impl ReplicaSet {
     #[inline]
     pub fn is_reconciled(&self) -> bool {
         self.is_reconciled.get()
-    }
-
-    /// Whether all nodes know the formats of cluster level 5.
-    fn has_incarnations(&self) -> bool {
-        self.level.get() >= Some(ClusterLevel::INCARNATIONS)
     }
 }
 

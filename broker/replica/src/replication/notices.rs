@@ -4,10 +4,10 @@
 
 use serde::{Deserialize, Serialize};
 use thalweg_model::metadata::{ClusterImage, Leader};
-use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
+use thalweg_protocol::{LeaderEpoch, NodeId};
 use thalweg_raft_types::{GroupId, Incarnation};
 
-use super::{ReplicaHost, lifecycle, log_start};
+use super::{ReplicaHost, lifecycle};
 
 /// The leader id in a notice from a leader that lost its quorum and resigned.
 const NO_LEADER: i32 = -1;
@@ -16,14 +16,10 @@ const NO_LEADER: i32 = -1;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LeaderNotice {
     pub group: u64,
-    #[serde(default)]
     pub incarnation: u64,
     pub leader: i32,
     pub epoch: i32,
     pub in_sync: Vec<i32>,
-    /// The log start offset below cluster level 5, and otherwise 0.
-    #[serde(default)]
-    pub log_start: i64,
 }
 
 impl LeaderNotice {
@@ -34,17 +30,14 @@ impl LeaderNotice {
         let partition = partition.borrow();
         let (group, incarnation) = (group.0, partition.incarnation().0);
         if let Some(LeaderEpoch(epoch)) = partition.resigned() {
-            return Some(Self { group, incarnation, leader: NO_LEADER, epoch, in_sync: Vec::new(), log_start: 0 });
+            return Some(Self { group, incarnation, leader: NO_LEADER, epoch, in_sync: Vec::new() });
         }
-        // Until it is seeded, a restored log starts at its end.
-        let announces_start = !replicas.has_incarnations() && !partition.awaits_seed();
         partition.leads().then(|| Self {
             group,
             incarnation,
             leader: replicas.node.0,
             epoch: partition.leader_epoch().0,
             in_sync: partition.in_sync(),
-            log_start: if announces_start { partition.log_start_offset().0 } else { 0 },
         })
     }
 
@@ -74,18 +67,11 @@ impl LeaderNotice {
 
     /// Whether [`Self::update_replica`] could have an effect.
     pub fn concerns_replica(&self) -> bool {
-        self.incarnation > 0 || self.log_start > 0
+        self.incarnation > 0
     }
 
-    /// Fences a replica of an older incarnation, or passes the log start on. Runs on the core that owns the group.
+    /// Fences a replica of an older incarnation. Runs on the core that owns the group.
     pub fn update_replica(&self, host: &impl ReplicaHost) {
-        let (group, incarnation) = (self.group(), Incarnation(self.incarnation));
-        lifecycle::fence(host, group, incarnation);
-        let is_current = host.replicas().with(group, |partition| {
-            partition.incarnation() == incarnation && partition.leader().epoch.0 <= self.epoch
-        });
-        if is_current == Some(true) {
-            log_start::follow_notice(host, group, KafkaOffset(self.log_start));
-        }
+        lifecycle::fence(host, self.group(), Incarnation(self.incarnation));
     }
 }

@@ -14,7 +14,7 @@ use thalweg_storage::store::{Store, Urgency};
 use thalweg_storage::types::WalSequence;
 
 use super::peer_reads::{self, Receiver};
-use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, log_start, members, messages, rewind, snapshots};
+use super::{Event, ReplicaHost, Transfer, in_sync, lifecycle, members, messages, rewind, snapshots};
 use crate::partition::PartitionRef;
 
 const PERSISTED_AT_ONCE_MAX: usize = 256;
@@ -153,7 +153,6 @@ fn apply(host: &impl ReplicaHost, partition: &PartitionRef, committed: &[LogEntr
         (partition.group, !served && partition.serves())
     };
     host.replicas().progress.raise();
-    log_start::follow(host, group);
     evict_if_throttled(host, group);
     host.notify(group, Event::Applied { committed, began_to_serve });
 }

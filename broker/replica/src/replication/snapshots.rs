@@ -18,7 +18,7 @@ use crate::errors::fatal;
 /// The payload of a partition's Raft snapshot. Format: `docs/formats/peer-message.md`.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Offer {
-    /// No records precede `next_offset`. The producers are absent below cluster level 5.
+    /// No records precede `next_offset`.
     Empty { next_offset: KafkaOffset, producers: ProducerState },
     /// The records from `log_start` to `next_offset` are in the remote store.
     Remote { next_offset: KafkaOffset, log_start: KafkaOffset, list: RemoteList, producers: ProducerState },
@@ -103,14 +103,10 @@ pub(super) fn offer_to(host: &impl ReplicaHost, group: GroupId, follower: u64) {
     if group == GroupId::CONTROLLER {
         return host.offer_controller_snapshot(follower);
     }
-    // The cluster level decides what a snapshot carries. Raft asks again.
-    let Some(log) = host.store().log(group).filter(|_| host.replicas().is_reconciled()) else { return };
+    let Some(log) = host.store().log(group) else { return };
     let Some((start, members)) = log.borrow().snapshot_point() else { return shipments::offer(host, group) };
     host.replicas().raft.borrow_mut().compact(group, start.index);
-    let producers = match host.replicas().has_incarnations() {
-        true => log.borrow().producers_at(start),
-        false => ProducerState::default(),
-    };
+    let producers = log.borrow().producers_at(start);
     let next_offset = start.next_offset;
     let data = match log.borrow().remote_at(next_offset) {
         Some((list, log_start)) => Offer::Remote { next_offset, log_start, list, producers }.encode(),
@@ -215,7 +211,7 @@ mod tests {
     fn offers_decode_as_they_were_encoded() {
         let shipment = Offer::Shipment(ShipmentOffer { id: u64::MAX, contents_bytes: 300 });
         let empty = Offer::Empty { next_offset: KafkaOffset(77), producers: ProducerState::default() };
-        assert_eq!(empty.encode(), b"\x01\x4d\0\0\0\0\0\0\0".as_slice(), "older releases read this");
+        assert_eq!(empty.encode(), b"\x01\x4d\0\0\0\0\0\0\0".as_slice());
         for offer in [empty, shipment] {
             assert_eq!(Offer::decode(offer.encode()), Some(offer));
         }

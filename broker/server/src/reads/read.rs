@@ -237,7 +237,7 @@ fn look_at(core: &Core, item: &Item, order: &Order) -> Result<Found, ErrorCode> 
     let (partition, wanted) = (partition.borrow(), &item.wanted);
     let believed = EpochCheck(LeaderEpoch(wanted.current_leader_epoch));
     // A follower on slow drives falls behind, so its consumers return to the leader.
-    if order.reader.takes_any_replica && !core.replicas.drives.borrow().refuses_consumers {
+    if order.reader.takes_any_replica && !core.replicas.drives.borrow().own.stands_back {
         partition.check_replica(believed)?;
     } else {
         partition.check_leader(believed)?;

@@ -27,8 +27,7 @@ impl WitnessHost for Core {
         let question = Question::Runs { node: self.shared.config.node_id.0, runs };
         match ask_question(self, node, question, PEER_ANSWER_TIME_MAX).await.ok()? {
             Reply::Contradicted(contradiction) => Some(Err(contradiction)),
-            // An older release refuses the question.
-            Reply::Done | Reply::Refused(_) => Some(Ok(())),
+            Reply::Done => Some(Ok(())),
             _ => None,
         }
     }

@@ -8,7 +8,7 @@ use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_model::CoreId;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::sleep;
-use thalweg_replica::replication::slow_drives::{self, DriveHost, DriveReport, DriveWatch, PeerDrives};
+use thalweg_replica::replication::slow_drives::{self, DriveHost, DriveReport, DriveWatch};
 use thalweg_storage::io::Backlog;
 
 use crate::cores::watched_drives::SUBJECT;
@@ -63,12 +63,10 @@ impl DriveHost for Core {
         self.peers.live().into_iter().filter(|node| *node != self.shared.config.node_id).collect()
     }
 
-    async fn exchange_reports(&self, node: NodeId, own: DriveReport) -> Option<PeerDrives> {
+    async fn exchange_reports(&self, node: NodeId, own: DriveReport) -> Option<DriveReport> {
         let question = Question::Drives { node: self.shared.config.node_id.0, report: own };
         match ask_question(self, node, question, ANSWER_TIME_MAX).await {
-            Ok(Reply::Drives(report)) => Some(PeerDrives::Reported(report)),
-            // Releases up to 0.3.0 refuse a question that they do not know.
-            Ok(Reply::Refused(_)) => Some(PeerDrives::Unmeasured),
+            Ok(Reply::Drives(report)) => Some(report),
             Ok(_) | Err(_) => None,
         }
     }

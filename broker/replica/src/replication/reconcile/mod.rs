@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{SoleVoter, raft_id};
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
@@ -67,14 +67,8 @@ pub(super) fn is_reclaiming(host: &impl ReplicaHost, group: GroupId) -> bool {
 }
 
 pub async fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
-    host.replicas().level.set(Some(image.level));
-    if image.level >= ClusterLevel::INCARNATIONS {
-        host.store().replicate_log_starts();
-        host.store().raise_to_level_5();
-    }
-    if image.level >= ClusterLevel::IDENTITIES {
-        host.store().raise_to_level_6();
-    }
+    host.store().replicate_log_starts();
+    host.store().raise_to_level_6();
     screening::screen(host, &image);
     Reconciler::plan(&host.replicas().reconciler, image, host).await
 }
@@ -224,8 +218,7 @@ fn begin_incarnation(host: &impl ReplicaHost, image: &ClusterImage, group: Group
     let Some(recovery) = image.partition_of_group(group).map(|info| info.recovery) else { return };
     tracing::warn!(%group, incarnation = %recovery.incarnation, "this replica continues as the only voter");
     let members = SoleVoter(raft_id(host.replicas().node)).encode();
-    let gives_up_store = image.level >= ClusterLevel::IDENTITIES && !recovery.awaits_store;
-    let unseeded = host.store().log(group).filter(|log| gives_up_store && is_unseeded(&log.borrow()));
+    let unseeded = host.store().log(group).filter(|log| !recovery.awaits_store && is_unseeded(&log.borrow()));
 
     host.store().begin_incarnation(group, recovery.incarnation, recovery.term, members);
     if let Some(log) = unseeded {

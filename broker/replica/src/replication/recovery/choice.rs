@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use thalweg_model::config::Config;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_storage::io::PlantedBug;
@@ -21,23 +21,18 @@ pub enum Holding {
     Log(LogEnd),
 }
 
-/// A replica's report on its log. Releases below cluster level 5 send only the first three fields.
+/// A replica's report on its log.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct LogEnd {
     /// The term of the last entry.
     pub term: u64,
     pub index: u64,
     pub offset: i64,
-    #[serde(default)]
     pub incarnation: u64,
     /// The highest term that the replica has seen.
-    #[serde(default)]
     pub current_term: u64,
-    #[serde(default)]
     pub leads: bool,
-    #[serde(default)]
     pub is_damaged: bool,
-    #[serde(default)]
     pub is_on_dead_drive: bool,
 }
 
@@ -48,8 +43,6 @@ pub enum Refusal {
     UnknownPartition,
     #[error("the partition already has a leader")]
     HasLeader,
-    #[error("the cluster level belongs to an older release without this recovery: bring the lost nodes back")]
-    Level,
     #[error("node {0} has no replica of the partition")]
     NoReplicaOn(i32),
     #[error("node {0} does not respond, or is still copying this replica back: wait, or choose a node that is up")]
@@ -77,7 +70,7 @@ pub enum Sources {
 impl Sources {
     /// Includes the store wherever it may have records of the partition.
     pub fn of(image: &ClusterImage, settings: &Config, group: GroupId) -> Self {
-        let has_store = image.level >= ClusterLevel::IDENTITIES && image.remote.owner.is_some();
+        let has_store = image.remote.owner.is_some();
         let Some(topic) = image.groups.get(&group).and_then(|(name, _)| image.topic(name)) else {
             return Self::Replica;
         };
@@ -97,17 +90,10 @@ impl Sources {
 ///
 /// # Errors
 /// When the recovery is unnecessary, or would discard replicas for one that does not exist.
-pub(super) fn choose(
-    image: &ClusterImage,
-    info: &PartitionInfo,
-    holdings: &[(i32, Holding)],
-    wanted: Option<i32>,
-) -> Result<i32, Refusal> {
+pub(super) fn choose(info: &PartitionInfo, holdings: &[(i32, Holding)], wanted: Option<i32>) -> Result<i32, Refusal> {
     if logs(holdings).any(|(_, end)| end.leads && end.incarnation >= info.recovery.incarnation.0) {
         return Err(Refusal::HasLeader);
     }
-    let has_incarnations = image.level >= ClusterLevel::INCARNATIONS;
-    let is_eligible = |node: i32| has_incarnations || info.replicas.contains(&node);
     let Some(node) = wanted else {
         // A replica that is still copying the records from before the recovery may have fewer than a fenced one.
         // A higher incarnation belongs to a lost line of the metadata.
@@ -115,13 +101,13 @@ pub(super) fn choose(
             |end: LogEnd| end.incarnation == info.recovery.incarnation.0 && end.term >= info.recovery.term.0;
         let rank = |end: LogEnd| (!end.is_on_dead_drive, is_current(end), end.term, end.index, !end.is_damaged);
         // Ties go to the first in the replica list.
-        let best = logs(holdings).filter(|(node, _)| is_eligible(*node)).min_by_key(|(_, end)| Reverse(rank(*end)));
+        let best = logs(holdings).min_by_key(|(_, end)| Reverse(rank(*end)));
         return best.map(|(node, _)| node).ok_or(Refusal::NoReplica);
     };
     let is_all_lost = holdings.iter().all(|(_, holding)| *holding == Holding::Nothing);
-    match holdings.iter().find(|(holder, _)| *holder == node && is_eligible(node)).map(|(_, holding)| holding) {
+    match holdings.iter().find(|(holder, _)| *holder == node).map(|(_, holding)| holding) {
         Some(Holding::Log(_)) => Ok(node),
-        Some(Holding::Nothing) if is_all_lost && has_incarnations => Ok(node),
+        Some(Holding::Nothing) if is_all_lost => Ok(node),
         Some(Holding::Unknown) => Err(Refusal::Unreachable(node)),
         Some(Holding::Nothing) | None => Err(Refusal::NoReplicaOn(node)),
     }
@@ -130,7 +116,7 @@ pub(super) fn choose(
 /// The command that keeps the replica on `node_id`.
 ///
 /// # Errors
-/// When the image lacks the partition or the node, or its level is too low.
+/// When the image lacks the partition or the node.
 pub(super) fn command(
     image: &ClusterImage,
     group: GroupId,
@@ -141,17 +127,12 @@ pub(super) fn command(
     let (name, index) = image.groups.get(&group).ok_or(Refusal::UnknownPartition)?;
     let (topic, info) = image.topic(name).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
     let (id, partition, assigned) = (topic.id, index.0, info.assigned);
-    if image.level >= ClusterLevel::INCARNATIONS {
-        let directory_id = image.brokers.get(&node_id).ok_or(Refusal::NoReplicaOn(node_id))?.directory_id;
-        let terms = logs(holdings).map(|(_, end)| end.current_term);
-        let term = terms.fold(Term::from(info.leadership.epoch()).0, u64::max);
-        let from_store = sources == Sources::ReplicaAndStore;
-        Ok(Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term, from_store })
-    } else if image.level >= ClusterLevel::FULL_NODES {
-        Ok(Command::KeepReplica { id, partition, node_id, assigned })
-    } else {
-        Err(Refusal::Level)
-    }
+    let directory_id = image.brokers.get(&node_id).ok_or(Refusal::NoReplicaOn(node_id))?.directory_id;
+
+    let terms = logs(holdings).map(|(_, end)| end.current_term);
+    let term = terms.fold(Term::from(info.leadership.epoch()).0, u64::max);
+    let from_store = sources == Sources::ReplicaAndStore;
+    Ok(Command::RecoverPartition { id, partition, node_id, directory_id, assigned, term, from_store })
 }
 
 fn logs(holdings: &[(i32, Holding)]) -> impl Iterator<Item = (i32, LogEnd)> {
@@ -196,7 +177,7 @@ mod tests {
 
     fn chosen(holdings: [Holding; 3], wanted: Option<i32>) -> Result<i32, Refusal> {
         let (image, holdings) = (cluster(3), (1..).zip(holdings).collect::<Vec<_>>());
-        choose(&image, info(&image), &holdings, wanted)
+        choose(info(&image), &holdings, wanted)
     }
 
     #[test]
@@ -212,7 +193,7 @@ mod tests {
         let mut image = cluster(3);
         assert!(command(&image, GROUP, 1, &[], Sources::Replica).is_ok_and(|command| image.apply(command).is_ok()));
         let (incarnation, term) = (info(&image).recovery.incarnation.0, info(&image).recovery.term.0);
-        let chosen = |fenced, current| choose(&image, info(&image), &[(2, fenced), (3, current)], None);
+        let chosen = |fenced, current| choose(info(&image), &[(2, fenced), (3, current)], None);
         assert_eq!(chosen(log(0, term + 1, 90), log(incarnation, term, 50)), Ok(3));
         assert_eq!(chosen(log(0, 1, 40), log(incarnation, 1, 5)), Ok(2));
     }

@@ -1,5 +1,6 @@
 //! Makes a running replica the only voter of its group, without an incarnation. The controller's group is recovered in
-//! this way, because generations separate its histories. So is a partition in a cluster at level 4.
+//! this way, because generations separate its histories. So is a partition whose stored metadata has an
+//! unfinished `keep_replica`, a command that is no longer proposed.
 
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL};
 use thalweg_model::metadata::PartitionInfo;

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, MEMBER_COMMANDS_MAX};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Limit};
 use thalweg_reactor::join_all;
@@ -110,7 +110,7 @@ async fn begin(host: &impl ReplicaHost, group: GroupId, node: Option<i32>, sourc
     let ((topic, index), info) =
         image.groups.get(&group).zip(image.partition_of_group(group)).ok_or(Refusal::UnknownPartition)?;
     let holdings = survey(host, &image, info).await;
-    let node = choice::choose(&image, info, &holdings, node)?;
+    let node = choice::choose(info, &holdings, node)?;
     let command = choice::command(&image, group, node, &holdings, sources)?;
     tracing::warn!(%topic, partition = index.0, node, replicas = ?info.replicas, "unclean election: keeping only this replica; records that it lacks are lost");
     host.submit(vec![command]).await.map_err(Refusal::Unconfirmed)?;
@@ -138,9 +138,6 @@ async fn await_partition(
 
 /// The command that continues a partition from what this core has of it, which may be nothing.
 pub(super) fn keep_here(host: &impl ReplicaHost, image: &ClusterImage, group: GroupId) -> Option<Command> {
-    if image.level < ClusterLevel::INCARNATIONS {
-        return None;
-    }
     let me = host.replicas().node.0;
     let sources = Sources::of(image, &host.settings(), group);
     choice::command(image, group, me, &[(me, holding(host, group))], sources).ok()
@@ -227,6 +224,7 @@ fn next_command(
 mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
+    use thalweg_model::metadata::KnownLevels;
     use uuid::Uuid;
 
     use super::*;
@@ -242,7 +240,7 @@ mod tests {
     /// Nodes from 1 on, and a partition on the first three.
     pub(super) fn cluster(nodes: i32) -> ClusterImage {
         let mut image = ClusterImage::default();
-        image.apply(Command::RaiseLevel { level: ClusterLevel::INCARNATIONS }).unwrap();
+        image.apply(Command::RaiseLevel { level: KnownLevels::OURS.newest }).unwrap();
         (1..=nodes).for_each(|node| _ = image.apply(register(node, 1)).unwrap());
         let (name, assignments, configs) = ("t".to_owned(), vec![vec![1, 2, 3]], Default::default());
         image.apply(Command::CreateTopic { name, id: TOPIC, internal: false, assignments, configs }).unwrap();

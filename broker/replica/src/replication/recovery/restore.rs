@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use thalweg_messages::admin::NodeState;
-use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, PartitionInfo};
+use thalweg_model::metadata::{Broker, ClusterImage, PartitionInfo};
 use thalweg_protocol::NodeId;
 
 /// A leader's view of the nodes.
@@ -50,10 +50,8 @@ impl Restoration {
             target.push(substitute);
         }
         let is_final = target.len() == count && awaited.is_empty();
-        // Below level 5, any reassignment makes the controller forget the former replicas.
-        let is_allowed = is_final || image.level >= ClusterLevel::INCARNATIONS;
         let is_different = target.len() != current.len() || target.iter().any(|node| !current.contains(node));
-        (is_allowed && count > 0 && (is_different || is_final && !info.is_reassigning())).then_some(target)
+        (count > 0 && (is_different || is_final && !info.is_reassigning())).then_some(target)
     }
 
     /// A node in maintenance is expected to return.

@@ -1,9 +1,6 @@
 //! Repairs replicas with missing or corrupt files. A damaged replica keeps its Raft state and all its intact batches,
 //! and fetches the missing ranges from whichever peers have them. Leadership passes to an in-sync replica meanwhile.
-//!
-//! Below cluster level 5 peers serve no ranges, and [`rebuild`] replaces the whole log instead.
 
-mod rebuild;
 mod schedule;
 mod search;
 
@@ -17,13 +14,11 @@ use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{RepairAnswer, RepairRequest, Repaired};
 
-use self::rebuild::Rebuilds;
-pub use self::rebuild::discard_log;
 pub(super) use self::schedule::Schedule;
 use self::schedule::{Action, Damaged, Files};
 use self::search::{Search, Step};
 use super::peer_reads::{self, Receiver};
-use super::{ReplicaHost, Request, Transfer, in_sync};
+use super::{ReplicaHost, Request, Transfer, in_sync, lifecycle};
 
 /// The interval between checks for damaged logs.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -43,7 +38,7 @@ pub struct RangeRequest {
 
 /// Repairs the damaged replicas of a core.
 pub async fn run(host: impl ReplicaHost) {
-    let (mut reported, mut rebuilds) = (BTreeSet::new(), Rebuilds::default());
+    let mut reported = BTreeSet::new();
     loop {
         host.sleep(CHECK_INTERVAL).await;
         let damaged = host.store().damaged();
@@ -57,10 +52,9 @@ pub async fn run(host: impl ReplicaHost) {
                 host.probe_drive(dir).await;
             }
         }
-        if host.replicas().has_incarnations() {
+        // Until then the replicas have default settings.
+        if host.replicas().is_reconciled() {
             start_due_repairs(&host, damaged.iter().filter_map(|(group, _)| describe(&host, *group)).collect());
-        } else {
-            damaged.iter().for_each(|(group, _)| rebuilds.advance(&host, *group));
         }
     }
 }
@@ -225,6 +219,17 @@ async fn apply(
         }
         repaired => Ok(repaired? == Repaired::Progress),
     }
+}
+
+/// Empties a replica, in another directory if its drive is dead. It keeps its term and its vote.
+pub fn discard_log(host: &impl ReplicaHost, group: GroupId) {
+    let Some(log) = host.store().log(group) else { return };
+    let descriptor = log.borrow().descriptor().clone();
+    tracing::info!(topic = %descriptor.topic, %group, "rebuilding a damaged replica");
+    lifecycle::close(host, group);
+    let dir = log.borrow().is_on_dead_drive().then(|| host.place(&descriptor.topic, descriptor.partition));
+    host.store().reset_log(group, dir);
+    host.replicas().restarts.borrow_mut().insert(group);
 }
 
 /// Serves a peer's request for a range.

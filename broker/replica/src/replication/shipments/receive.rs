@@ -178,7 +178,7 @@ impl<H: ReplicaHost> Download<H> {
     }
 
     /// Exempts the partition's ingest from this node's recovery rate. Otherwise the replica of a busy partition would
-    /// fall further behind during its download. Ends if the sender refuses, as releases up to 0.3.0 do.
+    /// fall further behind during its download. Ends if the sender refuses.
     async fn follow_ingest(&self) {
         let question = || PieceRequest {
             group: self.group,

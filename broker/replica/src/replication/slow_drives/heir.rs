@@ -6,7 +6,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 
 use super::gauge::Delay;
-use super::watch::{Outlook, PeerDrives};
+use super::watch::Outlook;
 use crate::replication::in_sync::choose_heir;
 
 /// An election takes a write of the candidate and then one of each voter, and times out after a second.
@@ -19,8 +19,6 @@ pub(super) struct Voter {
     pub(super) is_up: bool,
     /// It may lead, is in sync, and lacks no entry that the leader would have to read from a drive.
     pub(super) is_eligible: bool,
-    /// It has written an entry that the leader has not.
-    pub(super) is_ahead: bool,
 }
 
 impl Outlook {
@@ -41,21 +39,12 @@ impl Outlook {
         let is_prompt = |delay: Delay| {
             delay.worst < VOTE_DELAY_MAX || delay.sustained < VOTE_DELAY_MAX && self.own.delay.is_outpaced_by(delay)
         };
-        match self.peers.get(&voter.node) {
-            Some(PeerDrives::Reported(report)) => voter.is_up && is_prompt(report.delay),
-            Some(PeerDrives::Unmeasured) => voter.is_up && voter.is_ahead,
-            None => false,
-        }
+        voter.is_up && self.peers.get(&voter.node).is_some_and(|report| is_prompt(report.delay))
     }
 
     fn is_better(&self, voter: &Voter) -> bool {
+        let Some(report) = self.peers.get(&voter.node) else { return false };
         let own = self.own.delay;
-        match self.peers.get(&voter.node) {
-            Some(PeerDrives::Reported(report)) => {
-                own.is_outpaced_by(report.delay) && (!report.stands_back || own.hangs())
-            }
-            Some(PeerDrives::Unmeasured) => own.sustained >= VOTE_DELAY_MAX && voter.is_ahead,
-            None => false,
-        }
+        own.is_outpaced_by(report.delay) && (!report.stands_back || own.hangs())
     }
 }

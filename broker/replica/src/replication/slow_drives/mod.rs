@@ -17,7 +17,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_model::CoreId;
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
 use thalweg_raft::node_id;
 use thalweg_raft_types::GroupId;
@@ -27,7 +26,7 @@ pub use self::gauge::Delay;
 use self::gauge::LOOK_INTERVAL;
 use self::heir::Voter;
 pub(super) use self::stuck::{StuckDrives, unless_hanging};
-pub use self::watch::{DriveReport, DriveWatch, Outlook, PeerDrives};
+pub use self::watch::{DriveReport, DriveWatch, Outlook};
 use super::{ReplicaHost, ReplicaSet, in_sync};
 
 const EXCHANGE_INTERVAL: Duration = Duration::from_millis(300);
@@ -46,7 +45,7 @@ pub trait DriveHost: ReplicaHost {
     fn check_drive(&self, drive: usize) -> impl Future<Output = ()>;
     fn live_peers(&self) -> Vec<NodeId>;
     /// Passes the report to the peer's [`DriveWatch::answer`]. `None` without a response in about a second.
-    fn exchange_reports(&self, node: NodeId, own: DriveReport) -> impl Future<Output = Option<PeerDrives>>;
+    fn exchange_reports(&self, node: NodeId, own: DriveReport) -> impl Future<Output = Option<DriveReport>>;
     /// Called when a peer no longer stands back.
     fn peer_recovered(&self);
 }
@@ -85,8 +84,8 @@ async fn check(host: impl DriveHost, drive: usize) {
 
 async fn exchange(host: impl DriveHost, node: NodeId, own: DriveReport) {
     let asked_at = host.instant();
-    if let Some(drives) = host.exchange_reports(node, own).await {
-        host.with_watch(|watch| watch.hear(node, drives, asked_at));
+    if let Some(report) = host.exchange_reports(node, own).await {
+        host.with_watch(|watch| watch.hear(node, report, asked_at));
     }
 }
 
@@ -96,7 +95,7 @@ pub async fn run_hand_over(host: impl DriveHost, core: CoreId, backlogs: Vec<Rc<
     let mut retries = BTreeMap::new();
     loop {
         host.sleep(ROUND_INTERVAL).await;
-        let mut outlook = host.with_watch(|watch| {
+        let outlook = host.with_watch(|watch| {
             watch.note_operation_ages(core, backlogs.iter().map(|backlog| ROUND_INTERVAL * backlog.look()));
             watch.outlook(host.instant())
         });
@@ -107,13 +106,9 @@ pub async fn run_hand_over(host: impl DriveHost, core: CoreId, backlogs: Vec<Rc<
             retries.clear();
         }
 
-        // A leader of an older release redirects consumers even to a node that stands back.
-        let is_heeded = host.metadata().level >= ClusterLevel::IDENTITIES;
-        let refuses_consumers = if is_heeded { outlook.own.stands_back } else { outlook.own.delay.hangs() };
-        outlook.refuses_consumers = refuses_consumers;
-
+        let stands_back = outlook.own.stands_back;
         let before = replicas.drives.replace(outlook);
-        if refuses_consumers && !before.refuses_consumers {
+        if stands_back && !before.own.stands_back {
             // A fetch session looks only at partitions that change, and none does on a hanging drive.
             for group in replicas.groups_where(|partition| !partition.leads()) {
                 replicas.with(group, |partition| partition.watchers.wake());
@@ -172,7 +167,6 @@ fn other_voters(host: &impl ReplicaHost, group: GroupId) -> Option<Vec<Voter>> {
             is_up: host.is_node_up(node),
             // Raft keeps the entries that are not applied in memory.
             is_eligible: image.may_lead(node) && is_in_sync && matched >= status.applied,
-            is_ahead: matched > status.persisted,
         });
     }
     Some(voters)

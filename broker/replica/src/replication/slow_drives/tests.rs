@@ -84,36 +84,33 @@ fn each_relapse_makes_the_probation_longer() {
 
 #[test]
 fn a_leader_hands_over_only_to_a_better_replica_that_can_be_elected() {
-    let peer = |sustained_ms, worst_ms| Some(PeerDrives::Reported(report(sustained_ms, worst_ms)));
+    let peer = |sustained_ms, worst_ms| Some(report(sustained_ms, worst_ms));
     let quick = peer(0, 5);
-    let on_probation = Some(PeerDrives::Reported(DriveReport { stands_back: true, ..report(0, 5) }));
-    let older = Some(PeerDrives::Unmeasured);
-    let hands_over = |own_ms, peers: &[Option<PeerDrives>], is_ahead| {
+    let on_probation = Some(DriveReport { stands_back: true, ..report(0, 5) });
+    let hands_over = |own_ms, peers: &[Option<DriveReport>]| {
         let mut outlook = Outlook { own: report(own_ms, own_ms), ..Outlook::default() };
         let mut voters = Vec::new();
         for (node, drives) in (1..).map(NodeId).zip(peers) {
             outlook.peers.extend(drives.map(|drives| (node, drives)));
-            voters.push(Voter { node, is_up: true, is_eligible: true, is_ahead });
+            voters.push(Voter { node, is_up: true, is_eligible: true });
         }
         outlook.heir(GroupId(1), &voters, &[]).is_some()
     };
 
-    assert!(hands_over(2000, &[quick, quick], false));
-    assert!(hands_over(2000, &[peer(300, 300); 2], false), "crawling is better than hanging");
-    assert!(!hands_over(100, &[quick, quick], true));
-    assert!(!hands_over(400, &[peer(0, 150); 2], true), "all are slow");
-    assert!(!hands_over(2000, &[peer(0, 700); 2], true), "the peers notice a common stall later");
-    assert!(!hands_over(2000, &[None, None], true), "unknown is not quick");
+    assert!(hands_over(2000, &[quick, quick]));
+    assert!(hands_over(2000, &[peer(300, 300); 2]), "crawling is better than hanging");
+    assert!(!hands_over(100, &[quick, quick]));
+    assert!(!hands_over(400, &[peer(0, 150); 2]), "all are slow");
+    assert!(!hands_over(2000, &[peer(0, 700); 2]), "the peers notice a common stall later");
+    assert!(!hands_over(2000, &[None, None]), "unknown is not quick");
 
-    assert!(!hands_over(2000, &[], false));
-    assert!(!hands_over(2000, &[quick], true), "the election needs this node's vote");
-    assert!(hands_over(300, &[quick], false));
-    assert!(!hands_over(9000, &[quick, peer(2000, 2000)], true), "a majority hangs");
+    assert!(!hands_over(2000, &[]));
+    assert!(!hands_over(2000, &[quick]), "the election needs this node's vote");
+    assert!(hands_over(300, &[quick]));
+    assert!(!hands_over(9000, &[quick, peer(2000, 2000)]), "a majority hangs");
 
-    assert!(!hands_over(300, &[on_probation; 2], false));
-    assert!(hands_over(3000, &[on_probation; 2], false));
-    assert!(hands_over(2000, &[older; 2], true));
-    assert!(!hands_over(2000, &[older; 2], false));
+    assert!(!hands_over(300, &[on_probation; 2]));
+    assert!(hands_over(3000, &[on_probation; 2]));
 }
 
 #[test]

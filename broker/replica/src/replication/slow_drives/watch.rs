@@ -27,30 +27,21 @@ const RELAPSE_TIME_MAX: Duration = Duration::from_secs(600);
 pub struct DriveReport {
     /// Of its slowest drive.
     pub delay: Delay,
-    /// The node asks to be given no leaderships.
+    /// The node asks to be given no leaderships, and its followers send their consumers to the leaders.
     pub stands_back: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum PeerDrives {
-    Reported(DriveReport),
-    /// The peer's release does not measure its drives.
-    Unmeasured,
 }
 
 /// The state at one moment, from which a core decides.
 #[derive(Clone, Default, Debug)]
 pub struct Outlook {
     pub own: DriveReport,
-    /// This core's followers send their consumers to the leaders.
-    pub refuses_consumers: bool,
     /// Only the peers with a current report.
-    pub(super) peers: BTreeMap<NodeId, PeerDrives>,
+    pub(super) peers: BTreeMap<NodeId, DriveReport>,
     pub(super) peers_standing_back: Vec<NodeId>,
 }
 
 struct Heard {
-    drives: PeerDrives,
+    report: DriveReport,
     at: Instant,
 }
 
@@ -109,15 +100,15 @@ impl DriveWatch {
     }
 
     /// Records a peer's state as of `at`.
-    pub(super) fn hear(&mut self, node: NodeId, drives: PeerDrives, at: Instant) {
+    pub(super) fn hear(&mut self, node: NodeId, report: DriveReport, at: Instant) {
         if self.peers.get(&node).is_none_or(|heard| heard.at <= at) {
-            self.peers.insert(node, Heard { drives, at });
+            self.peers.insert(node, Heard { report, at });
         }
     }
 
     /// Takes a peer's report, and returns this node's.
     pub fn answer(&mut self, node: NodeId, report: DriveReport, now: Instant) -> DriveReport {
-        self.hear(node, PeerDrives::Reported(report), now);
+        self.hear(node, report, now);
         self.report(now)
     }
 
@@ -145,9 +136,7 @@ impl DriveWatch {
         }
 
         for (node, heard) in &self.peers {
-            if let PeerDrives::Reported(report) = heard.drives
-                && (report.stands_back || report.delay.is_outpaced_by(own.delay))
-            {
+            if heard.report.stands_back || heard.report.delay.is_outpaced_by(own.delay) {
                 unfit.push(*node);
             }
         }
@@ -158,9 +147,9 @@ impl DriveWatch {
         let mut outlook = Outlook { own: self.report(now), ..Outlook::default() };
         for (node, heard) in &self.peers {
             if now <= heard.at + REPORT_AGE_MAX {
-                outlook.peers.insert(*node, heard.drives);
+                outlook.peers.insert(*node, heard.report);
             }
-            if matches!(heard.drives, PeerDrives::Reported(report) if report.stands_back) {
+            if heard.report.stands_back {
                 outlook.peers_standing_back.push(*node);
             }
         }
@@ -170,11 +159,7 @@ impl DriveWatch {
     /// Starts or extends the probation while a peer is better off.
     fn compare(&mut self, now: Instant) {
         let Outlook { own, peers, .. } = self.outlook(now);
-        let is_better = |peer: &PeerDrives| match peer {
-            PeerDrives::Reported(report) => own.delay.is_outpaced_by(report.delay),
-            PeerDrives::Unmeasured => false,
-        };
-        if !peers.values().any(is_better) {
+        if !peers.values().any(|peer| own.delay.is_outpaced_by(peer.delay)) {
             return;
         }
 

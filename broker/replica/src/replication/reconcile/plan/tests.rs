@@ -1,6 +1,6 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-use thalweg_model::metadata::{ClusterLevel, Generation};
+use thalweg_model::metadata::{Generation, KnownLevels};
 
 use super::*;
 
@@ -58,7 +58,7 @@ impl Node {
             logs: BTreeMap::new(),
             is_fenced: false,
         };
-        node.after([Command::RaiseLevel { level: ClusterLevel::INCARNATIONS }, register(1), register(2), register(3)]);
+        node.after([Command::RaiseLevel { level: KnownLevels::OURS.newest }, register(1), register(2), register(3)]);
         node
     }
 
