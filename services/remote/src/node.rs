@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use thalweg_messages::remote::{NodeRequest, NodeStatus, PartitionStatus, StoreReply, StoreRequest, StoreStatus};
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_raft_types::remote::{ObjectId, PageRef, RemoteSegment, SegmentList};
 use thalweg_replica::orders::remote::Standing;
 use thalweg_service::cluster::Cluster as _;
@@ -127,10 +126,7 @@ impl<S: Site> Shared<S> {
 
     /// Has the nodes check their partitions' objects soon. One that does not answer keeps to its interval.
     pub(crate) async fn request_audits(&self) {
-        let mut nodes = vec![self.site.node()];
-        if self.site.image().level > ClusterLevel::INCARNATIONS {
-            nodes = self.site.members().await.up.into_iter().collect();
-        }
+        let nodes = self.site.members().await.up;
         join_all(nodes.into_iter().map(|node| self.ask(node, NodeRequest::Audit))).await;
     }
 
@@ -194,7 +190,7 @@ impl<S: Site> Node<S> {
         let site = &self.shared.site;
         loop {
             self.reader.tidy();
-            if self.is_active() {
+            if site.settings().remote.is_enabled {
                 self.reconcile(site.members().await.controller == Some(site.node()));
                 if let Ok(led) = site.scan().await {
                     if self.shared.owner().is_ok() {
@@ -208,11 +204,6 @@ impl<S: Site> Node<S> {
             }
             site.sleep(SCAN_INTERVAL).await;
         }
-    }
-
-    fn is_active(&self) -> bool {
-        let site = &self.shared.site;
-        site.settings().remote.is_enabled && site.image().level >= ClusterLevel::INCARNATIONS
     }
 
     fn reconcile(&self, leads: bool) {
@@ -301,7 +292,7 @@ impl<S: Site> Node<S> {
             }
             NodeRequest::Lead(request) => {
                 let site = &self.shared.site;
-                self.reconcile(self.is_active() && site.members().await.controller == Some(site.node()));
+                self.reconcile(site.members().await.controller == Some(site.node()));
                 let lead = self.lead.borrow().as_ref().map(|(lead, _)| Rc::clone(lead));
                 lead.ok_or_else(|| Error::Unavailable("the controller's leader is changing".to_owned()))?
                     .answer(*request)

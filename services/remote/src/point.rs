@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::GroupOffsets;
 use thalweg_messages::remote::{CutSummary, TopicSummary};
-use thalweg_model::metadata::{ClusterLevel, ImageRecord, json};
+use thalweg_model::metadata::{ImageRecord, json};
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::remote::{Extent, ObjectId, SegmentList, Span};
 use thalweg_storage::object::{Keys, ObjectError};
@@ -22,21 +22,10 @@ use crate::surroundings::Surroundings;
 
 const MAGIC: &[u8; 8] = b"THALWEGP";
 
-/// The version of a file.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub(crate) enum Format {
-    /// Names every segment. Release 0.3.0 reads it.
-    #[default]
-    Flat = 1,
-    /// May name pages, and have stale partitions.
-    Paged = 2,
-}
-
-impl Format {
-    pub(crate) fn at(level: ClusterLevel) -> Self {
-        if level >= ClusterLevel::IDENTITIES { Self::Paged } else { Self::Flat }
-    }
-}
+/// The version of the files that are written.
+const VERSION: u16 = 2;
+/// Version 1 lacks pages, topics' ids and stale partitions. It is read like version 2.
+const VERSION_MIN: u16 = 1;
 
 /// Why a file does not open.
 #[derive(Debug, thiserror::Error)]
@@ -61,8 +50,6 @@ pub(crate) struct Digest(pub(crate) u64);
 /// All that a restore needs. A seed has the same form, with no open transactions and with this cluster's names.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub(crate) struct Point {
-    #[serde(skip)]
-    pub(crate) format: Format,
     pub(crate) cluster: String,
     pub(crate) taken_ms: i64,
     pub(crate) features: BTreeMap<String, i16>,
@@ -88,16 +75,16 @@ pub(crate) struct Point {
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedTopic {
     pub(crate) name: String,
-    /// Absent in [`Format::Flat`].
+    /// Absent in version 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) id: Option<Uuid>,
     /// The topic has `remote.log.copy.disable`, so it ends with its remote segments and not at the cut.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_partial: bool,
-    /// The topic has `thalweg.backup.enable=false`, so its partitions are no copies. Never set in [`Format::Flat`].
+    /// The topic has `thalweg.backup.enable=false`, so its partitions are no copies. Never set in version 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_left_out: bool,
-    /// A restore has made the topic. Never set in [`Format::Flat`].
+    /// A restore has made the topic. Never set in version 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_restored: bool,
     pub(crate) configs: BTreeMap<String, String>,
@@ -210,10 +197,6 @@ impl Point {
 
     /// The file's pieces: the sealed content, and its trailer. `salt` must be random.
     pub(crate) fn seal(&self, keys: &Keys, salt: ObjectId) -> Vec<Bytes> {
-        // The cluster's level may have risen during the uploads.
-        let has_pages = self.partitions().any(|partition| partition.segments.has_pages());
-        let format = if has_pages { Format::Paged } else { self.format };
-
         let cipher = keys.for_writing(salt);
         let (span, content) = cipher.seal(encode(self, self.partitions()), 0);
 
@@ -221,7 +204,7 @@ impl Point {
         span.put(&mut trailer);
         trailer.put_u32_le(cipher.fingerprint());
         salt.put(&mut trailer);
-        trailer.put_u16_le(format as u16);
+        trailer.put_u16_le(VERSION);
         trailer.put_slice(MAGIC);
         vec![content, trailer.into()]
     }
@@ -234,16 +217,14 @@ impl Point {
             Some((version, Span::take(trailer)?, trailer.try_get_u32_le().ok()?, ObjectId::take(trailer)?, rest))
         };
         let (version, span, key, salt, stored) = parts().ok_or(FileError::Truncated)?;
-        let format = match version {
-            1 => Format::Flat,
-            2 => Format::Paged,
-            _ => return Err(FileError::Newer(version)),
-        };
+        if !(VERSION_MIN..=VERSION).contains(&version) {
+            return Err(FileError::Newer(version));
+        }
 
         let content = keys.for_reading(salt, key).and_then(|cipher| cipher.open(span, stored))?;
 
         let mut data = &*content;
-        let mut point = Self { format, ..decode_head(&mut data)? };
+        let mut point: Self = decode_head(&mut data)?;
         decode_lists(&mut data, point.topics.iter_mut().flat_map(|topic| &mut topic.partitions))?;
         Ok(point)
     }
@@ -302,13 +283,24 @@ mod tests {
             r#"{"cluster":"east","taken_ms":5,"features":{},"records":[],"groups":{},"topics":[{"name":"orders","#,
             r#""configs":{},"replication_factor":3,"partitions":[{"start":1,"end":9,"epochs":[[2,1]],"open":[[7,3]]}]}]}"#
         );
-        assert!(file.get(4..).unwrap().starts_with(head.as_bytes()) && file.ends_with(b"\x01\0THALWEGP"));
+        assert!(file.get(4..).unwrap().starts_with(head.as_bytes()) && file.ends_with(b"\x02\0THALWEGP"));
         assert_eq!(file.len(), 4 + head.len() + 4 + RemoteSegment::LEN + 50);
     }
 
     #[test]
-    fn the_second_format_has_ids_stale_partitions_and_ties() {
-        let mut point = Point { format: Format::Paged, ..point() };
+    fn the_first_version_opens_and_an_unknown_one_does_not() {
+        // Without the later fields, the versions differ only in their number.
+        let file = point().seal(&Keys::default(), ObjectId::default()).concat();
+        let body = file.strip_suffix(b"\x02\0THALWEGP").unwrap();
+        let open = |version: u16| Point::open(&Keys::default(), &[body, &version.to_le_bytes(), MAGIC].concat());
+
+        assert_eq!(open(1).unwrap().digest(), point().digest());
+        assert!(matches!(open(3), Err(FileError::Newer(3))));
+    }
+
+    #[test]
+    fn the_second_version_has_ids_stale_partitions_and_ties() {
+        let mut point = point();
         point.ties.marks.insert(4, Mark { incarnation: 0, offset: 8 });
         let topic = point.topics.first_mut().unwrap();
         topic.id = Some(Uuid::from_u128(1));
@@ -322,7 +314,6 @@ mod tests {
         assert!(file.ends_with(b"\x02\0THALWEGP"));
 
         let opened = Point::open(&Keys::default(), &file).unwrap();
-        assert_eq!(opened.format, Format::Paged);
         assert_eq!(opened.stale_remarks(), ["orders-0 is stale by 1 s: why"]);
     }
 

@@ -58,7 +58,7 @@ pub enum RemoteChange {
     Tiering(bool),
     /// A restored partition has its whole list, and serves from this log start.
     Restored { log_start: KafkaOffset, epochs: Vec<(LeaderEpoch, KafkaOffset)> },
-    /// Like [`Self::Add`], with pages. It needs cluster level 6.
+    /// Like [`Self::Add`], with pages.
     Splice(SegmentList),
 }
 

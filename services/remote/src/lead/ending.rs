@@ -3,7 +3,6 @@
 use std::fmt;
 
 use futures::future::join_all;
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_service::cluster::Cluster as _;
 
 use crate::node::Shared;
@@ -25,8 +24,7 @@ impl Ending {
     pub(super) async fn of_cuts<S: Site>(shared: &Shared<S>) -> Self {
         let image = shared.site.image();
         let are_on = shared.site.settings().remote.cut_interval.is_some() || image.remote.cut_interval_ms().is_some();
-        // A node of 0.3.0 does not report that it wants cuts.
-        if are_on || image.level < ClusterLevel::IDENTITIES {
+        if are_on {
             return Self::NotDue;
         }
         Objection::find(shared).await.map_or(Self::Agreed, Self::Opposed)

@@ -39,7 +39,7 @@ use super::collect::Lineage;
 use super::{Lead, Turn, signs};
 use crate::bucket::{File, Kind};
 use crate::limits::{POLL_INTERVAL, RETRY_MIN, SCAN_INTERVAL};
-use crate::point::{Catalog, Format, Point};
+use crate::point::{Catalog, Point};
 use crate::surroundings::Surroundings;
 use crate::{Error, Result, Site};
 
@@ -83,9 +83,6 @@ impl<S: Site> Lead<S> {
         let remarks = point.stale_remarks();
         shared.tell("stale partitions", (!remarks.is_empty()).then(|| remarks.join("; ")));
         shared.cut_ms.set(Some(point.taken_ms));
-        if point.format == Format::Flat {
-            return Ok(());
-        }
 
         // A backup must not end the cuts that other nodes want.
         let own_interval_ms = shared.site.settings().remote.cut_interval.map(|interval| interval.as_millis() as u64);
@@ -129,11 +126,13 @@ impl<S: Site> Round<'_, S> {
     async fn run(&self) -> Result<Point> {
         let site = &*self.lead.shared.site;
         let lineage = Lineage::of(&site.image());
-        let surroundings = self.surroundings().await;
+        let surroundings = Some(self.surroundings().await);
 
         let draft = self.best_draft().await?;
         let point = if draft.troubles.is_empty() {
             carry::assemble(draft, None, RecentTies::default())
+        } else if PlantedBug::AllOrNothingCuts.is_planted() {
+            return Err(Error::Unavailable("a partition is in trouble".to_owned()));
         } else {
             let previous = self.previous().await?;
             let recent = moment::read_ties(site, &draft, previous).await;
@@ -143,12 +142,9 @@ impl<S: Site> Round<'_, S> {
     }
 
     /// Share groups are read before the ends, like other groups.
-    async fn surroundings(&self) -> Option<Surroundings> {
+    async fn surroundings(&self) -> Surroundings {
         let site = &*self.lead.shared.site;
         let image = site.image();
-        if Format::at(image.level) == Format::Flat {
-            return None;
-        }
 
         let mut earlier = None;
         // An unreadable cut must not prevent the next one.
@@ -164,7 +160,7 @@ impl<S: Site> Round<'_, S> {
         loop {
             let read = Surroundings::read(site, earlier).await;
             if !read.has_stale_share_groups || !is_patient || site.now() >= deadline {
-                return Some(read);
+                return read;
             }
             site.sleep(RETRY_MIN).await;
         }
@@ -244,10 +240,9 @@ impl<S: Site> Round<'_, S> {
     async fn attempt(&self, is_patient: bool) -> Result<Draft> {
         let site = &*self.lead.shared.site;
         let mut draft = moment::read(site).await?;
-        if draft.format == Format::Paged && !PlantedBug::MirrorsAtEnds.is_planted() {
+        if !PlantedBug::MirrorsAtEnds.is_planted() {
             mirrors::move_to_link_cuts(site, &mut draft).await;
         }
-        draft.check_troubles()?;
         if is_patient && self.waits_for_trouble(&draft).await? {
             return Ok(draft);
         }
@@ -258,7 +253,6 @@ impl<S: Site> Round<'_, S> {
             |node: &i32| self.lead.catalog_of(*node, round, NodeRequest::Save { round, ends: draft.ends(*node) });
         let catalogs = join_all(draft.nodes.iter().map(save)).await;
         draft.add_catalogs(catalogs)?;
-        draft.check_troubles()?;
         Ok(draft)
     }
 }

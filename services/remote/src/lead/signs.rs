@@ -4,7 +4,7 @@
 //! from another copy of the cluster, or from a time that this one has forgotten.
 
 use thalweg_messages::remote::Report;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, RemoteCommand};
+use thalweg_model::metadata::{ClusterImage, RemoteCommand};
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::io::PlantedBug;
 use uuid::Uuid;
@@ -129,9 +129,6 @@ pub(crate) async fn check_not_behind<S: Site>(shared: &Shared<S>, owner: u64) ->
 impl Signer {
     pub(super) async fn sign<S: Site>(&mut self, shared: &Shared<S>, owner: u64) -> Result<()> {
         let site = &shared.site;
-        if site.image().level < ClusterLevel::IDENTITIES {
-            return Ok(());
-        }
         shared.bucket.check_mark(owner).await?;
 
         // One stays, so the folder never lacks a sign.
@@ -174,9 +171,6 @@ impl<S: Site> Lead<S> {
             let remark = format!("the folder {folder} has no sign of life of another copy of this cluster");
             return Ok(Report { remarks: vec![remark], ..Report::default() });
         };
-        if shared.site.image().level < ClusterLevel::IDENTITIES {
-            return Err(Error::Invalid("a claim needs cluster level 6; finish the upgrade first".to_owned()));
-        }
 
         let mut round = 0;
         for kind in [Kind::Cuts, Kind::Backups] {

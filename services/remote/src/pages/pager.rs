@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_raft_types::remote::{Extent, PageRef, RemoteChange, SegmentList};
 use thalweg_raft_types::{GroupId, Limit};
 use thalweg_replica::orders::remote::{Done, Order, Standing};
@@ -60,10 +59,6 @@ impl<S: Site> Pager<S> {
     /// Starts a task for each of these partitions that has work and no task.
     pub(crate) fn start_due(self: &Rc<Self>, led: &[Standing]) {
         let site = &self.shared.site;
-        if site.image().level < ClusterLevel::IDENTITIES {
-            return;
-        }
-
         let mut due = BTreeSet::new();
         for leader in led.iter().filter(|leader| is_due(leader)) {
             due.insert(leader.group);

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_messages::link::Stage;
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
@@ -64,12 +63,12 @@ pub(super) fn note_scan<S: Site>(shared: &Rc<Shared<S>>, led: &[Standing]) {
 
 /// Has the partition's head written, unless it is current.
 pub(crate) fn note_change<S: Site>(shared: &Rc<Shared<S>>, leader: &Standing) {
-    let image = shared.site.image();
-    if !leader.may_have_sole_copies || image.level < ClusterLevel::IDENTITIES {
+    if !leader.may_have_sole_copies {
         return;
     }
     let Ok(owner) = shared.owner() else { return };
 
+    let image = shared.site.image();
     let heads = &shared.recoveries.heads;
     let partition = PartitionId { topic: Uuid::from_bytes(leader.topic_id), index: leader.partition };
     let version = Version {

@@ -113,7 +113,7 @@ async fn in_cut<'a, S: Site>(
 
     let is_same_topic = match (saved.id, partition.segments.last().and_then(|last| last.as_segment())) {
         (Some(id), _) => id == topic.id,
-        // A cut of cluster level 5 has no ids, but its objects do.
+        // A cut of version 1 has no ids, but its objects do.
         (None, Some(last)) => shared.bucket.index(last).await?.topic_id == *topic.id.as_bytes(),
         (None, None) => false,
     };

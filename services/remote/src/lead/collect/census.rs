@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use thalweg_messages::remote::NodeRequest;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, PartitionInfo, Topic};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
 use thalweg_raft_types::Incarnation;
 use thalweg_replica::orders::remote::may_be_uploaded;
@@ -19,11 +19,7 @@ use crate::point::Catalog;
 /// Also returns the releases of the nodes' journals. The partitions of a node that does not answer are unknown.
 pub(super) async fn take<S: Site>(lead: &Lead<S>, turn: Turn) -> (Census, Releases) {
     let image = lead.shared.site.image();
-    let request = if has_whole_lists(&image) {
-        NodeRequest::Census { round: turn.round }
-    } else {
-        NodeRequest::Save { round: turn.round, ends: Vec::new() }
-    };
+    let request = NodeRequest::Census { round: turn.round };
 
     let nodes = lead.shared.site.members().await.up;
     let answers = join_all(nodes.iter().map(|node| lead.catalog_of(*node, turn.round, request.clone()))).await;
@@ -39,10 +35,6 @@ pub(super) async fn take<S: Site>(lead: &Lead<S>, turn: Turn) -> (Census, Releas
 /// Whether the partition may have taken its list from a cut.
 pub(super) fn borrows(topic: &Topic, info: &PartitionInfo) -> bool {
     topic.origin.is_some() || info.recovery.incarnation != Incarnation::default()
-}
-
-fn has_whole_lists(image: &ClusterImage) -> bool {
-    image.level >= ClusterLevel::IDENTITIES
 }
 
 fn assemble(image: &ClusterImage, catalogs: Vec<Catalog>) -> Census {
@@ -65,7 +57,7 @@ fn assemble(image: &ClusterImage, catalogs: Vec<Catalog>) -> Census {
             let term = terms.current(info).filter(|term| *term >= info.recovery.term.0);
             if let Some(saved) = term.and_then(|term| led.remove(&(info.group.0, term))) {
                 counted.knowledge = Knowledge::Current;
-                counted.end = has_whole_lists(image).then_some(KafkaOffset(saved.end));
+                counted.end = KafkaOffset(saved.end);
                 counted.list = saved.segments;
             }
             census.partitions.insert(PartitionId { topic: topic.id, index: PartitionIndex(index) }, counted);

@@ -131,7 +131,7 @@ fn continues(later: &SavedTopic, earlier: &SavedTopic) -> bool {
     later.name == earlier.name && later.id == earlier.id && partitions.all(|(later, earlier)| later.end >= earlier.end)
 }
 
-/// A cut of level 5 has no ids, so its topic counts as the present one of that name.
+/// A cut of version 1 has no ids, so its topic counts as the present one of that name.
 pub(super) fn topic_id(saved: &SavedTopic, image: &ClusterImage) -> Uuid {
     saved.id.or_else(|| Some(image.topic(&saved.name)?.id)).unwrap_or_default()
 }

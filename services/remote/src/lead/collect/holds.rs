@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_raft_types::remote::ObjectId;
 use thalweg_service::cluster::Cluster as _;
 
@@ -45,7 +44,7 @@ pub(in crate::lead) async fn hold<S: Site>(shared: &Shared<S>, turn: Turn, point
 async fn write<S: Site>(shared: &Shared<S>, turn: Turn, source: u64, ids: Bytes) -> Result<bool> {
     let hold = File { label: folder_name(turn.owner), ..File::new(source, Kind::Holds, turn.round) };
     match shared.bucket.put(&hold, vec![ids.clone()]).await {
-        Err(Error::Denied(_)) if shared.site.image().level >= ClusterLevel::IDENTITIES => {
+        Err(Error::Denied(_)) => {
             let need = File { label: folder_name(source), ..File::new(turn.owner, Kind::Needs, turn.round) };
             shared.bucket.put(&need, vec![ids]).await.map(|()| false)
         }

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::io::PlantedBug;
 
@@ -76,10 +75,6 @@ impl Listings {
     }
 
     async fn save<S: Site>(&self, shared: &Shared<S>, turn: Turn) -> Result<()> {
-        if shared.site.image().level < ClusterLevel::IDENTITIES {
-            return Ok(());
-        }
-
         let earlier = shared.bucket.files(turn.owner, Kind::Unnamed).await?;
         if !self.unnamed.is_empty() {
             let file = File::new(turn.owner, Kind::Unnamed, turn.round);

@@ -46,8 +46,8 @@ pub(super) struct Counted {
     /// A restored or recovered partition may name objects of other partitions.
     pub(super) borrows: bool,
     pub(super) list: SegmentList,
-    /// `None` at cluster level 5, where leaders report only a part of their lists.
-    pub(super) end: Option<KafkaOffset>,
+    /// The end of the partition's log, unless the list is unknown.
+    pub(super) end: KafkaOffset,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -181,7 +181,10 @@ impl Census {
                     Names::dropped(&before.list, Some(&present.list))
                 }
                 Some(present) => {
-                    let knowledge = if before.end.is_some() { Knowledge::Remembered } else { Knowledge::Unknown };
+                    let knowledge = match before.knowledge {
+                        Knowledge::Current | Knowledge::Remembered => Knowledge::Remembered,
+                        Knowledge::Unknown => Knowledge::Unknown,
+                    };
                     *present = Counted { knowledge, ..before };
                     continue;
                 }
@@ -215,7 +218,7 @@ impl<'a> Judge<'a> {
             if present.knowledge != Knowledge::Current || self.unknown.contains(&release.partition) {
                 return Verdict::Waits;
             }
-            if present.end.is_some_and(|end| end < release.end) {
+            if present.end < release.end {
                 return Verdict::Void;
             }
         }
@@ -242,7 +245,7 @@ mod tests {
             next_offset: KafkaOffset(offset + 1),
             ..RemoteSegment::default()
         };
-        let end = Some(KafkaOffset(offsets.end));
+        let end = KafkaOffset(offsets.end);
         let list = offsets.map(segment).collect::<Vec<_>>().into();
         Counted { knowledge: Knowledge::Current, list, end, ..Counted::default() }
     }

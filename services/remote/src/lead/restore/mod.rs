@@ -28,7 +28,7 @@ use self::search::{Found, Search};
 pub(super) use self::wanted::{Scope, Wanted};
 use super::{Lead, Turn};
 use crate::bucket::{File, Kind};
-use crate::point::{Format, Point};
+use crate::point::Point;
 use crate::{Error, Result, Site};
 
 const READ_ONLY_SOURCE: &str = "the source is read-only, and the restored topics read their old records from it; \
@@ -120,7 +120,6 @@ impl<S: Site> Lead<S> {
             }
             shared.bucket.put_object(markers).await?;
         }
-        point.format = Format::at(site.image().level);
         shared.write_point(&File::new(turn.owner, Kind::Seeds, turn.round), &point).await?;
 
         // The old cluster's producers may still be running, with their ids.

@@ -28,7 +28,7 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
     let Some(surroundings) = &point.surroundings else {
         let unknown =
             "share groups' offsets, and the settings that topics inherited from their nodes, such as retention";
-        remarks.push(format!("left out, because the cut is from cluster level 5: {unknown}"));
+        remarks.push(format!("left out, because the cut is in the format of release 0.3.0: {unknown}"));
         return remarks;
     };
     let groups = surroundings.share_groups.keys().collect();

@@ -1,8 +1,6 @@
 //! Searches the store for the newest whole cut that fits a restore. It only reads.
 
 use thalweg_messages::remote::ListedCut;
-use thalweg_model::metadata::ClusterLevel;
-use thalweg_service::cluster::Cluster as _;
 use thalweg_storage::io::PlantedBug;
 use thalweg_text::time::format_ms;
 
@@ -97,9 +95,6 @@ impl<'a, S: Site> Search<'a, S> {
         let site = &self.lead.shared.site;
         let own_keys: Vec<_> = site.keys().fingerprints().collect();
         for saved in point.topics.iter().flat_map(|topic| &topic.partitions) {
-            if saved.segments.has_pages() && site.image().level < ClusterLevel::IDENTITIES {
-                return Err(Refusal::LacksLevel);
-            }
             let lacking = saved.segments.keys().into_iter().find(|key| !own_keys.contains(key));
             if let Some(key) = lacking
                 && !self.wanted.source.accepts_loss

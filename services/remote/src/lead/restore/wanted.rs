@@ -38,8 +38,6 @@ pub(super) enum Refusal {
     NothingWhole { flaw: String },
     #[error("the cut needs the key {0:08x}, which thalweg.remote.key.file lacks")]
     LacksKey(u32),
-    #[error("the cut needs cluster level 6; finish the upgrade of all nodes first")]
-    LacksLevel,
     #[error("that name is reserved for an internal topic; choose another with --as")]
     ReservedName,
 }
@@ -140,7 +138,7 @@ impl<'a> Namesakes<'a> {
         Self { name, found: Vec::new() }
     }
 
-    /// Takes the cuts newest first. Those of cluster level 5 have no ids.
+    /// Takes the cuts newest first. Those of version 1 have no ids.
     pub(super) fn note(&mut self, point: &Point) {
         let Some(topic) = point.topics.iter().find(|topic| topic.name == self.name) else { return };
         let Some(id) = topic.id else { return };

@@ -17,7 +17,7 @@ use thalweg_storage::io::PlantedBug;
 
 use super::draft::{Coverage, Draft};
 use super::mirrors;
-use crate::point::{Format, Point, SavedPartition, SavedTopic, Stale, Ties};
+use crate::point::{Point, SavedPartition, SavedTopic, Stale, Ties};
 
 /// The commits since the previous cut's marks.
 #[derive(Default)]
@@ -61,12 +61,11 @@ pub(super) fn assemble(draft: Draft, previous: Option<&Point>, recent: RecentTie
 
     let uploaded = draft.image.topics.values().filter(|topic| may_be_uploaded(topic));
     Point {
-        format: draft.format,
         taken_ms: draft.taken_ms,
         topics: uploaded.map(|topic| carry.topic(topic)).collect(),
         groups: carry.offsets(&positions),
         stale_offsets: carry.stale_offsets(),
-        ties: if draft.format == Format::Paged { carry.ties(&recent) } else { Ties::default() },
+        ties: carry.ties(&recent),
         ..metadata(&draft.image)
     }
 }
@@ -225,14 +224,13 @@ impl<'a> Carry<'a> {
 
     fn topic(&self, topic: &Topic) -> SavedTopic {
         let coverage = self.draft.topics.get(&*topic.name);
-        let is_paged = self.draft.format == Format::Paged;
         let partition = |group| if coverage.is_some() { self.partition(group) } else { SavedPartition::default() };
         SavedTopic {
             name: topic.name.to_string(),
-            id: is_paged.then_some(topic.id),
-            is_partial: is_paged && coverage == Some(&Coverage::Uploaded),
-            is_left_out: is_paged && coverage.is_none(),
-            is_restored: is_paged && topic.origin.is_some(),
+            id: Some(topic.id),
+            is_partial: coverage == Some(&Coverage::Uploaded),
+            is_left_out: coverage.is_none(),
+            is_restored: topic.origin.is_some(),
             configs: topic.configs.clone(),
             replication_factor: topic.partitions.first().map_or(1, |info| info.replication_factor()),
             partitions: topic.partitions.iter().map(|info| partition(info.group)).collect(),

@@ -12,7 +12,7 @@ use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_storage::io::PlantedBug;
 
-use crate::point::{Catalog, Format, SavedPartition, Stale, Ties};
+use crate::point::{Catalog, SavedPartition, Stale, Ties};
 use crate::{Error, Result};
 
 /// The records of a topic that a cut has.
@@ -71,7 +71,6 @@ pub(super) struct Wanted {
 #[derive(Default)]
 pub(super) struct Draft {
     pub(super) image: Arc<ClusterImage>,
-    pub(super) format: Format,
     pub(super) taken_ms: i64,
     /// The nodes that answer.
     pub(super) nodes: Vec<i32>,
@@ -116,17 +115,6 @@ impl Draft {
     pub(super) fn add_trouble(&mut self, group: GroupId, trouble: Trouble) {
         self.wanted.remove(&group);
         self.troubles.entry(group).or_insert(trouble);
-    }
-
-    /// Fails if a partition is in trouble, and the format cannot name it as stale.
-    pub(super) fn check_troubles(&self) -> Result<()> {
-        let may_be_stale = self.format == Format::Paged && !PlantedBug::AllOrNothingCuts.is_planted();
-        match self.troubles.first_key_value() {
-            Some((group, trouble)) if !may_be_stale => {
-                Err(Error::Unavailable(format!("{}: {trouble}", self.name_of(*group))))
-            }
-            _ => Ok(()),
-        }
     }
 
     pub(super) fn name_of(&self, group: GroupId) -> String {

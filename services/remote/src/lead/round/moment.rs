@@ -10,20 +10,15 @@ use thalweg_service::cut::{Rounds, ask, partitions};
 use super::carry::RecentTies;
 use super::draft::{Coverage, Draft, Trouble, Wanted};
 use crate::Result;
-use crate::point::{Format, Mark, Point};
+use crate::point::{Mark, Point};
 
 pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
     let image = cluster.image();
     let settings = cluster.settings();
     let covered =
         image.topics.values().filter_map(|topic| Some((topic.name.to_string(), Coverage::of(topic, &settings)?)));
-    let mut draft = Draft {
-        image: image.clone(),
-        format: Format::at(image.level),
-        taken_ms: cluster.date_ms(),
-        topics: covered.lean_collect(),
-        ..Draft::default()
-    };
+    let mut draft =
+        Draft { image: image.clone(), taken_ms: cluster.date_ms(), topics: covered.lean_collect(), ..Draft::default() };
 
     let topics = topics_with(&draft, None);
     let starts = Rounds::read_starts(cluster, &image, &topics).await;
@@ -32,8 +27,6 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
             draft.add_trouble(info.group, Trouble::NoLeader);
         }
     }
-    // A hold that cannot succeed would only delay transactions.
-    draft.check_troubles()?;
 
     draft.nodes = starts.nodes.clone();
     let mut rounds = Rounds::finish(cluster, &image, starts, &topics, Some(".*"), &|_| true).await?;

@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::carry::{RecentTies, assemble};
 use super::draft::{Coverage, Draft, Trouble, Wanted};
 use crate::Error;
-use crate::point::{Catalog, Format, Mark, Point, SavedPartition};
+use crate::point::{Catalog, Mark, Point, SavedPartition};
 
 const TOPICS: [&str; 4] = ["a", "b", "c", "input"];
 
@@ -39,7 +39,7 @@ fn group(topic: &str) -> GroupId {
 }
 
 fn draft(date: i64, offline: &[&str]) -> Draft {
-    let mut draft = Draft { image: Arc::new(image()), format: Format::Paged, taken_ms: date, ..Draft::default() };
+    let mut draft = Draft { image: Arc::new(image()), taken_ms: date, ..Draft::default() };
     for topic in TOPICS {
         draft.topics.insert(topic.to_owned(), Coverage::UpToCut);
         draft.saved.insert(group(topic), SavedPartition { end: date, ..SavedPartition::default() });
@@ -165,5 +165,4 @@ fn a_catalog_counts_only_with_the_start_and_the_term_of_the_cut() {
 
     assert!(draft.saved.keys().eq(&[GroupId(1)]));
     assert!(draft.troubles.values().eq(&[Trouble::Overtaken, Trouble::NoLeader, Trouble::Node("away".to_owned())]));
-    assert!(draft.check_troubles().is_err(), "the first format has no stale partitions");
 }
