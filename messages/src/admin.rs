@@ -133,27 +133,23 @@ pub struct NodeDuty {
     pub node: i32,
     pub state: NodeState,
     /// Its drives are full. It leads only partitions that no other node can lead.
-    #[serde(default)]
     pub is_full: bool,
     /// It was a controller voter before it lost its data, and has not regained its vote.
-    #[serde(default)]
     pub is_owed_vote: bool,
     /// The numbers of damaged replicas and of dead drives. Only for the node that answers.
-    #[serde(default)]
     pub damaged: u64,
-    #[serde(default)]
     pub dead_drives: u64,
     /// Partitions, as `topic-partition`, that a recovery left with fewer replicas than they had. Only for the node that
     /// answers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacking_replicas: Vec<String>,
-    /// Only for the node that answers. Releases before 0.3.0 omit it.
+    /// Only for the node that answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<Build>,
-    /// Only for the node that answers. Releases before 0.3.0 omit it.
+    /// Only for the node that answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<NodeEncryption>,
-    /// Only for the node that answers. Releases before 0.4.0 omit it.
+    /// Only for the node that answers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub concerns: Vec<Concern>,
 }
@@ -212,7 +208,7 @@ pub struct StoredPartition {
     pub end_offset: i64,
     /// The leader epoch of the last record.
     pub epoch: Option<i32>,
-    /// Whether a recovery takes these records. It does from cluster level 6 on.
+    /// Whether a recovery takes these records.
     pub is_recoverable: bool,
 }
 
@@ -222,9 +218,7 @@ pub struct LeftReplica {
     pub node: i32,
     pub epoch: Option<i32>,
     pub end_offset: Option<i64>,
-    /// Absent from the replies of releases below cluster level 5.
-    #[serde(default)]
-    pub state: Option<LeftState>,
+    pub state: LeftState,
 }
 
 /// The condition of a [`LeftReplica`].

@@ -93,13 +93,6 @@ pub struct Source {
     pub accepts_loss: bool,
 }
 
-impl Source {
-    /// Whether it has fields that nodes below cluster level 6 ignore.
-    pub const fn needs_level_6(&self) -> bool {
-        self.at_ms.is_some() || self.topic_id.is_some() || self.accepts_loss
-    }
-}
-
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeRequest {
@@ -185,12 +178,9 @@ pub struct NodeStatus {
     pub restored: usize,
     pub restoring: usize,
     /// The objects that nothing names. Only the controller's leader counts them.
-    #[serde(default)]
     pub unnamed_objects: u64,
-    #[serde(default)]
     pub unnamed_bytes: u64,
     /// The node's own settings ask for cuts.
-    #[serde(default)]
     pub wants_cuts: bool,
     pub cut_age_ms: Option<u64>,
     pub problems: Vec<String>,
@@ -204,7 +194,6 @@ pub struct PartitionStatus {
     pub remote_end: i64,
     pub local_bytes: u64,
     /// Of the records after `remote_end`.
-    #[serde(default)]
     pub waiting_bytes: u64,
     pub remote_bytes: u64,
 }

@@ -10,7 +10,7 @@ use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use thalweg_protocol::messages::describe_quorum_request::{PartitionData as AskedPartition, TopicData};
 use thalweg_protocol::messages::describe_quorum_response::PartitionData;
-use thalweg_protocol::messages::{ApiVersionsRequest, DescribeClusterRequest, DescribeQuorumRequest, TopicName};
+use thalweg_protocol::messages::{DescribeClusterRequest, DescribeQuorumRequest, TopicName};
 use thalweg_protocol::{Request as _, StrBytes};
 
 use crate::{Error, Result};
@@ -101,17 +101,10 @@ pub async fn states(brokers: &mut impl Brokers) -> Result<BTreeMap<i32, NodeStat
 pub async fn duty_of(brokers: &mut impl Brokers, node: i32) -> Option<NodeDuty> {
     let reply = brokers.call_admin(To::Node(node), &AdminRequest::Nodes).await;
     let Ok(Some(AdminReply::Nodes(nodes))) = reply else { return None };
-    let mut duty = nodes.into_iter().find(|duty| duty.node == node)?;
-    if duty.build.is_none() {
-        // Two releases do not report their build. The later one serves ApiVersions 5.
-        let is_later = brokers.version::<ApiVersionsRequest>(To::Node(node)).await.ok()? >= 5;
-        let (version, commit) = if is_later { ("0.2.0", "766b0a0") } else { ("0.1.0", "2f86bbd") };
-        duty.build = Some(Build { version: version.to_owned(), commit: commit.to_owned() });
-    }
-    Some(duty)
+    nodes.into_iter().find(|duty| duty.node == node)
 }
 
-/// The partitions that a node leads and that refuse records. Older releases report none.
+/// The partitions that a node leads and that refuse records.
 pub(crate) async fn refusing_of(brokers: &mut impl Brokers, node: i32) -> Vec<RefusingPartition> {
     match brokers.call_admin(To::Node(node), &AdminRequest::Refusing).await {
         Ok(Some(AdminReply::Refusing(partitions))) => partitions,

@@ -59,19 +59,8 @@ pub fn targets(global: &Global, cluster: &mut Cluster, wanted: &[i32]) -> Result
     Ok(targets.collect())
 }
 
-/// Like [`Cluster::admin`], for a request that older releases lack.
-pub fn call(node: &mut Cluster, request: &AdminRequest) -> Result<AdminReply, Failure> {
-    node.admin(request).map_err(|failure| {
-        if failure.to_string().contains("unknown variant") {
-            Failure::new("the node runs an older release, which lacks this request")
-        } else {
-            failure
-        }
-    })
-}
-
 pub fn ask(node: &mut Cluster, request: DiagnosticsRequest) -> Result<DiagnosticsReply, Failure> {
-    match call(node, &AdminRequest::Diagnostics(request))? {
+    match node.admin(&AdminRequest::Diagnostics(request))? {
         AdminReply::Diagnostics(reply) => Ok(reply),
         _ => Err(unexpected_response()),
     }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use clap::Args;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::audit::{ACTIONS, Cursor, Event, Filter, Page, Query, matches_action};
-use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 
 use crate::cli::Global;
@@ -178,11 +177,10 @@ impl Reader {
         let query = Query { filter: self.filter.clone(), from: self.cursors.get(&node).copied().unwrap_or_default() };
         match self.cluster.node(node)?.call_admin(&AdminRequest::Audit(Box::new(query)))? {
             Some(AdminReply::Audit(page)) => Ok(page),
-            // An older release reports an unknown request as invalid.
-            Some(AdminReply::Refused { code, message }) if code != ErrorCode::InvalidRequest.code() => {
+            Some(AdminReply::Refused { code, message }) => {
                 Err(Failure::refused("cannot read the audit log", code, Some(&message)))
             }
-            _ => Err(Failure::new("it has no audit log; it is an older release or not Thalweg")),
+            _ => Err(Failure::new("it has no audit log, because it is not a Thalweg broker")),
         }
     }
 

@@ -53,5 +53,5 @@ fn left_replica(node: i32, holding: Holding, current: Incarnation) -> LeftReplic
     let end = if let Holding::Log(end) = holding { Some(end) } else { None };
     // A peer's term may exceed the range of epochs.
     let epoch = end.map(|end| Term(end.term.min(i32::MAX as u64)).leader_epoch().0);
-    LeftReplica { node, epoch, end_offset: end.map(|end| end.offset), state: Some(state) }
+    LeftReplica { node, epoch, end_offset: end.map(|end| end.offset), state }
 }

@@ -54,8 +54,8 @@ pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Users> {
     Ok(users.lean_collect())
 }
 
-/// Whether all of a user's credentials have this password. `None` from Kafka and older releases, and without the right
-/// to alter the cluster.
+/// Whether all of a user's credentials have this password. `None` from Kafka, and without the right to alter
+/// the cluster.
 pub async fn has_password(brokers: &mut impl Brokers, user: &str, password: &str) -> Result<Option<bool>> {
     let Some(salts) = compare(brokers, user, Vec::new()).await? else { return Ok(None) };
     let stored_keys = salts.into_iter().filter_map(|known| {
@@ -73,9 +73,7 @@ async fn compare(
 ) -> Result<Option<Vec<ComparedCredential>>> {
     match nodes::call_admin(brokers, &AdminRequest::ComparePassword { user: user.to_owned(), stored_keys }).await {
         Ok(Some(AdminReply::ComparedPassword(compared))) => Ok(Some(compared)),
-        Ok(_) | Err(Error::Refused { code: ErrorCode::InvalidRequest | ErrorCode::ClusterAuthorizationFailed, .. }) => {
-            Ok(None)
-        }
+        Ok(_) | Err(Error::Refused { code: ErrorCode::ClusterAuthorizationFailed, .. }) => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -103,18 +103,17 @@ fn stored_of(cluster: &mut Cluster, leftovers: &[Leftover]) -> Result<Vec<Stored
 }
 
 fn is_all_lost(partition: &Leftover) -> bool {
-    partition.replicas.iter().all(|replica| replica.state == Some(LeftState::Missing))
+    partition.replicas.iter().all(|replica| replica.state == LeftState::Missing)
 }
 
 fn state_of(replica: &LeftReplica) -> &'static str {
     match replica.state {
-        Some(LeftState::Intact) => "intact",
-        Some(LeftState::Fenced) => "before a recovery",
-        Some(LeftState::Damaged) => "damaged",
-        Some(LeftState::OnDeadDrive) => "on a dead drive",
-        Some(LeftState::Missing) => "missing",
-        Some(LeftState::Down) => "down",
-        None => "-",
+        LeftState::Intact => "intact",
+        LeftState::Fenced => "before a recovery",
+        LeftState::Damaged => "damaged",
+        LeftState::OnDeadDrive => "on a dead drive",
+        LeftState::Missing => "missing",
+        LeftState::Down => "down",
     }
 }
 
@@ -125,7 +124,7 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
     let mut table = Table::new(["topic", "partition", "node", "epoch", "end offset", "replica"]);
     for one in &report.partitions {
         for replica in &one.replicas {
-            let absent = if replica.state == Some(LeftState::Missing) { "-" } else { "down" };
+            let absent = if replica.state == LeftState::Missing { "-" } else { "down" };
             let number = |value: Option<i64>| value.map_or_else(|| absent.to_owned(), |value| value.to_string());
             let (epoch, end) = (number(replica.epoch.map(i64::from)), number(replica.end_offset));
             let (partition, node) = (one.partition.to_string(), replica.node.to_string());

@@ -144,7 +144,7 @@ fn sample_metrics(node: &mut Cluster, duration: Duration, folder: &mut Folder) {
 }
 
 fn metrics(node: &mut Cluster) -> Result<String, Failure> {
-    match diagnostics::call(node, &AdminRequest::Metrics { prefixes: Vec::new(), detail: None })? {
+    match node.admin(&AdminRequest::Metrics { prefixes: Vec::new(), detail: None })? {
         AdminReply::Metrics(text) => Ok(format!("# Sampled at {}\n{text}", time::format_ms(time::now_ms()))),
         _ => Err(unexpected_response()),
     }

@@ -159,18 +159,10 @@ fn start(cluster: &mut Cluster, moves: Vec<Move>, rate: Option<u64>, no_wait: bo
     if no_wait { Ok(Report::new("moving", moves, rate)) } else { finish(cluster, moves, rate.is_some()) }
 }
 
-/// Below cluster level 5, the balancer does not know which placements were chosen by hand.
 pub(super) fn note_balancer(cluster: &mut Cluster) {
-    if !matches!(cluster.admin(&AdminRequest::Balance), Ok(AdminReply::Balance(report)) if report.enabled) {
-        return;
+    if matches!(cluster.admin(&AdminRequest::Balance), Ok(AdminReply::Balance(report)) if report.enabled) {
+        progress::note("note: the balancer leaves these partitions alone until `thalweg reassign release`");
     }
-    progress::note(match cluster.admin(&AdminRequest::Pinned) {
-        Ok(_) => "note: the balancer leaves these partitions alone until `thalweg reassign release`",
-        Err(_) => {
-            "note: the balancer may undo an uneven placement. To keep it: thalweg config set broker default \
-             thalweg.balance.enable=false"
-        }
-    });
 }
 
 fn finish(cluster: &mut Cluster, moves: Vec<Move>, clears_throttle: bool) -> Result<Report, Failure> {

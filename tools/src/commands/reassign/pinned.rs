@@ -18,7 +18,7 @@ struct Partitions {
 }
 
 fn fetch(cluster: &mut Cluster) -> Result<Partitions, Failure> {
-    match diagnostics::call(cluster, &AdminRequest::Pinned)? {
+    match cluster.admin(&AdminRequest::Pinned)? {
         AdminReply::Pinned(topics) => Ok(Partitions { topics }),
         _ => Err(diagnostics::unexpected_response()),
     }

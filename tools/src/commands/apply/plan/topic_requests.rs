@@ -140,7 +140,7 @@ pub(super) fn move_replicas(
         return Ok(());
     }
 
-    // Kafka and older releases pin nothing.
+    // Kafka pins nothing.
     let pinned_before = wait(nodes::call_admin(brokers, &AdminRequest::Pinned));
     wait(reassign::start(brokers, &moves)).map_err(topic.place.blame())?;
     let Ok(Some(AdminReply::Pinned(mut pinned))) = pinned_before else { return Ok(()) };
