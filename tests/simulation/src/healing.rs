@@ -3,8 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_cluster::controller::GROUP;
-use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo};
+use thalweg_model::metadata::PartitionInfo;
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft_types::{Limit, RaftIndex};
 
@@ -46,7 +45,6 @@ impl Run {
             (0..CLIENTS).try_for_each(|_| self.client())?;
             (0..TRANSACTORS * 2).try_for_each(|_| self.application())?;
         }
-        self.until("the cluster level is not raised", Self::upgrade)?;
         // The scrub comes later, because a reassignment must find and survive corruption by itself.
         self.until("a reassignment does not finish", |run| {
             let image = run.model.image();
@@ -112,15 +110,6 @@ impl Run {
 
     pub(super) fn until_healthy(&mut self, failure: &str) -> Verdict {
         self.until(failure, |run| Ok(run.is_healthy()))
-    }
-
-    pub(super) fn upgrade(&mut self) -> Result<bool, String> {
-        let level = ClusterLevel::IDENTITIES;
-        let is_raised = self.model.image().level >= level;
-        if let Some(leader) = self.leader(GROUP).filter(|_| !is_raised) {
-            leader.tell_controller(vec![Command::RaiseLevel { level }]);
-        }
-        Ok(is_raised)
     }
 
     /// Every partition must take a write, and all replicas must then serve the same records.

@@ -22,6 +22,7 @@ use thalweg_storage::log::LogDescriptor;
 use super::faults::Fault;
 use super::model::Observation;
 use super::network::{Answer, Question};
+use super::operator::is_founded;
 use super::process::{Node, SimCore};
 use super::run::{FOUNDERS, Run};
 use super::seen::Count;
@@ -219,7 +220,10 @@ fn a_command_may_come_right_behind_a_change_of_members() {
 fn a_recovery_begins_only_from_a_durable_log() {
     let mut run = Run::new(1, Fault::None);
     run.await_controller();
-    run.until("the cluster level is not raised", Run::upgrade).unwrap();
+    run.until("the cluster is not founded", |run| {
+        if is_founded(&run.model.image()) { Ok(true) } else { run.operate().map(|()| false) }
+    })
+    .unwrap();
     for at in 1..run.machines.len() {
         run.machines[at].is_away = true;
         run.end_process(at, false).unwrap();

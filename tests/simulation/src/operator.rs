@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_coordinator::share::STATE_TOPIC as SHARE_TOPIC;
 use thalweg_coordinator::transaction::STATE_TOPIC;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Topic};
+use thalweg_model::metadata::{ClusterImage, Command, KnownLevels, Topic};
 use thalweg_storage::io::sim::SimRandom;
 use uuid::Uuid;
 
@@ -74,6 +74,11 @@ pub(super) fn tiered() -> [(String, String); 2] {
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
+/// Whether the cluster has its level. The operator sets it before any topic exists, as a broker's founders do.
+pub(super) fn is_founded(image: &ClusterImage) -> bool {
+    image.level == KnownLevels::OURS.newest
+}
+
 #[derive(Default)]
 pub(super) struct Operator {
     made: u128,
@@ -83,11 +88,8 @@ pub(super) struct Operator {
 impl Operator {
     /// The next command for the controller.
     pub(super) fn next(&mut self, image: &ClusterImage, hazards: Hazards, random: &mut SimRandom) -> Option<Command> {
-        if image.level < hazards.first_level {
-            return Some(Command::RaiseLevel { level: hazards.first_level });
-        }
-        if image.level < ClusterLevel::IDENTITIES && random.one_in(30) {
-            return Some(Command::RaiseLevel { level: ClusterLevel::IDENTITIES });
+        if !is_founded(image) {
+            return Some(Command::RaiseLevel { level: KnownLevels::OURS.newest });
         }
         let replicas_min = if hazards.loses_disks { 3 } else { 1 };
         let nodes: Vec<i32> = image.brokers.keys().copied().collect();
@@ -99,7 +101,7 @@ impl Operator {
         }
         let count = image.topics.values().filter(|topic| is_unlinked(topic)).count();
         if count < 2 || count < TOPICS_MAX && random.one_in(6) {
-            return Some(self.create(image, replicas(&nodes, replicas_min, random), hazards, random));
+            return Some(self.create(replicas(&nodes, replicas_min, random), hazards, random));
         }
         let topic = image.topics.values().nth(usize::try_from(random.below(image.topics.len() as u64)).unwrap())?;
         if topic.internal && hazards.loses_controller {
@@ -138,20 +140,12 @@ impl Operator {
         }
     }
 
-    pub(super) fn create(
-        &mut self,
-        image: &ClusterImage,
-        replicas: Vec<i32>,
-        hazards: Hazards,
-        random: &mut SimRandom,
-    ) -> Command {
+    pub(super) fn create(&mut self, replicas: Vec<i32>, hazards: Hazards, random: &mut SimRandom) -> Command {
         self.made += 1;
-        // Below level 5 a snapshot has no producers, so a log must keep its first records.
         let cleanups = [Cleanup::Never, Cleanup::Compaction, Cleanup::OnRequest, Cleanup::Retention];
-        let choices = if image.level < ClusterLevel::INCARNATIONS { 2 } else { 4 };
         // Direct appends need segments of several blocks.
         let segment_bytes = if random.one_in(2) { 1000 } else { 30_000 };
-        let cleanup = cleanups[usize::try_from(random.below(choices)).unwrap()].within(self.features);
+        let cleanup = cleanups[usize::try_from(random.below(cleanups.len() as u64)).unwrap()].within(self.features);
         let mut configs = cleanup.configs(segment_bytes);
         if self.features.has(Feature::Tiering) && cleanup != Cleanup::Compaction && random.one_in(2) {
             configs.extend(tiered());

@@ -3,7 +3,6 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::BatchView;
 use thalweg_raft_types::GroupId;
@@ -61,8 +60,6 @@ impl SimCore {
     pub(super) fn delete_records(&self, group: GroupId, offset: KafkaOffset) {
         let (core, Some(history)) = (self.clone(), self.history(group)) else { return };
         self.observe(Observation::Deleting(history, offset.0));
-        // Below this level, a deletion does not survive the loss of the leader.
-        let is_replicated = self.settled.borrow().level >= ClusterLevel::INCARNATIONS;
         self.spawn(async move {
             log_start::yield_to_cut(&core, Duration::MAX).await;
             let start = match core.birth.fault {
@@ -73,10 +70,9 @@ impl SimCore {
                     .await
                     .and_then(Result::ok),
             };
-            start
-                .filter(|_| is_replicated)
-                .into_iter()
-                .for_each(|start| core.observe(Observation::Deleted(history, start.0)));
+            if let Some(start) = start {
+                core.observe(Observation::Deleted(history, start.0));
+            }
         });
     }
 }

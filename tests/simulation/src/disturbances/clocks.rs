@@ -23,7 +23,7 @@ use crate::draw::Feature;
 use crate::draw::choices::Choose as _;
 use crate::faults::Fault;
 use crate::model::Verdict;
-use crate::operator::{Cleanup, tiered};
+use crate::operator::{Cleanup, is_founded, tiered};
 use crate::run::{HOSTS, Run, current_history};
 
 /// Separates this file's draws from the run's.
@@ -145,7 +145,7 @@ impl WrongClocks {
         let replicas: Vec<i32> = image.brokers.keys().copied().take(3).collect();
         if let Some(controller) = run.leader(GROUP)
             && replicas.len() == 3
-            && image.level >= run.hazards.first_level
+            && is_founded(&image)
         {
             let mut configs = Cleanup::Never.configs(1000);
             configs.insert("retention.ms".to_owned(), WEEK_MS.to_string());

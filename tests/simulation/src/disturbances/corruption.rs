@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use futures::executor::block_on;
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_raft_types::GroupId;
@@ -27,7 +26,7 @@ const CRC_COVERS_FROM: usize = 21;
 pub(crate) struct Corruption {
     /// The base offsets of the batches that were corrupted on some replica.
     batches: BTreeSet<(GroupId, i64)>,
-    /// The only host with corruption, for compacted logs and below level 5. Both are repaired in larger pieces.
+    /// The only host with corruption, for compacted logs. They are repaired in larger pieces.
     hosts: BTreeMap<GroupId, NodeId>,
 }
 
@@ -36,17 +35,16 @@ impl Run {
     pub(crate) fn corrupt(&mut self, at: usize) -> Verdict {
         let Some((core, group)) = self.any_replica(at).filter(|_| self.hazards.corrupts) else { return Ok(()) };
         let Some(end) = self.committed_everywhere(group) else { return Ok(()) };
-        let has_checksums = self.hazards.first_level >= ClusterLevel::INCARNATIONS;
         let is_compacted = self.model.cleanup(group) == Cleanup::Compaction;
         let node = core.birth.node;
-        if (is_compacted || !has_checksums) && *self.corruption.hosts.entry(group).or_insert(node) != node {
+        if is_compacted && *self.corruption.hosts.entry(group).or_insert(node) != node {
             return Ok(());
         }
         let (history, dir) = core
             .replicas
             .with(group, |it| (History::of(&it.log.borrow()), it.log.borrow().descriptor().dir.clone()))
             .unwrap();
-        let in_segment = !has_checksums || self.random.one_in(2);
+        let in_segment = self.random.one_in(2);
         if in_segment && !self.confirm_direct_appends(at, &core) {
             return Ok(());
         }
@@ -64,11 +62,12 @@ impl Run {
             });
             let Some((header, batch)) = self.any(&batches) else { return Ok(()) };
             self.corruption.batches.insert((group, header.base_offset.0));
-            bytes = match has_checksums {
-                true if self.random.one_in(2) => batch.start..batch.start + CRC_COVERS_FROM,
-                true if self.random.one_in(2) => batch.start..batch.start + BatchHeader::LEN,
-                true => batch,
-                false => batch.start + CRC_COVERS_FROM..batch.end,
+            bytes = if self.random.one_in(2) {
+                batch.start..batch.start + CRC_COVERS_FROM
+            } else if self.random.one_in(2) {
+                batch.start..batch.start + BatchHeader::LEN
+            } else {
+                batch
             };
         }
         self.model.seen.note(if in_segment { Count::CorruptBatches } else { Count::CorruptIndexes });

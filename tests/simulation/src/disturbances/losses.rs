@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use thalweg_cluster::controller::{self, GROUP};
-use thalweg_model::metadata::{ClusterLevel, Command, PartitionInfo};
+use thalweg_model::metadata::{Command, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use thalweg_raft_types::GroupId;
@@ -13,7 +13,7 @@ use thalweg_replica::replication::recovery::{self, Refusal};
 use crate::links::READ_TOPIC_ID;
 use crate::machine::Machine;
 use crate::model::Verdict;
-use crate::operator::INTERNAL;
+use crate::operator::{INTERNAL, is_founded};
 use crate::process::Process;
 use crate::run::{FOUNDERS, HOSTS, Run, user_groups};
 use crate::seen::Count;
@@ -56,14 +56,9 @@ impl Run {
         let wiped =
             self.machines.iter().find(is_wiped).map(|machine| machine.node).filter(|node| leader.is_node_down(*node));
         // A dead drive would destroy the only copy.
-        if let Some(node) = wiped.filter(|_| !self.hazards.loses_drives && image.level >= ClusterLevel::INCARNATIONS) {
+        if let Some(node) = wiped.filter(|_| !self.hazards.loses_drives && is_founded(&image)) {
             self.model.seen.note(Count::TopicsOnWipedHosts);
-            drop(leader.propose_commands(&[self.operator.create(
-                &image,
-                vec![node.0],
-                self.hazards,
-                &mut self.random,
-            )]));
+            drop(leader.propose_commands(&[self.operator.create(vec![node.0], self.hazards, &mut self.random)]));
         }
         Ok(())
     }

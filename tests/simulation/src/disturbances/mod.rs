@@ -11,7 +11,6 @@ pub(super) mod slow_drives;
 mod snapshots;
 mod split;
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_replica::partition::Partition;
 use thalweg_storage::StorageError;
 use thalweg_storage::io::sim::SimRandom;
@@ -41,26 +40,18 @@ pub(super) struct Hazards {
     pub(super) loses_majorities: bool,
     /// The metadata is recovered too.
     pub(super) loses_controller: bool,
-    /// The cluster starts at this level, and is upgraded during the run.
-    pub(super) first_level: ClusterLevel,
 }
 
 impl Hazards {
     pub(super) fn choose(random: &mut SimRandom) -> Self {
         let (loses_majorities, corrupts) = (random.one_in(3), !random.one_in(3));
-        let first_level = match random.below(5) {
-            0 if !loses_majorities => ClusterLevel::FULL_NODES,
-            1 => ClusterLevel::INCARNATIONS,
-            _ => ClusterLevel::IDENTITIES,
-        };
+        let spares_controller = random.one_in(5);
         Self {
             loses_disks: !loses_majorities,
             loses_drives: !loses_majorities && !corrupts,
             corrupts: !loses_majorities && corrupts,
             loses_majorities,
-            // Below that level, two lines of the metadata can start the same incarnation.
-            loses_controller: loses_majorities && random.one_in(2) && first_level >= ClusterLevel::IDENTITIES,
-            first_level,
+            loses_controller: loses_majorities && random.one_in(2) && !spares_controller,
         }
     }
 }

@@ -11,7 +11,7 @@ use thalweg_model::CoreId;
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_replica::replication::ReplicaHost as _;
-use thalweg_replica::replication::slow_drives::{self, DriveHost, DriveReport, DriveWatch, PeerDrives};
+use thalweg_replica::replication::slow_drives::{self, DriveHost, DriveReport, DriveWatch};
 use thalweg_storage::io::Backlog;
 use thalweg_storage::io::sim::{Access, Brake, SimRandom, Slowness};
 
@@ -118,12 +118,12 @@ impl DriveHost for SimCore {
         self.others().into_iter().filter(|node| self.is_node_up(*node)).collect()
     }
 
-    async fn exchange_reports(&self, node: NodeId, own: DriveReport) -> Option<PeerDrives> {
+    async fn exchange_reports(&self, node: NodeId, own: DriveReport) -> Option<DriveReport> {
         if self.birth.fault == Fault::UncomparedDrives {
-            return Some(PeerDrives::Reported(DriveReport::default()));
+            return Some(DriveReport::default());
         }
         let Answer::Drives(report) = self.ask_peer(node, Question::Drives(own)).await? else { return None };
-        Some(PeerDrives::Reported(report))
+        Some(report)
     }
 
     fn peer_recovered(&self) {}

@@ -2,7 +2,7 @@
 //! from it. The lost hosts then return among the usual faults.
 
 use thalweg_cluster::controller::GROUP;
-use thalweg_model::metadata::{ClusterLevel, Command};
+use thalweg_model::metadata::Command;
 use thalweg_protocol::NodeId;
 use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_storage::io::sim::SimRandom;
@@ -39,7 +39,6 @@ impl Run {
         if !is_drawn && !fault.needs_two_lines() {
             return Ok(());
         }
-        assert!(self.hazards.first_level >= ClusterLevel::IDENTITIES);
 
         self.is_calm = true;
         let kept = self.await_stage("the cluster has no topics", Self::leader_with_topics)?;
@@ -143,7 +142,7 @@ impl Run {
         let replicas: Vec<i32> = side.iter().chain(random.try_pick(&others)).map(|node| node.0).collect();
 
         let command = match change {
-            Change::CreateTopic => self.operator.create(&image, replicas, self.hazards, random),
+            Change::CreateTopic => self.operator.create(replicas, self.hazards, random),
             Change::DeleteTopic => Command::DeleteTopic { id: topic.id },
             Change::AddPartition => {
                 Command::AddPartitions { id: topic.id, existing: topic.partitions.len(), assignments: vec![replicas] }

@@ -1,6 +1,5 @@
 //! The situation in which each planted bug shows. A run with the bug forces it, so that no seed has to be lucky.
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_storage::io::PlantedBug;
 
 use super::openings::{self, Opening};
@@ -57,14 +56,6 @@ impl Needs {
     }
 }
 
-fn has_incarnations(hazards: &Hazards) -> bool {
-    hazards.first_level >= ClusterLevel::INCARNATIONS
-}
-
-fn corrupts_any_byte(hazards: &Hazards) -> bool {
-    hazards.corrupts && has_incarnations(hazards)
-}
-
 impl Fault {
     pub(crate) fn needs_two_lines(self) -> bool {
         matches!(
@@ -99,14 +90,14 @@ impl Fault {
                 usual.hazards(|hazards| !hazards.loses_majorities)
             }
             Self::BelievedSyncs => usual.every(100, Run::fail_sync),
-            Self::DiscardedLogs => usual.hazards(corrupts_any_byte).without(Feature::Caching).every(20, Run::corrupt),
+            Self::DiscardedLogs => {
+                usual.hazards(|hazards| hazards.corrupts).without(Feature::Caching).every(20, Run::corrupt)
+            }
             Self::IgnoredIncarnations | Self::UnrestoredReplicas => {
                 usual.hazards(|hazards| hazards.loses_majorities && !hazards.loses_controller)
             }
             _ if self.needs_two_lines() => usual.hazards(|hazards| hazards.loses_controller),
-            Self::LocalDeletes => {
-                usual.hazards(has_incarnations).without(Feature::Compaction).every(50, |run, _| run.delete_records())
-            }
+            Self::LocalDeletes => usual.without(Feature::Compaction).every(50, |run, _| run.delete_records()),
             _ => usual,
         }
     }

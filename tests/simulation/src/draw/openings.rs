@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use thalweg_cluster::controller::GROUP;
-use thalweg_model::metadata::{ClusterLevel, Command};
+use thalweg_model::metadata::Command;
 use thalweg_raft_types::{GroupId, Limit};
 use thalweg_replica::replication::repair;
 use uuid::Uuid;
@@ -45,7 +45,6 @@ pub(super) fn run(draw: &Draw, opening: Opening) -> Verdict {
         corrupts: false,
         loses_majorities: false,
         loses_controller: false,
-        first_level: ClusterLevel::IDENTITIES,
     };
 
     run.end_faults();

@@ -180,8 +180,6 @@ impl Sites {
             if !self.has_stopped_at_fork(site) {
                 return Ok(());
             }
-            // `link follow` needs cluster level 6.
-            self.upgrade(site)?;
             let has_no_stop = |image: &ClusterImage| image.mirrors(LINK).all(|(_, it)| it.partitions[0].stop.is_none());
             self.request(site, &LinkRequest::Follow(following()), has_no_stop)?;
             self.runs[site].model.seen.note(Count::Repairs);

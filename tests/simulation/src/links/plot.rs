@@ -189,8 +189,6 @@ impl Sites {
 
     fn back_up_and_restore(&mut self, site: usize) -> Result<Backup, String> {
         if site == WEST {
-            // Below level 6, a cut takes mirrors at their ends.
-            self.upgrade(WEST)?;
             self.until("the mirrors are not created", |sites| sites.is_in(WEST, Stage::Following))?;
         }
         let backup = self.back_up(site)?;

@@ -23,7 +23,7 @@ pub(super) struct Backup {
     pub(super) site: usize,
     /// The names under which the topics are restored.
     pub(super) names: [&'static str; 2],
-    /// A cut has share groups from level 6 on. Those of mirrors are not checked.
+    /// The share groups of mirrors are not checked.
     pub(super) has_share_group: bool,
     /// The ends of the topics in it.
     pub(super) ends: [i64; 2],
@@ -180,7 +180,7 @@ impl Sites {
     }
 
     pub(super) fn back_up(&mut self, site: usize) -> Result<Backup, String> {
-        let has_share_group = site == EAST && self.is_upgraded(site);
+        let has_share_group = site == EAST;
         self.run_job(site, &Job::CreateBackup { name: BACKUP.to_owned() }, Self::has_backup)?;
 
         let source = Source { cluster: None, backup: Some(BACKUP.to_owned()), ..Source::default() };
@@ -211,10 +211,6 @@ impl Sites {
         topic: &str,
         name: &str,
     ) -> Result<Option<Report>, String> {
-        // Pages need the level of their source.
-        if self.is_upgraded(1 - site) {
-            self.upgrade(site)?;
-        }
         let job =
             Job::RestoreTopic { source: source.clone(), topic: topic.to_owned(), name: name.to_owned(), is_dry: false };
         self.run_job(site, &job, |sites| {

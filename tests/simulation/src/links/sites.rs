@@ -6,7 +6,7 @@ use std::rc::Rc;
 use futures::FutureExt as _;
 use thalweg_link::{Result, answer};
 use thalweg_messages::link::LinkRequest;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
+use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_service::cluster::Cluster as _;
 
 use super::operator::Watch;
@@ -108,8 +108,7 @@ impl Sites {
                 Twist::LostMajorities => hazards.loses_majorities || site != EAST,
                 _ => !hazards.loses_majorities,
             };
-            // Links and the store need that level.
-            while !suits(run.hazards) || run.hazards.first_level < ClusterLevel::INCARNATIONS {
+            while !suits(run.hazards) {
                 run.hazards = Hazards::choose(&mut run.random);
             }
             run.next_producer = run.next_producer.max(PRODUCERS_PER_SITE * site as i64);
@@ -200,14 +199,6 @@ impl Sites {
         self.active = active;
         self.is_sheltered = was_sheltered;
         outcome
-    }
-
-    pub(super) fn is_upgraded(&self, site: usize) -> bool {
-        self.runs[site].model.image().level >= ClusterLevel::IDENTITIES
-    }
-
-    pub(super) fn upgrade(&mut self, site: usize) -> Verdict {
-        self.until("the cluster level is not raised", |sites| sites.runs[site].upgrade() == Ok(true))
     }
 
     /// Up to so many steps with all faults, at each site.

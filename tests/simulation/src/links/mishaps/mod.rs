@@ -8,7 +8,6 @@ mod steps;
 
 use std::time::Duration;
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_storage::io::PlantedBug;
 use thalweg_storage::io::sim::SimRandom;
 
@@ -23,14 +22,13 @@ use crate::model::Verdict;
 const SEEDS_PER_MISHAP: u64 = 20;
 const FIRST_SEED: u64 = 13;
 
-/// The mishap's damage is the only one, and the store's rules need this level.
+/// The mishap's damage is the only one.
 const HAZARDS: Hazards = Hazards {
     loses_disks: true,
     loses_drives: false,
     corrupts: false,
     loses_majorities: false,
     loses_controller: false,
-    first_level: ClusterLevel::IDENTITIES,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

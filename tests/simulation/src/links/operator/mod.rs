@@ -72,7 +72,6 @@ fn expression() -> String {
 
 pub(super) fn play(sites: &mut Sites) -> Verdict {
     sites.create_topics()?;
-    (0..SITES_MAX).try_for_each(|site| sites.upgrade(site))?;
     sites.watch = Some(Watch::default());
     world::start(sites)?;
 
