@@ -6,11 +6,6 @@ mod letters;
 mod readers;
 
 #[test]
-fn dead_letters_wait_for_an_upgrade_of_all_nodes() {
-    letters::wait_for_an_upgrade();
-}
-
-#[test]
 fn dead_letters_outlast_a_late_acceptance() {
     letters::outlast_a_late_acceptance();
 }

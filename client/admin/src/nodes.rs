@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata::known;
 use thalweg_client::{Brokers, To, check, check_with_message};
-use thalweg_messages::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeState, RefusingPartition};
+use thalweg_messages::admin::{AdminReply, AdminRequest, NodeDuty, NodeState, RefusingPartition};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;

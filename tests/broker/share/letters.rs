@@ -48,40 +48,6 @@ pub(crate) fn violations(bootstrap: &str, history: &History, delivery_count_max:
     }
 }
 
-/// Before level 4 there may be nodes that would give out again what waits for its letter.
-pub(crate) fn wait_for_an_upgrade() {
-    const LEVELS: &str = "THALWEG_TEST_LEVELS";
-    let mut broker = Broker::start(Options::default().env(LEVELS, "1-3"));
-    let bootstrap = broker.bootstrap().to_owned();
-    let topic = create_topic(&bootstrap, "upgraded", 1);
-    create_group(&bootstrap, "upgraded", "upgraded");
-    begin(&bootstrap, "upgraded");
-    assert_eq!(produce(&mut Client::connect(&bootstrap), "upgraded", 0, 2), Some(0));
-    let reject = |id, offset| {
-        let mut member = Member::connect(&bootstrap, "upgraded", id, (topic, 1)).unwrap();
-        let given: Vec<i64> = member.fetch(1, 10_000, &[]).unwrap().delivered.iter().map(|it| it.offset).collect();
-        assert_eq!(given, [offset]);
-        let said = member.acknowledge(&[Ack { partition: 0, first: offset, last: offset, types: vec![Ack::REJECT] }]);
-        assert_eq!(said.unwrap()[&0], 0);
-    };
-    reject(2, 0);
-    broker.stop();
-    broker.options_mut().env.retain(|(key, _)| key != LEVELS);
-    broker.restart();
-    let deadline = Instant::now() + PATIENCE;
-    while !broker.log().contains("the cluster is at level 6") {
-        assert!(Instant::now() < deadline, "{}", broker.log_tail());
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    reject(3, 1);
-    while read(&bootstrap).is_empty() {
-        assert!(Instant::now() < deadline, "no letter came");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    assert_eq!(read(&bootstrap), BTreeSet::from([(0, 1)]));
-    broker.stop();
-}
-
 /// As in Kafka, an acknowledgement of a record before the group's start offset succeeds, and changes nothing.
 pub(crate) fn outlast_a_late_acceptance() {
     let options = Options::default()

@@ -34,8 +34,6 @@ impl Offset {
 pub enum Answer {
     /// Its host's clock, uncorrected.
     Date(TimestampMs),
-    /// Its release cannot tell its date.
-    OlderRelease,
     Silent,
 }
 
@@ -53,7 +51,6 @@ pub(super) struct Verdict {
 #[derive(Clone, Copy)]
 enum Peer {
     Unheard { since: MonotonicMs },
-    OlderRelease,
     Heard(Reading),
 }
 
@@ -70,15 +67,12 @@ struct Reading {
 pub struct Comparison {
     peers: BTreeMap<NodeId, Peer>,
     last_majority: Option<Offset>,
-    /// The host's clock, as last read before a recent step.
-    settled: Option<(Offset, MonotonicMs)>,
 }
 
 impl Comparison {
     /// `answers` has one entry for each other node of the cluster.
     pub(super) fn decide(&mut self, now: MonotonicMs, host_date: TimestampMs, answers: &[(NodeId, Answer)]) -> Verdict {
         let own = Offset::of(host_date, now);
-        let settled = self.settle(own, now);
         self.note_answers(answers, now);
 
         if self.peers.is_empty() {
@@ -86,11 +80,6 @@ impl Comparison {
         }
 
         let voters = self.count_voters(now);
-        if voters == 1 {
-            // Among older releases, the only evidence against this host's clock is its own step.
-            return Verdict { majority: Some(settled), ..Verdict::default() };
-        }
-
         let counted = self.readings().filter(|reading| reading.counts).map(|reading| reading.offset);
         let majority = find_majority(counted.chain([own]).collect(), voters);
         self.last_majority = majority.or(self.last_majority);
@@ -100,26 +89,12 @@ impl Comparison {
         Verdict { is_alone: false, majority, witnessed }
     }
 
-    /// Returns the host's clock, but follows a step only after [`PATIENCE_MS`].
-    fn settle(&mut self, own: Offset, now: MonotonicMs) -> Offset {
-        if let Some((earlier, at)) = self.settled
-            && !earlier.agrees_with(own)
-            && now.since(at) < PATIENCE_MS
-        {
-            return earlier;
-        }
-
-        self.settled = Some((own, now));
-        own
-    }
-
     fn note_answers(&mut self, answers: &[(NodeId, Answer)], now: MonotonicMs) {
         let earlier = std::mem::take(&mut self.peers);
 
         for (node, answer) in answers {
             let peer = match *answer {
                 Answer::Date(date) => Peer::Heard(Reading { offset: Offset::of(date, now), at: now, counts: true }),
-                Answer::OlderRelease => Peer::OlderRelease,
                 Answer::Silent => earlier.get(node).copied().unwrap_or(Peer::Unheard { since: now }),
             };
             self.peers.insert(*node, peer);
@@ -131,7 +106,6 @@ impl Comparison {
         let is_isolated = self.peers.values().all(|peer| matches!(peer, Peer::Unheard { .. }));
         let voting = self.peers.values().filter(|peer| match peer {
             Peer::Unheard { since } => is_isolated || now.since(*since) < PATIENCE_MS,
-            Peer::OlderRelease => false,
             Peer::Heard(_) => true,
         });
 
@@ -156,7 +130,7 @@ impl Comparison {
     fn readings(&self) -> impl Iterator<Item = &Reading> {
         self.peers.values().filter_map(|peer| match peer {
             Peer::Heard(reading) => Some(reading),
-            Peer::Unheard { .. } | Peer::OlderRelease => None,
+            Peer::Unheard { .. } => None,
         })
     }
 }

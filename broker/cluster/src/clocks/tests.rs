@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::{NodeId, TimestampMs};
 
-use self::Peer::{Ahead, Older, Silent};
+use self::Peer::{Ahead, Silent};
 use super::{Answer, Comparison, NodeClock};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -12,7 +12,6 @@ const HOUR_MS: i64 = 3_600_000;
 #[derive(Clone, Copy, Debug)]
 enum Peer {
     Ahead(i64),
-    Older,
     Silent,
 }
 
@@ -49,7 +48,6 @@ impl Node {
         self.pass(1);
         let answers = peers.iter().map(|peer| match peer {
             Ahead(hours) => Answer::Date(self.date(*hours)),
-            Older => Answer::OlderRelease,
             Silent => Answer::Silent,
         });
         let answers: Vec<_> = (2..).map(NodeId).zip(answers).collect();
@@ -70,7 +68,7 @@ impl Node {
 fn a_deletion_needs_the_clocks_of_most_nodes() {
     assert_eq!(Node::start().read(0), Outcome::Waits(0), "before the first round");
 
-    let table: [(i64, &[Peer], Outcome); 11] = [
+    let table: [(i64, &[Peer], Outcome); 10] = [
         (8, &[], Outcome::Deletes(8)),
         (0, &[Ahead(0)], Outcome::Deletes(0)),
         (0, &[Ahead(8)], Outcome::Waits(0)),
@@ -79,7 +77,6 @@ fn a_deletion_needs_the_clocks_of_most_nodes() {
         (8, &[Ahead(0), Ahead(0)], Outcome::Waits(0)),
         (-8, &[Ahead(0), Ahead(0)], Outcome::Waits(0)),
         (8, &[Silent, Silent], Outcome::Waits(8)),
-        (8, &[Ahead(0), Older], Outcome::Waits(8)),
         (0, &[Ahead(-8), Ahead(8)], Outcome::Waits(0)),
         (8, &[Ahead(8), Ahead(0), Ahead(0)], Outcome::Waits(8)),
     ];
@@ -117,14 +114,4 @@ fn nodes_that_stay_dead_stop_counting_once_any_peer_is_heard() {
         node.pass(900);
         assert_eq!(node.compare(0, &[peer, Silent, Silent]), expected);
     }
-}
-
-#[test]
-fn among_older_releases_a_step_holds_deletions_for_a_while() {
-    let mut node = Node::start();
-    assert_eq!(node.compare(0, &[Older, Older]), Outcome::Deletes(0));
-    assert_eq!(node.compare(8, &[Older, Older]), Outcome::Waits(8));
-
-    node.pass(900);
-    assert_eq!(node.compare(8, &[Older, Older]), Outcome::Deletes(8));
 }

@@ -13,7 +13,7 @@ use std::time::Instant;
 use thalweg_coordinator::share::dead_letters::{Copies, Letters, Queue, Refusal, Round, Rules, Source};
 use thalweg_coordinator::share::topic_text;
 use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL, DEAD_LETTERS_TIME_MAX};
-use thalweg_model::metadata::{ClusterLevel, Topic, features};
+use thalweg_model::metadata::{Topic, features};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
 use thalweg_reactor::sleep;
@@ -57,7 +57,7 @@ impl Core {
     /// The name of a share group's dead-letter queue, if it has one and the cluster supports the feature.
     pub(super) fn dead_letter_queue_of(&self, group: &str) -> Option<String> {
         let image = self.image();
-        if image.feature(features::SHARE_VERSION) < SINCE || image.level < ClusterLevel::FULL_NODES {
+        if image.feature(features::SHARE_VERSION) < SINCE {
             return None;
         }
         let name = image.group_configs.get(group)?.get("errors.deadletterqueue.topic.name")?;

@@ -7,7 +7,6 @@ use thalweg_cluster::clocks::{Answer, ClockHost, Comparison, NodeClock, ROUND_IN
 use thalweg_cluster::question::{Question, Reply, ask_question};
 use thalweg_coordinator::CLOCK_TOLERANCE_MS;
 use thalweg_messages::admin::Concern;
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::{NodeId, TimestampMs};
 
 use crate::cores::{Core, Shared};
@@ -42,9 +41,9 @@ impl ClockHost for Core {
     }
 
     async fn ask_date(&self, node: NodeId) -> Answer {
-        let Some(levels) = self.peers.known_levels(node) else { return Answer::Silent };
-        if levels.newest < ClusterLevel::IDENTITIES {
-            return Answer::OlderRelease;
+        let has_connected = self.peers.known_levels(node).is_some();
+        if !has_connected {
+            return Answer::Silent;
         }
 
         match ask_question(self, node, Question::Date, ANSWER_TIME_MAX).await {

@@ -178,7 +178,7 @@ metrics! {
         remote_bytes: Gauge[], "Size of the remote segments of the partitions that this node leads";
         remote_segments: Gauge[], "Their number";
         remote_waiting_bytes: Gauge[], "Committed bytes of those partitions that are in no remote segment yet";
-        remote_cut_age_seconds: Gauge[], "Age of the newest cut that the cluster can be restored from, or the time without one. Before the first cut, and below cluster level 6, only the controller's leader reports it, and the next";
+        remote_cut_age_seconds: Gauge[], "Age of the newest cut that the cluster can be restored from, or the time without one. Before the first cut, only the controller's leader reports it, and the next";
         remote_cut_interval_seconds: Gauge[], "thalweg.remote.upload.interval.ms";
         remote_stale_partitions: Gauge[], "Partitions that the newest cut has carried forward from an earlier one";
         remote_stale_age_seconds: Gauge[], "Age of the oldest of those copies, or the time for which one has been empty, or 0";

@@ -12,7 +12,6 @@ use std::pin::pin;
 use bytes::BytesMut;
 use futures::future::select;
 use thalweg_model::limits::IDLE_READ_BYTES;
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::{Stream, spawn};
 use thalweg_service::{Caller, Opening};
@@ -49,9 +48,6 @@ async fn open(core: Core, service: &str, caller: Caller, node: NodeId) -> io::Re
     if node == core.shared.config.node_id {
         spawn(serve(core, Arrival::of_service(ours, Origin::service(service, place), caller))).detach();
         return Ok(theirs);
-    }
-    if core.image().level < ClusterLevel::INCARNATIONS {
-        return Err(io::Error::other("services reach other nodes from cluster level 5 on: finish the upgrade"));
     }
     let peer =
         core.peers.connect_service(node, service, &caller.principal, caller.address).await.map_err(io::Error::other)?;

@@ -40,7 +40,6 @@ pub(super) async fn backlogs_on(core: &Core, node: NodeId, positions: &[Position
             found.extend(backlogs_here(core, some).await);
             continue;
         }
-        // An older release refuses the question.
         let reply = ask_question(core, node, Question::Backlogs(some), PEER_ANSWER_TIME_MAX).await;
         let Ok(Reply::Backlogs(backlogs)) = reply else { break };
         found.extend(backlogs);

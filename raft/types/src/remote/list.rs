@@ -87,7 +87,6 @@ impl SegmentList {
         self.extents.is_empty()
     }
 
-    /// Such a list needs cluster level 6.
     pub fn has_pages(&self) -> bool {
         self.totals.pages > 0
     }

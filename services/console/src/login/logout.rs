@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_model::metadata::{ClusterLevel, Command, SecurityChange};
+use thalweg_model::metadata::{Command, SecurityChange};
 use thalweg_service::Job;
 use tokio::time::{sleep, timeout};
 
@@ -39,7 +39,7 @@ pub(super) fn has_happened(console: &Console, session: &Session) -> bool {
     console.logins.logouts.borrow().has(&logout) || console.broker.host().image().security.logouts.has(&logout)
 }
 
-/// For the logouts during an upgrade, or while the controller has no leader.
+/// For the logouts while the controller has no leader.
 pub(crate) async fn keep_publishing(console: &Console) {
     if !console.settings.needs_login {
         return;
@@ -63,6 +63,5 @@ async fn publish(console: &Console) -> bool {
     if commands.is_empty() {
         return true;
     }
-    image.level >= ClusterLevel::IDENTITIES
-        && matches!(console.broker.ask_cores(|reply| Job::Submit { commands, reply }).await, Ok(Ok(())))
+    matches!(console.broker.ask_cores(|reply| Job::Submit { commands, reply }).await, Ok(Ok(())))
 }

@@ -30,7 +30,7 @@ pub(crate) struct Session {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) groups: Option<Vec<String>>,
     pub(super) id: String,
-    /// After this the provider must vouch for the user again. For release 0.3.0 it is the session's end.
+    /// After this the provider must vouch for the user again.
     pub(super) expires_ms: i64,
     /// The end of a session that can be renewed.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -55,10 +55,6 @@ fn start(options: Options, more: impl Fn(usize) -> Vec<String>) -> (Cluster, [Se
     (cluster, services)
 }
 
-fn await_level(cluster: &Cluster) {
-    cluster.nodes.iter().for_each(|node| node.await_log("the cluster is at level 6"));
-}
-
 #[test]
 fn a_service_produces_fetches_and_is_denied_on_every_node() {
     let (authority, dir) = (Authority::new("authority"), tempfile::tempdir().unwrap());
@@ -73,7 +69,6 @@ fn a_service_produces_fetches_and_is_denied_on_every_node() {
         .property("ssl.keystore.location", file("node.pem", &authority.vouch_for("node").pem()))
         .property("thalweg.rpc.secret.file", file("secret", "a secret that all nodes of this test share"));
     let (cluster, mut services) = start(options, |_| Vec::new());
-    await_level(&cluster);
     let operator = |line: &str| thalweg(&cluster.bootstrap(), line);
     for topic in ["orders", "payments", "salaries"] {
         operator(&format!("topic create {topic} -p 6 -r 3"));
@@ -122,7 +117,6 @@ fn a_service_produces_fetches_and_is_denied_on_every_node() {
 #[test]
 fn a_users_quota_applies_to_its_service() {
     let (cluster, mut services) = start(Options::default().property("quota.window.num", 2), |_| Vec::new());
-    await_level(&cluster);
     thalweg(&cluster.bootstrap(), "topic create slow -p 3 -r 1");
     thalweg(&cluster.bootstrap(), "quota set --user alice --produce 100KiB");
     let throttled = || cluster.nodes.iter().map(|node| node.metric("thalweg_throttled_requests_total"));
@@ -137,7 +131,6 @@ fn a_users_quota_applies_to_its_service() {
 #[test]
 fn a_service_loses_and_repeats_no_record_when_another_node_is_killed() {
     let (mut cluster, [mut service, ..]) = start(Options::default(), |_| Vec::new());
-    await_level(&cluster);
     let topics = ["a", "b", "c"];
     topics.iter().for_each(|topic| drop(thalweg(&cluster.bootstrap(), &format!("topic create {topic} -p 3 -r 3"))));
     service.send("alice", produce(&topics, 0, 8000, 500));
@@ -153,7 +146,6 @@ fn a_service_loses_and_repeats_no_record_when_another_node_is_killed() {
 fn a_service_and_the_command_line_and_the_metrics_agree() {
     let (cluster, [mut service, ..]) =
         start(Options::default().property("group.initial.rebalance.delay.ms", 0), |_| Vec::new());
-    await_level(&cluster);
     let operator = |line: &str| thalweg(&cluster.bootstrap(), line);
     let report = |line: &str| serde_json::from_str::<Value>(&operator(&format!("{line} --json"))).unwrap();
     operator("topic create t -p 1 -r 2");
@@ -183,11 +175,4 @@ fn a_service_and_the_command_line_and_the_metrics_agree() {
         (health["healthy"] == true).then_some(()).ok_or_else(|| health.to_string())
     });
     assert_eq!(service.ask("alice", json!("health")), report("cluster health"));
-}
-
-#[test]
-fn below_cluster_level_5_a_service_is_told_to_finish_the_upgrade() {
-    let (_cluster, [mut service, ..]) = start(Options::default().env("THALWEG_TEST_LEVELS", "1-4"), |_| Vec::new());
-    let error = service.ask("alice", json!("lag"))["error"].to_string();
-    assert!(error.contains("cannot connect to node 2: services reach other nodes from cluster level 5 on"), "{error}");
 }

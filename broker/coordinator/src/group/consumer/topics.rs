@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use thalweg_model::config::group::GroupBounds;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Topic};
+use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
@@ -50,11 +50,6 @@ impl Cluster {
     /// The ids of those topics that exist.
     pub(crate) fn ids(&self, names: &BTreeSet<StrBytes>) -> BTreeSet<Uuid> {
         names.iter().filter_map(|name| self.topic(name)).map(|topic| topic.id).lean_collect()
-    }
-
-    /// The cluster level. Any node may coordinate the group next, so all must support the features it uses.
-    pub(crate) fn level(&self) -> ClusterLevel {
-        self.image.level
     }
 
     /// A group's own setting, if set.

@@ -1,6 +1,5 @@
 //! StreamsGroupHeartbeat (KIP-1071): a member joins, renews its session, reports its tasks and receives its assignment.
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::StreamsGroupHeartbeatResponse;
@@ -54,10 +53,6 @@ impl GroupShard {
         }
         let (joins, id) = (request.member_epoch == EPOCH_JOIN, &request.group_id);
         let terms = self.streams_terms(id);
-        if joins && request.instance_id.is_some() && terms.cluster.level() < ClusterLevel::FULL_NODES {
-            // An older node that became coordinator would reject the member with a fatal error.
-            return Err(Refusal::invalid("Static membership is not yet supported."));
-        }
         let mut opened = self.open_streams_group(id, joins)?;
         let draft = &mut opened.draft;
         if joins {

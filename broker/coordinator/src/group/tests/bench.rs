@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel};
+use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Rights;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
@@ -108,10 +108,6 @@ impl Bench {
             }
             "list" => self.list(command, &mut out),
             "topics" => self.topics(command),
-            "level" => {
-                self.image.level = ClusterLevel(command.number("of", 0));
-                self.shard.set_image(Arc::new(self.image.clone()));
-            }
             "topic-gone" => self.topic_gone(command.text("topic", "t")),
             "streams-config" => self.streams_config(command),
             "group-config" => self.group_config(command),

@@ -13,7 +13,7 @@ use thalweg_cluster::question::admin::{decode_request, encode_reply};
 use thalweg_messages::admin::{AdminReply, AdminRequest, Build, NodeDuty, NodeEncryption, NodeState};
 use thalweg_messages::relay::Relayed;
 use thalweg_model::limits::ELECTIONS_TIME_MAX;
-use thalweg_model::metadata::{Broker, ClusterImage, ClusterLevel, Command};
+use thalweg_model::metadata::{Broker, ClusterImage, Command};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
@@ -24,7 +24,6 @@ use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recov
 use super::{audit_log, diagnostics, links, passwords, store};
 use crate::cores::Shared;
 use crate::handlers::audited;
-use crate::handlers::changes::await_level;
 use crate::refused::Refused;
 use crate::request::{Answer, Context};
 use crate::scrape::{Query, scrape};
@@ -116,7 +115,6 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             Ok(AdminReply::Nodes(image.brokers.values().map(duty).collect()))
         }
         AdminRequest::SetNodeState { node, state } => {
-            await_level(core, ClusterLevel::SNAPSHOTS).await?;
             propose::change(core, Command::SetNodeState { node_id: node, state }).await?;
             tracing::info!(node, state = state.name(), "node state changed");
             Ok(AdminReply::Done)
@@ -142,10 +140,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             Some(proxy) => Ok(AdminReply::Relayed(proxy.ask(*relay).await)),
             None => Ok(AdminReply::Relayed(Relayed::Absent)),
         },
-        AdminRequest::Pinned => {
-            await_level(core, ClusterLevel::INCARNATIONS).await?;
-            Ok(AdminReply::Pinned(pinned(&core.image())))
-        }
+        AdminRequest::Pinned => Ok(AdminReply::Pinned(pinned(&core.image()))),
         AdminRequest::Release { topic, partitions } => release(context, &topic, &partitions).await,
         AdminRequest::Audit(query) => audit_log::answer(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Link(request) => links::answer(context, *request).await.map(|it| AdminReply::Link(Box::new(it))),
@@ -155,7 +150,6 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         AdminRequest::Leftovers => Ok(AdminReply::Leftovers(last_resort::leftovers(core).await)),
         AdminRequest::Diagnostics(request) => diagnostics::handle(context, request).await.map(AdminReply::Diagnostics),
         AdminRequest::Keep { topic, partition, node, without_store } => {
-            await_level(core, ClusterLevel::FULL_NODES).await?;
             let image = core.image();
             let info = image.topic(&topic).and_then(|topic| topic.partition(PartitionIndex(partition)));
             let info =
@@ -202,7 +196,6 @@ fn pinned(image: &ClusterImage) -> BTreeMap<String, Vec<i32>> {
 }
 
 async fn release(context: &Context, topic: &str, partitions: &[i32]) -> Result<AdminReply, Refused> {
-    await_level(&context.core, ClusterLevel::INCARNATIONS).await?;
     let image = context.core.image();
     let named: BTreeSet<i32> = partitions.iter().copied().lean_collect();
     let topic =

@@ -1,11 +1,9 @@
 //! The admin API's requests for the remote store.
 
-use thalweg_messages::remote::{Job, StoreReply, StoreRequest};
-use thalweg_model::metadata::ClusterLevel;
+use thalweg_messages::remote::{StoreReply, StoreRequest};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
-use crate::handlers::changes::await_level;
 use crate::refused::Refused;
 use crate::request::Context;
 
@@ -25,20 +23,6 @@ pub(crate) const fn operation(request: &StoreRequest) -> Operation {
     }
 }
 
-/// The level at which every node understands a request that is passed on.
-const fn needed_level(request: &StoreRequest) -> Option<ClusterLevel> {
-    match request {
-        StoreRequest::Jobs | StoreRequest::Cancel { .. } | StoreRequest::Start(Job::Claim) => {
-            Some(ClusterLevel::IDENTITIES)
-        }
-        StoreRequest::Start(
-            Job::Verify { source, .. } | Job::RestoreCluster { source, .. } | Job::RestoreTopic { source, .. },
-        ) if source.needs_level_6() => Some(ClusterLevel::IDENTITIES),
-        StoreRequest::Start(_) | StoreRequest::Check => Some(ClusterLevel::INCARNATIONS),
-        _ => None,
-    }
-}
-
 pub(crate) async fn answer(context: &Context, request: StoreRequest) -> Result<StoreReply, Refused> {
     let core = &context.core;
     if matches!(request, StoreRequest::Node(_)) && !context.client.is_service_itself() {
@@ -55,8 +39,5 @@ pub(crate) async fn answer(context: &Context, request: StoreRequest) -> Result<S
         let message = format!("node {} has no remote store: {hint}", core.shared.config.node_id);
         return Err(Refused::new(ErrorCode::InvalidRequest, message));
     };
-    if let Some(level) = needed_level(&request) {
-        await_level(core, level).await?;
-    }
     store.ask(request).await.map_err(|refused| Refused::new(refused.code, refused.message))
 }
