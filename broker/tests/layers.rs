@@ -44,6 +44,7 @@ const SERVER: &[&str] = &[
 const CLUSTER: &[&str] = &[
     "concerns",
     "compatibility",
+    "gate",
     "generations",
     "clocks",
     "accepting",

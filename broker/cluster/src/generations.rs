@@ -4,7 +4,7 @@
 //! in the handshake. A node that sees a higher one ignores its controller group and rejoins the cluster.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -33,8 +33,8 @@ pub enum Subject {
     Cluster,
     /// Passes within the highest known generation.
     Metadata,
-    /// Passes within one generation, between nodes that have [screened](thalweg_replica::replication::screening) their
-    /// replicas.
+    /// Passes within one generation, between nodes that have opened and
+    /// [screened](thalweg_replica::replication::screening) their replicas.
     Partitions,
 }
 
@@ -56,6 +56,8 @@ pub struct Generations {
     screened: AtomicU64,
     /// The number of cores that have done so, by generation.
     screened_cores: Mutex<BTreeMap<Generation, usize>>,
+    /// Set while the node's replicas wait at the gate.
+    withholds_partitions: AtomicBool,
     joined_at: AtomicU64,
     promised: Mutex<Option<(Generation, Instant)>>,
 }
@@ -111,8 +113,20 @@ impl Generations {
         match subject {
             Subject::Cluster => true,
             Subject::Metadata => sender == self.own() && !self.is_outlived(),
-            Subject::Partitions => sender == self.own() && sender.pack() == self.screened.load(Ordering::Acquire),
+            Subject::Partitions => {
+                let is_screened = sender.pack() == self.screened.load(Ordering::Acquire);
+                sender == self.own() && is_screened && !self.withholds_partitions.load(Ordering::Acquire)
+            }
         }
+    }
+
+    /// Stops all messages about partitions. A peer would take a replica that is not open yet for a missing one.
+    pub fn withhold_partitions(&self) {
+        self.withholds_partitions.store(true, Ordering::Release);
+    }
+
+    pub fn release_partitions(&self) {
+        self.withholds_partitions.store(false, Ordering::Release);
     }
 
     /// Records that one of the node's `cores` has screened its replicas. Returns whether it was the last.

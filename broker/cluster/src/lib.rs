@@ -20,6 +20,7 @@ pub mod clocks;
 mod compatibility;
 mod concerns;
 pub mod controller;
+mod gate;
 mod generations;
 mod host;
 pub mod leadership;
@@ -30,5 +31,6 @@ pub mod question;
 
 pub use self::accepting::accept_in_turns;
 pub use self::concerns::Concerns;
+pub use self::gate::OldPeer;
 pub use self::host::{ClusterHost, PeerHost, Stopping};
 pub use self::node::{ClusterFigures, LocalNode};

@@ -7,13 +7,14 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use arc_swap::ArcSwap;
 use thalweg_model::config::Config;
 use thalweg_model::counters::{Counter, Gauge};
-use thalweg_model::metadata::KnownLevels;
+use thalweg_model::metadata::{ClusterLevel, KnownLevels};
 use thalweg_transport::tls;
 use uuid::Uuid;
 
 use crate::Concerns;
 use crate::balance::{Census, Space};
 use crate::clocks::NodeClock;
+use crate::gate::{self, OldPeer};
 use crate::generations::Generations;
 use crate::membership::identity::ClusterIdentity;
 use crate::peer::{Directory, Greetings, NodeSecrets, Relayed, Traffic};
@@ -35,6 +36,7 @@ pub struct LocalNode {
     /// The cluster levels that this process supports. `cluster_level` is the one in effect.
     pub known_levels: KnownLevels,
     pub cluster_level: AtomicU16,
+    pub old_peer: OldPeer,
     /// The peer addresses of the cluster's nodes.
     pub directory: Directory,
     pub greetings: Greetings,
@@ -79,6 +81,23 @@ impl LocalNode {
     /// The id of the cluster, as clients see it; empty while there is none.
     pub fn cluster_id(&self) -> &str {
         self.cluster.get().map_or("", ClusterIdentity::public_id)
+    }
+
+    /// The highest cluster level that this process has seen in its metadata.
+    pub fn level(&self) -> ClusterLevel {
+        ClusterLevel(self.cluster_level.load(Ordering::Relaxed))
+    }
+
+    /// The level never falls, even when the controller's log is replaced.
+    pub(crate) fn note_level(&self, level: ClusterLevel) {
+        if self.cluster_level.fetch_max(level.0, Ordering::Relaxed) < level.0 {
+            tracing::info!("the cluster is at level {level}");
+        }
+    }
+
+    /// Whether the metadata has reached a level at which this release serves.
+    pub fn is_past_gate(&self) -> bool {
+        gate::is_open(self.level())
     }
 
     pub(crate) fn spaces(&self) -> BTreeMap<i32, Space> {

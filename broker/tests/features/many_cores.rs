@@ -61,7 +61,6 @@ fn a_busy_core_borrows_memory_from_the_idle_ones() {
 #[test]
 fn nodes_with_unequal_numbers_of_cores_use_few_lanes_and_survive_kill_9() {
     let mut cluster = Cluster::start_with::<3>(Options::default(), |node| settings(5 + node as u64 % 3));
-    cluster.nodes.iter().for_each(|node| node.await_log("the cluster is at level 6"));
     let connects = |nodes: &[Broker]| nodes.iter().map(|node| node.metric("thalweg_peer_connects_total")).sum::<u64>();
     let before = connects(&cluster.nodes);
 

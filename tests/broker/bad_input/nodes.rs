@@ -119,14 +119,13 @@ pub fn half_introductions(target: &Target<'_>) {
 
 /// Nodes that are set up wrongly hear why, and the log says so once.
 pub fn misconfigured(target: &Target<'_>) {
-    // Until then it would take nodes in that know the first level only.
-    target.one_line("the cluster is at level 6");
+    target.one_line("the cluster is at level 7");
     let member = |node| Facts::member(&target.cluster, node);
     let refused = |facts: Facts, reason: &str| target.assert_refused(target.call(&facts), reason);
     refused(Facts { cluster: "somebody-elses".to_owned(), ..member(7) }, "belongs to cluster somebody-elses");
     refused(Facts { versions: (9, 12), ..member(7) }, "speaks versions 9 to 12");
     refused(Facts { levels: (1, 1), ..member(7) }, "supports levels 1 to 1: install a newer release on node 7");
-    refused(Facts { levels: (7, 9), ..member(7) }, "supports levels 7 to 9: upgrade all other nodes");
+    refused(Facts { levels: (8, 9), ..member(7) }, "supports levels 8 to 9: upgrade all other nodes");
     refused(member(BROKER), "node.id 1 of an unknown address is in use by another live node");
     refused(member(-1), "-1 is not a valid node id");
     refused(Facts { cores: 0, ..member(8) }, "a node cannot have 0 cores");

@@ -21,7 +21,7 @@ use thalweg_messages::admin::{MoveReason, NodeState};
 use thalweg_model::limits::{
     BALANCE_LEADERS_AT_ONCE_MAX, BALANCE_MOVES_PER_NODE, BALANCE_REST_TIME, BALANCE_STEP_INTERVAL, PEER_ANSWER_TIME_MAX,
 };
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
+use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Signal, join_all, unblock, within};
@@ -223,8 +223,8 @@ async fn carry_out_moves(host: &impl ClusterHost, image: &ClusterImage, moves: V
             id: topic.id,
             partition: index.0,
             replicas: Some(replicas.clone()),
-            // Guards against a concurrent reassignment. Older releases do not know the field.
-            assigned: (image.level >= ClusterLevel::SNAPSHOTS).then_some(topic.partition(*index)?.assigned),
+            // Guards against a concurrent reassignment.
+            assigned: Some(topic.partition(*index)?.assigned),
         })
     });
     match propose::change_all(host, commands.collect()).await {

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::channel::oneshot;
-use thalweg_model::metadata::{ClusterImage, Command, KnownLevels, Outcome, Rejection};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, KnownLevels, Outcome, Rejection};
 use thalweg_protocol::{KafkaOffset, NodeId};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
 use thalweg_reactor::Signal;
@@ -162,6 +162,20 @@ impl Controller {
         while self.image.borrow().version < version {
             seen = self.changed.wait(seen).await;
         }
+    }
+
+    /// The level of the applied log. It is the first again while the log is replaced.
+    pub(crate) fn level(&self) -> ClusterLevel {
+        self.image.borrow().level
+    }
+
+    /// Waits for a level that `is_wanted`, and returns it.
+    pub(crate) async fn await_level(&self, is_wanted: impl Fn(ClusterLevel) -> bool) -> ClusterLevel {
+        let mut seen = self.changed.count();
+        while !is_wanted(self.level()) {
+            seen = self.changed.wait(seen).await;
+        }
+        self.level()
     }
 
     /// The offset after the last command in the image; `None` until the log is loaded.

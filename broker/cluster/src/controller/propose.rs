@@ -13,7 +13,7 @@ use thalweg_reactor::within;
 use thalweg_replica::partition::{AppendError, Host, Partition};
 
 use super::{Applied, Controller, GROUP, log, recovery, secrets};
-use crate::{ClusterHost, Stopping, question};
+use crate::{ClusterHost, Stopping, gate, question};
 
 /// Why a change failed or has an unknown outcome.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -62,6 +62,10 @@ pub async fn commit_commands(
     host: &impl ClusterHost,
     commands: Vec<Command>,
 ) -> Result<(Vec<Applied>, u64), ControllerError> {
+    // A leader with 0.4.0 would write these commands at any level.
+    if !host.node().is_past_gate() {
+        return Err(ControllerError::NotController);
+    }
     host.on(CoreId::FIRST, move |host| async move { propose_or_forward(&host, commands).await }).await?
 }
 
@@ -105,8 +109,11 @@ pub async fn propose_commands(
     mut commands: Vec<Command>,
 ) -> Result<(Vec<Applied>, u64), ControllerError> {
     secrets::prepare(host, &mut commands).await;
-    let controller = host.metadata_controller().filter(|_| recovery::may_propose(host, &commands));
-    let controller = controller.ok_or(ControllerError::NotController)?;
+    let controller = host.metadata_controller().ok_or(ControllerError::NotController)?;
+    if !recovery::may_propose(host, &commands) || !gate::admits(controller.level(), &commands) {
+        return Err(ControllerError::NotController);
+    }
+
     secrets::encrypt(&controller.image.borrow(), &host.node().config.secret_keys, &mut commands)?;
     let absences = controller.image.borrow().absences(&commands, |node| host.is_node_up(node));
     absences.iter().try_for_each(|absence| propose_command(host, absence).map(drop))?;

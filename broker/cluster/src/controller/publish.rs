@@ -43,8 +43,7 @@ pub async fn load_controller(host: &impl ClusterHost) {
         }
         fatal(&format!("the controller's log cannot be read, so the cluster's metadata is unavailable: {error}"));
     }
-    // The level never decreases, even when the log is replaced.
-    host.node().note_level(controller.image.borrow().level.max(host.node().level()));
+    host.node().note_level(controller.level());
 }
 
 /// The quorum state, if this node leads the controller. Runs on the first core.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use thalweg_model::config::Config;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command};
+use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::security::secrets::SecretKeys;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::{join_all, sleep};
@@ -110,7 +110,7 @@ async fn adopt_key(host: &impl ClusterHost) {
         return;
     };
     let image = controller.image();
-    if image.secrets_key.as_ref() == Some(&key.id) || image.level < ClusterLevel::INCARNATIONS || !leads(host) {
+    if image.secrets_key.as_ref() == Some(&key.id) || !leads(host) {
         return;
     }
     let others = image.brokers.keys().copied().map(NodeId).filter(|node| *node != host.node().config.node_id);

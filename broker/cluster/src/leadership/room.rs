@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use thalweg_model::metadata::{ClusterLevel, Command};
+use thalweg_model::metadata::Command;
 
 use crate::ClusterHost;
 use crate::controller::propose;
@@ -18,7 +18,7 @@ pub async fn run_room(host: impl ClusterHost) {
         let is_full = host.is_disk_full();
         let image = host.metadata();
         let is_news = image.brokers.get(&me).is_some_and(|broker| broker.is_full != is_full);
-        if !is_news || image.level < ClusterLevel::FULL_NODES || host.is_stopping() {
+        if !is_news || host.is_stopping() {
             continue;
         }
         match propose::commit_commands(&host, vec![Command::SetNodeFull { node_id: me, is_full }]).await {

@@ -10,11 +10,11 @@ use thalweg_raft_types::RaftIndex;
 use thalweg_reactor::within;
 use thalweg_replica::replication::ready::propose_members;
 
-use crate::ClusterHost;
 use crate::controller::{GROUP, recovery};
 use crate::membership::identity::ClusterIdentity;
 use crate::membership::owed_votes;
 use crate::question::{Joining, Question, Reply, ask_question};
+use crate::{ClusterHost, gate};
 
 /// Handles a join request on the first core, or forwards it to the controller's leader.
 pub async fn take_in(host: &impl ClusterHost, joining: Joining) -> Reply {
@@ -24,6 +24,10 @@ pub async fn take_in(host: &impl ClusterHost, joining: Joining) -> Reply {
     }
     // The recovery is about to remove all former members, this one included.
     if recovery::is_recovering(host) {
+        return Reply::NotController;
+    }
+    // A log below the gate cannot record that a wiped voter must regain its vote.
+    if !host.metadata_controller().is_some_and(|controller| gate::is_open(controller.level())) {
         return Reply::NotController;
     }
     let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();

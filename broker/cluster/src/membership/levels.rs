@@ -1,22 +1,25 @@
-//! Raises the cluster level to the highest that all nodes support, and detects incompatible nodes.
+//! Raises the cluster level, and waits for it at a node's start. [`crate::gate`] decides.
 //!
-//! Each node sends its supported levels in the handshake. Once all members have reported, the controller raises the
-//! level with a command. A node that is down delays this, because it may return with its old release.
+//! Each node sends its supported levels in the handshake, and the controller's leader raises the level with a command.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use thalweg_model::metadata::{ClusterLevel, Command, KnownLevels, features};
+use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
+use thalweg_model::metadata::{ClusterLevel, KnownLevels};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::node_id;
+use thalweg_reactor::{sleep, within};
 
-use crate::controller::{GROUP, propose};
-use crate::{ClusterHost, LocalNode};
+use crate::controller::{Controller, GROUP, propose};
+use crate::{ClusterHost, Stopping, gate};
 
-/// How often the controller's leader checks whether it can raise the level.
+/// How often the controller's leader checks whether it can raise the level, once the cluster serves.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often a node at the gate repeats what it waits for.
+const ADVICE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The levels that this process supports.
 #[cfg(not(debug_assertions))]
@@ -36,54 +39,66 @@ pub fn known_levels() -> KnownLevels {
     })
 }
 
-impl LocalNode {
-    /// The cluster level in this node's metadata.
-    pub fn level(&self) -> ClusterLevel {
-        ClusterLevel(self.cluster_level.load(Ordering::Relaxed))
-    }
+/// On the first core: waits until this node's metadata has a level at which it serves.
+pub async fn await_gate(host: &impl ClusterHost) -> Result<(), Stopping> {
+    let controller = host.metadata_controller().expect("the first core has the controller");
+    let advice = gate::upgrade_advice(host.node().level());
+    let mut advice_due = Instant::now();
 
-    pub(crate) fn note_level(&self, level: ClusterLevel) {
-        if self.cluster_level.swap(level.0, Ordering::Relaxed) != level.0 {
-            tracing::info!("the cluster is at level {level}");
-        }
-    }
-}
-
-/// Runs on the first core until the cluster reaches the highest level that this node supports.
-pub async fn run_levels(host: impl ClusterHost) {
-    while host.metadata().level < host.node().known_levels.newest {
-        if let Some(level) = level_to_raise(&host)
-            && let Err(error) = propose::propose_commands(&host, commands_to_raise(&host, level)).await
+    while !host.is_stopping() {
+        if let Some(advice) = &advice
+            && Instant::now() >= advice_due
         {
-            tracing::debug!(%error, "the cluster's level was not raised");
+            tracing::warn!("{advice}");
+            host.note_waiting(advice);
+            advice_due = Instant::now() + ADVICE_INTERVAL;
         }
-        thalweg_reactor::sleep(LOOK_INTERVAL).await;
+
+        if let Some(level) = within(CONTROLLER_SEARCH_INTERVAL, controller.await_level(gate::is_open)).await {
+            host.node().note_level(level);
+            return Ok(());
+        }
+    }
+    Err(Stopping)
+}
+
+/// Runs on the first core. It never ends, because a recovery of the metadata may lose a raise.
+pub async fn run_levels(host: impl ClusterHost) {
+    let Some(controller) = host.metadata_controller() else { return };
+    let newest = host.node().known_levels.newest;
+    let began = Instant::now();
+
+    loop {
+        let current = controller.await_level(|level| level < newest).await;
+        if let Some(reports) = reports_at_leader(&host, controller)
+            && let Some(level) = gate::next_level(current, &reports, began.elapsed())
+        {
+            raise(&host, current, level).await;
+        }
+        sleep(if gate::is_open(current) { LOOK_INTERVAL } else { CONTROLLER_SEARCH_INTERVAL }).await;
     }
 }
 
-fn commands_to_raise(host: &impl ClusterHost, level: ClusterLevel) -> Vec<Command> {
-    let mut commands = vec![Command::RaiseLevel { level }];
-    // In an existing cluster, only operators raise feature levels.
-    if host.metadata().level == ClusterLevel::FIRST {
-        commands.push(Command::SetFeatures { levels: features::of_new_cluster() });
+async fn raise(host: &impl ClusterHost, current: ClusterLevel, level: ClusterLevel) {
+    match propose::propose_commands(host, gate::commands_to_raise(current, level)).await {
+        Ok(_) => host.node().note_level(level),
+        Err(error) => tracing::debug!(%error, "the cluster's level was not raised"),
     }
-    commands
 }
 
-/// On the controller's leader: the highest level that all nodes support, if it exceeds the current one.
-fn level_to_raise(host: &impl ClusterHost) -> Option<ClusterLevel> {
-    host.replicas().with(GROUP, |partition| partition.serves()).filter(|serves| *serves)?;
-    let image = host.metadata_controller()?.image();
+/// The levels of each registered node and each member of the controller's group, if this node leads that group.
+fn reports_at_leader(host: &impl ClusterHost, controller: &Controller) -> Option<Vec<Option<KnownLevels>>> {
+    if !host.replicas().serves(GROUP) {
+        return None;
+    }
+
     let members = host.replicas().raft.borrow().membership(GROUP)?;
-    let in_group = [members.voters, members.voters_outgoing, members.learners, members.learners_next].concat();
-    let nodes: BTreeSet<i32> =
-        in_group.into_iter().filter_map(node_id).map(|node| node.0).chain(image.brokers.keys().copied()).lean_collect();
+    let members = [members.voters, members.voters_outgoing, members.learners, members.learners_next].concat();
+    let image = controller.image();
+    let registered = image.brokers.keys().copied().map(NodeId);
+    let nodes: BTreeSet<NodeId> = members.into_iter().filter_map(node_id).chain(registered).lean_collect();
+
     let me = host.node().config.node_id;
-    let known = nodes
-        .into_iter()
-        .map(NodeId)
-        .map(|node| if node == me { Some(host.node().known_levels) } else { host.peers().known_levels(node) });
-    let known: Vec<KnownLevels> = known.collect::<Option<_>>()?;
-    let level = known.iter().map(|known| known.newest).min()?;
-    (level > image.level && known.iter().all(|known| known.contains(level))).then_some(level)
+    let report = |node| if node == me { Some(host.node().known_levels) } else { host.peers().known_levels(node) };
+    Some(nodes.into_iter().map(report).collect())
 }

@@ -86,7 +86,7 @@ pub async fn report_metadata(host: &impl ClusterHost) -> Option<MetadataReport> 
 /// Forces a recovery from the metadata of `node`.
 pub async fn keep_metadata(host: &impl ClusterHost, node: i32) -> Result<(), String> {
     if node == host.node().config.node_id.0 {
-        let kept = host.on(CoreId::FIRST, |host| async move { recovery::keep_here(&host).await });
+        let kept = host.on(CoreId::FIRST, |host| async move { keep_metadata_here(&host).await });
         return kept.await.unwrap_or_else(|stopping| Err(stopping.to_string()));
     }
     if !host.is_node_up(NodeId(node)) {
@@ -106,6 +106,12 @@ pub async fn keep_metadata(host: &impl ClusterHost, node: i32) -> Result<(), Str
             None => Err(format!("node {node} did not confirm the recovery: {error}; check the state again")),
         },
     }
+}
+
+/// On the first core: forces a recovery from this node's metadata.
+pub async fn keep_metadata_here(host: &impl ClusterHost) -> Result<(), String> {
+    host.node().old_peer.check_recovery(host.node().level(), Instant::now())?;
+    recovery::keep_here(host).await
 }
 
 /// The leader and the generation of the metadata that `node` has, once it knows a leader after a recovery.

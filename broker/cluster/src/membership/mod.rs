@@ -4,7 +4,7 @@
 //!   result. `solitude` reports a node that has founded a cluster alone.
 //! - `join` handles join requests, and `lost_majority` those for a recovery of the metadata.
 //! - `voters` changes the controller's voters, and `owed_votes` restores lost ones.
-//! - `levels` raises the cluster level.
+//! - `levels` raises the cluster level, and waits for it.
 
 pub mod begin;
 pub mod forming;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use thalweg_messages::admin::NodeState;
-use thalweg_model::metadata::{ClusterLevel, Command};
+use thalweg_model::metadata::Command;
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
@@ -24,7 +24,7 @@ pub(crate) async fn owe_vote(host: &impl ClusterHost, node: NodeId) {
     let votes =
         host.replicas().raft.borrow().membership(GROUP).is_some_and(|members| members.voters.contains(&raft_id(node)));
     let is_known = host.metadata().brokers.contains_key(&node.0);
-    if votes && is_known && host.metadata().level >= ClusterLevel::FULL_NODES {
+    if votes && is_known {
         note_owed(host, node.0, true).await;
     }
 }

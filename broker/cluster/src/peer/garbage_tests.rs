@@ -90,7 +90,7 @@ fn damaged_frames_are_refused_and_what_is_whole_is_understood() {
 #[test]
 fn damaged_introductions_are_refused() {
     let mut random = StdRng::seed_from_u64(SEED);
-    let text = br#"{"facts":{"versions":[2,2],"cluster":"c","node":3,"directory":"00000000-0000-0000-0000-000000000003","incarnation":7,"cores":2,"address":null},"purpose":"lane","from_core":0,"to_core":1}"#;
+    let text = br#"{"facts":{"versions":[2,2],"cluster":"c","node":3,"directory":"00000000-0000-0000-0000-000000000003","incarnation":7,"cores":2,"address":null,"levels":{"oldest":1,"newest":7}},"purpose":"lane","from_core":0,"to_core":1}"#;
     let mut understood = 0;
     for _ in 0..ROUNDS {
         let mut damaged = text.to_vec();

@@ -12,7 +12,7 @@ use thalweg_protocol::NodeId;
 use uuid::Uuid;
 
 use super::Life;
-use crate::compatibility;
+use crate::{compatibility, gate};
 
 /// The first bytes of every handshake message.
 const MAGIC: [u8; 4] = *b"THWG";
@@ -63,7 +63,7 @@ pub(super) enum Purpose {
     Lane,
     /// Requests only. Open to nodes that have no cluster yet.
     Question,
-    /// Kafka's protocol, for a member's service that acts for this user. From cluster level 5 on.
+    /// Kafka's protocol, for a member's service that acts for this user.
     Service {
         name: String,
         principal: String,
@@ -166,13 +166,17 @@ impl Facts {
         !self.cluster.is_empty() && self.cluster == other.cluster
     }
 
-    /// Checks that each node supports the other's cluster level. Either may have newer metadata.
+    /// Checks that each node supports the other's cluster level, and that `other` can pass the gate. Either may have
+    /// newer metadata.
     pub(super) fn check_levels(&self, other: &Self) -> Result<(), String> {
         let of_cluster = |facts: &Self, node: &Self| {
             let level = Some(facts.level).filter(|_| !facts.cluster.is_empty())?;
             compatibility::misfit(node.node, node.levels, level)
         };
-        of_cluster(self, other).or_else(|| of_cluster(other, self)).map_or(Ok(()), Err)
+        let refusal = of_cluster(self, other)
+            .or_else(|| of_cluster(other, self))
+            .or_else(|| gate::refuse_old_release(self.id(), other.id(), other.levels));
+        refusal.map_or(Ok(()), Err)
     }
 
     /// Checks that a peer's values are in range.
@@ -255,7 +259,7 @@ mod tests {
             incarnation: 7,
             cores: 2,
             address: Some(format!("10.0.0.{node}:9094")),
-            levels: KnownLevels::default(),
+            levels: KnownLevels::OURS,
             level: ClusterLevel::FIRST,
             generation: Generation::default(),
         }
@@ -285,7 +289,7 @@ mod tests {
     #[test]
     fn the_bytes_are_frozen() {
         let text = br#"{"facts":{"versions":[2,2],"cluster":"c","node":3,"directory":"00000000-0000-0000-0000-000000000003","incarnation":7,"cores":2,"address":"10.0.0.3:9094","levels":{"oldest":1,"newest":1},"level":1},"purpose":"lane","from_core":0,"to_core":1}"#;
-        let call = call(facts(3), Purpose::Lane);
+        let call = call(Facts { levels: KnownLevels::default(), ..facts(3) }, Purpose::Lane);
         let bytes = encode(&call).unwrap();
         assert_eq!(String::from_utf8_lossy(&bytes[PREFIX_BYTES..]), String::from_utf8_lossy(text));
         assert_eq!(bytes[..8], *b"THWG\xf0\0\0\0");
@@ -329,19 +333,35 @@ mod tests {
         let copy = Life { directory: facts(2).directory, ..other };
         assert!(refused(facts(2), Some(copy)).contains("copy of the same data"));
         assert!(refused(facts(-1), None).contains("not a valid node id"));
-        // A cluster at level 3 takes no node that knows 1 alone, whichever of the two has read of it.
-        let ahead = Facts { levels: KnownLevels { newest: ClusterLevel(3), ..KnownLevels::OURS }, ..facts(2) };
-        assert_eq!(check(&facts(1), &call(ahead.clone(), Purpose::Lane), None), Ok(()));
-        let ahead = Facts { level: ClusterLevel(3), ..ahead };
-        assert!(refused(ahead.clone(), None).contains("install a newer release on node 1"));
-        assert!(ahead.check_levels(&facts(1)).is_err_and(|why| why.contains("install a newer release on node 1")));
-        let newer = KnownLevels { oldest: ClusterLevel(2), newest: ClusterLevel(3) };
+        let newer = KnownLevels { oldest: ClusterLevel(7), newest: ClusterLevel(8) };
         assert!(refused(Facts { levels: newer, ..facts(2) }, None).contains("before node 2"));
         assert!(refused(Facts { cores: 0, ..facts(2) }, None).contains("0 cores"));
         for (number, node) in [(0, 7), (1, -1)] {
             let generation = Generation { number, node };
             assert!(refused(Facts { generation, ..facts(2) }, None).contains("not a valid metadata generation"));
         }
+    }
+
+    #[test]
+    fn each_node_must_support_the_level_that_either_has_read() {
+        let release = |node, newest| Facts { levels: KnownLevels { newest, ..KnownLevels::OURS }, ..facts(node) };
+        let previous = release(1, ClusterLevel(6));
+        assert_eq!(check(&previous, &call(facts(2), Purpose::Lane), None), Ok(()));
+        assert_eq!(check(&facts(2), &call(previous.clone(), Purpose::Lane), None), Ok(()));
+
+        let ahead = Facts { level: ClusterLevel(7), ..facts(2) };
+        for refusal in [previous.check_levels(&ahead), ahead.check_levels(&previous)] {
+            assert!(refusal.is_err_and(|why| why.contains("install a newer release on node 1")));
+        }
+
+        // Before the raise, all nodes must stop. After it, only the old one must.
+        let old = Facts { level: ClusterLevel(5), ..release(3, ClusterLevel(5)) };
+        for me in [blank_of(2), facts(2), Facts { level: ClusterLevel(5), ..facts(2) }] {
+            let refusal = check(&me, &call(old.clone(), Purpose::Question), None);
+            assert!(matches!(refusal, Err(Refusal::Wrong(why)) if why.contains("stop all nodes")));
+        }
+        let raised = Facts { level: ClusterLevel(6), ..facts(2) };
+        assert!(raised.check_levels(&old).is_err_and(|why| why.contains("install a newer release on node 3")));
     }
 
     #[test]

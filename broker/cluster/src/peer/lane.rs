@@ -178,7 +178,13 @@ pub(super) async fn run(peers: Weak<Inner>, lane: Rc<Lane>) {
 
 async fn reach(peers: &Inner, lane: &Lane) -> Result<(Wire, Facts), CallError> {
     let address = peers.local.directory.get(lane.node).ok_or(CallError::NoAddress)?;
-    let (wire, facts) = call(peers, address, Purpose::Lane, (peers.me.0, lane.core)).await?;
+    let cores = (peers.me.0, lane.core);
+    if !peers.local.is_past_gate() {
+        // An old release would welcome the lane and count this node as up, before this node could refuse it.
+        call(peers, address.clone(), Purpose::Question, cores).await?;
+    }
+
+    let (wire, facts) = call(peers, address, Purpose::Lane, cores).await?;
     if facts.id() == lane.node { Ok((wire, facts)) } else { Err(CallError::Other(facts.node)) }
 }
 

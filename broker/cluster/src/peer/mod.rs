@@ -45,7 +45,7 @@ use futures::future::AbortHandle;
 use rustc_hash::FxHashMap;
 use thalweg_model::CoreId;
 use thalweg_model::limits::{PEER_LANES_MAX, PEER_RECEIVE_MEMORY_BYTES, PEER_STRANGERS_MAX};
-use thalweg_model::metadata::{ClusterLevel, Generation, KnownLevels};
+use thalweg_model::metadata::{Generation, KnownLevels};
 use thalweg_protocol::NodeId;
 use thalweg_raft::{PeerMessage, node_id, raft_id};
 use thalweg_raft_types::GroupId;
@@ -173,12 +173,11 @@ impl Peers {
         }
     }
 
-    /// The peer's core that takes all Raft messages of this core, if one does. Below cluster level 6, the end of such a
-    /// lane would not wake the groups of the peer's other cores.
+    /// The peer's core that takes all Raft messages of this core, if one does.
     fn relay_at(&self, node: NodeId) -> Option<usize> {
         let local = &self.inner.local;
         let cores = self.inner.cores.borrow().get(&node).copied()?;
-        let is_relayed = route::is_relayed(local.cores, cores) && local.level() >= ClusterLevel::IDENTITIES;
+        let is_relayed = route::is_relayed(local.cores, cores);
         is_relayed.then(|| route::relay(local.config.node_id, self.inner.me, local.cores, cores))
     }
 

@@ -51,7 +51,7 @@ pub enum Question {
     Elect(Vec<Election>),
     /// Get the quorum state. Sent to the controller's leader.
     Quorum,
-    /// Get the date of the host's clock. Sent only to nodes that know cluster level 6.
+    /// Get the date of the host's clock.
     Date,
     /// Get the node's load. Carries the disk space of all nodes.
     Load(Vec<(i32, Space)>),

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct ClusterLevel(pub u16);
 
 impl ClusterLevel {
-    /// The level of every new cluster, and of clusters that predate levels.
+    /// The level at which every controller's log begins.
     pub const FIRST: Self = Self(1);
     /// Adds controller snapshots, the commands `raise_level` and `set_node_state`, and the field `assigned` of
     /// `reassign_partition`. Group ids are assigned in order of preferred leader. New replicas on unregistered nodes
@@ -39,6 +39,11 @@ impl ClusterLevel {
     pub const INCARNATIONS: Self = Self(5);
     /// Adds the commands and formats of release 0.4.0, which docs/operations/upgrades.md lists.
     pub const IDENTITIES: Self = Self(6);
+    /// Adds the commands and formats of release 0.5.0, which docs/operations/upgrades.md lists.
+    pub const SAFEGUARDS: Self = Self(7);
+
+    /// The oldest level at which this release serves. It replays the logs of earlier levels, and raises their clusters.
+    pub const OLDEST_SERVED: Self = Self::IDENTITIES;
 }
 
 impl Default for ClusterLevel {
@@ -61,8 +66,9 @@ pub struct KnownLevels {
 }
 
 impl KnownLevels {
-    /// The levels of this release.
-    pub const OURS: Self = Self { oldest: ClusterLevel::FIRST, newest: ClusterLevel::IDENTITIES };
+    /// The levels of this release. They include those that it only replays: a node of 0.4.0 reports the first level
+    /// until it has read its log, and refuses a peer that lacks it.
+    pub const OURS: Self = Self { oldest: ClusterLevel::FIRST, newest: ClusterLevel::SAFEGUARDS };
 
     pub fn contains(self, level: ClusterLevel) -> bool {
         (self.oldest..=self.newest).contains(&level)

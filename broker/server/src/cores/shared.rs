@@ -12,7 +12,7 @@ use thalweg_cluster::clocks::NodeClock;
 use thalweg_cluster::controller::recovery::Generations;
 use thalweg_cluster::membership::identity::ClusterIdentity;
 use thalweg_cluster::peer::{Directory, Greetings, NodeSecrets};
-use thalweg_cluster::{ClusterFigures, Concerns, LocalNode};
+use thalweg_cluster::{ClusterFigures, Concerns, LocalNode, OldPeer};
 use thalweg_host::Encryption;
 use thalweg_model::config::{Config, Ignored};
 use thalweg_model::lending::Slots;
@@ -196,6 +196,7 @@ impl Shared {
             incarnation: Uuid::new_v4().as_u64_pair().0,
             known_levels: thalweg_cluster::membership::levels::known_levels(),
             cluster_level: AtomicU16::new(ClusterLevel::FIRST.0),
+            old_peer: OldPeer::default(),
             directory: Directory::default(),
             greetings: Greetings::default(),
             relayed: (0..config.cores).map(|_| Arc::default()).collect(),

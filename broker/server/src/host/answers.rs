@@ -4,7 +4,7 @@ use thalweg_cluster::balance::measure::measure_load;
 use thalweg_cluster::balance::report::answer_as_balancer;
 use thalweg_cluster::controller::{ControllerError, propose, publish, recovery};
 use thalweg_cluster::leadership::{elections, last_resort, leaders};
-use thalweg_cluster::membership::{join, voters};
+use thalweg_cluster::membership::{join, lost_majority, voters};
 use thalweg_cluster::peer::{PeerRequest, PeerResponse};
 use thalweg_cluster::question::{Question, Reply};
 use thalweg_model::CoreId;
@@ -69,7 +69,8 @@ impl Core {
             }
             Question::Promise(generation) => done_or_refused(recovery::promise(&self, generation)),
             Question::KeepMetadata => {
-                let kept = self.on(CoreId::FIRST, |core| async move { recovery::keep_here(&core).await }).await;
+                let kept =
+                    self.on(CoreId::FIRST, |core| async move { lost_majority::keep_metadata_here(&core).await }).await;
                 done_or_refused(kept.unwrap_or_else(|stopping| Err(stopping.to_string())))
             }
             Question::Join(joining) => {

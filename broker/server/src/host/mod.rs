@@ -9,4 +9,4 @@ pub(crate) mod clocks;
 mod cluster;
 mod reconcile;
 pub(crate) mod registration;
-mod replicas;
+pub(crate) mod replicas;

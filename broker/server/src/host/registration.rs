@@ -2,7 +2,7 @@
 
 use thalweg_cluster::controller::{ControllerError, GROUP, LOG_TOPIC, propose};
 use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
-use thalweg_model::metadata::{ClusterLevel, Command};
+use thalweg_model::metadata::Command;
 use thalweg_protocol::PartitionIndex;
 use thalweg_reactor::{sleep, within};
 use thalweg_replica::errors::fatal;
@@ -61,9 +61,7 @@ pub(crate) async fn register(core: &Core) {
     }
 }
 
-/// Sends the registration, preceded by a report of the cores lost with failed drives. Below
-/// `ClusterLevel::FULL_NODES` there is no such report. All of the node's replicas then rejoin their Raft groups,
-/// because its directory id has changed.
+/// Sends the registration, preceded by a report of the cores lost with failed drives.
 async fn introduce(core: &Core, register: Command) -> Result<u64, ControllerError> {
     let mut commands = vec![register];
     if let Some(LostCores { of, lost, migrated }) = &core.shared.lost_cores {
@@ -72,7 +70,7 @@ async fn introduce(core: &Core, register: Command) -> Result<u64, ControllerErro
         let image = core.controller.as_ref().map(|controller| controller.image()).unwrap_or_default();
         let registered = image.brokers.get(&core.shared.config.node_id.0).map(|broker| broker.directory_id);
         // The report vouches for all other cores, which is wrong after a loss that was never registered.
-        if image.level >= ClusterLevel::FULL_NODES && registered == core.shared.directory_before_lost_cores {
+        if registered == core.shared.directory_before_lost_cores {
             let (node_id, directory_id) = (core.shared.config.node_id.0, core.shared.directory_id);
             let migrated = migrated.iter().map(|(group, core)| (group.0, *core)).collect();
             commands.insert(0, Command::LoseCores { node_id, directory_id, cores: *of, lost: lost.clone(), migrated });

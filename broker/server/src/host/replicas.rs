@@ -229,8 +229,8 @@ impl ReplicaHost for Core {
     }
 }
 
-/// Makes up for the messages and notices that were dropped until this node had screened its replicas.
-fn resume_partitions(core: &Core) {
+/// Makes up for the messages and notices that were dropped until this node had opened and screened its replicas.
+pub(crate) fn resume_partitions(core: &Core) {
     // The end of a connection wakes the peer's quiescent groups.
     core.peers.introduce_anew();
     for node in core.peers.live() {

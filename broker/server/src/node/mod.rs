@@ -1,7 +1,9 @@
 //! The running node: the start of its cores with all their tasks, their input from peers, and their stop.
 
+mod gate;
 mod housekeeping;
 mod open_files;
+mod partitions;
 mod peers;
 mod renewal;
 mod start;

@@ -1,6 +1,5 @@
-//! Node startup: opens each core's storage, starts elections, reads the controller's log and registers the node.
+//! Node startup: opens each core's storage, reads the controller's log, starts elections and registers the node.
 
-use std::collections::VecDeque;
 use std::net::TcpListener;
 use std::path::Path;
 use std::pin::pin;
@@ -10,22 +9,21 @@ use std::sync::atomic::Ordering;
 
 use futures::future::{LocalBoxFuture, select};
 use rustix::thread::{CpuSet, sched_getaffinity};
-use thalweg_cluster::balance;
-use thalweg_cluster::controller::publish;
-use thalweg_cluster::leadership::{elections, leaders, maintenance, room};
-use thalweg_cluster::membership::{begin, levels, lost_majority, owed_votes, solitude};
+use thalweg_cluster::controller::{GROUP, publish};
+use thalweg_cluster::leadership::leaders;
+use thalweg_cluster::membership::{begin, levels, lost_majority, solitude};
 use thalweg_cluster::peer::{self, pulse};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_raft_types::GroupId;
-use thalweg_reactor::{Class, Thread, sleep, spawn, spawn_in, spawn_thread, yield_now};
+use thalweg_reactor::{Class, Thread, sleep, spawn, spawn_thread};
 use thalweg_replica::errors::fatal;
-use thalweg_replica::replication::{self, ReplicaHost as _, lifecycle};
+use thalweg_replica::replication::{ReplicaHost as _, lifecycle};
 use thalweg_replica::settings;
 use thalweg_storage::io::{Disk, DriveMeter, metered_disk};
-use thalweg_storage::store::{Listings, RecoveredGroup, Store, cores_on_full_drive};
+use thalweg_storage::store::{Listings, Store, cores_on_full_drive};
 
-use super::{housekeeping, renewal, tokens};
+use super::gate::{self, Gate};
+use super::{housekeeping, partitions, renewal, tokens};
 use crate::cores::mesh::{Ends, Mesh, connect};
 use crate::cores::watched_drives::WatchedDrives;
 use crate::cores::{Core, STOP_LOOK_INTERVAL, Shared};
@@ -36,8 +34,7 @@ use crate::startup_io::{explain_ring_error, run_alone};
 use crate::traces::{Tracer, start_exporter};
 use crate::{drives, scrape};
 
-/// Their state fits a CPU's cache.
-const REPLICAS_PER_WAVE: usize = 64;
+const WAITING_FOR_VOTERS: &str = "waiting for a majority of the controller's voters";
 
 /// The running reactors.
 pub struct Node {
@@ -67,6 +64,12 @@ pub struct Listeners {
     pub nodes: Option<TcpListener>,
 }
 
+/// A core's part in the start.
+enum Role {
+    First { doors: Listeners, guest: Guest, reader: gate::Reader },
+    Other(gate::Verdict),
+}
+
 /// Starts a reactor per core.
 pub fn start(shared: &Arc<Shared>, doors: Listeners) -> Result<Node, String> {
     start_with(shared, doors, Box::new(|_| Box::pin(std::future::ready(()))))
@@ -76,7 +79,9 @@ pub fn start(shared: &Arc<Shared>, doors: Listeners) -> Result<Node, String> {
 /// core.
 #[doc(hidden)]
 pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Result<Node, String> {
-    let (mut first, cores) = (Some((doors, guest)), shared.cores);
+    let cores = shared.cores;
+    let (reader, verdict) = gate::channel();
+    let mut first = Some(Role::First { doors, guest, reader });
     let mut threads = Vec::with_capacity(shared.cores);
     let mut cpus = if shared.config.cpu_pin { cpus_for(shared.cores)? } else { Vec::new() }.into_iter();
     let exporter = start_exporter(&shared.node, &shared.metrics)
@@ -87,11 +92,13 @@ pub fn start_with(shared: &Arc<Shared>, doors: Listeners, guest: Guest) -> Resul
         let cpu = cpus.next();
         let shared = Arc::clone(shared);
         let listings = listings.clone();
-        let (first, tracer) = (first.take(), exporter.clone().map(Tracer::new));
-        let thread = spawn_thread(&format!("core-{core}"), cpu, move || {
-            run(shared, CoreId(core), ends, listings, tracer, first)
-        })
-        .map_err(|error| format!("cannot start the reactor of core {core}: {}", explain_ring_error(&error, cores)))?;
+        let role = first.take().unwrap_or_else(|| Role::Other(verdict.clone()));
+        let tracer = exporter.clone().map(Tracer::new);
+        let thread =
+            spawn_thread(&format!("core-{core}"), cpu, move || run(shared, CoreId(core), ends, listings, tracer, role))
+                .map_err(|error| {
+                    format!("cannot start the reactor of core {core}: {}", explain_ring_error(&error, cores))
+                })?;
         threads.push(thread);
     }
     Ok(Node { threads, audit })
@@ -132,22 +139,15 @@ async fn pace_if_it_flushes(drive: Rc<DriveMeter>) {
     }
 }
 
-/// The main function of a core. Only the first core receives `first`.
-async fn run(
-    shared: Arc<Shared>,
-    id: CoreId,
-    ends: Ends,
-    listings: Listings,
-    tracer: Option<Tracer>,
-    first: Option<(Listeners, Guest)>,
-) {
+/// The main function of a core.
+async fn run(shared: Arc<Shared>, id: CoreId, ends: Ends, listings: Listings, tracer: Option<Tracer>, role: Role) {
     let drives: Vec<_> =
         shared.config.log_dirs.iter().map(|dir| Rc::new(DriveMeter::new(dir.clone(), shared.cores))).collect();
     for drive in &drives {
         spawn(pace_if_it_flushes(Rc::clone(drive))).detach();
     }
     let backlogs = WatchedDrives::backlogs(&shared.config, id);
-    let (store, recovered) = open_store(&shared, id, metered_disk(drives.clone(), backlogs.clone()), listings).await;
+    let store = open_store(&shared, id, metered_disk(drives.clone(), backlogs.clone()), listings).await;
     store.join_pools(shared.pools.clone());
     store.set_date_check(shared.clock.date_check());
     let reach = forgetting::begin(&shared, id, &store).await;
@@ -155,61 +155,45 @@ async fn run(
     let core = Core::new(id, Arc::clone(&shared), store, mesh, Recorder::new(drives), tracer);
     forgetting::guard(&core);
     core.log_io.set(Some(spawn(run_wal(core.clone()))));
-    // This must precede the mesh: an earlier image would find no replicas and recreate them. A task spawned here starts
-    // at once, not at the next await.
-    open_replicas(&core, recovered).await;
+
+    let (gate, first) = match role {
+        Role::First { doors, guest, reader } => (reader.read(&core).await, Some((doors, guest))),
+        Role::Other(verdict) => (verdict.wait(&core).await, None),
+    };
+    // This must precede the mesh: an earlier image would find no replicas and recreate them. A node at the gate
+    // publishes no image.
+    if gate == Gate::Open {
+        partitions::open(&core).await;
+    }
+    // Last, because the controller applies its entries only once the core runs.
+    if let Some(log) = core.store.log(GROUP) {
+        lifecycle::open(&core, log);
+    }
+
+    // A task spawned here starts at once, not at the next await.
     forgetting::start(&core, reach);
     core.run_mesh(receivers);
     core.run_background();
+    if gate == Gate::Open {
+        partitions::run_tasks(&core);
+    }
     watched_drives::start(&core, backlogs);
     if let Some((doors, guest)) = first {
-        core.lead_the_way(doors).await;
+        core.lead_the_way(doors, gate).await;
         core.in_background(guest(core.clone()));
     }
     thalweg_reactor::poll_before_sleep(core.shared.config.cpu_poll);
     core.serve_until_stopped().await;
 }
 
-async fn open_store(
-    shared: &Arc<Shared>,
-    id: CoreId,
-    disk: Rc<dyn Disk>,
-    listings: Listings,
-) -> (Store, Vec<RecoveredGroup>) {
+async fn open_store(shared: &Arc<Shared>, id: CoreId, disk: Rc<dyn Disk>, listings: Listings) -> Store {
     let config = settings::store_config(&shared.config, id.0, shared.cores, shared.cache_share.clone());
     match Store::open_with(disk, config, listings).await {
-        Ok(opened) => opened,
+        Ok((store, _)) => store,
         Err(error) => {
             let advice = drives::failure_advice(&shared.config, id.0, &error);
             fatal(&format!("core {} cannot open its storage: {error}{advice}", id.0))
         }
-    }
-}
-
-/// Opens the replicas in waves. A sole voter goes dormant right after its election, so the next waves reuse its memory.
-async fn open_replicas(core: &Core, mut recovered: Vec<RecoveredGroup>) {
-    // The controller applies its entries only once the core runs.
-    let controller = recovered.extract_if(.., |replica| replica.group == GroupId::CONTROLLER).next();
-
-    let mut electing = VecDeque::new();
-    for wave in recovered.chunks(REPLICAS_PER_WAVE) {
-        core.take_short_turn();
-        while let Some(group) = electing.front().copied().filter(|group| core.replicas.serves(*group)) {
-            electing.pop_front();
-            core.replicas.raft.borrow_mut().rest(group);
-        }
-
-        for replica in wave {
-            lifecycle::open(core, Rc::clone(&replica.log));
-            if lifecycle::is_sole_voter(core, replica.group) {
-                electing.push_back(replica.group);
-            }
-        }
-        yield_now().await;
-    }
-
-    if let Some(controller) = controller {
-        lifecycle::open(core, controller.log);
     }
 }
 
@@ -228,14 +212,8 @@ async fn run_store(core: Core) {
     }
 }
 
-/// Ends when the store closes.
-async fn run_compaction_and_scrub(core: Core) {
-    if let Err(error) = core.store.run_compaction_and_scrub().await {
-        core.fail_storage(error);
-    }
-}
-
 impl Core {
+    /// The tasks that the controller's group needs, too.
     fn run_background(&self) {
         self.store.set_move_rate(self.config().move_bytes_per_second_max);
         self.store.set_scrub_budget(settings::scrub_budget(&self.config()));
@@ -243,37 +221,21 @@ impl Core {
             self.store.set_remote_reader(remote.reader());
         }
         spawn(run_store(self.clone())).detach();
-        spawn_in(Class::Background, run_compaction_and_scrub(self.clone())).detach();
         self.in_background(self.clone().run_turns());
         self.in_background(self.clone().run_persisted());
         self.in_class(Class::Raft, self.clone().run_ticks());
-        self.in_background(self.clone().run_reconcile());
-        self.in_background(leaders::run_leader_news(self.clone()));
-        self.in_background(elections::run_rebalance(self.clone()));
-        self.in_background(maintenance::run_relief(self.clone()));
         if self.id == CoreId::FIRST {
-            self.in_background(room::run_room(self.clone()));
             let missing_bytes = Arc::clone(&self.shared.metrics.wal_drive_missing_bytes);
             self.in_background(drives::wal_space::watch(Arc::clone(&self.shared.node), missing_bytes));
-            self.in_class(Class::Background, drives::strays::watch(Arc::clone(&self.shared.node)));
-            self.in_background(owed_votes::run_owed_votes(self.clone()));
-            self.in_background(replication::recovery::run_unclean_elections(self.clone()));
-            self.in_class(Class::Background, balance::run_balancer(self.clone()));
-            self.in_background(crate::replicas::migration::run_migrations(self.clone()));
             self.in_background(lost_majority::run_metadata_watch(self.clone()));
         }
-        self.in_background(replication::members::run(self.clone()));
-        self.in_background(replication::repair::run(self.clone()));
-        self.in_background(replication::rewind::run(self.clone()));
-        self.in_background(replication::recovery::run(self.clone()));
         self.in_class(Class::Raft, pulse::run_peer_events(self.clone()));
-        self.in_background(crate::reads::watch::run_log_starts(self.clone()));
         self.in_class(Class::Background, scrape::run_samples(self.clone()));
         self.in_background(housekeeping::run_housekeeping(self.clone()));
     }
 
     /// The first core's part of the startup: the controller, the broker's registration and the listeners.
-    async fn lead_the_way(&self, doors: Listeners) {
+    async fn lead_the_way(&self, doors: Listeners, gate: Gate) {
         if let Some(listener) = doors.nodes {
             self.in_class(Class::Raft, peer::run_accept(self.clone(), listener));
         }
@@ -282,15 +244,20 @@ impl Core {
         begin::begin_cluster(self).await;
         publish::refresh_directory(self);
         self.in_class(Class::Raft, pulse::run_pulses(self.clone()));
-        registration::open_controller(self).await;
+        if self.store.log(GROUP).is_none() {
+            registration::open_controller(self).await;
+            publish::load_controller(self).await;
+        }
         if self.shared.is_stopping() {
             return;
         }
-        publish::load_controller(self).await;
-        lost_majority::screen_replicas(self);
+        if gate == Gate::Open {
+            lost_majority::screen_replicas(self);
+        }
         self.in_background(thalweg_cluster::controller::recovery::run(self.clone()));
-        self.shared.status.set("waiting for a majority of the controller's voters");
-        let clients = self.register_with_patience(doors.clients).await;
+        self.in_background(levels::run_levels(self.clone()));
+        self.shared.status.set(WAITING_FOR_VOTERS);
+        let clients = self.with_patience(self.enter_cluster(gate), doors.clients).await;
         if self.shared.is_stopping() {
             // An unregistered node's image may lack the replicas that were last created here.
             return;
@@ -300,7 +267,6 @@ impl Core {
         // log.
         self.in_background(publish::run_publisher(self.clone()));
         self.in_background(thalweg_cluster::controller::snapshot::run(self.clone()));
-        self.in_background(levels::run_levels(self.clone()));
         self.in_background(solitude::report(self.clone()));
         self.in_background(thalweg_cluster::controller::secrets::run_encryption(self.clone()));
         self.in_background(tokens::run_token_expiry(self.clone()));
@@ -328,6 +294,15 @@ impl Core {
             partitions = self.image().partition_count(),
             "serving clients"
         );
+    }
+
+    /// The steps that need the controller's leader.
+    async fn enter_cluster(&self, gate: Gate) {
+        if gate == Gate::Closed {
+            gate::pass(self).await;
+            self.shared.status.set(WAITING_FOR_VOTERS);
+        }
+        registration::register(self).await;
     }
 
     async fn serve_until_stopped(&self) {

@@ -9,21 +9,24 @@ use futures::future::{Either, select};
 use thalweg_reactor::sleep;
 
 use crate::cores::Core;
-use crate::host::registration::register;
 use crate::net;
 
 /// Longer than an election, or a simultaneous start of several nodes.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 impl Core {
-    /// Registers this broker, without a time limit. Opens the listeners to operators after `PATIENCE`. Returns the
-    /// listeners that are not accepting yet.
-    pub(super) async fn register_with_patience(&self, doors: Vec<TcpListener>) -> Vec<TcpListener> {
-        match select(Box::pin(register(self)), Box::pin(sleep(PATIENCE))).await {
+    /// Runs the steps that need the controller's leader, without a time limit. Opens the listeners to operators after
+    /// `PATIENCE`. Returns the listeners that are not accepting yet.
+    pub(super) async fn with_patience(
+        &self,
+        steps: impl Future<Output = ()>,
+        doors: Vec<TcpListener>,
+    ) -> Vec<TcpListener> {
+        match select(Box::pin(steps), Box::pin(sleep(PATIENCE))).await {
             Either::Left(_) => doors,
-            Either::Right((_, registering)) => {
+            Either::Right((_, steps)) => {
                 self.open_to_operators(doors).await;
-                registering.await;
+                steps.await;
                 Vec::new()
             }
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use thalweg_messages::admin::MetadataReport;
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX, FOLLOWER_READ_BYTES};
-use thalweg_model::metadata::{ClusterLevel, Command, Generation};
+use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::{node_id, raft_id};
@@ -102,13 +102,9 @@ pub async fn keep_here(host: &impl MetadataHost) -> Result<(), String> {
         if has_forgotten(host, GROUP) && !is_loaded {
             return Err(format!("node {me} has not read what is left of its metadata: check its log"));
         }
-        let level = host.metadata_controller().map(|controller| controller.image().level);
-        // An accepted loss may include the command that raised the level.
-        if level < Some(ClusterLevel::FULL_NODES) && !host.replicas().gate.is_loss_accepted() {
-            return Err(
-                "the cluster level belongs to an older release without metadata recovery: bring the lost nodes back"
-                    .to_owned(),
-            );
+        let is_empty = host.metadata_controller().is_none_or(|controller| controller.image().version == 0);
+        if is_empty && !host.replicas().gate.is_loss_accepted() {
+            return Err(format!("node {me} has none of the metadata: choose another node"));
         }
         if snapshot::is_ahead_of_log(host) {
             return Err(format!("the metadata log of node {me} ends before its snapshot: choose another node"));
@@ -241,7 +237,7 @@ pub(super) async fn lead(host: &impl MetadataHost) {
     let lost: Vec<u64> = voters.iter().copied().chain(members.learners).filter(|id| *id != me).collect();
     let voted = voters.into_iter().filter_map(node_id).map(|node| node.0).collect();
     let committed = host.metadata_controller().map(Controller::image).unwrap_or_default();
-    let agreed_group = (committed.level >= ClusterLevel::IDENTITIES).then_some(committed.last_group().0);
+    let agreed_group = Some(committed.last_group().0);
     let command = Command::GoOnAlone { generation, voted, agreed_group };
     while !host.generations().is_outlived() && !host.is_stopping() {
         // Both entries go into one write, so a log has both or neither.

@@ -1,6 +1,5 @@
 //! Takes snapshots, and trims the log.
 
-use thalweg_model::metadata::ClusterLevel;
 use thalweg_protocol::KafkaOffset;
 use thalweg_storage::StorageError;
 
@@ -49,7 +48,6 @@ pub async fn run(host: impl SnapshotHost) {
 async fn save(host: &impl SnapshotHost, snapshot: Snapshot) -> Result<(), TakeError> {
     let Some(files) = host.store().log(GROUP).map(|log| files_beside(host, &log)) else { return Ok(()) };
     let point = snapshot.point;
-    let level = snapshot.image.level;
     let now = host.timestamp();
     let bytes = host.compute(move || snapshot.encode(now)).await?;
 
@@ -59,10 +57,7 @@ async fn save(host: &impl SnapshotHost, snapshot: Snapshot) -> Result<(), TakeEr
     files.write(point, bytes).await?;
     tracing::info!(next_offset = %point.next_offset, bytes = size, "a snapshot of the cluster's metadata was taken");
 
-    // A release without snapshot support needs the whole log.
-    if level >= ClusterLevel::SNAPSHOTS
-        && let Some(start) = files.prune(point).await?
-    {
+    if let Some(start) = files.prune(point).await? {
         assert!(start < point.next_offset, "the log is cut only before a durable snapshot");
         cut_log(host, start).await?;
     }
