@@ -131,8 +131,8 @@ pub(crate) struct CoreShared {
     pub(crate) room_bytes: Cell<u64>,
     pub(crate) damages: Damages,
     pub(crate) remote: RefCell<Option<Rc<dyn super::RemoteReader>>>,
-    /// Whether the cluster has level 5. States are then encoded with the checksums of their segments.
-    pub(crate) has_level_5: Cell<bool>,
+    /// Whether states are encoded with the checksums of their segments, which 0.2.0 and earlier cannot read.
+    pub(crate) writes_checksums: Cell<bool>,
     /// The first failure after which this core's files can no longer be assumed durable.
     failure: RefCell<Option<StorageError>>,
 }
@@ -192,7 +192,7 @@ impl CoreShared {
             room_bytes: Cell::new(u64::MAX),
             damages: Damages::default(),
             remote: RefCell::default(),
-            has_level_5: Cell::new(false),
+            writes_checksums: Cell::new(false),
             failure: RefCell::default(),
             disk,
         })

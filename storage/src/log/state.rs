@@ -23,7 +23,7 @@ use crate::wal::BatchReference;
 
 /// The first checkpoint version with transactions.
 const WITH_TRANSACTIONS: u16 = 2;
-/// The first version with memberships. It is written until [`crate::store::Store::raise_to_level_5`].
+/// The first version with memberships. It is written until [`crate::store::Store::allow_current_formats`].
 const WITH_MEMBERS: u16 = 3;
 /// The first version with the checksums of segments.
 pub(crate) const WITH_CHECKSUMS: u16 = 4;
@@ -60,7 +60,7 @@ const REFERENCE: u8 = 3;
 impl PartitionLog {
     /// The version in which the state is encoded.
     pub(crate) fn state_version(&self) -> u16 {
-        if self.shared.has_level_5.get() { WITH_CHECKSUMS } else { WITH_MEMBERS }
+        if self.shared.writes_checksums.get() { WITH_CHECKSUMS } else { WITH_MEMBERS }
     }
 
     /// Encodes everything that is not in files, including the fragments and the unflushed entries. Unlogged entries are
@@ -218,8 +218,8 @@ impl PartitionLog {
         self.compaction.earlier_reach = decoded.last().map_or(KafkaOffset::ZERO, |(newest, _)| newest.base_offset);
         for (mut segment, integrity) in decoded {
             if let Some(Integrity { is_suspect }) = integrity {
-                // The state was written at a cluster level that allows checksums, and levels never decrease.
-                self.shared.has_level_5.set(true);
+                // The release that wrote this state reads checksums.
+                self.shared.writes_checksums.set(true);
                 if is_suspect {
                     self.suspect(segment.base_offset);
                 }

@@ -31,7 +31,7 @@ pub(super) struct Annexes {
 }
 
 impl Annexes {
-    /// `None` below cluster level 6.
+    /// `None` before [`super::Store::allow_current_formats`].
     pub(super) async fn begin(&self, disk: &dyn Disk, checkpoint: &Path) -> Result<Option<Annex>, StorageError> {
         if !self.are_allowed.get() {
             return Ok(None);

@@ -30,21 +30,11 @@ const SHUTDOWN_IN_FLIGHT_MAX: usize = 32;
 const LOGS_PER_TURN: usize = 16;
 
 impl Store {
-    /// Lets checkpoints, install records and shipments include the checksums of segments, and allows direct appends.
-    /// Releases before cluster level 5 can read neither.
-    pub fn raise_to_level_5(&self) {
-        self.inner.shared.has_level_5.set(true);
-    }
-
-    /// Lets checkpoints leave idle producers in annexes, which releases before cluster level 6 cannot read.
-    pub fn raise_to_level_6(&self) {
-        self.raise_to_level_5();
+    /// Lets checkpoints have the checksums of segments, and annexes. Until then a checkpoint keeps the version of the
+    /// previous one, so that a node can return to a release before 0.4.0.
+    pub fn allow_current_formats(&self) {
+        self.inner.shared.writes_checksums.set(true);
         self.inner.annexes.are_allowed.set(true);
-    }
-
-    /// Whether [`Self::raise_to_level_5`] was called, in this process or an earlier one.
-    pub fn has_level_5(&self) -> bool {
-        self.inner.shared.has_level_5.get()
     }
 
     /// Flushes what is committed, makes it durable, writes the checkpoint and frees the write-ahead log.
@@ -100,7 +90,7 @@ impl Inner {
         let mut file = draft.file.into_inner();
         let mut annex = draft.annex.map(RefCell::into_inner);
         // Parked logs are already encoded.
-        if self.shared.has_level_5.get() {
+        if self.shared.writes_checksums.get() {
             file.raise_version(WITH_CHECKSUMS);
         }
 

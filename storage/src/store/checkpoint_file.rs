@@ -154,7 +154,7 @@ impl Checkpoint {
         let damaged = unreadable(&self.path);
         let mut reader = Reader::new(self.whole_groups().map_err(damaged)?);
         if self.version >= WITH_CHECKSUMS {
-            shared.has_level_5.set(true);
+            shared.writes_checksums.set(true);
         }
 
         let version = self.version.min(STATE_VERSION);

@@ -56,13 +56,11 @@ impl Inner {
             DirectAppends::BesideWal => is_beside_wal(),
             DirectAppends::OnAnyDrive => true,
         };
-        // Releases before cluster level 5 cannot read unconfirmed references.
-        let is_readable = self.shared.has_level_5.get();
         // If checkpoints fall behind, batches must fill the write-ahead log, which slows the producers.
         let is_covered_soon = self.direct.uncovered_bytes() < self.wal.capacity_bytes();
         // A repair may have to seal the active segment.
         let is_intact = !self.shared.damages.has(log.group());
-        is_allowed && is_readable && is_covered_soon && is_intact && log.takes_direct_appends()
+        is_allowed && is_covered_soon && is_intact && log.takes_direct_appends()
     }
 
     /// A shipment seals the active segment at the commit index, which cuts off uncommitted direct appends. Their commit

@@ -33,7 +33,7 @@ pub(super) async fn allocate_for_run(log: &LogRef, file: &Rc<dyn DiskFile>) {
 pub(in crate::log) async fn allocate_for_flush(log: &LogRef, file: &Rc<dyn DiskFile>, end: u64, bytes: u64) {
     let is_allowed = {
         let log = log.borrow();
-        log.direct.allowed != DirectAppends::Never && log.shared.has_level_5.get() && log.takes_direct_appends()
+        log.direct.allowed != DirectAppends::Never && log.takes_direct_appends()
     };
     if is_allowed {
         allocate(log, file, end, bytes, (bytes * FLUSHES_AHEAD).min(FLUSH_AHEAD_MAX_BYTES)).await;

@@ -4,9 +4,10 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use thalweg_protocol::KafkaOffset;
 
 use crate::codec::{CodecError, Reader, WriteExt as _, append_checksum, without_checksum};
-use crate::log::{FileKind, WITH_CHECKSUMS};
+use crate::log::FileKind;
 
-const VERSION: u16 = 1;
+/// Sent by a node of 0.4.0 that has yet to read its metadata.
+const VERSION_WITHOUT_CHECKSUM: u16 = 1;
 /// Ends with a checksum.
 const VERSION_WITH_CHECKSUM: u16 = 2;
 /// Base offset, kind, size.
@@ -20,12 +21,10 @@ pub struct ShippedFile {
     pub size_bytes: u64,
 }
 
-/// Encodes the file list, then the log's state, which starts with its version. A peer that reads the checksums in a
-/// state also reads the table's checksum.
+/// Encodes the file list, then the log's state, which starts with its version.
 pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a ShippedFile>, state: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(6 + files.len() * FILE_BYTES + state.len());
-    let has_checksum = state.first_chunk().is_some_and(|version| u16::from_le_bytes(*version) >= WITH_CHECKSUMS);
-    out.put_u16_le(if has_checksum { VERSION_WITH_CHECKSUM } else { VERSION });
+    out.put_u16_le(VERSION_WITH_CHECKSUM);
     out.put_count(files.len());
     for file in files {
         out.put_i64_le(file.base_offset.0);
@@ -33,12 +32,12 @@ pub(super) fn encode_contents<'a>(files: impl ExactSizeIterator<Item = &'a Shipp
         out.put_u64_le(file.size_bytes);
     }
     out.put_slice(state);
-    if has_checksum { append_checksum(out) } else { out.freeze() }
+    append_checksum(out)
 }
 
 pub(super) fn decode_contents(bytes: Bytes) -> Result<(Vec<ShippedFile>, Bytes), CodecError> {
     let mut reader = match Reader::new(bytes.clone()).u16("shipment version")? {
-        VERSION => Reader::new(bytes),
+        VERSION_WITHOUT_CHECKSUM => Reader::new(bytes),
         VERSION_WITH_CHECKSUM => Reader::new(without_checksum(&bytes)?),
         found => return Err(CodecError::BadVersion { found, known: VERSION_WITH_CHECKSUM }),
     };
@@ -71,9 +70,16 @@ mod tests {
         ]
     }
 
+    /// Version 1 is version 2 without its checksum.
+    fn version_1(state: &[u8]) -> Bytes {
+        let mut bytes = without_checksum(&encode_contents(files().iter(), state)).unwrap().to_vec();
+        *bytes.first_mut().unwrap() = 1;
+        bytes.into()
+    }
+
     #[test]
     fn golden_bytes() {
-        let bytes = encode_contents(files().iter(), b"\x03\0state");
+        let bytes = version_1(b"\x03\0state");
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         let expected = [
             "0100",
@@ -103,7 +109,7 @@ mod tests {
 
     #[test]
     fn truncated_or_invalid_contents_are_refused() {
-        let bytes = encode_contents(files().iter(), b"");
+        let bytes = version_1(b"");
         for len in 0..bytes.len() {
             assert!(decode_contents(bytes.slice(..len)).is_err(), "cut at {len}");
         }

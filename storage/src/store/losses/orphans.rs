@@ -307,7 +307,7 @@ impl Store {
     fn detached_log(&self, group: GroupId, descriptor: &LogDescriptor, first_offset: KafkaOffset) -> LogRef {
         let limits = CoreLimits { open_files_max: OPEN_FILES_MAX, ..self.limits() };
         let shared = CoreShared::new(Rc::clone(&self.inner.shared.disk), limits, CacheShare::default());
-        shared.has_level_5.set(self.has_level_5());
+        shared.writes_checksums.set(self.inner.shared.writes_checksums.get());
         shared.last_tick.set(self.inner.shared.last_tick.get());
 
         let mut descriptor = LogDescriptor { votes_from: LogDescriptor::NEVER_VOTES, ..descriptor.clone() };

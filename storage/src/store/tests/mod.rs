@@ -99,7 +99,7 @@ impl Running {
         spawn.spawn_local(async move { wal.run().await.unwrap_or_default() }).unwrap();
         spawn.spawn_local(async move { background.run().await.unwrap_or_default() }).unwrap();
         if store.inner.config.direct_min_bytes.is_some() {
-            store.raise_to_level_5();
+            store.inner.shared.writes_checksums.set(true);
         }
         Ok(Self { store, recovered, pool })
     }

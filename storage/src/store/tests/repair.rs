@@ -34,7 +34,7 @@ impl Replica {
         let mut running = Running::try_open(&sim, config.clone()).unwrap();
         running.create(1).borrow_mut().set_config(config.log_config.clone());
         if writes_checksums {
-            running.store.raise_to_level_5();
+            running.store.inner.shared.writes_checksums.set(true);
         }
         Self { sim, running, config, writes_checksums }
     }
@@ -91,7 +91,7 @@ impl Replica {
         self.sim.power_cut();
         self.running = Running::try_open(&self.sim, self.config.clone()).unwrap();
         if self.writes_checksums {
-            self.store().raise_to_level_5();
+            self.store().inner.shared.writes_checksums.set(true);
         }
         self.running.begin(50, async {});
     }

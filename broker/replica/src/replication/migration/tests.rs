@@ -104,7 +104,7 @@ impl Node {
     fn write(&mut self) {
         let store = self.stores[self.owner].clone();
         let log = store.log(GROUP).unwrap();
-        store.raise_to_level_5();
+        store.allow_current_formats();
         log.borrow_mut().allow_direct_appends(DirectAppends::OnAnyDrive);
         for (len, is_awaited) in [(9000, true), (100, true), (9000, true), (9000, false), (100, false)] {
             let mut batch = BatchBuilder::new()

@@ -8,7 +8,7 @@ const CORE: &str = "/data/thalweg/core-0";
 
 pub(in crate::store) fn open(sim: &SimDisk) -> Running {
     let running = Running::open(sim);
-    running.store.raise_to_level_6();
+    running.store.allow_current_formats();
     running
 }
 

@@ -167,7 +167,7 @@ fn checksums_are_written_only_when_allowed_and_computed_by_the_scrub() {
     };
     let mut old = replica(&compacted(), false);
     assert_eq!((version(&old), with_sums(&old)), (3, 0));
-    old.store().raise_to_level_5();
+    old.store().allow_current_formats();
     old.scrub();
     old.restart();
     assert_eq!((version(&old), with_sums(&old)), (4, old.bases().len()));
