@@ -491,7 +491,7 @@ mod tests {
         let [nowhere, old, new] = [0, 1, 2].map(Uuid::from_u128);
         // Old releases registered their brokers, and seated their replicas, without a directory.
         for (seated, registered) in [(old, old), (nowhere, old), (nowhere, nowhere)] {
-            let mut image = image(3, ClusterLevel::FULL_NODES);
+            let mut image = image(3, ClusterLevel(4));
             register(&mut image, 0, seated);
             create(&mut image, vec![vec![0, 1, 2]; 4]).unwrap();
             register(&mut image, 0, registered);

@@ -12,21 +12,15 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct ClusterLevel(pub u16);
 
+/// Only the replay of the controller's log tells the levels 2 to 5 apart, and it has no rule for 3 or 4.
+/// docs/operations/upgrades.md lists them all.
 impl ClusterLevel {
     /// The level at which every controller's log begins.
     pub const FIRST: Self = Self(1);
     /// Adds controller snapshots, the commands `raise_level` and `set_node_state`, and the field `assigned` of
     /// `reassign_partition`. Group ids are assigned in order of preferred leader. New replicas on unregistered nodes
     /// are rejected.
-    pub const SNAPSHOTS: Self = Self(2);
-    /// Adds the command `change_security` and the snapshot record `security`.
-    pub const SECURITY: Self = Self(3);
-    /// Adds:
-    /// - the commands `set_node_full`, `owe_vote`, `keep_replica` and `go_on_alone`, and their state in snapshots;
-    /// - the exchange of metadata generations, of which nodes adopt the highest;
-    /// - the state of records that await their dead letter, and dead-letter writes between nodes;
-    /// - static members in streams groups.
-    pub const FULL_NODES: Self = Self(4);
+    pub(super) const SNAPSHOTS: Self = Self(2);
     /// Adds the formats of ADR 0033:
     /// - the commands `recover_partition` and `mark_absent`, and their state in snapshots;
     /// - incarnations in Raft messages, log descriptors and the write-ahead log;
@@ -36,7 +30,7 @@ impl ClusterLevel {
     ///
     /// It also adds receipts for write caching (ADR 0034), unconfirmed references (ADR 0025), the connections of
     /// services (ADR 0037), links (ADR 0041), the remote store (ADR 0042), and encrypted secrets (ADR 0044).
-    pub const INCARNATIONS: Self = Self(5);
+    pub(super) const INCARNATIONS: Self = Self(5);
     /// Adds the commands and formats of release 0.4.0, which docs/operations/upgrades.md lists.
     pub const IDENTITIES: Self = Self(6);
     /// Adds the commands and formats of release 0.5.0, which docs/operations/upgrades.md lists.

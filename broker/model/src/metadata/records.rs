@@ -90,7 +90,7 @@ pub enum ImageRecord {
         name: String,
         configs: Configs,
     },
-    /// A change that recreates part of the security image. Absent below [`ClusterLevel::SECURITY`].
+    /// A change that recreates part of the security image. Absent below cluster level 3.
     Security {
         change: SecurityChange,
     },

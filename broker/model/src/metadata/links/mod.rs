@@ -292,7 +292,7 @@ impl ClusterImage {
     }
 
     /// This version, if the cluster level lets links record versions and generations.
-    pub fn version_for_links(&self) -> Option<MetadataVersion> {
+    pub(super) fn version_for_links(&self) -> Option<MetadataVersion> {
         (self.level >= ClusterLevel::IDENTITIES).then_some(MetadataVersion(self.version))
     }
 
