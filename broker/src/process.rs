@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use thalweg_cluster::peer::NodeSecrets;
+use thalweg_cluster::node::NodeSecrets;
 use thalweg_decoder::child;
 use thalweg_model::config::{Config, Environment, HostPort, Loaded};
 use thalweg_server::cores::Shared;

@@ -47,6 +47,11 @@ const CLUSTER: &[&str] = &[
     "gate",
     "generations",
     "clocks",
+    "identity",
+    "question",
+    "census",
+    "node",
+    "host",
     "accepting",
     "peer",
     "controller",
@@ -55,12 +60,9 @@ const CLUSTER: &[&str] = &[
     "balance",
 ];
 
-/// These name the state and the messages of all layers, and all layers use them.
-const CLUSTER_COMMON: &[&str] = &["host", "node", "question"];
-
 #[test]
 fn the_servers_modules_form_layers() {
-    assert_layers("server/src", SERVER, &[]);
+    assert_layers("server/src", SERVER);
 }
 
 /// Any module can add a method to `Core`, and its callers need no import.
@@ -88,15 +90,15 @@ fn no_module_calls_a_method_that_a_higher_one_adds_to_core() {
 
 #[test]
 fn the_clusters_modules_form_layers() {
-    assert_layers("cluster/src", CLUSTER, CLUSTER_COMMON);
+    assert_layers("cluster/src", CLUSTER);
 }
 
-fn assert_layers(folder: &str, layers: &[&str], common: &[&str]) {
+fn assert_layers(folder: &str, layers: &[&str]) {
     let height_of = |module: &str| layers.iter().position(|name| *name == module);
 
     for path in entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)) {
         let module = path.file_stem().unwrap().to_str().unwrap();
-        if module == "lib" || common.contains(&module) {
+        if module == "lib" {
             continue;
         }
 

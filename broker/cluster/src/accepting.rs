@@ -12,7 +12,7 @@ use thalweg_model::CoreId;
 use thalweg_reactor::{Class, Listener, sleep, spawn_in};
 use thalweg_replica::errors::fatal;
 
-use crate::PeerHost;
+use crate::host::NodeHost;
 
 const CONNECTIONS_PER_TURN: usize = 16;
 /// The pause after a failed accept. The likely cause is a lack of file descriptors, so a retry at once would spin.
@@ -20,7 +20,7 @@ const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Passes each connection to `admit`, on the core that has accepted it, and accepts the next one after that. Closes
 /// the listener when `admit` breaks.
-pub async fn accept_in_turns<H: PeerHost>(
+pub async fn accept_in_turns<H: NodeHost>(
     host: H,
     class: Class,
     mut listener: TcpListener,
@@ -44,7 +44,7 @@ pub async fn accept_in_turns<H: PeerHost>(
 }
 
 /// The lender's task ends with its core, and the turn with it.
-async fn hold<H: PeerHost>(
+async fn hold<H: NodeHost>(
     host: H,
     listener: TcpListener,
     admit: impl AsyncFn(&H, TcpStream) -> ControlFlow<()>,
@@ -55,7 +55,7 @@ async fn hold<H: PeerHost>(
     drop(give_back.send(outcome));
 }
 
-async fn take_turn<H: PeerHost>(
+async fn take_turn<H: NodeHost>(
     host: &H,
     listener: TcpListener,
     admit: impl AsyncFn(&H, TcpStream) -> ControlFlow<()>,

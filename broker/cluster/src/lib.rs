@@ -7,15 +7,19 @@
 //! | [`leadership`] | announces and transfers the leadership of partitions |
 //! | [`controller`] | Raft group 0: commands, images, snapshots, and the recovery of the metadata |
 //! | [`peer`] | lanes to other nodes, and their liveness |
+//! | [`node`] | the state that all cores share |
+//! | [`question`] | the requests between nodes, and their replies |
+//! | [`identity`] | the node's cluster, as `meta.properties` records it |
 //! | [`clocks`] | the node's time, and its comparison with the peers' |
+//! | `gate` | keeps a node from serving below cluster level 6 |
 //!
-//! Each module imports only those after it. All share [`LocalNode`], the host's traits, and [`question`], which has the
-//! requests between nodes.
+//! Each module imports only those after it.
 //!
-//! **Invariant:** the cores are reached only through [`PeerHost`] and [`ClusterHost`], which the server implements.
+//! **Invariant:** the cores are reached only through [`NodeHost`] and its extensions, which the server implements.
 
 mod accepting;
 pub mod balance;
+mod census;
 pub mod clocks;
 mod compatibility;
 mod concerns;
@@ -23,14 +27,17 @@ pub mod controller;
 mod gate;
 mod generations;
 mod host;
+pub mod identity;
 pub mod leadership;
 pub mod membership;
-mod node;
+pub mod node;
 pub mod peer;
 pub mod question;
 
 pub use self::accepting::accept_in_turns;
 pub use self::concerns::Concerns;
+pub use self::controller::ClusterHost;
 pub use self::gate::OldPeer;
-pub use self::host::{ClusterHost, PeerHost, Stopping};
+pub use self::host::{NodeHost, Stopping};
 pub use self::node::{ClusterFigures, LocalNode};
+pub use self::peer::PeerHost;

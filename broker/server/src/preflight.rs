@@ -12,7 +12,7 @@ use std::fs::{self, File, TryLockError};
 use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use thalweg_cluster::membership::identity::{ClusterIdentity, Founder};
+use thalweg_cluster::identity::{ClusterIdentity, Founder};
 use thalweg_host::{Backend, CHECKS, Finding, Host, Limits, RingObstacle, Status};
 use thalweg_model::config::Config;
 use thalweg_storage::dirs::{LOCK_FILE, WalDirs};

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use thalweg_cluster::controller::recovery::{self, Generations, Lineage, MetadataHere, MetadataHost, Subject};
+use thalweg_cluster::controller::recovery::{self, Generations, Lineage, MetadataHost, Subject};
 use thalweg_cluster::controller::snapshot::{self, LoadError, SnapshotHost};
 use thalweg_cluster::controller::{Controller, GROUP, LOG_TOPIC};
+use thalweg_cluster::question::metadata::MetadataHere;
 use thalweg_model::limits::RAFT_TICK_INTERVAL;
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::{KafkaOffset, NodeId};

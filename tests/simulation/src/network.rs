@@ -4,8 +4,9 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use thalweg_cluster::controller::recovery::{Lineage, MetadataHere, Subject};
+use thalweg_cluster::controller::recovery::{Lineage, Subject};
 use thalweg_cluster::peer::Life;
+use thalweg_cluster::question::metadata::MetadataHere;
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::PeerMessage;

@@ -3,40 +3,12 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize};
 use thalweg_raft_types::GroupId;
+
+use crate::question::load::{NodeLoad, PartitionLoad, Space};
 
 /// The default of `file.delete.delay.ms`. A removed replica may take up its space for this long.
 const DELETION_TIME: Duration = Duration::from_secs(60);
-
-/// The space of a node's data directories.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-pub struct Space {
-    pub capacity_bytes: u64,
-    pub free_bytes: u64,
-}
-
-impl Space {
-    /// Whether less than 10% is free. Placement then prefers other nodes.
-    pub fn is_short(&self) -> bool {
-        self.free_bytes < self.capacity_bytes / 10
-    }
-}
-
-#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-pub struct NodeLoad {
-    pub space: Space,
-    pub partitions: Vec<PartitionLoad>,
-}
-
-/// The load of one replica. Client traffic is counted from the time its node opened it.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-pub struct PartitionLoad {
-    pub group: u64,
-    pub size_bytes: u64,
-    pub bytes: u64,
-    pub requests: u64,
-}
 
 /// Per second.
 #[derive(Clone, Copy, PartialEq, Default, Debug)]

@@ -8,9 +8,8 @@ use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::{join_all, unblock};
 use thalweg_replica::replication::{ReplicaSet, walk};
 
-use super::loads::{NodeLoad, PartitionLoad, Space};
-use crate::ClusterHost;
-use crate::controller::GROUP;
+use crate::controller::{ClusterHost, GROUP};
+use crate::question::load::{NodeLoad, PartitionLoad, Space};
 
 pub async fn measure_load(host: &impl ClusterHost) -> NodeLoad {
     let measured =

@@ -30,16 +30,21 @@ use thalweg_replica::collections::Grouped;
 use self::loads::Loads;
 use self::plan::{Aims, Move, RELIEVED_PERCENT, SHORT_PERCENT, plan};
 use self::survey::Survey;
-use crate::ClusterHost;
-use crate::controller::{GROUP, propose};
-use crate::leadership::elections::{Election, ask_to_elect};
+use crate::controller::{ClusterHost, GROUP, propose};
+use crate::leadership::elections::ask_to_elect;
 use crate::leadership::leaders;
-use crate::question::{Question, Reply, ask_question};
-pub use loads::{NodeLoad, Space};
-pub use placement::{Census, Placer};
+use crate::peer::ask_question;
+use crate::question::load::Space;
+use crate::question::{Election, Question, Reply};
+pub use placement::Placer;
 
 /// See [`Aims::tidying_moves_max`]. It applies to each interval.
 const NODES_PER_TIDYING_MOVE: usize = 10;
+
+/// A core that can run the balancer.
+pub trait BalanceHost: ClusterHost {
+    fn balancer(&self) -> &Balancer;
+}
 
 /// The balancer's state, on the first core of the controller's leader. Losing it is harmless.
 #[derive(Default)]
@@ -130,7 +135,7 @@ impl Balancer {
 }
 
 /// Runs on the first core: once per balance interval when idle, more often while work remains.
-pub async fn run_balancer(host: impl ClusterHost) {
+pub async fn run_balancer(host: impl BalanceHost) {
     let (mut seen, mut is_busy) = (0, false);
     loop {
         if is_busy {
@@ -150,7 +155,7 @@ pub async fn run_balancer(host: impl ClusterHost) {
 }
 
 /// Runs one step. Returns whether work remains.
-async fn balance(host: &impl ClusterHost) -> bool {
+async fn balance(host: &impl BalanceHost) -> bool {
     let settings = host.settings().balance;
     let begins_interval = host.balancer().is_due(settings.interval, are_loads_known(host, &host.metadata()));
     if begins_interval {
@@ -196,12 +201,12 @@ fn plan_step(survey: &Survey, aims: Aims) -> Step {
 }
 
 /// Whether every live node has reported. A node without a report would look empty and attract replicas.
-fn are_loads_known(host: &impl ClusterHost, image: &ClusterImage) -> bool {
+fn are_loads_known(host: &impl BalanceHost, image: &ClusterImage) -> bool {
     let loads = host.balancer().loads.borrow();
     loads.are_known() && image.brokers.keys().all(|node| loads.has(*node) || !host.is_node_up(NodeId(*node)))
 }
 
-fn aims(host: &impl ClusterHost, spreads: bool, moves_max: usize) -> Aims {
+fn aims(host: &impl BalanceHost, spreads: bool, moves_max: usize) -> Aims {
     Aims {
         replicas: spreads,
         // With `auto.leader.rebalance.enable=false`, leaders stay where they are.
@@ -213,7 +218,7 @@ fn aims(host: &impl ClusterHost, spreads: bool, moves_max: usize) -> Aims {
     }
 }
 
-async fn carry_out_moves(host: &impl ClusterHost, image: &ClusterImage, moves: Vec<Move>) {
+async fn carry_out_moves(host: &impl BalanceHost, image: &ClusterImage, moves: Vec<Move>) {
     let commands = moves.iter().filter_map(|one| {
         let (topic, index) = image.groups.get(&one.group)?;
         let topic = image.topic(topic)?;
@@ -237,7 +242,7 @@ async fn carry_out_moves(host: &impl ClusterHost, image: &ClusterImage, moves: V
 }
 
 /// Elects the new preferred leaders. If that fails, the periodic leader rebalance does it later.
-async fn elect_preferred(host: &impl ClusterHost, moves: &[Move]) {
+async fn elect_preferred(host: &impl BalanceHost, moves: &[Move]) {
     let image = host.metadata();
     let mut elections = Grouped::<NodeId, Election>::default();
     for Move { group, to, .. } in moves.iter().filter(|one| one.reason == MoveReason::Leader) {
@@ -250,7 +255,7 @@ async fn elect_preferred(host: &impl ClusterHost, moves: &[Move]) {
 }
 
 /// Collects every node's load, and sends each node the disk space of the others.
-async fn look_at_loads(host: &impl ClusterHost) {
+async fn look_at_loads(host: &impl BalanceHost) {
     host.balancer().looked.set(Some(Instant::now()));
     let spaces = host.balancer().loads.borrow().spaces();
     host.node().note_spaces(&spaces);

@@ -9,18 +9,19 @@ use thalweg_model::limits::{
 };
 use thalweg_reactor::unblock;
 
+use super::BalanceHost;
 use super::plan::{Aims, Situation, plan};
 use super::survey::Survey;
-use crate::ClusterHost;
 use crate::controller::GROUP;
-use crate::question::{Question, Reply, ask_question};
+use crate::peer::ask_question;
+use crate::question::{Question, Reply};
 
 /// Returns `None` while the controller has no leader.
-pub async fn ask_balancer(host: &impl ClusterHost, request: AdminRequest) -> Option<AdminReply> {
+pub async fn ask_balancer(host: &impl BalanceHost, request: AdminRequest) -> Option<AdminReply> {
     host.on(CoreId::FIRST, move |host| async move { find_balancer(&host, request).await }).await.ok().flatten()
 }
 
-async fn find_balancer(host: &impl ClusterHost, request: AdminRequest) -> Option<AdminReply> {
+async fn find_balancer(host: &impl BalanceHost, request: AdminRequest) -> Option<AdminReply> {
     let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
     loop {
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
@@ -43,7 +44,7 @@ async fn find_balancer(host: &impl ClusterHost, request: AdminRequest) -> Option
 
 /// Runs on the first core. Returns `None` unless this node leads the controller and the request is for the
 /// balancer.
-pub async fn answer_as_balancer(host: &impl ClusterHost, request: &AdminRequest) -> Option<AdminReply> {
+pub async fn answer_as_balancer(host: &impl BalanceHost, request: &AdminRequest) -> Option<AdminReply> {
     host.replicas().with(GROUP, |partition| partition.serves()).filter(|serves| *serves)?;
     match request {
         AdminRequest::Balance => Some(AdminReply::Balance(balance_report(host).await)),
@@ -72,7 +73,7 @@ pub async fn answer_as_balancer(host: &impl ClusterHost, request: &AdminRequest)
     }
 }
 
-async fn dry_run(host: &impl ClusterHost, without: Option<i32>) -> Vec<PlannedMove> {
+async fn dry_run(host: &impl BalanceHost, without: Option<i32>) -> Vec<PlannedMove> {
     let _turn = host.balancer().reporting.lock().await;
     let survey = Survey::take(host);
     let aims =
@@ -99,7 +100,7 @@ fn planned(survey: &Survey, aims: Aims, without: Option<i32>) -> Vec<PlannedMove
     named.collect()
 }
 
-async fn balance_report(host: &impl ClusterHost) -> BalanceReport {
+async fn balance_report(host: &impl BalanceHost) -> BalanceReport {
     let _turn = host.balancer().reporting.lock().await;
     let settings = host.settings().balance;
     let asked = host.balancer().asked.get();

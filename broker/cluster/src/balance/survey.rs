@@ -10,10 +10,10 @@ use thalweg_model::metadata::{Broker, ClusterImage, PartitionInfo};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::lean::LeanCollect as _;
 
-use super::loads::{Loads, Space};
+use super::loads::Loads;
 use super::plan::{Host, Placed, Situation};
-use super::{Kind, Moved, cores_of};
-use crate::ClusterHost;
+use super::{BalanceHost, Kind, Moved, cores_of};
+use crate::question::load::Space;
 
 /// The fixed cost of a request, in bytes. Every partition also has a base load of `IDLE_BYTES`, so idle partitions are
 /// spread by count and light traffic moves nothing.
@@ -31,7 +31,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn take(host: &impl ClusterHost) -> Self {
+    pub(super) fn take(host: &impl BalanceHost) -> Self {
         let image = host.metadata();
         let loads = Arc::clone(&host.balancer().loads.borrow());
         Self {
@@ -124,7 +124,7 @@ impl Survey {
     }
 }
 
-fn describe_node(host: &impl ClusterHost, loads: &Loads, broker: &Broker) -> Host {
+fn describe_node(host: &impl BalanceHost, loads: &Loads, broker: &Broker) -> Host {
     let Space { capacity_bytes, free_bytes } = loads.space(broker.node_id);
     Host {
         rack: broker.rack.clone(),
@@ -140,7 +140,7 @@ fn describe_node(host: &impl ClusterHost, loads: &Loads, broker: &Broker) -> Hos
 }
 
 /// Whether to rebuild a node's replicas elsewhere. A node in maintenance is expected to return.
-fn is_gone(host: &impl ClusterHost, broker: &Broker) -> bool {
+fn is_gone(host: &impl BalanceHost, broker: &Broker) -> bool {
     let settings = host.settings().balance;
     let is_wanted = settings.enable || host.balancer().asked.get();
     is_wanted && broker.state == NodeState::Active && host.balancer().is_down_for(broker.node_id, settings.down_max)

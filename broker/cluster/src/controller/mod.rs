@@ -2,6 +2,7 @@
 //!
 //! It runs on the first core, with group 0. Other cores reach it through the mesh.
 
+mod host;
 pub mod log;
 pub mod propose;
 pub mod publish;
@@ -23,8 +24,8 @@ use thalweg_reactor::Signal;
 use uuid::Uuid;
 
 use crate::compatibility;
+pub use host::ClusterHost;
 pub use propose::ControllerError;
-pub use quorum::{QuorumMember, QuorumState};
 
 /// The controller's Raft group.
 pub const GROUP: GroupId = GroupId::CONTROLLER;

@@ -5,15 +5,21 @@ use std::time::{Duration, Instant};
 
 use futures::channel::oneshot;
 use thalweg_model::CoreId;
-use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, METADATA_SETTLE_TIME_MAX};
+use thalweg_model::limits::{
+    CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, METADATA_SETTLE_TIME_MAX, PEER_ANSWER_TIME_MAX,
+};
 use thalweg_model::metadata::{ClusterImage, Command, Outcome, Rejection};
-use thalweg_protocol::TimestampMs;
+use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::ProposeError;
 use thalweg_reactor::within;
 use thalweg_replica::partition::{AppendError, Host, Partition};
 
 use super::{Applied, Controller, GROUP, log, recovery, secrets};
-use crate::{ClusterHost, Stopping, gate, question};
+use crate::controller::ClusterHost;
+use crate::gate;
+use crate::host::Stopping;
+use crate::peer::{AskError, ask_question};
+use crate::question::{Question, Reply};
 
 /// Why a change failed or has an unknown outcome.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -82,7 +88,7 @@ async fn propose_or_forward(
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
         let proposed = match leader {
             Some(node) if node == host.node().config.node_id => propose_commands(host, commands.clone()).await,
-            Some(node) => question::forward_commands(host, node, commands.clone()).await,
+            Some(node) => forward_commands(host, node, commands.clone()).await,
             None => Err(ControllerError::NotController),
         };
         match proposed {
@@ -100,6 +106,22 @@ async fn propose_or_forward(
         if is_outdated || Instant::now() >= until || host.is_stopping() {
             return Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController });
         }
+    }
+}
+
+/// Forwards commands to the controller's leader.
+async fn forward_commands(
+    host: &impl ClusterHost,
+    leader: NodeId,
+    commands: Vec<Command>,
+) -> Result<(Vec<Applied>, u64), ControllerError> {
+    match ask_question(host, leader, Question::Propose(commands), PEER_ANSWER_TIME_MAX).await {
+        Ok(Reply::Proposed(outcomes, version)) => Ok((outcomes, version)),
+        Ok(Reply::NotController) => Err(ControllerError::NotController),
+        Ok(Reply::Refused(why)) => Err(ControllerError::Unwritable(why)),
+        // The request had no effect, so a retry is safe.
+        Err(AskError::Unreached(_) | AskError::Refused(_) | AskError::Busy) => Err(ControllerError::NotController),
+        Ok(_) | Err(_) => Err(ControllerError::Unheard),
     }
 }
 

@@ -11,9 +11,10 @@ use thalweg_replica::errors::fatal;
 use thalweg_replica::partition::replay::{ReplayError, replay};
 use thalweg_storage::log::LogRef;
 
-use super::quorum::{Look, QuorumState};
+use super::quorum::Look;
 use super::{Controller, GROUP, snapshot};
-use crate::ClusterHost;
+use crate::controller::ClusterHost;
+use crate::question::metadata::QuorumState;
 
 impl Controller {
     /// Applies the committed log from offset `from`. Later commits arrive through [`Self::apply`].

@@ -2,30 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
 use thalweg_protocol::TimestampMs;
 use thalweg_raft::{Membership, node_id};
 use thalweg_raft_types::RaftIndex;
 
-/// The state of the controller's group. As in Kafka, offsets start at 0 and count all log entries.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct QuorumState {
-    pub leader: i32,
-    pub epoch: i32,
-    pub high_watermark: i64,
-    pub members: Vec<QuorumMember>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct QuorumMember {
-    pub node: i32,
-    /// False for a learner.
-    pub votes: bool,
-    pub end_offset: i64,
-    /// When the member was last seen up, and last caught up; -1 for never.
-    pub heard: i64,
-    pub caught_up: i64,
-}
+use crate::question::metadata::{QuorumMember, QuorumState};
 
 /// The leader's record of its followers, reset with each term.
 #[derive(Default)]

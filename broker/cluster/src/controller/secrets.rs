@@ -16,9 +16,9 @@ use thalweg_reactor::{join_all, sleep};
 use thalweg_transport::tls::read_file;
 
 use super::{Controller, ControllerError, GROUP};
-use crate::ClusterHost;
-use crate::controller::propose;
-use crate::question::{Question, Reply, ask_question};
+use crate::controller::{ClusterHost, propose};
+use crate::peer::ask_question;
+use crate::question::{Question, Reply};
 
 const SETTING: &str = "thalweg.secrets.key.file";
 const FILE_MAX_BYTES: u64 = 4096;

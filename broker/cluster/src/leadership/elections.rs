@@ -6,7 +6,6 @@
 
 use std::time::Instant;
 
-use serde::{Deserialize, Serialize};
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_AT_ONCE_MAX, PEER_ANSWER_TIME_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
@@ -16,16 +15,10 @@ use thalweg_reactor::{join_all, join_at_most, within};
 use thalweg_replica::replication::in_sync;
 use thalweg_replica::replication::walk;
 
-use crate::ClusterHost;
-use crate::controller::GROUP;
-use crate::question::{Question, Reply, ask_question};
-
-/// A partition and its intended leader.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Election {
-    pub group: u64,
-    pub to: i32,
-}
+use crate::controller::{ClusterHost, GROUP};
+use crate::leadership::LeadershipHost;
+use crate::peer::ask_question;
+use crate::question::{Election, Question, Reply};
 
 /// Requests leadership transfers from `node`, which may be this node. Returns one code per election, in order. The
 /// code is the retriable NOT_LEADER_OR_FOLLOWER if the node is unreachable or does not lead the partition.
@@ -100,7 +93,7 @@ pub(crate) fn keeps_up(host: &impl ClusterHost, group: GroupId, node: NodeId) ->
 }
 
 /// `auto.leader.rebalance.enable`: each leader checks whether its preferred replica can take over.
-pub async fn run_rebalance(host: impl ClusterHost) {
+pub async fn run_rebalance(host: impl LeadershipHost) {
     let Some(interval) = host.node().config.leader_rebalance_interval else { return };
     let mut seen = 0;
     loop {

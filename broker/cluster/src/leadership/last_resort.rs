@@ -6,7 +6,7 @@ use thalweg_raft_types::{GroupId, Incarnation, Term};
 use thalweg_reactor::join_all;
 use thalweg_replica::replication::recovery::{Holding, has_leader, holding, survey};
 
-use crate::ClusterHost;
+use crate::controller::ClusterHost;
 use crate::question::Reply;
 
 /// The local log ends of these groups.

@@ -15,8 +15,10 @@ use thalweg_reactor::{Signal, yield_if_due};
 use thalweg_replica::replication::notices::LeaderNotice;
 use uuid::Uuid;
 
-use crate::ClusterHost;
-use crate::question::{Question, Reply, ask_question};
+use crate::controller::ClusterHost;
+use crate::leadership::LeadershipHost;
+use crate::peer::ask_question;
+use crate::question::{Question, Reply};
 
 /// One core's unsent notices, by destination node.
 #[derive(Default)]
@@ -55,14 +57,14 @@ impl LeaderNews {
 }
 
 /// Queues a notice for every peer after this core's replica became leader or its followers changed.
-pub fn leader_changed(host: &impl ClusterHost, group: GroupId) {
+pub fn leader_changed(host: &impl LeadershipHost, group: GroupId) {
     for node in other_nodes(host) {
         host.leadership().news.add(node, [group]);
     }
 }
 
 /// Queues notices of all partitions that this core leads, for a node that came up.
-pub fn tell_all_leaders(host: &impl ClusterHost, node: NodeId) {
+pub fn tell_all_leaders(host: &impl LeadershipHost, node: NodeId) {
     let partitions = host.replicas().partitions.borrow();
     let led = partitions.iter().filter(|(_, partition)| partition.borrow().leads()).map(|(group, _)| *group);
     host.leadership().news.add(node, led.filter(|group| *group != crate::controller::GROUP));
@@ -107,7 +109,7 @@ pub fn other_nodes(host: &impl ClusterHost) -> Vec<NodeId> {
 }
 
 /// Sends the queued notices, after a short delay to batch them. A slow node holds up no other.
-pub async fn run_leader_news(host: impl ClusterHost) {
+pub async fn run_leader_news(host: impl LeadershipHost) {
     let mut seen = 0;
     loop {
         seen = host.leadership().news.raised.wait(seen).await;
@@ -123,7 +125,7 @@ pub async fn run_leader_news(host: impl ClusterHost) {
     }
 }
 
-async fn tell_leaders(host: &impl ClusterHost, node: NodeId, groups: Vec<GroupId>) {
+async fn tell_leaders(host: &impl LeadershipHost, node: NodeId, groups: Vec<GroupId>) {
     let notices: Vec<LeaderNotice> = groups.iter().filter_map(|group| LeaderNotice::of(host, *group)).collect();
     if notices.is_empty() {
         return;

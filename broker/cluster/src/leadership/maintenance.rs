@@ -9,11 +9,11 @@ use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 use thalweg_replica::replication::in_sync;
 
-use crate::ClusterHost;
-use crate::leadership::elections;
+use crate::controller::ClusterHost;
+use crate::leadership::{LeadershipHost, elections};
 
 /// Wakes when this core gains a leader or a node's state changes.
-pub async fn run_relief(host: impl ClusterHost) {
+pub async fn run_relief(host: impl LeadershipHost) {
     let mut seen = 0;
     loop {
         if host.metadata().may_lead(host.node().config.node_id) {

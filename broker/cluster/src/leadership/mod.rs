@@ -13,4 +13,4 @@ pub mod room;
 pub mod seen;
 mod state;
 
-pub use self::state::LeadershipWork;
+pub use self::state::{LeadershipHost, LeadershipWork};

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use thalweg_model::metadata::Command;
 
-use crate::ClusterHost;
-use crate::controller::propose;
+use crate::controller::{ClusterHost, propose};
 
 /// The interval between comparisons of the local disk state with the image.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

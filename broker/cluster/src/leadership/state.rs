@@ -2,7 +2,13 @@
 
 use thalweg_reactor::Signal;
 
+use crate::controller::ClusterHost;
 use crate::leadership::leaders::LeaderNews;
+
+/// A core that announces and transfers leaderships.
+pub trait LeadershipHost: ClusterHost {
+    fn leadership(&self) -> &LeadershipWork;
+}
 
 /// The inputs of the background tasks in `leaders`, `maintenance` and `elections`.
 #[derive(Default)]

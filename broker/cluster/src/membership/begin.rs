@@ -11,10 +11,13 @@ use thalweg_reactor::join_all;
 use thalweg_replica::errors::fatal;
 use uuid::Uuid;
 
-use crate::membership::forming::{Decision, Hello, decide};
-use crate::membership::identity::ClusterIdentity;
-use crate::question::{Joining, Question, Reply, ask_question_at};
-use crate::{ClusterHost, LocalNode};
+use crate::controller::ClusterHost;
+use crate::identity::ClusterIdentity;
+use crate::membership::forming::{Decision, decide};
+use crate::node::LocalNode;
+use crate::peer::ask_question_at;
+use crate::question::members::{Hello, Joining};
+use crate::question::{Question, Reply};
 
 /// The interval between polls of the bootstrap servers.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);

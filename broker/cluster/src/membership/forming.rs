@@ -6,22 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-use uuid::Uuid;
-
-use crate::membership::identity::{ClusterIdentity, Founder};
-
-/// A node's description of itself. It is requested by address, because node ids are not known yet.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Hello {
-    pub node_id: i32,
-    pub directory_id: Uuid,
-    /// The advertised peer address.
-    pub address: String,
-    /// The entries of `controller.quorum.bootstrap.servers`, sorted.
-    pub bootstrap: Vec<String>,
-    pub cluster: Option<ClusterIdentity>,
-}
+use crate::identity::{ClusterIdentity, Founder};
+use crate::question::members::Hello;
 
 /// The next action of a blank node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -116,6 +102,7 @@ fn met_cluster(me: &Hello, answered: &[(&String, &Hello)]) -> Option<Decision> {
 #[cfg(test)]
 mod tests {
     use thalweg_model::metadata::Generation;
+    use uuid::Uuid;
 
     use super::*;
 

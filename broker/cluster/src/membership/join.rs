@@ -10,11 +10,13 @@ use thalweg_raft_types::RaftIndex;
 use thalweg_reactor::within;
 use thalweg_replica::replication::ready::propose_members;
 
-use crate::controller::{GROUP, recovery};
-use crate::membership::identity::ClusterIdentity;
+use crate::controller::{ClusterHost, GROUP, recovery};
+use crate::gate;
+use crate::identity::ClusterIdentity;
 use crate::membership::owed_votes;
-use crate::question::{Joining, Question, Reply, ask_question};
-use crate::{ClusterHost, gate};
+use crate::peer::ask_question;
+use crate::question::members::Joining;
+use crate::question::{Question, Reply};
 
 /// Handles a join request on the first core, or forwards it to the controller's leader.
 pub async fn take_in(host: &impl ClusterHost, joining: Joining) -> Reply {

@@ -1,4 +1,4 @@
-//! Raises the cluster level, and waits for it at a node's start. [`crate::gate`] decides.
+//! Raises the cluster level, and waits for it at a node's start. The module `gate` decides.
 //!
 //! Each node sends its supported levels in the handshake, and the controller's leader raises the level with a command.
 
@@ -12,8 +12,9 @@ use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::node_id;
 use thalweg_reactor::{sleep, within};
 
-use crate::controller::{Controller, GROUP, propose};
-use crate::{ClusterHost, Stopping, gate};
+use crate::controller::{ClusterHost, Controller, GROUP, propose};
+use crate::gate;
+use crate::host::Stopping;
 
 /// How often the controller's leader checks whether it can raise the level, once the cluster serves.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);

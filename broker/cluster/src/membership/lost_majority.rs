@@ -13,11 +13,12 @@ use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::join_all;
 use thalweg_replica::replication::screening;
 
-use crate::ClusterHost;
-use crate::controller::GROUP;
 use crate::controller::recovery::{self, Lineage};
+use crate::controller::{ClusterHost, GROUP};
 use crate::membership::begin::ask_hello;
-use crate::question::{Joining, Question, Reply, ask_question, ask_question_at};
+use crate::peer::{ask_question, ask_question_at};
+use crate::question::members::Joining;
+use crate::question::{Question, Reply};
 
 /// The interval between checks for a metadata leader.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);

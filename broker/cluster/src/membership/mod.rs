@@ -1,14 +1,13 @@
 //! The members of a cluster.
 //!
-//! - `forming` decides what a blank node does, `begin` polls the bootstrap servers for it, and `identity` is the
-//!   result. `solitude` reports a node that has founded a cluster alone.
+//! - `forming` decides what a blank node does, `begin` polls the bootstrap servers for it, and `solitude`
+//!   reports a node that has founded a cluster alone.
 //! - `join` handles join requests, and `lost_majority` those for a recovery of the metadata.
 //! - `voters` changes the controller's voters, and `owed_votes` restores lost ones.
 //! - `levels` raises the cluster level, and waits for it.
 
 pub mod begin;
 pub mod forming;
-pub mod identity;
 pub mod join;
 pub mod levels;
 pub mod lost_majority;

@@ -9,10 +9,10 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
 
-use crate::ClusterHost;
-use crate::controller::{GROUP, propose};
+use crate::controller::{ClusterHost, GROUP, propose};
 use crate::leadership::elections;
-use crate::membership::voters::{self, Placing, Standing};
+use crate::membership::voters;
+use crate::question::members::{Placing, Standing};
 
 /// The interval between checks for nodes to promote.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);

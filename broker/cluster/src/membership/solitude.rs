@@ -5,9 +5,9 @@ use std::time::Duration;
 use thalweg_messages::admin::Concern;
 use thalweg_reactor::{join_all, sleep};
 
-use crate::ClusterHost;
+use crate::controller::ClusterHost;
 use crate::membership::begin::ask_hello;
-use crate::membership::forming::Hello;
+use crate::question::members::Hello;
 
 const SUBJECT: &str = "founders";
 const INTERVAL: Duration = Duration::from_secs(1);

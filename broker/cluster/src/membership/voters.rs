@@ -4,7 +4,6 @@
 
 use std::time::Instant;
 
-use serde::{Deserialize, Serialize};
 use thalweg_model::CoreId;
 use thalweg_model::limits::{
     CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, ELECTION_TIME_MAX, PEER_ANSWER_TIME_MAX, VOTER_TIME_MAX,
@@ -13,31 +12,14 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::{Member, ProposeError, node_id, raft_id};
 use thalweg_reactor::within;
-use uuid::Uuid;
 
-use crate::ClusterHost;
-use crate::controller::{GROUP, QuorumState, publish};
+use crate::controller::{ClusterHost, GROUP, publish};
 use crate::leadership::elections;
 use crate::membership::join;
-use crate::question::{Question, Reply, ask_question};
-
-/// A node's target role in the controller's group.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Standing {
-    Voter,
-    Learner,
-    /// Permanently removed from the group.
-    Out,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Placing {
-    pub node: i32,
-    /// The node's directory id; `None` matches any.
-    pub directory: Option<Uuid>,
-    pub standing: Standing,
-}
+use crate::peer::ask_question;
+use crate::question::members::{Placing, Standing};
+use crate::question::metadata::QuorumState;
+use crate::question::{Question, Reply};
 
 /// The controller's group as its leader sees it.
 pub async fn ask_quorum(host: &impl ClusterHost) -> Option<QuorumState> {

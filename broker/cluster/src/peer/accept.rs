@@ -4,16 +4,14 @@
 //! An unauthenticated caller gets little time and memory. When too many handshakes are in flight, the oldest is
 //! aborted, so a connection flood cannot lock peers out for long.
 
-use std::collections::VecDeque;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use bytes::BytesMut;
 use futures::channel::oneshot;
-use futures::future::{AbortHandle, abortable};
+use futures::future::abortable;
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_HANDSHAKE_TIME_MAX;
 use thalweg_model::security::Principal;
@@ -26,8 +24,7 @@ use super::secret::demand;
 use super::serve::{Arrival, serve};
 use super::wire::{Ended, Progress, Wire};
 use super::{Life, secure};
-use crate::PeerHost;
-use crate::peer::pulse;
+use crate::peer::{PeerHost, pulse};
 
 /// The connection of another node's service, after its handshake.
 pub struct ServiceConnection<S> {
@@ -36,28 +33,6 @@ pub struct ServiceConnection<S> {
     pub session: Option<Box<TlsSession>>,
     /// The bytes that came after the handshake.
     pub received: BytesMut,
-}
-
-/// The inbound handshakes in flight on all cores, oldest first.
-#[derive(Default)]
-pub struct Greetings {
-    under_way: Mutex<VecDeque<(u64, AbortHandle)>>,
-    next: AtomicU64,
-}
-
-impl Greetings {
-    /// Registers a handshake. Returns its id and whether it evicted another.
-    fn begin(&self, abort: AbortHandle, limit: usize) -> (u64, bool) {
-        let mut under_way = self.under_way.lock().unwrap_or_else(PoisonError::into_inner);
-        let oldest = if under_way.len() >= limit { under_way.pop_front() } else { None };
-        let id = self.next.fetch_add(1, Ordering::Relaxed);
-        under_way.push_back((id, abort));
-        (id, oldest.inspect(|(_, abort)| abort.abort()).is_some())
-    }
-
-    fn end(&self, id: u64) {
-        self.under_way.lock().unwrap_or_else(PoisonError::into_inner).retain(|(other, _)| *other != id);
-    }
 }
 
 /// Accepts connections for as long as the core runs.
@@ -69,7 +44,7 @@ pub async fn run_accept<H: PeerHost>(host: H, listener: TcpListener) {
         }
         ControlFlow::Continue(())
     };
-    crate::accept_in_turns(host, Class::Raft, listener, take).await;
+    crate::accepting::accept_in_turns(host, Class::Raft, listener, take).await;
 }
 
 fn begin(host: &impl PeerHost, accepted: TcpStream, address: SocketAddr) {
@@ -220,26 +195,4 @@ fn turned_away(host: &impl PeerHost, address: SocketAddr, why: &str) {
     host.node().figures.peer_refused.add(1);
     let line = format!("closing a connection from {} to thalweg.rpc.listener: {why}", address.ip());
     log_once(host, line, |line| tracing::warn!(target: LOGGER, "{line}"));
-}
-
-#[cfg(test)]
-mod tests {
-    use thalweg_model::limits::PEER_HANDSHAKES_MAX;
-
-    use super::*;
-
-    #[test]
-    fn the_oldest_introduction_makes_room() {
-        let greetings = Greetings::default();
-        let handles: Vec<AbortHandle> = (0..=PEER_HANDSHAKES_MAX).map(|_| AbortHandle::new_pair().0).collect();
-        let begun: Vec<(u64, bool)> =
-            handles.iter().map(|handle| greetings.begin(handle.clone(), PEER_HANDSHAKES_MAX)).collect();
-        assert!(begun.iter().take(PEER_HANDSHAKES_MAX).all(|(_, another_went)| !another_went));
-        assert_eq!(begun.last(), Some(&(PEER_HANDSHAKES_MAX as u64, true)));
-        let aborted: Vec<bool> = handles.iter().map(AbortHandle::is_aborted).collect();
-        assert_eq!(aborted.iter().filter(|aborted| **aborted).count(), 1);
-        assert_eq!(aborted.first(), Some(&true));
-        greetings.end(5);
-        assert!(!greetings.begin(AbortHandle::new_pair().0, PEER_HANDSHAKES_MAX).1, "there is room");
-    }
 }

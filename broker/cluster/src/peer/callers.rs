@@ -18,8 +18,8 @@ use thalweg_reactor::Signal;
 
 use super::LOGGER;
 use super::handshake::Facts;
-use super::traffic::NodeTraffic;
 use super::wire::Progress;
+use crate::node::NodeTraffic;
 
 /// The source and target cores of a lane. A peer has one lane per pair.
 pub(super) type LaneEnds = (usize, usize);

@@ -22,9 +22,9 @@ use super::handshake::{Facts, Purpose};
 use super::outbox::{Dropped, Outbox};
 use super::questions::Questions;
 use super::send_memory::LaneShare;
-use super::traffic::NodeTraffic;
 use super::wire::{Ended, Progress, Wire};
 use super::{Event, Inner};
+use crate::node::NodeTraffic;
 
 /// Owned by one core.
 pub(super) struct Lane {

@@ -4,7 +4,8 @@
 //! the other direction. Responses to requests return on the request's connection.
 //!
 //! - `handshake`, `frame` and `request` are the encodings. `wire` reads them from a socket.
-//! - `dial`, `lane` and `outbox` are the outbound side. `questions` tracks pending requests.
+//! - `dial`, `lane` and `outbox` are the outbound side. `questions` tracks pending requests, and `ask` sends
+//!   those of [`crate::question`].
 //! - `route` chooses the lane for a peer with another number of cores.
 //! - `secure` authenticates peers with TLS, and `secret` with a shared secret.
 //! - `accept`, `serve` and `callers` are the inbound side.
@@ -13,13 +14,14 @@
 //! **Invariant:** everything that a peer can make grow has a limit: frames, queues, handshakes, requests.
 
 mod accept;
+mod ask;
 mod callers;
 mod dial;
-mod directory;
 mod frame;
 #[cfg(test)]
 mod garbage_tests;
 pub mod handshake;
+mod host;
 mod lane;
 mod liveness;
 mod outbox;
@@ -32,7 +34,6 @@ mod secret;
 mod secure;
 mod send_memory;
 mod serve;
-mod traffic;
 mod wire;
 
 use std::cell::{Cell, RefCell};
@@ -51,23 +52,21 @@ use thalweg_raft::{PeerMessage, node_id, raft_id};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::{Budget, Class, Signal, spawn_in};
 
-pub use self::accept::ServiceConnection;
-pub use self::accept::{Greetings, run_accept};
+pub use self::accept::{ServiceConnection, run_accept};
+pub use self::ask::ask_question;
+pub(crate) use self::ask::ask_question_at;
 use self::callers::Callers;
-pub use self::directory::Directory;
 use self::handshake::{Facts, VERSIONS};
+pub use self::host::PeerHost;
 use self::lane::Lane;
 pub use self::liveness::{Life, Liveness, PeerState};
 pub use self::questions::AskError;
 use self::recent_lines::RecentLines;
 pub use self::request::{PIECE_MAX_BYTES, PeerRequest, PeerResponse};
-pub use self::route::Relayed;
-pub use self::secret::NodeSecrets;
 use self::send_memory::LaneShare;
 pub use self::send_memory::SendMemory;
 pub use self::serve::Asker;
-pub use self::traffic::{NodeTraffic, Traffic};
-use crate::LocalNode;
+use crate::node::LocalNode;
 
 /// The target of the lines about connections between nodes.
 const LOGGER: &str = "thalweg_broker::peer";

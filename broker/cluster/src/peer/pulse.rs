@@ -12,7 +12,7 @@ use thalweg_protocol::lean::LeanCollect as _;
 use super::LOGGER;
 use super::handshake::Facts;
 use super::{Event, PeerState};
-use crate::PeerHost;
+use crate::peer::PeerHost;
 
 /// A timer may be early by less than this.
 const LOOK_INTERVAL_MIN: Duration = Duration::from_millis(1);

@@ -19,8 +19,8 @@ use super::frame::{self, Frame, FrameError, Kind};
 use super::handshake::Purpose;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Progress, Wire};
-use crate::PeerHost;
 use crate::generations::Subject;
+use crate::peer::PeerHost;
 
 /// Why a request got no response.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -126,7 +126,7 @@ pub async fn ask_owner(
     request: PeerRequest,
     time_max: Duration,
 ) -> Result<PeerResponse, AskError> {
-    if !host.generations().may_send(Subject::of(group)) {
+    if !host.node().generations.may_send(Subject::of(group)) {
         return Err(AskError::Busy);
     }
     ask_core(host, to, CoreId(host.peers().owner_at(to, group)), request, time_max).await

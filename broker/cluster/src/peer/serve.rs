@@ -23,9 +23,8 @@ use super::handshake::Facts;
 use super::request::{PeerRequest, PeerResponse};
 use super::wire::{Ended, Wire};
 use super::{Life, route};
-use crate::PeerHost;
 use crate::generations::Subject;
-use crate::peer::pulse;
+use crate::peer::{PeerHost, pulse};
 
 /// How many messages of one frame are handled before yielding.
 const MESSAGES_BEFORE_YIELD: usize = 256;
@@ -207,7 +206,7 @@ fn take_message<H: PeerHost>(host: &H, caller: &Caller, group: GroupId, message:
     let (sender, lane) = (caller.facts.id(), caller.lane);
     let generation = caller.facts.generation;
     let step = move |host: &H, message| {
-        if !host.generations().accepts(Subject::of(group), generation) {
+        if !host.node().generations.accepts(Subject::of(group), generation) {
             return Ok(());
         }
         if let Some((from_core, _)) = lane.filter(|_| host.replicas().get(group).is_some()) {

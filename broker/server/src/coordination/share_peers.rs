@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use thalweg_cluster::leadership::leaders;
+use thalweg_cluster::peer::ask_question;
 use thalweg_cluster::question::share::{Kept, ShareName, ShareQuestion, ShareReply};
-use thalweg_cluster::question::{Question, Reply, ask_question};
+use thalweg_cluster::question::{Question, Reply};
 use thalweg_coordinator::share::partition::KeptState;
 use thalweg_coordinator::share::{Ask, STATE_TOPIC, StateKey};
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;

@@ -1,7 +1,8 @@
 //! Transaction requests between a coordinator and partition leaders on other nodes.
 
+use thalweg_cluster::peer::ask_question;
 use thalweg_cluster::question::transactions::{Marking, Vouching};
-use thalweg_cluster::question::{Question, Reply, ask_question};
+use thalweg_cluster::question::{Question, Reply};
 use thalweg_coordinator::transaction::{Producer, TransactionVersion};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use thalweg_cluster::clocks::NodeClock;
 use thalweg_cluster::controller::recovery::Generations;
-use thalweg_cluster::membership::identity::ClusterIdentity;
-use thalweg_cluster::peer::{Directory, Greetings, NodeSecrets};
+use thalweg_cluster::identity::ClusterIdentity;
+use thalweg_cluster::node::{Directory, Greetings, NodeSecrets};
 use thalweg_cluster::{ClusterFigures, Concerns, LocalNode, OldPeer};
 use thalweg_host::Encryption;
 use thalweg_model::config::{Config, Ignored};

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use thalweg_cluster::clocks::{Answer, ClockHost, Comparison, NodeClock, ROUND_INTERVAL, compare, host_date};
-use thalweg_cluster::question::{Question, Reply, ask_question};
+use thalweg_cluster::peer::ask_question;
+use thalweg_cluster::question::{Question, Reply};
 use thalweg_coordinator::CLOCK_TOLERANCE_MS;
 use thalweg_messages::admin::Concern;
 use thalweg_protocol::{NodeId, TimestampMs};

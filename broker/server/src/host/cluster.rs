@@ -4,14 +4,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use thalweg_cluster::balance::Balancer;
-use thalweg_cluster::controller::recovery::{Generations, Lineage, MetadataHere, MetadataHost};
+use thalweg_cluster::balance::{BalanceHost, Balancer};
+use thalweg_cluster::controller::recovery::{Generations, Lineage, MetadataHost};
 use thalweg_cluster::controller::snapshot::SnapshotHost;
 use thalweg_cluster::controller::{Controller, propose, publish};
-use thalweg_cluster::leadership::LeadershipWork;
-use thalweg_cluster::membership::identity::ClusterIdentity;
+use thalweg_cluster::identity::ClusterIdentity;
+use thalweg_cluster::leadership::{LeadershipHost, LeadershipWork};
 use thalweg_cluster::membership::lost_majority::ask_to_rejoin;
-use thalweg_cluster::question::{Joining, Question, Reply, ask_question};
+use thalweg_cluster::peer::ask_question;
+use thalweg_cluster::question::members::Joining;
+use thalweg_cluster::question::metadata::MetadataHere;
+use thalweg_cluster::question::{Question, Reply};
 use thalweg_cluster::{ClusterHost, Stopping};
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_model::CoreId;
@@ -29,15 +32,19 @@ use crate::audit::Entry;
 use crate::cores::Core;
 use crate::{logging, preflight};
 
-impl ClusterHost for Core {
+impl LeadershipHost for Core {
     fn leadership(&self) -> &LeadershipWork {
         &self.leadership
     }
+}
 
+impl BalanceHost for Core {
     fn balancer(&self) -> &Balancer {
         &self.balancer
     }
+}
 
+impl ClusterHost for Core {
     fn on<R, F>(
         &self,
         target: CoreId,

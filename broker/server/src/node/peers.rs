@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use thalweg_cluster::controller::recovery::{self, Subject};
 use thalweg_cluster::controller::{GROUP, snapshot};
 use thalweg_cluster::peer::{Asker, PeerRequest, PeerResponse, PeerState, Peers, ServiceConnection};
-use thalweg_cluster::{LocalNode, PeerHost};
+use thalweg_cluster::{LocalNode, NodeHost, PeerHost};
 use thalweg_model::CoreId;
 use thalweg_model::metadata::Generation;
 use thalweg_model::security::Principal;
@@ -26,9 +26,7 @@ pub struct AdmittedService {
     caller: Caller,
 }
 
-impl PeerHost for Core {
-    type Service = AdmittedService;
-
+impl NodeHost for Core {
     fn node(&self) -> &LocalNode {
         &self.shared.node
     }
@@ -37,16 +35,20 @@ impl PeerHost for Core {
         self.id
     }
 
+    fn tell(&self, target: CoreId, notice: impl FnOnce(Self) + Send + 'static) {
+        Core::tell(self, target, notice);
+    }
+}
+
+impl PeerHost for Core {
+    type Service = AdmittedService;
+
     fn peers(&self) -> &Peers {
         &self.peers
     }
 
     fn owner(&self, group: GroupId) -> CoreId {
         Core::owner(self, group)
-    }
-
-    fn tell(&self, target: CoreId, notice: impl FnOnce(Self) + Send + 'static) {
-        Core::tell(self, target, notice);
     }
 
     fn peer_state(&self, node: NodeId, state: PeerState) {

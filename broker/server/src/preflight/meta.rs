@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 
-use thalweg_cluster::membership::identity::ClusterIdentity;
+use thalweg_cluster::identity::ClusterIdentity;
 use thalweg_model::config::Config;
 use thalweg_storage::io::descriptors::with_retries;
 use uuid::Uuid;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use thalweg_cluster::question::{Question, Reply, ask_question};
+use thalweg_cluster::peer::ask_question;
+use thalweg_cluster::question::{Question, Reply};
 use thalweg_messages::admin::Concern;
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;

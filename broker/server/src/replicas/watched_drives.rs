@@ -4,7 +4,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_cluster::question::{Question, Reply, ask_question};
+use thalweg_cluster::peer::ask_question;
+use thalweg_cluster::question::{Question, Reply};
 use thalweg_model::CoreId;
 use thalweg_protocol::NodeId;
 use thalweg_reactor::sleep;

@@ -4,8 +4,9 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_admin::groups::lag::{missed, unread, waits_at};
+use thalweg_cluster::peer::ask_question;
 use thalweg_cluster::question::lag::{Backlog, Position};
-use thalweg_cluster::question::{Question, Reply, ask_question};
+use thalweg_cluster::question::{Question, Reply};
 use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_protocol::records::BatchHeader;

@@ -3,7 +3,6 @@
 //! A replica's core follows from its group id, and the image gives ids out in order. Placement therefore knows each
 //! candidate's core. If another request takes those ids first, the cores are merely random.
 
-mod census;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -16,9 +15,9 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::GroupId;
 
-pub use self::census::Census;
-use self::census::{Count, Holdings, Role, each_replica};
-use crate::ClusterHost;
+use crate::census::{Census, Count, Holdings, Role, each_replica};
+use crate::controller::ClusterHost;
+use crate::question::load::Space;
 
 /// Nodes count as equally loaded within their mean load divided by this. That leaves a choice among their cores.
 const TOLERANCE_SHARE: i64 = 32;
@@ -70,7 +69,7 @@ impl Placer {
         let spaces = host.node().spaces();
         let slow_nodes = host.slow_nodes();
         let reluctance = |broker: &Broker| {
-            let is_short = broker.is_full || spaces.get(&broker.node_id).is_some_and(super::Space::is_short);
+            let is_short = broker.is_full || spaces.get(&broker.node_id).is_some_and(Space::is_short);
             let node = NodeId(broker.node_id);
             let reasons = [
                 host.peers().is_down(node),

@@ -14,11 +14,12 @@ use thalweg_replica::replication::forgetting::has_forgotten;
 use thalweg_replica::replication::recovery::forced;
 use thalweg_storage::log::read_entries;
 
-use super::survey::{self, Answers, CHANGES_MAX, Change, MetadataHere};
+use super::survey::{self, Answers, CHANGES_MAX};
 use super::{Lineage, MetadataHost};
 use crate::controller::told::changes_in;
 use crate::controller::{Controller, GROUP, snapshot};
 use crate::generations::PROMISE_TIME;
+use crate::question::metadata::{Change, MetadataHere};
 
 /// The limit on the log entries scanned for recent changes.
 const ENTRIES_READ_MAX: u64 = 1000;

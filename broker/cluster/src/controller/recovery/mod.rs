@@ -19,9 +19,9 @@ use thalweg_protocol::NodeId;
 use thalweg_replica::replication::ReplicaHost;
 
 pub use self::keep::{describe, is_recovering, keep_here, may_propose, promise, report};
-pub use self::survey::MetadataHere;
 use super::Controller;
 pub use crate::generations::{Generations, Lineage, Subject};
+use crate::question::metadata::MetadataHere;
 
 /// A handle to the core with the controller.
 pub trait MetadataHost: ReplicaHost {

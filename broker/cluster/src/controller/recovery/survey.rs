@@ -2,38 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
 use thalweg_messages::admin::{MetadataChange, MetadataNode, MetadataReport};
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::lean::LeanCollect as _;
 
+use crate::question::metadata::{Change, MetadataHere};
+
 /// The limit on the changes that a report lists.
 pub(super) const CHANGES_MAX: usize = 10;
-
-/// The cluster's metadata on one node.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct MetadataHere {
-    pub(super) generation: Generation,
-    /// The term of the last log entry, committed or not.
-    pub(super) term: u64,
-    pub(super) index: u64,
-    pub(super) leader: Option<i32>,
-    /// The voter sets that each need a majority. There are two during a membership change.
-    pub(super) voters: Vec<Vec<i32>>,
-    /// The newest last.
-    pub(super) changes: Vec<Change>,
-    /// The copy does not vote.
-    #[serde(default)]
-    pub(super) has_forgotten: bool,
-}
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub(super) struct Change {
-    pub(super) index: u64,
-    pub(super) term: u64,
-    pub(super) at_ms: i64,
-    pub(super) what: String,
-}
 
 impl MetadataHere {
     /// The leader and the generation, once the node knows a leader after a recovery.

@@ -12,7 +12,8 @@
 
 use std::time::{Duration, Instant};
 
-use thalweg_cluster::leadership::elections::{Election, ask_to_elect};
+use thalweg_cluster::leadership::elections::ask_to_elect;
+use thalweg_cluster::question::Election;
 use thalweg_model::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::Operation;

@@ -7,8 +7,9 @@
 //! - v1 last fetch and last caught-up times (KIP-836); the last fetch time is when the node was last known to be up
 //! - v2 directory ids, the voters' listeners, error messages (KIP-853)
 
-use thalweg_cluster::controller::{LOG_TOPIC, QuorumMember, QuorumState};
+use thalweg_cluster::controller::LOG_TOPIC;
 use thalweg_cluster::membership::voters::ask_quorum;
+use thalweg_cluster::question::metadata::{QuorumMember, QuorumState};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;

@@ -13,34 +13,34 @@ use thalweg_raft_types::GroupId;
 #[derive(Clone, Default)]
 pub struct Census {
     topics: OrdMap<Arc<str>, Arc<Topic>>,
-    pub(super) nodes: BTreeMap<i32, Holdings>,
+    pub(crate) nodes: BTreeMap<i32, Holdings>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub(super) struct Count {
-    pub(super) replicas: i64,
+pub(crate) struct Count {
+    pub(crate) replicas: i64,
     /// Preferred ones.
-    pub(super) leaders: i64,
+    pub(crate) leaders: i64,
 }
 
 /// The replicas of one node.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub(super) struct Holdings {
-    pub(super) all: Count,
+pub(crate) struct Holdings {
+    pub(crate) all: Count,
     /// Migrations between cores are left out.
-    pub(super) by_core: Vec<Count>,
+    pub(crate) by_core: Vec<Count>,
     /// Its followers, by their leaders' nodes. It inherits a part of those leaderships when that node stops.
-    pub(super) following: BTreeMap<i32, i64>,
+    pub(crate) following: BTreeMap<i32, i64>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
+pub(crate) enum Role {
     Leader,
     FollowerOf(i32),
 }
 
 impl Count {
-    pub(super) fn add(&mut self, role: Role, change: i64) {
+    pub(crate) fn add(&mut self, role: Role, change: i64) {
         self.replicas += change;
         if role == Role::Leader {
             self.leaders += change;
@@ -49,7 +49,7 @@ impl Count {
 }
 
 impl Holdings {
-    pub(super) fn on_core_of(&self, group: GroupId) -> Count {
+    pub(crate) fn on_core_of(&self, group: GroupId) -> Count {
         self.by_core.get(self.core_of(group)).copied().unwrap_or_default()
     }
 
@@ -57,7 +57,7 @@ impl Holdings {
         CoreId::of(group, self.by_core.len().max(1)).0
     }
 
-    pub(super) fn add(&mut self, group: GroupId, role: Role, change: i64) {
+    pub(crate) fn add(&mut self, group: GroupId, role: Role, change: i64) {
         self.all.add(role, change);
         let core = self.core_of(group);
         if let Some(count) = self.by_core.get_mut(core) {
@@ -71,7 +71,7 @@ impl Holdings {
 
 impl Census {
     /// `cores_of` is `None` for a node that is down, which keeps its last number of cores.
-    pub(super) fn update(&mut self, image: &ClusterImage, cores_of: &dyn Fn(i32) -> Option<usize>) {
+    pub(crate) fn update(&mut self, image: &ClusterImage, cores_of: &dyn Fn(i32) -> Option<usize>) {
         let mut empty = BTreeMap::new();
         let mut is_comparable = true;
         for node in image.brokers.keys() {
@@ -107,7 +107,7 @@ impl Census {
 }
 
 /// Reassignments count as complete.
-pub(super) fn each_replica(topic: &Topic, visit: &mut dyn FnMut(i32, GroupId, Role)) {
+pub(crate) fn each_replica(topic: &Topic, visit: &mut dyn FnMut(i32, GroupId, Role)) {
     for info in &topic.partitions {
         let replicas = info.target();
         let Some((leader, followers)) = replicas.split_first() else { continue };

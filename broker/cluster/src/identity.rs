@@ -9,7 +9,7 @@ use thalweg_protocol::NodeId;
 use thalweg_raft::raft_id;
 use uuid::Uuid;
 
-use crate::controller::recovery::Lineage;
+use crate::generations::Lineage;
 
 /// A cluster, and how this node entered it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -1,4 +1,10 @@
-//! This node as a member of its cluster.
+//! This node as a member of its cluster: the state that all its cores share.
+
+mod directory;
+mod greetings;
+mod relayed;
+pub(crate) mod secrets;
+mod traffic;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
@@ -11,13 +17,18 @@ use thalweg_model::metadata::{ClusterLevel, KnownLevels};
 use thalweg_transport::tls;
 use uuid::Uuid;
 
-use crate::Concerns;
-use crate::balance::{Census, Space};
+pub use self::directory::Directory;
+pub use self::greetings::Greetings;
+pub use self::relayed::Relayed;
+pub use self::secrets::NodeSecrets;
+pub use self::traffic::{NodeTraffic, Traffic};
+use crate::census::Census;
 use crate::clocks::NodeClock;
+use crate::concerns::Concerns;
 use crate::gate::{self, OldPeer};
 use crate::generations::Generations;
-use crate::membership::identity::ClusterIdentity;
-use crate::peer::{Directory, Greetings, NodeSecrets, Relayed, Traffic};
+use crate::identity::ClusterIdentity;
+use crate::question::load::Space;
 
 /// Shared by all cores. It is fixed at startup, atomic, or guarded by briefly held locks.
 pub struct LocalNode {

@@ -1,0 +1,118 @@
+//! Sends a [`Question`] to a peer, and reads its [`Reply`].
+
+use std::time::Duration;
+
+use thalweg_model::config::listeners::HostPort;
+use thalweg_protocol::NodeId;
+
+use super::questions::{self, ask_address};
+use super::{AskError, PeerHost, PeerRequest, PeerResponse};
+use crate::question::{Question, Reply};
+
+impl Question {
+    /// Non-members may send only `Hello` and `Join`, so the envelope marks these two outside the JSON.
+    fn into_request(self) -> Result<PeerRequest, AskError> {
+        let text = serde_json::to_vec(&self).map_err(|error| AskError::Malformed(error.to_string()))?.into();
+        Ok(match self {
+            Self::Hello => PeerRequest::Hello(text),
+            Self::Join(_) => PeerRequest::Join(text),
+            _ => PeerRequest::Question(text),
+        })
+    }
+
+    /// Rejects JSON that does not match the envelope's kind.
+    pub fn from_request(request: &PeerRequest) -> Option<Self> {
+        let (PeerRequest::Hello(text) | PeerRequest::Join(text) | PeerRequest::Question(text)) = request else {
+            return None;
+        };
+        let question = serde_json::from_slice(text).ok()?;
+        let fits = match &question {
+            Self::Hello => matches!(request, PeerRequest::Hello(_)),
+            Self::Join(_) => matches!(request, PeerRequest::Join(_)),
+            _ => matches!(request, PeerRequest::Question(_)),
+        };
+        fits.then_some(question)
+    }
+}
+
+impl Reply {
+    pub fn into_response(self) -> PeerResponse {
+        match serde_json::to_vec(&self) {
+            Ok(text) => PeerResponse::Answer(text.into()),
+            Err(error) => PeerResponse::Refused(error.to_string()),
+        }
+    }
+
+    fn from_response(response: PeerResponse) -> Result<Self, AskError> {
+        match response {
+            PeerResponse::Answer(text) => {
+                serde_json::from_slice(&text).map_err(|error| AskError::Malformed(error.to_string()))
+            }
+            PeerResponse::Refused(why) => Ok(Self::Refused(why)),
+            PeerResponse::Busy => Err(AskError::Busy),
+        }
+    }
+}
+
+/// Sends a request to a peer's first core.
+pub async fn ask_question(
+    host: &impl PeerHost,
+    node: NodeId,
+    question: Question,
+    time_max: Duration,
+) -> Result<Reply, AskError> {
+    if !host.node().generations.may_send(question.subject()) {
+        return Err(AskError::Busy);
+    }
+    // These come with each transaction, so one core of the peer must not get them all.
+    let core = match question {
+        Question::Vouch(_) | Question::Mark(_) => host.peers().counterpart(node),
+        _ => thalweg_model::CoreId::FIRST,
+    };
+    Reply::from_response(questions::ask_core(host, node, core, question.into_request()?, time_max).await?)
+}
+
+/// Sends a request to a node whose id is not known yet.
+pub(crate) async fn ask_question_at(
+    host: &impl PeerHost,
+    address: HostPort,
+    question: Question,
+    time_max: Duration,
+) -> Result<Reply, AskError> {
+    Reply::from_response(ask_address(host, address.to_string(), question.into_request()?, time_max).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_model::metadata::Generation;
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::question::members::Joining;
+
+    #[test]
+    fn the_date_has_its_documented_bytes() {
+        assert_eq!(Question::Date.into_request(), Ok(PeerRequest::Question(r#""date""#.into())));
+
+        let response = PeerResponse::Answer(r#"{"date":1800000000000}"#.into());
+        assert_eq!(Reply::from_response(response), Ok(Reply::Date(1_800_000_000_000)));
+    }
+
+    #[test]
+    fn a_question_is_of_the_kind_that_it_is_said_to_be() {
+        let generation = Generation::default();
+        let joining = Joining { node_id: 1, directory_id: Uuid::nil(), address: "a:1".into(), generation };
+        for question in [Question::Hello, Question::Join(joining), Question::Propose(Vec::new())] {
+            let request = question.clone().into_request();
+            assert_eq!(request.as_ref().ok().and_then(Question::from_request), Some(question.clone()));
+            let Ok(PeerRequest::Hello(text) | PeerRequest::Join(text) | PeerRequest::Question(text)) = request else {
+                panic!("{question:?}");
+            };
+            // A stranger may say hello; what is more must not come under that name.
+            let disguised = Question::from_request(&PeerRequest::Hello(text.clone()));
+            assert_eq!(disguised.is_some(), question == Question::Hello);
+            assert_eq!(Question::from_request(&PeerRequest::Kafka(text)), None);
+        }
+        assert_eq!(Question::from_request(&PeerRequest::Question(bytes::Bytes::from_static(b"{"))), None);
+    }
+}
