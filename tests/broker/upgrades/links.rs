@@ -105,7 +105,8 @@ fn a_standby_of_an_older_release_gets_no_cut_and_no_fence() {
             if status.stdout.contains(REMEDY) { Ok(()) } else { Err(format!("{status:?}")) }
         });
 
-        let refusal = release.refusal(&standby, "thalweg link promote east");
+        // That release repeats a refused fence for as long as it is told to wait.
+        let refusal = release.refusal(&standby, "thalweg link promote east --wait 3s");
         assert!(refusal.contains(REMEDY), "{refusal}");
         assert_mirrors(&source, &standby, 20);
     }
