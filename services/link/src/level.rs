@@ -7,9 +7,6 @@ use uuid::Uuid;
 use crate::remote::is_forbidden;
 use crate::{Error, Result, SourceCluster};
 
-/// The level of release 0.4.0.
-const LINKED_LEVEL_MIN: ClusterLevel = ClusterLevel::IDENTITIES;
-
 /// The site that is too old for a link with this one.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(crate) enum TooOld {
@@ -50,7 +47,7 @@ pub(crate) async fn check_source(source: &impl SourceCluster, link: &Link) -> Re
         return Ok(());
     }
     match of_source(source).await {
-        Ok(Some(level)) if level >= LINKED_LEVEL_MIN => Ok(()),
+        Ok(Some(level)) if level >= ClusterLevel::OLDEST_SERVED => Ok(()),
         Ok(_) => Err(TooOld::Source.into()),
         // Only a release that knows the request checks the right to it. A user without that right sets no fences.
         Err(error) if is_forbidden(&error) => Ok(()),
