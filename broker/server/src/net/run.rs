@@ -166,7 +166,7 @@ impl Run {
         }
 
         let is_remote = log.borrow().remote_segment_for(from).is_some();
-        let time_max = if is_remote { core.shared.config.remote.fetch_wait } else { Duration::MAX };
+        let time_max = if is_remote { core.config().remote.fetch_wait } else { Duration::MAX };
         match within(time_max, read_within(log, from, self.offsets.end, self.size_bytes, self.read_bytes())).await {
             None | Some(Err(StorageError::Remote(RemoteError::Unavailable(_)))) => Err(Unreadable::Unavailable),
             Some(read) => read.map_err(Unreadable::Storage),

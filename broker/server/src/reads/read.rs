@@ -129,7 +129,7 @@ async fn read_concurrently(
         let reading = read(core, &source, allotment, read_committed);
         let is_remote = source.log.borrow().remote_segment_for(source.from()).is_some();
         let outcome =
-            if is_remote { within(core.shared.config.remote.fetch_wait, reading).await } else { Some(reading.await) };
+            if is_remote { within(core.config().remote.fetch_wait, reading).await } else { Some(reading.await) };
         match outcome.unwrap_or_else(|| Err(RemoteError::Unavailable(String::new()).into())) {
             Ok(outcome) => source.look(outcome),
             Err(StorageError::Remote(RemoteError::Unavailable(_))) => {
@@ -173,7 +173,7 @@ async fn read(
 fn look_again_later(core: &Core, group: GroupId) {
     let core = core.clone();
     let task = async move {
-        thalweg_reactor::sleep(core.shared.config.remote.fetch_wait).await;
+        thalweg_reactor::sleep(core.config().remote.fetch_wait).await;
         core.with_partition(group, |partition| partition.watchers.wake());
     };
     thalweg_reactor::spawn(task).detach();
