@@ -35,7 +35,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     target: Target,
     /// A partition, a list such as 0,3,5, or `all`; used round-robin
-    #[arg(long, alias = "partition", default_value = "0")]
+    #[arg(long, default_value = "0")]
     partitions: String,
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     records: u64,
