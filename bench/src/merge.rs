@@ -8,7 +8,6 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::report::input;
 use crate::result::{Flow, Latency, Role, RunResult, Second, Step};
@@ -96,7 +95,7 @@ fn overlap(one: &RunResult, other: &RunResult) -> bool {
 fn differ(path: &str, one: &Value, other: &Value, found: &mut Vec<String>) {
     match (one, other) {
         (Value::Object(ones), Value::Object(others)) => {
-            let keys: std::collections::BTreeSet<_> = ones.keys().chain(others.keys()).lean_collect();
+            let keys: std::collections::BTreeSet<_> = ones.keys().chain(others.keys()).collect();
             for key in keys {
                 let (one, other) = (ones.get(key).unwrap_or(&Value::Null), others.get(key).unwrap_or(&Value::Null));
                 let lacks = one.is_null() != other.is_null() && MAY_LACK.contains(&key.as_str());

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::Request;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::{FindCoordinatorRequest, MetadataResponse};
 
 use crate::coordinator::{BACKOFF, Coordinator, Key, is_moving};
@@ -72,14 +71,14 @@ pub trait Brokers {
     /// Every topic, by name.
     async fn topics(&mut self) -> Result<Vec<Topic>> {
         let mut topics: Vec<Topic> = self.metadata(None).await?.topics.iter().map(Topic::from_metadata).collect();
-        topics.lean_sort_by(|a, b| a.name.cmp(&b.name));
+        topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
 
     /// The ids of the brokers that are up, in order.
     async fn running_nodes(&mut self) -> Result<Vec<i32>> {
         let mut nodes: Vec<_> = self.metadata(Some(&[])).await?.brokers.iter().map(|it| it.node_id.0).collect();
-        nodes.lean_sort();
+        nodes.sort();
         Ok(nodes)
     }
 

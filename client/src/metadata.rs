@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::metadata_response::{MetadataResponseBroker, MetadataResponseTopic};
 use thalweg_protocol::messages::{MetadataRequest, MetadataResponse};
@@ -59,7 +58,7 @@ impl Topic {
                 offline: partition.offline_replicas.iter().map(|node| node.0).collect(),
             })
             .collect();
-        partitions.lean_sort_by_key(|partition| partition.index);
+        partitions.sort_by_key(|partition| partition.index);
         Self {
             name: topic.name.as_ref().map(|name| name.0.to_string()).unwrap_or_default(),
             id: topic.topic_id,
@@ -115,7 +114,7 @@ pub fn address(broker: &MetadataResponseBroker) -> String {
 
 /// The addresses of the brokers that are up, by id.
 pub(crate) fn brokers(response: &MetadataResponse) -> BTreeMap<i32, String> {
-    response.brokers.iter().map(|broker| (broker.node_id.0, address(broker))).lean_collect()
+    response.brokers.iter().map(|broker| (broker.node_id.0, address(broker))).collect()
 }
 
 /// `host:port`, with brackets around an IPv6 address.

@@ -5,7 +5,6 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use thalweg_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
 
@@ -49,7 +48,7 @@ impl TopicOffsets {
 
 pub(crate) async fn of_topic(brokers: &mut impl Brokers, topic: &Topic, moment: Moment) -> Result<TopicOffsets> {
     let leaderless = Err(ErrorCode::LeaderNotAvailable.code());
-    let mut offsets: BTreeMap<_, _> = topic.partitions.iter().map(|it| (it.index, leaderless)).lean_collect();
+    let mut offsets: BTreeMap<_, _> = topic.partitions.iter().map(|it| (it.index, leaderless)).collect();
     let mut by_leader = topic.by_leader();
     for attempt in 1..=ATTEMPTS_MAX {
         let mut again = BTreeSet::new();

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 use thalweg_protocol::{Request, StrBytes};
 
@@ -36,8 +35,8 @@ impl Versions {
         let features = response.finalized_features.iter();
         Ok(Self {
             peer: peer.to_owned(),
-            served: served.map(|api| (api.api_key, api.min_version..=api.max_version)).lean_collect(),
-            features: features.map(|feature| (feature.name.to_string(), feature.max_version_level)).lean_collect(),
+            served: served.map(|api| (api.api_key, api.min_version..=api.max_version)).collect(),
+            features: features.map(|feature| (feature.name.to_string(), feature.max_version_level)).collect(),
         })
     }
 

@@ -14,7 +14,6 @@ pub mod header;
 pub mod jaas;
 pub mod java_regex;
 pub mod java_text;
-pub mod lean;
 pub mod metadata_response;
 mod newer;
 pub mod proxy_header;

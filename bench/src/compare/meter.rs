@@ -6,7 +6,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::interrupt::Interrupt;
 use super::stalls::{Stalled, Stalls, Watch};
@@ -246,7 +245,7 @@ pub(super) fn parse_cores(text: &str) -> Result<Vec<usize>> {
         };
         cores.extend(parse(first)?..=parse(last)?);
     }
-    cores.lean_sort();
+    cores.sort();
     cores.dedup();
     if cores.is_empty() {
         anyhow::bail!("`{text}` names no core");

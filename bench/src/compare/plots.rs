@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use thalweg_protocol::lean::LeanSort as _;
 
 use crate::report::write_page;
 use crate::result::RunResult;
@@ -26,7 +25,7 @@ impl Plots {
             Some(earlier) => {
                 earlier.steps.append(&mut result.steps);
                 let offered = |step: &crate::result::Step| step.offered_records_s.unwrap_or(f64::INFINITY);
-                earlier.steps.lean_sort_by(|one, other| offered(one).total_cmp(&offered(other)));
+                earlier.steps.sort_by(|one, other| offered(one).total_cmp(&offered(other)));
             }
             None => results.push(result),
         }

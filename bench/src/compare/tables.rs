@@ -2,8 +2,6 @@
 
 use std::fmt::Write as _;
 
-use thalweg_protocol::lean::LeanSort as _;
-
 use super::results::{Line, Row, Side};
 
 /// These figures describe a run's conditions, so they get no ratio.
@@ -138,7 +136,7 @@ impl System {
 /// The median; `None` without values.
 pub fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
-    sorted.lean_sort_by(f64::total_cmp);
+    sorted.sort_by(f64::total_cmp);
     let upper = *sorted.get(sorted.len() / 2)?;
     if sorted.len() % 2 == 1 {
         return Some(upper);

@@ -7,7 +7,6 @@ use anyhow::{Context, Result, bail};
 use thalweg_client::metadata::address;
 use thalweg_client::{Connection, NewTopics, check};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::MetadataResponse;
 use thalweg_protocol::messages::metadata_response::MetadataResponseTopic;
 
@@ -89,14 +88,14 @@ fn name_of(topic: &MetadataResponseTopic) -> Option<&str> {
 
 fn describe(answer: &MetadataResponse, names: &[String]) -> Result<Cluster> {
     let described: BTreeMap<&str, &MetadataResponseTopic> =
-        answer.topics.iter().filter_map(|topic| Some((name_of(topic)?, topic))).lean_collect();
+        answer.topics.iter().filter_map(|topic| Some((name_of(topic)?, topic))).collect();
     let mut topics = Vec::new();
     for name in names {
         let topic =
             described.get(name.as_str()).with_context(|| format!("the broker's response omits topic {name}"))?;
         check(&format!("topic {name}"), topic.error_code)?;
         let mut partitions: Vec<_> = topic.partitions.iter().collect();
-        partitions.lean_sort_by_key(|partition| partition.partition_index);
+        partitions.sort_by_key(|partition| partition.partition_index);
         let mut leaders = Vec::with_capacity(partitions.len());
         for (index, partition) in partitions.into_iter().enumerate() {
             if usize::try_from(partition.partition_index).ok() != Some(index) {
@@ -113,7 +112,7 @@ fn describe(answer: &MetadataResponse, names: &[String]) -> Result<Cluster> {
         topics.push(Topic { name: name.clone(), id: topic.topic_id, leaders });
     }
     let mut brokers = BTreeMap::new();
-    let leaders: BTreeSet<i32> = topics.iter().flat_map(|topic| topic.leaders.iter().copied()).lean_collect();
+    let leaders: BTreeSet<i32> = topics.iter().flat_map(|topic| topic.leaders.iter().copied()).collect();
     for leader in leaders {
         let broker = answer.brokers.iter().find(|broker| broker.node_id.0 == leader);
         let broker = broker.with_context(|| format!("the broker reports no address for leader {leader}"))?;

@@ -1,7 +1,5 @@
 //! Derives conclusions from the measured cells.
 
-use thalweg_protocol::lean::LeanSort as _;
-
 use super::file::{Cell, Conclusions, Device, Durable, Extent, Measure, Micros};
 use super::verdict::{Cache, Flush, Medium, Observations, Pace, judge};
 
@@ -62,7 +60,7 @@ fn most<'a>(cells: impl Iterator<Item = &'a Cell>) -> Option<f64> {
 /// The largest depth up to which each step gained [`GAIN_MIN`] and stayed within [`SLOWER_MAX`].
 fn writes_in_flight(cells: &[Cell]) -> Option<u32> {
     let mut small: Vec<&Cell> = small_writes(cells, Durable::ODsync).collect();
-    small.lean_sort_by_key(|cell| cell.depth);
+    small.sort_by_key(|cell| cell.depth);
     let alone = at(cells, Durable::ODsync, 1)?;
     let slowest_us = alone.us?.p50 * SLOWER_MAX;
     let mut chosen = alone;

@@ -2,8 +2,6 @@
 
 use std::fmt::Write as _;
 
-use thalweg_protocol::lean::LeanSort as _;
-
 use super::conclude::OTHERS_PCT_MAX;
 use super::file::{Cell, Durable, Extent, Measure, Micros, ProbeFile};
 
@@ -55,7 +53,7 @@ fn table<'a>(out: &mut String, title: &str, cells: impl Iterator<Item = &'a Cell
     if cells.is_empty() {
         return;
     }
-    cells.lean_sort_by_key(|cell| (cell.size_bytes, cell.depth));
+    cells.sort_by_key(|cell| (cell.size_bytes, cell.depth));
     let _ = writeln!(
         out,
         "\n{title}\n{:>9} {:>6} {:>9} {:>9} {:>9} {:>9} {:>9} {:>10} {:>9}",

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use thalweg_protocol::lean::LeanSort as _;
 
 /// A period in which at least one producer could not write to a partition, in seconds since the run began.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
@@ -36,7 +35,7 @@ impl Outages {
 
     pub(crate) fn list(&self) -> Vec<Outage> {
         let mut all = self.0.clone();
-        all.lean_sort();
+        all.sort();
         all.iter().map(|(from, to)| Outage { from_s: from.as_secs_f64(), to_s: to.as_secs_f64() }).collect()
     }
 }

@@ -9,7 +9,6 @@ use thalweg_model::internal_topics::is_internal;
 use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::BrokerId;
 use uuid::Uuid;
 
@@ -72,7 +71,7 @@ pub fn assign(
 
 /// Brings the image up to date if it lacks one of these brokers, which may just have joined.
 pub async fn learn_of(core: &Core, brokers: impl Iterator<Item = BrokerId>) {
-    let wanted: BTreeSet<_> = brokers.lean_collect();
+    let wanted: BTreeSet<_> = brokers.collect();
     let has_all = |image: &ClusterImage| wanted.iter().all(|id| image.brokers.contains_key(&id.0));
     // The request's validation names the missing brokers.
     let _ = propose::check_current(core, |image| has_all(image).then_some(()).ok_or(())).await;
@@ -83,7 +82,7 @@ pub fn check_assignments(image: &ClusterImage, assignments: &[Vec<i32>]) -> Resu
     let refused = |message: String| Err(Refused::new(ErrorCode::InvalidReplicaAssignment, message));
     let factor = assignments.first().map_or(0, Vec::len);
     for (partition, replicas) in assignments.iter().enumerate() {
-        let distinct: BTreeSet<i32> = replicas.iter().copied().lean_collect();
+        let distinct: BTreeSet<i32> = replicas.iter().copied().collect();
         if replicas.is_empty() {
             return refused(format!("The manual partition assignment for partition {partition} has no replicas."));
         }

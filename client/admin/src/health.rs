@@ -6,7 +6,6 @@ use serde::Serialize;
 use thalweg_client::Brokers;
 use thalweg_client::metadata::Topic;
 use thalweg_messages::admin::{Concern, NodeDuty, NodeState, RefusingPartition, is_under_replicated};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::reassign::{self, Ongoing};
 use crate::{Result, nodes, strangers};
@@ -116,7 +115,7 @@ impl Health {
             nodes_with_damage: those(&own, |duty| duty.damaged > 0),
             nodes_with_dead_drives: those(&own, |duty| duty.dead_drives > 0),
             nodes_lacking_keys: encryption().filter(|(_, it)| it.lacks_key).map(|(node, _)| node).collect(),
-            encryption: encryption().map(|(node, it)| (node, it.dirs.clone())).lean_collect(),
+            encryption: encryption().map(|(node, it)| (node, it.dirs.clone())).collect(),
             secrets_key: encryption().find_map(|(_, it)| it.secrets_key.clone()),
             concerns: concerns(&own),
             controller,
@@ -172,7 +171,7 @@ fn those(duties: &[NodeDuty], is_so: fn(&NodeDuty) -> bool) -> Vec<i32> {
 /// The partitions without a leader, and the under-replicated ones. `own` has the nodes' reports on themselves.
 fn ailing_partitions(topics: &[Topic], moving: &Ongoing, own: &[NodeDuty]) -> (Vec<String>, Vec<String>) {
     let (mut without_leader, mut under_replicated) = (Vec::new(), Vec::new());
-    let mut lacking: BTreeSet<&String> = own.iter().flat_map(|duty| &duty.lacking_replicas).lean_collect();
+    let mut lacking: BTreeSet<&String> = own.iter().flat_map(|duty| &duty.lacking_replicas).collect();
     for (topic, partition) in topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it))) {
         let name = || format!("{topic}-{}", partition.index);
         without_leader.extend(partition.leader.is_none().then(name));
@@ -188,7 +187,7 @@ fn ailing_partitions(topics: &[Topic], moving: &Ongoing, own: &[NodeDuty]) -> (V
 
 fn concerns(own: &[NodeDuty]) -> BTreeMap<i32, Vec<Concern>> {
     let concerned = own.iter().filter(|duty| !duty.concerns.is_empty());
-    concerned.map(|duty| (duty.node, duty.concerns.clone())).lean_collect()
+    concerned.map(|duty| (duty.node, duty.concerns.clone())).collect()
 }
 
 fn versions(own: Vec<NodeDuty>) -> BTreeMap<String, Vec<i32>> {

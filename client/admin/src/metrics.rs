@@ -2,8 +2,6 @@
 
 use std::borrow::Cow;
 
-use thalweg_protocol::lean::LeanSort as _;
-
 /// The start of every metric's name.
 pub const PREFIX: &str = "thalweg_";
 
@@ -62,7 +60,7 @@ fn unquote(text: &str) -> Option<(Cow<'_, str>, &str)> {
 
 /// A quantile, interpolated within its bucket as in Prometheus. A bucket is an upper bound and the cumulative count.
 pub fn interpolate(mut buckets: Vec<(f64, f64)>, quantile: f64) -> Option<f64> {
-    buckets.lean_sort_by(|a, b| a.0.total_cmp(&b.0));
+    buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
     let rank = buckets.last().filter(|(_, all)| *all > 0.0)?.1 * quantile;
     let (mut lower, mut below) = (0.0, 0.0);
     for (upper, count) in buckets.into_iter().filter(|(upper, _)| upper.is_finite()) {

@@ -6,7 +6,6 @@ use thalweg_client::metadata::known;
 use thalweg_client::{Brokers, To, check, check_with_message};
 use thalweg_messages::admin::{AdminReply, AdminRequest, NodeDuty, NodeState, RefusingPartition};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use thalweg_protocol::messages::describe_quorum_request::{PartitionData as AskedPartition, TopicData};
 use thalweg_protocol::messages::describe_quorum_response::PartitionData;
@@ -31,7 +30,7 @@ pub async fn all(brokers: &mut impl Brokers) -> Result<(String, Vec<DescribeClus
     let answer = brokers.call(To::Any, &request).await?;
     check_with_message("cannot list the nodes", answer.error_code, answer.error_message.as_deref())?;
     let mut nodes = answer.brokers;
-    nodes.lean_sort_by_key(|node| node.broker_id);
+    nodes.sort_by_key(|node| node.broker_id);
     Ok((answer.cluster_id.to_string(), nodes))
 }
 
@@ -46,7 +45,7 @@ async fn in_metadata(brokers: &mut impl Brokers) -> Result<(String, Vec<Describe
             .with_rack(it.rack)
     });
     let mut nodes: Vec<_> = described.collect();
-    nodes.lean_sort_by_key(|node| node.broker_id);
+    nodes.sort_by_key(|node| node.broker_id);
     Ok((metadata.cluster_id.unwrap_or_default().to_string(), nodes))
 }
 
@@ -94,7 +93,7 @@ pub async fn duties(brokers: &mut impl Brokers) -> Result<Vec<NodeDuty>> {
 
 /// The administrative state of each node.
 pub async fn states(brokers: &mut impl Brokers) -> Result<BTreeMap<i32, NodeState>> {
-    Ok(duties(brokers).await?.into_iter().map(|duty| (duty.node, duty.state)).lean_collect())
+    Ok(duties(brokers).await?.into_iter().map(|duty| (duty.node, duty.state)).collect())
 }
 
 /// A node's report on itself, which includes its damage and its build.

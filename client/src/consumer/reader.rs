@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 use std::time::Instant;
 
 use thalweg_protocol::FetchView;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::records::Record;
 
 use super::topics::Topics;
@@ -42,7 +41,7 @@ impl<C> Reader<C> {
         let topics = Topics::new(selection);
         let cursor = |place| Some((place, Cursor::new(start?, &config)));
         Self {
-            cursors: topics.first_places().into_iter().filter_map(cursor).lean_collect(),
+            cursors: topics.first_places().into_iter().filter_map(cursor).collect(),
             topics,
             config,
             leaders: BTreeMap::new(),

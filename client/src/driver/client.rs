@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::Request;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::MetadataResponse;
 use tokio::time::timeout;
 
@@ -137,7 +136,7 @@ impl Cluster {
                 peers.push(Peer { node: Some(*node), address: address.clone() });
             }
         }
-        peers.lean_sort_by_key(|peer| Some(&peer.address) == failed.as_ref());
+        peers.sort_by_key(|peer| Some(&peer.address) == failed.as_ref());
         let mut last = Error::NoBootstrap;
         for peer in peers {
             match self.connect(&peer).await {

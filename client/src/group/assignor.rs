@@ -3,8 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-
 /// Partition indexes by topic.
 pub type Partitions = BTreeMap<String, Vec<i32>>;
 
@@ -79,12 +77,12 @@ fn deal(shares: &mut [Share<'_>], count: i32, dealt: &mut usize) {
 /// Fills each member's quota with its owned partitions, then with a range of free ones. An owned partition above the
 /// quota stays unassigned: its owner releases it and starts another rebalance (KIP-429).
 fn fill(shares: &mut [Share<'_>], count: i32) {
-    let mut free: BTreeSet<i32> = (0..count).lean_collect();
+    let mut free: BTreeSet<i32> = (0..count).collect();
     let (quota, extras) = (free.len() / shares.len(), free.len() % shares.len());
     for share in shares.iter_mut() {
         share.assigned.extend(share.owned.iter().filter(|partition| free.remove(partition)));
     }
-    shares.lean_sort_by_key(|share| Reverse(share.assigned.len()));
+    shares.sort_by_key(|share| Reverse(share.assigned.len()));
     let mut free = free.into_iter();
     for (rank, share) in shares.iter_mut().enumerate() {
         let quota = quota + usize::from(rank < extras);

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::ConsumerGroupHeartbeatRequest;
 use thalweg_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use thalweg_protocol::uuid_text;
@@ -42,7 +41,7 @@ impl Membership {
                 assignment.topic_partitions.into_iter().filter_map(|it| Some((number_of(it.topic_id)?, it.partitions)));
             self.assigned =
                 known.flat_map(|(topic, indexes)| indexes.into_iter().map(move |index| (topic, index))).collect();
-            self.assigned.lean_sort();
+            self.assigned.sort();
         }
         if self.assigned != self.owned {
             self.request_rebalance();

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::{GroupId, TopicName};
 use thalweg_protocol::{ErrorCode, Request, StrBytes};
 
@@ -125,7 +124,7 @@ impl Membership {
     }
 
     pub(super) fn topic_names(&self) -> Vec<TopicName> {
-        self.topics.iter().map(|topic| topic.name.clone()).lean_collect::<BTreeSet<_>>().into_iter().collect()
+        self.topics.iter().map(|topic| topic.name.clone()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// The latest topic of this name.

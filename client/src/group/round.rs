@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use thalweg_protocol::messages::{
@@ -46,9 +45,7 @@ pub(super) fn assigned(synced: &SyncGroupResponse) -> Result<Partitions> {
 
 pub(super) fn partition_counts(response: MetadataResponse) -> BTreeMap<String, i32> {
     let topics = response.topics.into_iter();
-    topics
-        .filter_map(|topic| Some((topic.name?.to_string(), i32::try_from(topic.partitions.len()).ok()?)))
-        .lean_collect()
+    topics.filter_map(|topic| Some((topic.name?.to_string(), i32::try_from(topic.partitions.len()).ok()?))).collect()
 }
 
 /// All members, as their leader sees them. Any other member sees none.
@@ -62,7 +59,7 @@ impl Roster {
     pub(super) fn of(joined: &JoinGroupResponse) -> Result<Self> {
         let assignor = joined.protocol_name.as_deref().and_then(Assignor::from_name);
         let mut members: Vec<_> = joined.members.iter().collect();
-        members.lean_sort_by_key(|member| member.group_instance_id.as_ref().unwrap_or(&member.member_id).as_str());
+        members.sort_by_key(|member| member.group_instance_id.as_ref().unwrap_or(&member.member_id).as_str());
         Ok(Self {
             assignor: assignor.ok_or_else(|| Error::decode(JoinGroupRequest::KEY, "the assignor is unknown"))?,
             ids: members.iter().map(|member| member.member_id.clone()).collect(),
@@ -75,8 +72,7 @@ impl Roster {
     }
 
     pub(super) fn topics(&self) -> Vec<&str> {
-        let all: BTreeSet<&String> =
-            self.subscriptions.iter().flat_map(|subscription| &subscription.topics).lean_collect();
+        let all: BTreeSet<&String> = self.subscriptions.iter().flat_map(|subscription| &subscription.topics).collect();
         all.into_iter().map(String::as_str).collect()
     }
 

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use thalweg_messages::link::Login;
 use thalweg_protocol::java_text;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::kerberos::Kerberos;
 use super::msk_iam::{self, AwsKeys};
@@ -42,14 +41,14 @@ impl Properties {
             hint: None,
         })?;
         let values = properties.into_iter().map(|property| (property.key, property.value.trim().to_owned()));
-        Ok(Self { origin, values: values.lean_collect(), ..Self::default() })
+        Ok(Self { origin, values: values.collect(), ..Self::default() })
     }
 
     /// The TLS and SASL properties with their files, for a client on another host.
     pub fn export(&self) -> Result<Login> {
         let is_wanted = |key: &str| ["security.", "ssl.", "sasl."].iter().any(|it| key.starts_with(it));
         let all = self.values.iter().chain(&self.overrides).filter(|(key, _)| is_wanted(key));
-        let mut values: BTreeMap<_, _> = all.map(|(key, value)| (key.clone(), value.clone())).lean_collect();
+        let mut values: BTreeMap<_, _> = all.map(|(key, value)| (key.clone(), value.clone())).collect();
 
         let mut files = BTreeMap::new();
         for (key, _) in values.iter().filter(|(key, value)| key.ends_with("location") && *value != SYSTEM_STORE) {

@@ -1,7 +1,5 @@
 //! "Did you mean …?"
 
-use thalweg_protocol::lean::LeanSort as _;
-
 use strsim::osa_distance as distance;
 
 /// The limit on suggestions.
@@ -12,7 +10,7 @@ pub fn near<'a>(typed: &str, candidates: impl IntoIterator<Item = &'a str>) -> V
     let limit = (typed.chars().count() / 3).max(1);
     let mut found: Vec<(usize, &str)> =
         candidates.into_iter().filter_map(|candidate| Some((score(typed, candidate, limit)?, candidate))).collect();
-    found.lean_sort();
+    found.sort();
     found.into_iter().take(SUGGESTIONS_MAX).map(|(_, candidate)| candidate).collect()
 }
 

@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use thalweg_coordinator::partition_for;
 use thalweg_messages::link::{Digests, GroupOffsets};
-use thalweg_protocol::lean::LeanCollect as _;
 
 const BUCKETS: u32 = 256;
 
@@ -35,7 +34,7 @@ pub(crate) fn changes(mut groups: GroupOffsets, known: &Digests) -> (GroupOffset
     let digests =
         (0..BUCKETS.cast_signed()).map(|bucket| (bucket, hashers.get(&bucket).map_or(0, DefaultHasher::finish)));
     let changed: Digests =
-        digests.filter(|(bucket, digest)| known.get(bucket).copied().unwrap_or(0) != *digest).lean_collect();
+        digests.filter(|(bucket, digest)| known.get(bucket).copied().unwrap_or(0) != *digest).collect();
     groups.retain(|group, _| changed.contains_key(&bucket_of(group)));
     (groups, changed)
 }

@@ -7,7 +7,6 @@ use std::time::Instant;
 use futures::future::join_all;
 use thalweg_messages::link::{CutKind, LinkStatus, MirrorStatus, PartitionStatus, Progress, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::cut::{Cover, NODE_ANSWER_TIME_MAX};
 use thalweg_service::tasks::unless;
 
@@ -64,7 +63,7 @@ impl View {
 
         let cut_ms = reports.iter().filter_map(|report| report.cut_ms).max();
         let heard_ms = reports.iter().filter_map(|report| report.heard_ms).chain(cut_ms).max();
-        let problems: BTreeSet<&String> = reports.iter().flat_map(|report| &report.problems).lean_collect();
+        let problems: BTreeSet<&String> = reports.iter().flat_map(|report| &report.problems).collect();
         let status = LinkStatus {
             spec: link.spec.clone(),
             state: link.state,
@@ -74,7 +73,7 @@ impl View {
             cut_age_ms: cut_ms.map(|at_ms| age_ms(at_ms, now_ms)),
             problems: problems.into_iter().take(PROBLEMS_MAX).cloned().collect(),
             mirrors,
-            left_behind: reports.iter().flat_map(|report| report.left_behind.clone()).lean_collect(),
+            left_behind: reports.iter().flat_map(|report| report.left_behind.clone()).collect(),
         };
         Self { image, link, status, now }
     }

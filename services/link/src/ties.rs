@@ -6,7 +6,6 @@ use thalweg_coordinator::partition_for;
 use thalweg_messages::link::{LoggedTie, Tie, TieLog, TiedSets};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::Link;
-use thalweg_protocol::lean::LeanCollect as _;
 
 /// The unit that moves from one cut to a later one.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -107,8 +106,8 @@ impl Components {
 
     /// Numbers the parts of these ties, and joins none.
     fn apart(ties: &[&Tie]) -> Self {
-        let parts: BTreeSet<Part> = ties.iter().flat_map(|tie| parts_of(tie)).lean_collect();
-        let numbers = parts.iter().cloned().zip(0..).lean_collect();
+        let parts: BTreeSet<Part> = ties.iter().flat_map(|tie| parts_of(tie)).collect();
+        let numbers = parts.iter().cloned().zip(0..).collect();
         Self { parts: parts.into_iter().collect(), numbers, sets: TiedSets::default() }
     }
 

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{ObjectId, RemoteSegment, Span};
 use thalweg_service::cluster::Cluster as _;
@@ -165,7 +164,7 @@ impl<S: Site> Bucket<S> {
     pub(crate) async fn owners(&self) -> Result<Vec<u64>> {
         let names = self.list("").await?.folders.into_iter().filter(|name| name.len() == 16);
         let mut owners: Vec<_> = names.filter_map(|name| u64::from_str_radix(&name, 16).ok()).collect();
-        owners.lean_sort();
+        owners.sort();
         owners.dedup();
         Ok(owners)
     }
@@ -178,7 +177,7 @@ impl<S: Site> Bucket<S> {
             file.to_string().ends_with(&format!("/{name}")).then_some(file)
         };
         let mut files: Vec<_> = self.list(&folder(owner, kind)).await?.objects.into_iter().filter_map(parse).collect();
-        files.lean_sort();
+        files.sort();
         files.dedup();
         Ok(files)
     }
@@ -187,7 +186,7 @@ impl<S: Site> Bucket<S> {
     pub(crate) async fn cuts_and_backups(&self, owner: u64) -> Result<Vec<File>> {
         let mut files = self.files(owner, Kind::Backups).await?;
         files.extend(self.files(owner, Kind::Cuts).await?);
-        files.lean_sort_by_key(|file| file.round);
+        files.sort_by_key(|file| file.round);
         Ok(files)
     }
 

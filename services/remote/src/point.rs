@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use thalweg_messages::link::GroupOffsets;
 use thalweg_messages::remote::{CutSummary, TopicSummary};
 use thalweg_model::metadata::{ImageRecord, json};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::remote::{Extent, ObjectId, SegmentList, Span};
 use thalweg_storage::object::{Keys, ObjectError};
 use uuid::Uuid;
@@ -190,7 +189,7 @@ impl Point {
     /// Each segment below a page counts as one object, although some share theirs.
     fn count_objects(&self) -> usize {
         let extents = || self.partitions().flat_map(|partition| partition.segments.extents());
-        let named: BTreeSet<_> = extents().map(Extent::object).lean_collect();
+        let named: BTreeSet<_> = extents().map(Extent::object).collect();
         let in_pages: usize = extents().filter_map(Extent::as_page).map(|page| page.segment_count as usize).sum();
         named.len() + in_pages
     }
@@ -235,7 +234,7 @@ impl Point {
             size_bytes: topic.partitions.iter().map(|partition| partition.segments.size_bytes()).sum(),
             partitions: topic.partitions.iter().map(|partition| (partition.start, partition.end)).collect(),
         };
-        let keys: BTreeSet<_> = self.partitions().flat_map(|partition| partition.segments.keys()).lean_collect();
+        let keys: BTreeSet<_> = self.partitions().flat_map(|partition| partition.segments.keys()).collect();
         CutSummary {
             cluster: self.cluster.clone(),
             backup,

@@ -11,7 +11,6 @@ use thalweg_model::config::{BrokerLayers, Overrides};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_model::metadata::features::SHARE_VERSION;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::cluster::{Cluster, TopicOffsets};
 use thalweg_service::tasks::unless;
 use uuid::Uuid;
@@ -123,7 +122,7 @@ fn coordinators(image: &ClusterImage) -> Vec<Option<i32>> {
 }
 
 fn by_id(image: &ClusterImage, offsets: TopicOffsets) -> ShareStarts {
-    offsets.into_iter().filter_map(|(name, starts)| Some((image.topic(&name)?.id, starts))).lean_collect()
+    offsets.into_iter().filter_map(|(name, starts)| Some((image.topic(&name)?.id, starts))).collect()
 }
 
 #[cfg(test)]

@@ -6,7 +6,6 @@
 use thalweg_messages::link::{Bounds, CutStep};
 use thalweg_model::internal_topics::TRANSACTIONS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::{Findings, Led, ask};
 use crate::cluster::{Cluster, Error, Result};
@@ -24,7 +23,7 @@ impl Rounds {
     /// The first round, which also reads the ends of the transaction coordinators' logs. It delays no transaction.
     pub async fn read_starts(cluster: &impl Cluster, image: &ClusterImage, topics: &[String]) -> Findings {
         let mut topics = [topics, &[TRANSACTIONS_TOPIC.to_owned()]].concat();
-        topics.lean_sort();
+        topics.sort();
 
         let up = cluster.members().await.up;
         ask(cluster, image, &up, CutStep::Read { topics, groups: None }).await

@@ -6,8 +6,6 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use thalweg_protocol::lean::LeanCollect as _;
-
 use super::checkpoint_file::Checkpoint;
 use super::cores::names_in;
 use super::open::read_checkpoint;
@@ -46,7 +44,7 @@ impl Annexes {
 
         let number = self.last_number.get().unwrap_or_default().next();
         self.last_number.set(Some(number));
-        Ok(Some(Annex::new(number, self.shared.borrow().keys().copied().lean_collect())))
+        Ok(Some(Annex::new(number, self.shared.borrow().keys().copied().collect())))
     }
 
     /// Makes the next checkpoint save the producers of old annexes from memory, and at a stop those of all.

@@ -3,8 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use thalweg_protocol::lean::LeanSort as _;
-
 use crate::failure::Failure;
 use crate::files::{self, Pairs};
 use crate::global::{Global, Source};
@@ -67,7 +65,7 @@ impl Profiles {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let mut names: Vec<_> =
             entries.filter_map(|entry| Some(entry.file_name().to_str()?.strip_suffix(EXTENSION)?.to_owned())).collect();
-        names.lean_sort();
+        names.sort();
         names
     }
 

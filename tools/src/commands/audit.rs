@@ -8,7 +8,6 @@ use std::time::Duration;
 use clap::Args;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::audit::{ACTIONS, Cursor, Event, Filter, Page, Query, matches_action};
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -110,7 +109,7 @@ struct Found {
 impl Found {
     /// Sorts the events by time, and keeps the newest `limit`.
     fn trim(&mut self, limit: usize) {
-        self.events.lean_sort_by_key(|event| event.time_ms);
+        self.events.sort_by_key(|event| event.time_ms);
         let excess = if limit == 0 { 0 } else { self.events.len().saturating_sub(limit) };
         self.events.drain(..excess);
         self.omitted += excess as u64;
@@ -191,10 +190,10 @@ impl Reader {
             for (node, failure) in found.failures.iter().filter(|(node, _)| !reported.contains(*node)) {
                 progress::note(format!("warning: node {node}: {failure}; retrying"));
             }
-            reported = found.failures.into_keys().lean_collect();
+            reported = found.failures.into_keys().collect();
             thread::sleep(FOLLOW_INTERVAL);
             found = self.read(0).unwrap_or_else(|failure| {
-                let failures = self.cursors.keys().map(|node| (*node, failure.clone())).lean_collect();
+                let failures = self.cursors.keys().map(|node| (*node, failure.clone())).collect();
                 Found { failures, ..Found::default() }
             });
             print(&found.events, json, false)?;

@@ -8,7 +8,6 @@ use serde::Serialize;
 use thalweg_admin::scope::{self, Scope};
 use thalweg_client::metadata::known;
 use thalweg_client::{error_name, text, topic_name};
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use thalweg_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use thalweg_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest};
@@ -118,7 +117,7 @@ fn directories(cluster: &mut Cluster, node: i32, only: Option<(&str, &[i32])>) -
             })
         });
         let mut replicas: Vec<Replica> = replicas.collect();
-        replicas.lean_sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+        replicas.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         let [total_bytes, free_bytes] =
             [result.total_bytes, result.usable_bytes].map(|it| known(it).map(i64::unsigned_abs));
         let (path, error) = (result.log_dir.to_string(), error_name(result.error_code));

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::{join_all, unblock};
 use thalweg_replica::replication::{ReplicaSet, walk};
 
@@ -40,7 +39,7 @@ fn space(dirs: &[impl AsRef<Path>]) -> Space {
         let found = rustix::fs::statvfs(dir.as_ref()).ok()?;
         Some((device, (found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize)))
     });
-    let by_device: BTreeMap<u64, (u64, u64)> = by_device.lean_collect();
+    let by_device: BTreeMap<u64, (u64, u64)> = by_device.collect();
     let sum = by_device.values().fold((0, 0), |(all, free), of| (all + of.0, free + of.1));
     Space { capacity_bytes: sum.0, free_bytes: sum.1 }
 }

@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 
 use thalweg_messages::admin::{MoveReason, NodeState};
 use thalweg_model::CoreId;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::GroupId;
 
 use self::hosted::{Hosted, Listed};
@@ -145,7 +144,7 @@ struct Planner {
 impl Planner {
     fn new(mut situation: Situation, aims: Aims) -> Self {
         if !situation.partitions.is_sorted_by_key(|placed| placed.topic) {
-            situation.partitions.lean_sort_by_key(|placed| placed.topic);
+            situation.partitions.sort_by_key(|placed| placed.topic);
         }
 
         let takes_part = |host: &Host| host.is_up && host.state == NodeState::Active;

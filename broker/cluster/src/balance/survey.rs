@@ -8,7 +8,6 @@ use thalweg_messages::admin::NodeState;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{Broker, ClusterImage, PartitionInfo};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::loads::Loads;
 use super::plan::{Host, Placed, Situation};
@@ -35,12 +34,8 @@ impl Survey {
         let image = host.metadata();
         let loads = Arc::clone(&host.balancer().loads.borrow());
         Self {
-            nodes: image
-                .brokers
-                .values()
-                .map(|broker| (broker.node_id, describe_node(host, &loads, broker)))
-                .lean_collect(),
-            down: image.brokers.keys().copied().filter(|node| host.peers().is_down(NodeId(*node))).lean_collect(),
+            nodes: image.brokers.values().map(|broker| (broker.node_id, describe_node(host, &loads, broker))).collect(),
+            down: image.brokers.keys().copied().filter(|node| host.peers().is_down(NodeId(*node))).collect(),
             moved: host.balancer().moved.borrow().clone(),
             config: host.settings(),
             image,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::Generation;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::join_all;
 use thalweg_replica::errors::fatal;
 use uuid::Uuid;
@@ -77,7 +76,7 @@ async fn look_for_cluster(host: &impl ClusterHost) -> Result<ClusterIdentity, St
             (address, answer)
         }
     }));
-    let answers: BTreeMap<String, Option<Hello>> = asked.await.into_iter().lean_collect();
+    let answers: BTreeMap<String, Option<Hello>> = asked.await.into_iter().collect();
     match decide(&me, &answers) {
         Decision::Wait(why) => Err(why),
         Decision::Refuse(why) => fatal(&format!("this node cannot join the cluster: {why}")),

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use thalweg_model::limits::CONTROLLER_SEARCH_INTERVAL;
 use thalweg_model::metadata::{ClusterLevel, KnownLevels};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::node_id;
 use thalweg_reactor::{sleep, within};
 
@@ -97,7 +96,7 @@ fn reports_at_leader(host: &impl ClusterHost, controller: &Controller) -> Option
     let members = [members.voters, members.voters_outgoing, members.learners, members.learners_next].concat();
     let image = controller.image();
     let registered = image.brokers.keys().copied().map(NodeId);
-    let nodes: BTreeSet<NodeId> = members.into_iter().filter_map(node_id).chain(registered).lean_collect();
+    let nodes: BTreeSet<NodeId> = members.into_iter().filter_map(node_id).chain(registered).collect();
 
     let me = host.node().config.node_id;
     let report = |node| if node == me { Some(host.node().known_levels) } else { host.peers().known_levels(node) };

@@ -9,7 +9,6 @@ use thalweg_model::config::listeners::HostPort;
 use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, ELECTIONS_TIME_MAX, PEER_ANSWER_TIME_MAX};
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::join_all;
 use thalweg_replica::replication::screening;
 
@@ -30,7 +29,7 @@ pub async fn ask_to_rejoin(host: &impl ClusterHost, wanted: Generation) -> Optio
     let nodes = directory.nodes().into_iter().chain(host.peers().live());
     let known = nodes.filter_map(|node| HostPort::parse(&directory.get(node)?).ok());
     let all: BTreeSet<String> =
-        known.chain(host.node().config.bootstrap_servers.clone()).map(|server| server.to_string()).lean_collect();
+        known.chain(host.node().config.bootstrap_servers.clone()).map(|server| server.to_string()).collect();
     let others = all.into_iter().filter(|server| *server != me.address);
     let asked = others.filter_map(|server| HostPort::parse(&server).ok()).map(|server| async {
         let hello = ask_hello(host, server.clone()).await?;

@@ -7,7 +7,6 @@ use thalweg_model::CoreId;
 use thalweg_model::limits::PEER_PULSE_INTERVAL;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::LOGGER;
 use super::handshake::Facts;
@@ -37,7 +36,7 @@ pub async fn run_pulses(host: impl PeerHost) {
 
 /// Includes live peers missing from this node's metadata. They would otherwise consider this node down.
 fn pulse(host: &impl PeerHost, members: &[NodeId]) {
-    let nodes: BTreeSet<NodeId> = members.iter().copied().chain(host.peers().live()).lean_collect();
+    let nodes: BTreeSet<NodeId> = members.iter().copied().chain(host.peers().live()).collect();
     for node in nodes.into_iter().filter(|node| *node != host.node().config.node_id) {
         if let Some(lane) = host.peers().lane(node, CoreId::FIRST.0) {
             lane.pulse();

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::records::BatchView;
 
 use super::classic::Group;
@@ -35,7 +34,7 @@ impl GroupShard {
     /// others stay only if they send a heartbeat within [`ROLL_CALL_MS`].
     pub fn call_roll(&mut self, topics: &[String], now: Now) -> Vec<Effect> {
         let readers = self.groups.values().filter(|group| group.has_readers_of(topics));
-        let readers: BTreeSet<&StrBytes> = readers.map(|group| &group.id).lean_collect();
+        let readers: BTreeSet<&StrBytes> = readers.map(|group| &group.id).collect();
 
         let is_called = |key: &&TimerKey| matches!(key.timer, GroupTimer::Session(_)) && readers.contains(&key.group);
         let timers = &mut self.cx.timers;

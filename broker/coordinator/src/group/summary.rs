@@ -1,7 +1,6 @@
 //! Groups' figures for metrics, and their offsets for links.
 
 use thalweg_messages::link::{GroupOffset, GroupOffsets};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{KafkaOffset, PartitionIndex, StrBytes};
 
 use super::shard::GroupShard;
@@ -34,7 +33,7 @@ impl GroupShard {
                 let offsets = partitions.iter().map(|(index, at)| {
                     (*index, GroupOffset { offset: at.offset, metadata: at.metadata.to_string(), has_epoch: false })
                 });
-                all.entry(id.to_string()).or_default().insert(topic.to_string(), offsets.lean_collect());
+                all.entry(id.to_string()).or_default().insert(topic.to_string(), offsets.collect());
             }
         }
         Some(all)

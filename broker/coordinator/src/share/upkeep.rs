@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use thalweg_model::limits::Limit;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::codec::Record;
@@ -87,7 +86,7 @@ impl ShareStateShard {
             |(_, state): &(_, &State)| now.0.saturating_sub(state.written_at.0).saturating_abs() >= interval_ms;
         let mut cold: Vec<(&StateKey, &State)> = self.current.iter().filter(is_cold).collect();
         // The oldest snapshots block pruning, so they go first.
-        cold.lean_sort_by_key(|(_, state)| state.written_at);
+        cold.sort_by_key(|(_, state)| state.written_at);
         cold.truncate(Limit::ColdSnapshots.for_demand(cold.len(), COLD_PER_ROUND_MAX));
         let snapshots = cold.into_iter().map(|(key, state)| {
             let snapshot_epoch = state.snapshot_epoch.saturating_add(1);

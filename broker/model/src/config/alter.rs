@@ -4,8 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::lean::LeanCollect as _;
-
 use super::broker::Config;
 use super::layers::{BrokerLayers, Overrides};
 use super::relations::has_twice;
@@ -269,7 +267,7 @@ fn not_a_list(op: AlterOp, name: &str, of: Of) -> String {
 
 /// Rejects duplicate keys and null values.
 pub(super) fn check_form(alterations: &[Alteration]) -> Result<(), AlterError> {
-    let names: BTreeSet<&str> = alterations.iter().map(|alteration| alteration.name.as_str()).lean_collect();
+    let names: BTreeSet<&str> = alterations.iter().map(|alteration| alteration.name.as_str()).collect();
     if names.len() != alterations.len() {
         return Err(AlterError::request("Error due to duplicate config keys"));
     }
@@ -395,7 +393,7 @@ pub(super) fn difference(
 ) -> Change {
     let unset = before.keys().filter(|name| !after.contains_key(*name)).cloned().collect();
     let set: BTreeMap<String, String> =
-        after.into_iter().filter(|(name, value)| before.get(name) != Some(value)).lean_collect();
+        after.into_iter().filter(|(name, value)| before.get(name) != Some(value)).collect();
     let without_effect = |name: &String| match lookup(name)?.usage {
         Use::NoEffect(reason) => Some((name.clone(), reason)),
         Use::Used | Use::Refused(_) => None,

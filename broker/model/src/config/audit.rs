@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use thalweg_messages::audit::{Event, matches_pattern};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{BrokerTable, Overrides, ReplicationFactor, scope, tables};
 
@@ -51,7 +50,7 @@ impl AuditSettings {
             ("retention.ms", &self.topic_retention_ms.to_string()),
             ("segment.bytes", "67108864"),
         ];
-        settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).lean_collect()
+        settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
     }
 }
 

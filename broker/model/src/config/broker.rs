@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::TopicConfig;
 use super::audit::AuditSettings;
@@ -263,7 +262,7 @@ impl Config {
             ("compression.type", "producer".to_owned()),
             ("segment.bytes", self.offsets_topic_segment_bytes.to_string()),
         ];
-        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).lean_collect()
+        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
     }
 
     /// The directory of a core's write-ahead log. Cores are assigned to data directories round-robin.

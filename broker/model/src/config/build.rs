@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::TopicConfig;
 use super::audit::AuditSettings;
@@ -184,7 +183,7 @@ impl Config {
             let value = if super::is_sensitive(name) { self.secret_keys.reveal(text)? } else { text.into() };
             Some((name.clone(), value.into_owned()))
         };
-        Arc::new(settings.iter().filter_map(reveal).lean_collect())
+        Arc::new(settings.iter().filter_map(reveal).collect())
     }
 }
 
@@ -253,7 +252,7 @@ impl Reader<'_> {
         let excluded = self.principals("thalweg.audit.exclude.principals")?;
         Ok(AuditSettings {
             categories: self.list("thalweg.audit.categories")?,
-            exclude_principals: excluded.iter().map(Principal::to_string).lean_collect(),
+            exclude_principals: excluded.iter().map(Principal::to_string).collect(),
             exclude_topics: self.list("thalweg.audit.exclude.topics")?,
             file_enable: self.boolean("thalweg.audit.file.enable")?,
             file_dir: self.optional_file("thalweg.audit.file.dir")?,

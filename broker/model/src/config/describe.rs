@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::lean::LeanSort as _;
-
 use super::broker::Config;
 use super::layers::{BrokerLayers, Overrides, Source};
 use super::schema::{ConfigKey, UpdateMode, ValueKind};
@@ -200,6 +198,6 @@ pub(super) fn canonical(key: &ConfigKey, text: &str) -> String {
 }
 
 pub(super) fn sorted(mut entries: Vec<Described>) -> Vec<Described> {
-    entries.lean_sort_by(|a, b| a.name.cmp(&b.name));
+    entries.sort_by(|a, b| a.name.cmp(&b.name));
     entries
 }

@@ -15,8 +15,6 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-
 pub use self::environment::Environment;
 pub use self::ignored::{Ignored, ignored_dynamic};
 use self::properties::Origin;
@@ -163,12 +161,12 @@ impl Config {
         config.http.registry.is_optional = is_registry_optional;
 
         let mut ignored = ignored::find(&settings, &config);
-        ignored.lean_sort_by_key(|setting| order(&Some(setting.warning.origin.clone())));
+        ignored.sort_by_key(|setting| order(&Some(setting.warning.origin.clone())));
         for Ignored { warning, .. } in &ignored {
             warnings.retain(|general| general.key != warning.key || general.origin != warning.origin);
             warnings.push(warning.clone());
         }
-        warnings.lean_sort_by_key(|warning| order(&Some(warning.origin.clone())));
+        warnings.sort_by_key(|warning| order(&Some(warning.origin.clone())));
         Ok(Loaded { config, warnings, ignored })
     }
 }
@@ -184,7 +182,7 @@ fn order(origin: &Option<Origin>) -> usize {
 }
 
 fn in_order(mut mistakes: Vec<Mistake>) -> Vec<Mistake> {
-    mistakes.lean_sort_by_key(|mistake| order(&mistake.origin));
+    mistakes.sort_by_key(|mistake| order(&mistake.origin));
     mistakes
 }
 
@@ -265,7 +263,7 @@ fn build(settings: &Settings, machine: Machine) -> Result<Config, ConfigError> {
         Some(rest) => (format!("listener.name.{}", rest.to_ascii_lowercase()), setting),
         None => (setting.key.clone(), setting),
     });
-    let fixed: Overrides = known.map(|(key, setting)| (key, setting.value.trim().to_owned())).lean_collect();
+    let fixed: Overrides = known.map(|(key, setting)| (key, setting.value.trim().to_owned())).collect();
     let layers = BrokerLayers { fixed: Arc::new(fixed), table: settings.table, ..BrokerLayers::default() };
     let mistake = |name: &str, message: String| {
         ConfigError::Invalid(vec![match settings.get(name) {

@@ -2,8 +2,6 @@
 
 use std::fmt::Write;
 
-use thalweg_protocol::lean::LeanSort as _;
-
 use super::schema::{ConfigKey, DefaultValue, Use};
 use super::tables::{self, Area, BrokerTable, GROUP_AREAS, TOPIC_AREAS};
 
@@ -77,7 +75,7 @@ pub(super) fn sections(areas: impl IntoIterator<Item = &'static Area>) -> Vec<Se
     }
 
     for section in &mut sections {
-        section.keys.lean_sort_by_key(|key| key.name);
+        section.keys.sort_by_key(|key| key.name);
     }
     sections
 }

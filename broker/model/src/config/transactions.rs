@@ -1,7 +1,5 @@
 //! The typed settings of the transaction coordinator.
 
-use thalweg_protocol::lean::LeanCollect as _;
-
 use super::broker::ReplicationFactor;
 use super::layers::Overrides;
 
@@ -36,6 +34,6 @@ impl TransactionSettings {
             ("segment.bytes", self.topic_segment_bytes.to_string()),
             ("unclean.leader.election.enable", "false".to_owned()),
         ];
-        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).lean_collect()
+        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use thalweg_messages::admin::NodeState;
 use thalweg_protocol::PartitionIndex;
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use uuid::Uuid;
 
@@ -50,7 +49,7 @@ impl ClusterImage {
                 self.change_broker(node_id, |broker| broker.absent_after = broker.absent_after.or(Some(last)))
             }
             Command::LoseCores { node_id, directory_id, cores, lost, migrated } => {
-                let migrated: BTreeMap<u64, usize> = migrated.into_iter().lean_collect();
+                let migrated: BTreeMap<u64, usize> = migrated.into_iter().collect();
                 self.lose_cores(node_id, directory_id, |group| {
                     lost.contains(migrated.get(&group.0).unwrap_or(&((group.0 % cores.max(1) as u64) as usize)))
                 })
@@ -302,15 +301,15 @@ impl ClusterImage {
             for (place, replicas) in &assignments {
                 first_places.entry(replicas.first().copied()).or_insert(*place);
             }
-            assignments.lean_sort_by_key(|(_, replicas)| first_places.get(&replicas.first().copied()).copied());
+            assignments.sort_by_key(|(_, replicas)| first_places.get(&replicas.first().copied()).copied());
         } else if self.level >= ClusterLevel::SNAPSHOTS {
-            assignments.lean_sort_by_key(|(_, replicas)| replicas.first().copied());
+            assignments.sort_by_key(|(_, replicas)| replicas.first().copied());
         }
         let index = |place| PartitionIndex(i32::try_from(first + place).unwrap_or(i32::MAX));
         let placed =
             assignments.into_iter().map(|(place, replicas)| (place, self.place(topic, index(place), replicas)));
         let mut placed: Vec<_> = placed.collect();
-        placed.lean_sort_by_key(|(place, _)| *place);
+        placed.sort_by_key(|(place, _)| *place);
         placed.into_iter().map(|(_, partition)| partition).collect()
     }
 
@@ -362,7 +361,7 @@ impl ClusterImage {
             return Err(Rejection::UnknownBroker(*unknown));
         }
         let (version, pins) = (self.version, ends_recovery && self.level >= ClusterLevel::INCARNATIONS);
-        let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).lean_collect();
+        let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).collect();
         self.change_partition(id, partition, |info| {
             if ends_recovery {
                 info.kept_of.clear();

@@ -5,8 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::lean::LeanCollect as _;
-
 /// Clients check it before they use transactions V2.
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 /// Enables the consumer groups of KIP-848.
@@ -59,7 +57,7 @@ pub fn find(name: &str) -> Option<&'static Feature> {
 /// The levels that a new cluster sets: the newest of each feature, if it differs from [`Feature::unset`].
 pub fn of_new_cluster() -> BTreeMap<String, i16> {
     let newer = SUPPORTED.iter().filter(|feature| feature.unset != feature.max);
-    newer.map(|feature| (feature.name.to_owned(), feature.max)).lean_collect()
+    newer.map(|feature| (feature.name.to_owned(), feature.max)).collect()
 }
 
 #[cfg(test)]

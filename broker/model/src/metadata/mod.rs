@@ -38,7 +38,6 @@ pub use records::ImageRecord;
 pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
 use thalweg_messages::admin::NodeState;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use uuid::Uuid;
@@ -223,7 +222,7 @@ impl ClusterImage {
             _ => None,
         });
         let founders = assignments.flatten().flatten().filter(|_| self.level >= ClusterLevel::INCARNATIONS);
-        let down: BTreeSet<i32> = founders.copied().filter(|node| !is_up(NodeId(*node))).lean_collect();
+        let down: BTreeSet<i32> = founders.copied().filter(|node| !is_up(NodeId(*node))).collect();
         down.into_iter().map(|node_id| Command::MarkAbsent { node_id }).collect()
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::Kind;
 
@@ -75,7 +74,7 @@ fn entity(user: &Name, client_id: &Name) -> QuotaEntity {
         Name::Default => Some((kind.to_owned(), None)),
         Name::Is(name) => Some((kind.to_owned(), Some(name.clone()))),
     });
-    parts.lean_collect()
+    parts.collect()
 }
 
 #[cfg(test)]

@@ -3,8 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use thalweg_protocol::lean::LeanSort as _;
-
 /// Kafka's `KafkaPrincipal`: `User:alice`. Equality includes the groups, so a cache never serves outdated rights.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Principal {
@@ -32,7 +30,7 @@ impl Principal {
     #[must_use]
     pub fn with_groups(self, names: &[String]) -> Self {
         let mut identities: Vec<_> = names.iter().map(|name| Self::new(Self::GROUP, name)).collect();
-        identities.lean_sort();
+        identities.sort();
         identities.dedup();
         identities.push(self.without_groups().clone());
         Self { identities: (!names.is_empty()).then(|| identities.into()), ..self }

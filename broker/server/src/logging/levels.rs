@@ -7,7 +7,6 @@ use std::time::Instant;
 use thalweg_messages::diagnostics::{LevelSource, Logger};
 use thalweg_model::config::alter::AlterError;
 use thalweg_model::config::loggers::{LevelChanges, ROOT_LOGGER};
-use thalweg_protocol::lean::LeanCollect as _;
 use tracing::Metadata;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::{ParseError, Targets};
@@ -129,7 +128,7 @@ impl Levels {
 pub fn loggers() -> Vec<Logger> {
     let levels = lock(&CURRENT);
     let set = levels.directives().map(|directive| &directive.prefix).filter(|prefix| !prefix.is_empty());
-    let names: BTreeSet<&str> = set.chain(&*MODULES).map(String::as_str).chain(ROOTS).lean_collect();
+    let names: BTreeSet<&str> = set.chain(&*MODULES).map(String::as_str).chain(ROOTS).collect();
     names.into_iter().map(|name| levels.describe(name, Instant::now())).collect()
 }
 

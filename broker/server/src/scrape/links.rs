@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use thalweg_messages::link::{PartitionStatus, Progress, Stage};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::figures::LinkFigures;
 
 use crate::cores::Shared;
@@ -51,7 +50,7 @@ fn report_cuts(series: &mut Series, link: &str, progress: &Progress, is_mirror: 
     }
 
     let holds = cuts().filter_map(|cut| cut.hold.as_ref());
-    let holds: BTreeMap<&str, u64> = holds.map(|hold| (hold.topic.as_str(), hold.for_ms)).lean_collect();
+    let holds: BTreeMap<&str, u64> = holds.map(|hold| (hold.topic.as_str(), hold.for_ms)).collect();
     for (topic, for_ms) in holds {
         series.add(Metric::link_cut_held_seconds, &[link.into(), topic.into()], Duration::from_millis(for_ms));
     }

@@ -7,7 +7,6 @@ use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::client_metrics::{INTERVAL_MS_DEFAULT, Property, Subscription};
 use thalweg_model::limits::{TELEMETRY_CLIENTS_MAX, TELEMETRY_SERIES_MAX};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::records::Compression;
 use thalweg_protocol::records::compression::decompress;
 use uuid::Uuid;
@@ -84,9 +83,9 @@ impl Wanted {
     fn of(id: Uuid, about: &About, subscriptions: &[Subscription]) -> Self {
         let mine: Vec<_> =
             subscriptions.iter().filter(|one| one.matches(|property| about.value_of(property))).collect();
-        let mut metrics: BTreeSet<String> = mine.iter().flat_map(|one| one.metrics.iter().cloned()).lean_collect();
+        let mut metrics: BTreeSet<String> = mine.iter().flat_map(|one| one.metrics.iter().cloned()).collect();
         if metrics.contains(EVERYTHING) {
-            metrics = std::iter::once(EVERYTHING.to_owned()).lean_collect();
+            metrics = std::iter::once(EVERYTHING.to_owned()).collect();
         }
         let interval_ms = mine.iter().map(|one| one.interval_ms).min().unwrap_or(INTERVAL_MS_DEFAULT);
         let interval_ms = interval_ms.min(INTERVAL_MS_DEFAULT);

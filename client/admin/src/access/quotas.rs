@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use thalweg_client::{Brokers, To, check_with_message, text};
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use thalweg_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
@@ -35,11 +34,7 @@ impl Quota {
 pub fn entity([user, client_id, ip]: [Option<&str>; 3]) -> Entity {
     let user = user.map(|user| user.strip_prefix("User:").unwrap_or(user));
     let part = |kind: &str, name: &str| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()));
-    ENTITY_TYPES
-        .into_iter()
-        .zip([user, client_id, ip])
-        .filter_map(|(kind, name)| Some(part(kind, name?)))
-        .lean_collect()
+    ENTITY_TYPES.into_iter().zip([user, client_id, ip]).filter_map(|(kind, name)| Some(part(kind, name?))).collect()
 }
 
 pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Vec<Quota>> {
@@ -49,12 +44,12 @@ pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Vec<Quota>> {
         let parts =
             entry.entity.iter().map(|it| (it.entity_type.to_string(), it.entity_name.as_deref().map(Into::into)));
         Quota {
-            entity: parts.lean_collect(),
-            limits: entry.values.iter().map(|it| (it.key.to_string(), it.value)).lean_collect(),
+            entity: parts.collect(),
+            limits: entry.values.iter().map(|it| (it.key.to_string(), it.value)).collect(),
         }
     });
     let mut quotas: Vec<_> = quotas.collect();
-    quotas.lean_sort_by(|a, b| a.entity.iter().rev().cmp(b.entity.iter().rev()));
+    quotas.sort_by(|a, b| a.entity.iter().rev().cmp(b.entity.iter().rev()));
     Ok(quotas)
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use thalweg_client::{Brokers, To, check_with_message, text};
 use thalweg_messages::admin::{AdminReply, AdminRequest, ComparedCredential};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -51,7 +50,7 @@ pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Users> {
             MECHANISMS.iter().filter(|(_, number)| user.credential_infos.iter().any(|it| it.mechanism == *number));
         (user.user.to_string(), has.map(|(mechanism, _)| *mechanism).collect())
     });
-    Ok(users.lean_collect())
+    Ok(users.collect())
 }
 
 /// Whether all of a user's credentials have this password. `None` from Kafka, and without the right to alter

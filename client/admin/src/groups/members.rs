@@ -6,7 +6,6 @@ use thalweg_client::coordinator::Key;
 use thalweg_client::group::decode_assignment;
 use thalweg_client::{Brokers, check_with_message, text};
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, GroupId, ShareGroupDescribeRequest,
     StreamsGroupDescribeRequest,
@@ -203,11 +202,11 @@ fn assigned<'a>(topics: impl Iterator<Item = (&'a str, &'a Vec<i32>)>) -> Vec<As
     let mut assigned: Vec<Assigned> = topics
         .map(|(topic, partitions)| {
             let mut partitions = partitions.clone();
-            partitions.lean_sort();
+            partitions.sort();
             Assigned { topic: topic.to_owned(), partitions }
         })
         .collect();
-    assigned.lean_sort_by(|a, b| a.topic.cmp(&b.topic));
+    assigned.sort_by(|a, b| a.topic.cmp(&b.topic));
     assigned
 }
 

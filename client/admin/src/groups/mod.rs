@@ -11,7 +11,6 @@ mod target;
 use thalweg_client::coordinator::Key;
 use thalweg_client::{Brokers, check, text};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId, ListGroupsRequest};
 
 use crate::Result;
@@ -46,7 +45,7 @@ pub async fn all(brokers: &mut impl Brokers) -> Result<Vec<Listed>> {
     for node in brokers.running_nodes().await? {
         groups.extend(of_node(brokers, node).await?);
     }
-    groups.lean_sort_by(|a, b| a.group.cmp(&b.group));
+    groups.sort_by(|a, b| a.group.cmp(&b.group));
     Ok(groups)
 }
 

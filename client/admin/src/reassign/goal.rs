@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_client::Brokers;
 use thalweg_client::metadata::Topic;
 use thalweg_messages::admin::NodeState;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::planner::{Node, Planner};
 use super::{Move, ongoing};
@@ -74,7 +73,7 @@ impl Goal {
             let rack = broker.rack.as_deref().map(str::to_owned);
             (id, Node { rack, replicas, keeps, receives: keeps && is_active && !broker.is_fenced })
         });
-        Ok(Planner(nodes.lean_collect()))
+        Ok(Planner(nodes.collect()))
     }
 
     fn place(&self, planner: &mut Planner, current: &[i32]) -> Result<Vec<i32>> {
@@ -90,7 +89,7 @@ fn check_replicas(replicas: &[i32], planner: &Planner) -> Result<()> {
     if let Some(&node) = replicas.iter().find(|id| !planner.0.contains_key(id)) {
         return Err(Error::UnknownNode { node, known: planner.0.keys().copied().collect() });
     }
-    if replicas.is_empty() || replicas.iter().lean_collect::<BTreeSet<_>>().len() < replicas.len() {
+    if replicas.is_empty() || replicas.iter().collect::<BTreeSet<_>>().len() < replicas.len() {
         return Err(Error::InvalidReplicas);
     }
     Ok(())

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use thalweg_client::{Brokers, To, check_with_message, topic_name};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
 
@@ -62,7 +61,7 @@ pub async fn ongoing(brokers: &mut impl Brokers) -> Result<Ongoing> {
         let (from, to) = (without(&it.adding_replicas), without(&it.removing_replicas));
         Move { topic: topic.name.to_string(), partition: it.partition_index, from, to, size_bytes: None }
     });
-    Ok(moves.map(|it| (it.key(), it)).lean_collect())
+    Ok(moves.map(|it| (it.key(), it)).collect())
 }
 
 /// The moves in progress within `scopes`, with their sizes.

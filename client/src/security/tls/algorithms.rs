@@ -4,7 +4,6 @@
 
 use rustls::crypto::CryptoProvider;
 use rustls::{CipherSuite, NamedGroup, SignatureScheme};
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::Properties;
 use crate::Result;
@@ -43,7 +42,7 @@ fn select<T: Copy>(
     let Some(list) = properties.overridden(key) else { return Ok(all) };
     let rank = |item: &T| words(list).position(|word| has_word(names(*item), word.trim_start_matches(['?', '*'])));
     all.retain(|item| rank(item).is_some());
-    all.lean_sort_by_key(rank);
+    all.sort_by_key(rank);
     if all.is_empty() {
         Err(properties.invalid(&format!("{key}={list} names no supported algorithm")))
     } else {

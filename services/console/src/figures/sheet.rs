@@ -12,7 +12,6 @@ use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To};
 use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::reach;
 use crate::problem::Result;
@@ -101,7 +100,7 @@ impl Survey {
         let scrapes = answers
             .into_iter()
             .filter_map(|(node, answer)| answer.map(|(text, at)| (node, self.read(node, &text, at))));
-        let (scrapes, mut rows): (BTreeMap<_, _>, _) = (scrapes.lean_collect(), Rows::new());
+        let (scrapes, mut rows): (BTreeMap<_, _>, _) = (scrapes.collect(), Rows::new());
         for (node, scrape) in &scrapes {
             for (key, values) in &scrape.rows {
                 let before =

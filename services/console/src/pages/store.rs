@@ -4,7 +4,6 @@ use thalweg_admin::nodes::call_admin;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::remote::{PartitionStatus, StoreReply, StoreRequest, StoreStatus};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::lean::LeanSort as _;
 
 use crate::http::Reply;
 use crate::problem::{Problem, Result};
@@ -58,7 +57,7 @@ async fn backups(visit: &Visit) -> Result<Html> {
     let StoreReply::Backups(mut all) = ask(visit, StoreRequest::Backups { cluster: None }).await? else {
         return Err(unexpected());
     };
-    all.lean_sort_by_key(|it| std::cmp::Reverse(it.taken_ms));
+    all.sort_by_key(|it| std::cmp::Reverse(it.taken_ms));
     let table = Table::new("Backups", &all).text("Backup", |it| Cell::text(&it.name));
     let table = table.text("Taken", |it| Cell::time(it.taken_ms)).section();
     Ok(table.empty("No backups yet", "`thalweg backup create` keeps the cluster as it is now.").html(visit))

@@ -19,7 +19,6 @@ use futures::future::join;
 use thalweg_client::metadata;
 use thalweg_messages::link::{End, MetadataVersion, PartitionStatus, Problem, Stage, Stop};
 use thalweg_model::metadata::{ClusterImage, Command, LinkChange, Mirror, MirrorPartition};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId};
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::mirror::{Done, Order, Position};
@@ -304,10 +303,9 @@ impl<S: Site> Copier<S> {
             let names: Vec<&str> = mirrors.iter().map(|name| link.source_name(name)).collect();
             let found = if names.is_empty() { Ok(Vec::new()) } else { source.topics(Some(&names)).await };
             if let Some(found) = self.run.note(Problem::Source, found) {
-                let mut found: BTreeMap<_, _> =
-                    found.into_iter().map(|topic| (topic.name.clone(), topic)).lean_collect();
+                let mut found: BTreeMap<_, _> = found.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
                 let sighted = mirrors.iter().map(|name| (Arc::clone(name), found.remove(link.source_name(name))));
-                self.sighted.replace(sighted.lean_collect());
+                self.sighted.replace(sighted.collect());
             }
             site.sleep(2 * SUPERVISION_INTERVAL).await;
             unless(site.sleep(SOURCE_LEADERS_INTERVAL), self.outdated.notified()).await;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
 use thalweg_client::offsets::Moment;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::records::BatchHeader;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 
@@ -54,7 +53,7 @@ impl<'a, C: SourceCluster> Side<'a, C> {
             let extents = extents.collect();
             (topic.name.clone(), (topic, extents))
         });
-        Ok(Self { cluster, topics: described.lean_collect() })
+        Ok(Self { cluster, topics: described.collect() })
     }
 
     pub(crate) fn log(&self, name: &str, index: usize) -> Option<PartitionLog<'_, C>> {

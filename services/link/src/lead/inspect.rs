@@ -6,7 +6,6 @@ use thalweg_client::metadata;
 use thalweg_client::offsets::Moment;
 use thalweg_messages::link::LinkState;
 use thalweg_model::selection::Selection;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::plan::{self, Skip, Verdict};
 use crate::life::{Inspection, Sight, SourcePartition};
@@ -37,7 +36,7 @@ pub(crate) async fn inspect(
         inspection.unmirrored = unmirrored(view, &topics, skipped)?;
     }
 
-    inspection.topics = names.iter().map(|name| ((*name).to_owned(), Sight::Hidden)).lean_collect();
+    inspection.topics = names.iter().map(|name| ((*name).to_owned(), Sight::Hidden)).collect();
     topics.retain(|topic| inspection.topics.contains_key(&topic.name));
     let ends = source.bounds(&topics, LATEST).await?;
     let stable = source.bounds(&topics, Moment::Latest { read_committed: true }).await?;

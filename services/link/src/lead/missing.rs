@@ -8,7 +8,6 @@ use thalweg_messages::link::{Plan, PlannedTopic, Roles};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{Link, LinkChange, MirrorPartition, NewMirror};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::cluster::Placing;
 use uuid::Uuid;
 
@@ -195,7 +194,7 @@ impl Missing {
         Plan {
             source_cluster: link.source_cluster.clone(),
             topics: self.mirrors.iter().map(|(_, planned)| planned.clone()).collect(),
-            skipped: skipped.map(|(topic, skip)| (topic.clone(), skip.to_string())).lean_collect(),
+            skipped: skipped.map(|(topic, skip)| (topic.clone(), skip.to_string())).collect(),
             notes,
         }
     }

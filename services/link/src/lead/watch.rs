@@ -6,7 +6,6 @@ use std::time::Duration;
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::metadata;
 use thalweg_messages::link::{LinkState, Stage};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::records::{Marker, batches};
 
 use super::Lead;
@@ -43,7 +42,7 @@ async fn find<S: Site>(lead: &Lead<S>) -> Result<BTreeMap<String, i64>> {
     let is_turned = image.links.get(lead.name()).is_none_or(|link| link.state == LinkState::Turned);
     let promoted = image.mirrors(lead.name()).filter(|(_, mirror)| mirror.stage == Stage::Promoted && !is_turned);
     let mut promoted: BTreeMap<_, _> =
-        promoted.map(|(topic, mirror)| (lead.link.source_name(&topic.name), mirror)).lean_collect();
+        promoted.map(|(topic, mirror)| (lead.link.source_name(&topic.name), mirror)).collect();
 
     // Its further records are this cluster's own.
     let own_cluster = lead.site.cluster_id();

@@ -24,7 +24,6 @@ use std::time::{Duration, Instant};
 use thalweg_messages::link::{Cut, CutKind, End, LinkState, MetadataVersion, Problem, Stage};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, LinkChange};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
 
@@ -302,7 +301,7 @@ impl Life {
     /// To do without a group coordinator aborts other applications' transactions too, so each gets its own time.
     fn follow_aborted(&mut self, view: &View, silent: &[i32]) -> Next {
         let since = |index: &i32| self.silent_since.get(index).copied().unwrap_or(view.now);
-        self.silent_since = silent.iter().map(|index| (*index, since(index))).lean_collect();
+        self.silent_since = silent.iter().map(|index| (*index, since(index))).collect();
         let silence = if self.has_waited(Phase::Returning, view.now) { Silence::IsRemembered } else { Silence::Fails };
 
         let given_up = self.given_up(view.now);
@@ -413,7 +412,7 @@ fn lower_cut(view: &View) -> Next {
 
     let offsets = |seen: &Seen<'_>| reported_ends(seen).iter().map(|end| end.offset).collect();
     let ends = rewound.iter().map(|seen| (seen.status.name.clone(), offsets(seen)));
-    Some((Step::LowerCut, Action::LowerPositions(ends.lean_collect(), Silence::Fails)))
+    Some((Step::LowerCut, Action::LowerPositions(ends.collect(), Silence::Fails)))
 }
 
 fn promote_cut(view: &View) -> (Step, Action) {
@@ -428,7 +427,7 @@ fn lower_returning(view: &View, silence: Silence) -> (Step, Action) {
     let forks = |seen: &Seen<'_>| seen.mirror.partitions.iter().map(|partition| partition.end.offset).collect();
     let returned = finished(view, Stage::Returning);
     let ends = returned.iter().map(|seen| (seen.status.name.clone(), forks(seen)));
-    (Step::LowerReturning, Action::LowerPositions(ends.lean_collect(), silence))
+    (Step::LowerReturning, Action::LowerPositions(ends.collect(), silence))
 }
 
 fn promote_sealed(view: &View) -> (Step, Action) {

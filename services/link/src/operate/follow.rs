@@ -9,7 +9,6 @@ use thalweg_client::metadata;
 use thalweg_messages::link::{End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, Role, Stage, Stop};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, Topic};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::announce::announce;
 use super::define::{forget, probe};
@@ -138,7 +137,7 @@ impl<'a> Search<'a> {
     fn candidates(&self, listing: &Listing, topics: Option<&str>) -> Result<Vec<Candidate<'a>>> {
         let asked = topics.map(Selection::parse).transpose()?;
         let of_link = Selection::parse(&plan::expression(self.link))?;
-        let roles: BTreeMap<&String, &Role> = listing.roles.iter().flatten().lean_collect();
+        let roles: BTreeMap<&String, &Role> = listing.roles.iter().flatten().collect();
 
         let mut candidates = Vec::new();
         for topic in &listing.topics {

@@ -22,7 +22,6 @@ use thalweg_messages::link::{
 };
 use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, Topic};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::lean::LeanCollect as _;
 
 pub(crate) use self::define::{check_free, put};
 use self::refusal::Refusal;
@@ -112,7 +111,7 @@ async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkRep
         RemoteRequest::Announce { topics } => serve::note_follower(site, topics).await?,
         RemoteRequest::Fenced { name, link, topics } => serve::fenced_ends(site, &name, link, topics).await,
         RemoteRequest::Fence { topics, is_on: false, .. } => {
-            let names: BTreeSet<String> = topics.into_iter().lean_collect();
+            let names: BTreeSet<String> = topics.into_iter().collect();
             let is_ownerless = |topic: &Topic| topic.fence_owner().is_some_and(|owner| owner.link.is_none());
             let is_wanted = |topic: &Topic| names.contains(&*topic.name) && is_ownerless(topic);
             LinkReply::Topics(serve::unfence(site, &is_wanted).await?)

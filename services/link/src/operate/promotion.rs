@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use thalweg_messages::link::{LeftBehind, LinkState, PartitionStatus, Stage, SwitchPlan, SwitchedTopic};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{Move, Refusal, Switching, find};
 use crate::lead::inspect::inspect;
@@ -83,7 +82,7 @@ fn left_behind(switching: &Switching<'_>, missing: &Missing) -> BTreeMap<String,
 
     // Only the link's leader knows the hidden ones.
     let intended = view.status.left_behind.iter().filter(|(_, left)| left.is_intended);
-    intended.map(|(topic, left)| (topic.clone(), left.clone())).chain(skipped).lean_collect()
+    intended.map(|(topic, left)| (topic.clone(), left.clone())).chain(skipped).collect()
 }
 
 /// Returns the names of the mirrors that go on. Those that were sealed meanwhile stay fenced.

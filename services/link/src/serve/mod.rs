@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use thalweg_messages::link::{ClaimRequest, Cut, CutStep, FencedEnds, LinkReply, Mirrored, Role, Roles, Stage};
 use thalweg_model::metadata::{ClusterImage, Fence, LinkChange, Topic};
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_service::cut::ask;
 use uuid::Uuid;
 
@@ -65,7 +64,7 @@ pub(crate) async fn claim(site: &impl Site, request: ClaimRequest) -> Result<Lin
 /// The roles are read after the announcement, so they show each change that it has not prevented.
 pub(crate) async fn note_follower(site: &impl Site, topics: Vec<Uuid>) -> Result<LinkReply> {
     let image = site.image();
-    let known: BTreeSet<Uuid> = topics.into_iter().filter(|id| image.topic_by_id(*id).is_some()).lean_collect();
+    let known: BTreeSet<Uuid> = topics.into_iter().filter(|id| image.topic_by_id(*id).is_some()).collect();
     site.submit(vec![LinkChange::Announce { topics: known.into_iter().collect() }.into()]).await?;
     Ok(LinkReply::Roles(roles(&site.image(), false)))
 }
@@ -88,11 +87,11 @@ pub(crate) async fn fenced_ends(site: &impl Site, name: &str, link: Uuid, mut to
     topics.retain(|topic| {
         image.topic(topic).and_then(|topic| topic.fence_owner()).is_some_and(|owner| owner.is(link, name))
     });
-    topics.lean_sort();
+    topics.sort();
 
     let up = site.members().await.up;
     let findings = ask(site, &image, &up, CutStep::Read { topics: topics.clone(), groups: None }).await;
-    let fenced: BTreeSet<u64> = findings.rest.fenced.iter().copied().lean_collect();
+    let fenced: BTreeSet<u64> = findings.rest.fenced.iter().copied().collect();
 
     let mut all = FencedEnds::new();
     for topic in topics.iter().filter_map(|topic| image.topic(topic)) {

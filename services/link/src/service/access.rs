@@ -7,7 +7,6 @@ use thalweg_admin::access::rules::{self, Change, Operation, Pattern, Permission,
 use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To, check_with_message, text};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
@@ -31,7 +30,7 @@ pub(super) async fn rules(client: &mut Client) -> Result<Option<Entries>> {
             serde_json::json!([kind.name(), name, pattern.name()]).to_string(),
         )
     };
-    Ok(Some(listed.iter().map(entry).lean_collect()))
+    Ok(Some(listed.iter().map(entry).collect()))
 }
 
 pub(super) async fn quotas(client: &mut Client) -> Result<Entries> {

@@ -10,7 +10,6 @@ use thalweg_client::{Brokers as _, check, text};
 use thalweg_messages::link::CutStep;
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_service::cluster::Cluster as _;
 use thalweg_service::cut::{ask, partitions};
@@ -37,7 +36,7 @@ pub(super) async fn run(site: &Local) {
         let image = site.image();
         let fences = image.topics.values().filter_map(|topic| topic.fence.as_ref());
         let first_seen = |at_ms| sightings.get(&at_ms).copied().unwrap_or_else(|| site.now());
-        sightings = fences.map(|fence| (fence.at_ms, first_seen(fence.at_ms))).lean_collect();
+        sightings = fences.map(|fence| (fence.at_ms, first_seen(fence.at_ms))).collect();
 
         if sightings.values().all(|seen| site.now() >= *seen + WATCH) {
             await_fence(site, image).await;
@@ -85,7 +84,7 @@ pub(super) async fn abort_everywhere(site: &Local, topics: &[String], given_up: 
     }
 
     let mut topics = topics.to_vec();
-    topics.lean_sort();
+    topics.sort();
     let step = CutStep::Read { topics: topics.clone(), groups: Some(NO_GROUP.to_owned()) };
     let findings = ask(site, &image, &up, step).await;
     let silent = partitions(&image, OFFSETS_TOPIC).zip(0..).filter(|(info, _)| findings.leader(info).is_none());

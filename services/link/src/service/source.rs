@@ -9,7 +9,6 @@ use thalweg_client::metadata::{Partition, Topic};
 use thalweg_client::offsets::Moment;
 use thalweg_client::{Brokers as _, To, check, error_name, text, topic_name};
 use thalweg_messages::link::{GroupOffset, LinkReply, LinkRequest, RemoteRequest};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use thalweg_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
@@ -65,7 +64,7 @@ fn settings_of(result: &DescribeConfigsResult) -> Result<Settings, SettingsError
             Setting { value: config.value.as_ref()?.to_string(), is_own: OWN_SOURCES.contains(&config.config_source) };
         Some((config.name.to_string(), setting))
     });
-    Ok(settings.lean_collect())
+    Ok(settings.collect())
 }
 
 impl SourceCluster for Kafka {

@@ -4,7 +4,6 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use thalweg_decoder::{Serial, Source};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_schema::{Format, Rigor};
 
 use super::{Call, Response};
@@ -94,7 +93,7 @@ impl Call<'_> {
         let job = Print { source, rigor, normalizes: normalize };
         let schema = Source { text: self.setting.decoders.run(&job, &[], &[])??.into(), ..job.source };
         if normalize {
-            references.lean_sort();
+            references.sort();
             references.dedup();
         }
         Ok(Candidate { schema, references })

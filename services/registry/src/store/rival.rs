@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use thalweg_client::coordinator::Key;
 use thalweg_client::{Brokers as _, To};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::ListGroupsRequest;
 use thalweg_protocol::messages::list_groups_response::ListedGroup;
 
@@ -86,8 +85,7 @@ impl Store {
             let response = self.client.clone().call(To::Node(node), &ListGroupsRequest::default()).await;
             response.ok().filter(|response| response.error_code == 0).map(|response| (node, response.groups))
         };
-        let lists: BTreeMap<_, _> =
-            join_all(nodes.iter().copied().map(list)).await.into_iter().flatten().lean_collect();
+        let lists: BTreeMap<_, _> = join_all(nodes.iter().copied().map(list)).await.into_iter().flatten().collect();
         let is_live = |it: &&ListedGroup| !["Empty", "Dead"].contains(&&*it.group_state);
         if let Some(found) = lists.values().flatten().filter(is_live).find(|it| &*it.protocol_type == PROTOCOL_TYPE) {
             return (Some(found.group_id.to_string()), true);

@@ -14,7 +14,6 @@ use futures::future::LocalBoxFuture;
 use thalweg_decoder::Failure;
 use thalweg_model::config::SchemaRules;
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::records::{BatchView, ProduceRejection, RecordRefs};
 use thalweg_service::figures::RegistryFigures;
 use thalweg_service::hooks::{Batch, RegistryHook};
@@ -109,7 +108,7 @@ impl Service {
         }
         faults.extend(payloads.check().map_err(|failure| self.undecided(&failure))?);
 
-        faults.lean_sort_by_key(|fault| fault.record);
+        faults.sort_by_key(|fault| fault.record);
         faults.dedup_by_key(|fault| fault.record);
         faults.truncate(REASONS_MAX);
         Ok(faults)

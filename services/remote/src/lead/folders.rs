@@ -1,7 +1,6 @@
 //! The clusters in a store: finding their cuts and backups, and giving them up.
 
 use thalweg_messages::remote::{Backup, Folder, Report, Source};
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_service::cluster::Cluster as _;
 
 use super::Lead;
@@ -95,7 +94,7 @@ pub(super) async fn candidates<S: Site>(shared: &Shared<S>, source: &Source, is_
         Some(name) => files.retain(|file| file.label == *name),
         None => files.extend(shared.bucket.files(owner, Kind::Cuts).await?),
     }
-    files.lean_sort_by_key(|file| std::cmp::Reverse(file.round));
+    files.sort_by_key(|file| std::cmp::Reverse(file.round));
     match (&source.backup, files.is_empty()) {
         (_, false) => Ok(files),
         (Some(name), _) => {

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use thalweg_messages::link::Stage;
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_replica::orders::recovery::Order;
 use thalweg_replica::orders::remote::Standing;
@@ -56,7 +55,7 @@ struct Version {
 }
 
 pub(super) fn note_scan<S: Site>(shared: &Rc<Shared<S>>, led: &[Standing]) {
-    let groups: BTreeSet<_> = led.iter().map(|leader| leader.group).lean_collect();
+    let groups: BTreeSet<_> = led.iter().map(|leader| leader.group).collect();
     shared.recoveries.heads.wanted.borrow_mut().retain(|group, _| groups.contains(group));
     led.iter().for_each(|leader| note_change(shared, leader));
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_messages::admin::StoredPartition;
 use thalweg_model::metadata::Topic;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerId};
 use thalweg_replica::orders::recovery::LogState;
 use thalweg_replica::replication::recovery::Sources;
@@ -59,7 +58,7 @@ impl Search {
         index: PartitionIndex,
     ) -> Result<Vec<LogState>> {
         let mut listed = self.heads.get(&PartitionId { topic: topic.id, index }).cloned().unwrap_or_default();
-        listed.lean_sort_by_key(|head| head.term.0);
+        listed.sort_by_key(|head| head.term.0);
 
         let mut copies = Vec::new();
         for head in listed.iter().rev().filter(|head| !listed.iter().any(|other| other.supersedes(head))) {

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use thalweg_messages::link::End;
 use thalweg_messages::remote::{SavedEnd, StoreReply};
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::Limit;
 use thalweg_raft_types::remote::{Extent, SegmentList};
 use thalweg_replica::orders::remote::{Done, Holding, Order, Standing};
@@ -77,7 +76,7 @@ impl<S: Site> Uploader<S> {
     async fn prepare(&self, wish: Wish) -> Result<Catalog> {
         let owner = self.shared.owner()?;
         let ends = match wish {
-            Wish::Cut(ends) => Some(Ends(ends.into_iter().map(|end| (end.group, end)).lean_collect())),
+            Wish::Cut(ends) => Some(Ends(ends.into_iter().map(|end| (end.group, end)).collect())),
             Wish::Census => None,
         };
         let mut failures = match &ends {
@@ -127,8 +126,7 @@ impl<S: Site> Uploader<S> {
 /// The partition's objects count as used, whatever the outcome.
 fn enter(catalog: &mut Catalog, holding: &Holding, pieces: &[Piece], outcome: Result<SavedPartition>) {
     let Standing { group, term, .. } = holding.standing;
-    let listed: BTreeSet<_> =
-        outcome.iter().flat_map(|saved| saved.segments.extents()).map(Extent::object).lean_collect();
+    let listed: BTreeSet<_> = outcome.iter().flat_map(|saved| saved.segments.extents()).map(Extent::object).collect();
     let lists = holding.proposed.iter().chain([&holding.segments]);
     let named = lists.flat_map(SegmentList::extents).map(Extent::object);
     let packs = pieces.iter().map(|piece| piece.segment.object);

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use futures::TryStreamExt as _;
 use thalweg_protocol::KafkaOffset;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::records::batches;
 use thalweg_raft_types::remote::{Extent, ObjectId, RemoteChange, RemoteSegment};
 use thalweg_replica::orders::remote::{Order, Standing};
@@ -109,7 +108,7 @@ impl<S: Site> Uploader<S> {
         }
         if let Some((first, last)) = changed.first().zip(changed.last()) {
             segments.retain(|segment| (first.start..last.end).contains(&segment.base_offset));
-            segments.lean_sort_by_key(|segment| segment.base_offset);
+            segments.sort_by_key(|segment| segment.base_offset);
             let is_adjacent = segments.is_sorted_by(|one, next| one.next_offset == next.base_offset);
             assert!(is_adjacent, "a refresh must not leave a hole in the list");
             self.record(leader, RemoteChange::Add(segments)).await?;

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::remote::{Extent, PageRef, RemoteSegment, SegmentList};
@@ -258,7 +257,7 @@ pub(in crate::log) async fn newest(log: &LogRef, mut newest: TimestampMs) -> Res
     let log_start = log.borrow().log_start;
     let local_start = log.borrow().first_local_offset();
     let mut waiting: Vec<_> = log.borrow().remote_only().collect();
-    waiting.lean_sort_by_key(Extent::max_timestamp);
+    waiting.sort_by_key(Extent::max_timestamp);
 
     while let Some(extent) = waiting.pop_if(|extent| extent.max_timestamp() > newest) {
         let segment = match extent {
@@ -266,7 +265,7 @@ pub(in crate::log) async fn newest(log: &LogRef, mut newest: TimestampMs) -> Res
             Extent::Page(page) => {
                 let reading = log.borrow().remote_reader()?.page(*page);
                 waiting.extend(reading.await?.slice(log_start, local_start).walk());
-                waiting.lean_sort_by_key(Extent::max_timestamp);
+                waiting.sort_by_key(Extent::max_timestamp);
                 continue;
             }
         };

@@ -8,7 +8,6 @@ use thalweg_admin::metrics::PREFIX;
 use thalweg_client::{Connection, metadata};
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 
 use super::Selection;
@@ -114,7 +113,7 @@ impl Sampler {
         // The second attempt goes to another node if the first one has stopped responding.
         let (_, brokers) = self.cluster.nodes().or_else(|_| self.cluster.nodes())?;
         let ids = brokers.iter().map(|broker| broker.broker_id.0);
-        self.targets = ids.map(|id| (id, self.targets.remove(&id).unwrap_or_default())).lean_collect();
+        self.targets = ids.map(|id| (id, self.targets.remove(&id).unwrap_or_default())).collect();
         let (cluster, request) = (&self.cluster, &query.request());
         let nodes: Vec<NodeSample> = thread::scope(|scope| {
             let targets = self.targets.values_mut().zip(&brokers);

@@ -3,8 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_protocol::lean::LeanCollect as _;
-
 use super::rules::{Pattern, ResourceType, Rules};
 use super::user;
 use crate::cluster::Cluster;
@@ -18,7 +16,7 @@ pub(super) fn note_in_rules(cluster: &mut Cluster, rules: &Rules) {
     let names = |kind| -> BTreeSet<&str> {
         let literal =
             rules.iter().map(|rule| &rule.resource).filter(|it| it.kind == kind && it.pattern == Pattern::Literal);
-        literal.map(|resource| resource.name.as_str()).filter(|name| *name != "*").lean_collect()
+        literal.map(|resource| resource.name.as_str()).filter(|name| *name != "*").collect()
     };
     let (topics, groups) = (names(ResourceType::Topic), names(ResourceType::Group));
     if let Some(Ok(known)) = (!topics.is_empty()).then(|| cluster.topics()) {
@@ -34,7 +32,7 @@ pub(super) fn note_in_rules(cluster: &mut Cluster, rules: &Rules) {
 /// Only users with SCRAM passwords can be listed. A certificate's subject, which has an `=`, is not looked for.
 pub(super) fn note_users<'a>(cluster: &mut Cluster, names: impl Iterator<Item = &'a str>) {
     let names: BTreeSet<&str> =
-        names.filter(|name| !["*", "ANONYMOUS"].contains(name) && !name.contains('=')).lean_collect();
+        names.filter(|name| !["*", "ANONYMOUS"].contains(name) && !name.contains('=')).collect();
     if names.is_empty() {
         return;
     }

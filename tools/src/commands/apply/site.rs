@@ -10,7 +10,6 @@ use thalweg_client::metadata::Topic;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::link::{LinkReply, LinkRequest, LinkStatus, SET_ASIDE_SUFFIX, Stage, alternatives};
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::Result;
 use crate::cli::Global;
@@ -62,7 +61,7 @@ impl Site {
         // In this order, a move that ends in between is still counted right.
         let moves = unless_denied(wait(reassign::ongoing(self.cluster.brokers())))?;
         let mut topics: BTreeMap<_, _> =
-            self.cluster.topics()?.into_iter().map(|topic| (topic.name.clone(), topic)).lean_collect();
+            self.cluster.topics()?.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
 
         for moving in moves.into_values() {
             let mut partitions = topics.get_mut(&moving.topic).into_iter().flat_map(|topic| &mut topic.partitions);
@@ -78,7 +77,7 @@ impl Site {
         let mut all = BTreeMap::new();
         for some in topics.chunks(TOPICS_PER_DESCRIPTION_MAX) {
             for (topic, mut entries) in
-                config::describe_topics(&mut self.cluster, &some.iter().cloned().lean_collect(), &[])?
+                config::describe_topics(&mut self.cluster, &some.iter().cloned().collect(), &[])?
             {
                 entries.retain(|entry| entry.is_set_on_topic() && !is_throttle(&entry.key));
                 all.insert(topic, entries);

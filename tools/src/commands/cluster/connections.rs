@@ -3,7 +3,6 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_messages::diagnostics::{ClientConnection, DiagnosticsReply, DiagnosticsRequest};
-use thalweg_protocol::lean::LeanSort as _;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -52,7 +51,7 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         listed.retain(|it| {
             it.principal.iter().chain(&it.client_id).chain([&it.address]).any(|text| text.contains(wanted))
         });
-        listed.lean_sort_by_key(|connection| std::cmp::Reverse(connection.age_ms));
+        listed.sort_by_key(|connection| std::cmp::Reverse(connection.age_ms));
         connections.extend(listed.into_iter().map(|connection| Row { node, connection }));
     }
     global.output().emit(&List { connections }, text_of)

@@ -3,7 +3,6 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_client::{Connection, text};
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::update_features_request::FeatureUpdateKey;
 use thalweg_protocol::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 
@@ -75,7 +74,7 @@ fn describe(connection: &mut Connection) -> Result<Vec<Feature>, Failure> {
         Feature { name: it.name.to_string(), level, level_min: it.min_version, level_max: it.max_version }
     });
     let mut features: Vec<Feature> = features.collect();
-    features.lean_sort_by(|a, b| a.name.cmp(&b.name));
+    features.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(features)
 }
 

@@ -5,7 +5,6 @@ use serde::Serialize;
 use thalweg_admin::nodes;
 use thalweg_client::metadata::join;
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::ApiKey;
 
 use crate::cli::Global;
@@ -81,7 +80,7 @@ fn gather(cluster: &mut Cluster, apis: bool) -> Result<Info, Failure> {
             replicas: partitions.iter().filter(|partition| partition.replica_nodes.contains(&broker.node_id)).count(),
         })
         .collect();
-    brokers.lean_sort_by_key(|broker| broker.id);
+    brokers.sort_by_key(|broker| broker.id);
     Ok(Info {
         cluster_id: metadata.cluster_id.as_ref().map(ToString::to_string),
         controller,

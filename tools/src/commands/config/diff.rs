@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{Entry, Kind, Resource, describe};
 use crate::cli::{Global, Source, Sources};
@@ -111,10 +110,10 @@ fn sides(global: &Global, arguments: &Arguments, prefix: &str) -> Result<Vec<Sid
 fn compare(sides: &[Side], file: Option<&files::Pairs>) -> Differences {
     let entries = || sides.iter().flat_map(|(_, entries)| entries);
     let keys: BTreeSet<&str> = match file {
-        Some(pairs) => pairs.iter().map(|(key, _)| key.as_str()).lean_collect(),
-        None => entries().map(|entry| entry.key.as_str()).lean_collect(),
+        Some(pairs) => pairs.iter().map(|(key, _)| key.as_str()).collect(),
+        None => entries().map(|entry| entry.key.as_str()).collect(),
     };
-    let known: BTreeMap<&str, &Entry> = entries().map(|entry| (entry.key.as_str(), entry)).lean_collect();
+    let known: BTreeMap<&str, &Entry> = entries().map(|entry| (entry.key.as_str(), entry)).collect();
     let is_secret = |key: &str| known.iter().any(|(known, entry)| entry.sensitive && key.ends_with(known));
     let differences = keys.into_iter().filter(|key| !is_secret(key)).filter_map(|key| {
         let of_side = |(_, entries): &Side| entries.iter().find(|entry| entry.key == key)?.value.clone();
@@ -123,8 +122,7 @@ fn compare(sides: &[Side], file: Option<&files::Pairs>) -> Differences {
         let shown = |value: &str| if known.contains_key(key) { value } else { "(unknown key)" }.to_owned();
         values.extend(file.map(|pairs| files::value_of(pairs, key).map(shown)));
         let kind = known.get(key).map_or("", |entry| entry.kind);
-        let distinct: BTreeSet<_> =
-            values.iter().map(|value| normal(value.as_deref().unwrap_or(""), kind)).lean_collect();
+        let distinct: BTreeSet<_> = values.iter().map(|value| normal(value.as_deref().unwrap_or(""), kind)).collect();
         (distinct.len() > 1).then(|| Difference { key: key.to_owned(), values })
     });
     Differences { sides: sides.iter().map(|(name, _)| name.clone()).collect(), differences: differences.collect() }

@@ -14,7 +14,6 @@ use clap::Subcommand;
 use serde::Serialize;
 use thalweg_client::text;
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -217,7 +216,7 @@ pub(crate) fn describe(cluster: &mut Cluster, resource: &Resource, keys: &[Strin
         return Err(Failure::refused(what, result.error_code, result.error_message.as_deref()));
     }
     let mut entries: Vec<Entry> = result.configs.iter().map(Entry::from_answer).collect();
-    entries.lean_sort_by(|a, b| a.key.cmp(&b.key));
+    entries.sort_by(|a, b| a.key.cmp(&b.key));
     Ok(entries)
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::messages::ListConfigResourcesRequest;
 
 use super::{Resource, describe};
@@ -31,10 +30,9 @@ pub(super) fn run(global: &Global) -> Result<(), Failure> {
     let mut subscriptions = Vec::new();
     for name in response.config_resources.iter().map(|resource| resource.resource_name.to_string()) {
         let entries = describe(&mut cluster, &Resource::ClientMetrics(name.clone()), &[])?;
-        subscriptions
-            .push(Subscription { name, config: entries.into_iter().map(|it| (it.key, it.value)).lean_collect() });
+        subscriptions.push(Subscription { name, config: entries.into_iter().map(|it| (it.key, it.value)).collect() });
     }
-    subscriptions.lean_sort_by(|a, b| a.name.cmp(&b.name));
+    subscriptions.sort_by(|a, b| a.name.cmp(&b.name));
     global.output().emit(&List { subscriptions }, |list| {
         let mut table = Table::new(["name", "metrics", "interval ms", "match"]);
         for Subscription { name, config } in &list.subscriptions {

@@ -6,7 +6,6 @@ use clap::{ArgGroup, Args};
 use serde::Serialize;
 use thalweg_admin::groups::reset::{Change, Goal, Plan, Target, Targets};
 use thalweg_admin::scope::{self, Scope};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::find;
 use super::reset_file::{self, Row};
@@ -121,8 +120,7 @@ impl Arguments {
                 return Err(failure.hint("`thalweg group list` shows all groups"));
             }
         }
-        let listed =
-            || Targets::Listed(rows().map(|row| ((row.topic.clone(), row.partition), row.offset)).lean_collect());
+        let listed = || Targets::Listed(rows().map(|row| ((row.topic.clone(), row.partition), row.offset)).collect());
         Ok(Goal { scopes, targets: self.target().map_or_else(listed, Targets::Same) })
     }
 

@@ -8,7 +8,6 @@ use thalweg_client::offsets::Moment;
 use thalweg_messages::link::{
     CutKind, LeftBehind, LinkStatus, MirrorCut, Problem, SET_ASIDE_SUFFIX, Stage, SwitchKind, SwitchPlan, SwitchedTopic,
 };
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{lines, status, time};
 use crate::cluster::Cluster;
@@ -53,7 +52,7 @@ impl Switched {
         took: Duration,
     ) -> Result<Self, Failure> {
         let known: BTreeMap<_, _> =
-            before.partitions().map(|(mirror, it)| ((&mirror.name, it.partition), it.source_end)).lean_collect();
+            before.partitions().map(|(mirror, it)| ((&mirror.name, it.partition), it.source_end)).collect();
         let partitions = after.partitions().map(|(mirror, it)| {
             let end = it.end.unwrap_or_default().offset;
             let known = known.get(&(&mirror.name, it.partition)).copied().flatten();
@@ -62,7 +61,7 @@ impl Switched {
         });
 
         let cuts: BTreeMap<String, MirrorCut> =
-            plan.topics.into_iter().filter_map(|topic| Some((topic.name, topic.cut?))).lean_collect();
+            plan.topics.into_iter().filter_map(|topic| Some((topic.name, topic.cut?))).collect();
         let oldest_ms = cuts.values().try_fold(0, |oldest_ms: u64, cut| Some(oldest_ms.max(cut.age_ms?)));
 
         let mut left_behind = plan.left_behind;

@@ -3,7 +3,6 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_admin::voters::{add, quorum, remove, voter};
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::describe_quorum_response::{PartitionData, ReplicaState};
 
 use super::Switch;
@@ -44,7 +43,7 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
 
 fn voters(quorum: &PartitionData) -> Vec<i32> {
     let mut voters: Vec<i32> = quorum.current_voters.iter().map(|voter| voter.replica_id.0).collect();
-    voters.lean_sort();
+    voters.sort();
     voters
 }
 

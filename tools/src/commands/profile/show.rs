@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 use thalweg_client::security::jaas_option;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::cli::Global;
 use crate::failure::Failure;
@@ -54,8 +53,7 @@ pub(super) fn run(global: &Global, profiles: &Profiles, name: Option<String>) ->
         let is_public = PUBLIC.iter().any(|end| key.ends_with(end)) || key == registry::URL && !value.contains('@');
         (key, is_public.then_some(value))
     };
-    let shown =
-        Shown { file: profiles.path(&name), name, user, properties: pairs.into_iter().map(hide).lean_collect() };
+    let shown = Shown { file: profiles.path(&name), name, user, properties: pairs.into_iter().map(hide).collect() };
     global.output().emit(&shown, |shown| {
         let mut table = Table::new(["key", "value"]);
         shown

@@ -7,7 +7,6 @@ use clap::{ArgGroup, Args};
 use serde::{Deserialize, Serialize};
 use thalweg_admin::reassign::{self, Move};
 use thalweg_admin::scope::{self, Scope};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::cluster::{Cluster, wait};
 use crate::failure::Failure;
@@ -65,7 +64,7 @@ impl Goal {
             to: self.to.clone(),
             replication_factor: self.replication_factor,
             replicas: self.replicas.clone(),
-            listed: entries.into_iter().flatten().map(|it| ((it.topic, it.partition), it.replicas)).lean_collect(),
+            listed: entries.into_iter().flatten().map(|it| ((it.topic, it.partition), it.replicas)).collect(),
         };
         wait(goal.plan(cluster.brokers()))
     }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_admin::reassign::Move;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::moves;
 use crate::cluster::Cluster;
@@ -17,12 +16,12 @@ const ALL_REPLICAS: &str = "*";
 
 /// Limits each node's traffic for these moves, in each direction.
 pub(super) fn set(cluster: &mut Cluster, moves: &[Move], bytes_per_second: u64) -> Result<(), Failure> {
-    let existing = lists(cluster, &moves.iter().map(|it| it.topic.clone()).lean_collect())?;
+    let existing = lists(cluster, &moves.iter().map(|it| it.topic.clone()).collect())?;
     for (topic, entries) in existing {
         let of_topic = || moves.iter().filter(|it| it.topic == topic);
         let senders = of_topic().flat_map(|it| it.from.iter().map(|node| format!("{}:{node}", it.partition)));
         let receivers = of_topic().flat_map(|it| it.added().map(|node| format!("{}:{node}", it.partition)));
-        let lists = LISTS.into_iter().zip([senders.lean_collect::<BTreeSet<_>>(), receivers.lean_collect()]);
+        let lists = LISTS.into_iter().zip([senders.collect::<BTreeSet<_>>(), receivers.collect()]);
         let changes = lists.filter_map(|(key, mut replicas)| {
             let old = entries.iter().find(|entry| entry.key == key).and_then(|entry| entry.value.as_deref());
             replicas.extend(old.into_iter().flat_map(|old| old.split(',')).map(str::to_owned));
@@ -37,8 +36,8 @@ pub(super) fn set(cluster: &mut Cluster, moves: &[Move], bytes_per_second: u64) 
 /// Removes the throttles of topics without a move in progress, or with `even_moving` of all topics. The rates go when
 /// no topic is throttled.
 pub(super) fn clear(cluster: &mut Cluster, even_moving: bool) -> Result<(), Failure> {
-    let moving: BTreeSet<String> = moves::ongoing(cluster)?.into_keys().map(|(topic, _)| topic).lean_collect();
-    let topics = cluster.topics()?.into_iter().map(|topic| topic.name).lean_collect();
+    let moving: BTreeSet<String> = moves::ongoing(cluster)?.into_keys().map(|(topic, _)| topic).collect();
+    let topics = cluster.topics()?.into_iter().map(|topic| topic.name).collect();
     let mut is_needed = false;
     for (topic, entries) in lists(cluster, &topics)? {
         let stays = |it: &&Entry| it.value.as_deref() == Some(ALL_REPLICAS) || !even_moving && moving.contains(&topic);

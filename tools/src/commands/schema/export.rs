@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::archive::{Archive, FORMAT, Settings, Versions, fetch_versions};
 use crate::failure::Failure;
@@ -35,7 +34,7 @@ pub(super) fn run(registry: &Registry, Arguments { prefixes }: &Arguments) -> Re
         }
     }
     let contexts = registry.contexts().optional()?.unwrap_or_default();
-    let mut scopes: BTreeSet<String> = contexts.iter().filter_map(|name| context_prefix(name).ok()).lean_collect();
+    let mut scopes: BTreeSet<String> = contexts.iter().filter_map(|name| context_prefix(name).ok()).collect();
     for version in chosen.values() {
         scopes.extend([String::new(), context_of(&version.subject).to_owned(), version.subject.clone()]);
         scopes.extend(version.aliases.iter().cloned());
@@ -47,7 +46,7 @@ pub(super) fn run(registry: &Registry, Arguments { prefixes }: &Arguments) -> Re
         settings.push(Settings::fetch(registry, scope)?);
     }
     settings.retain(|own| own.config.is_some() || own.mode.is_some());
-    let subjects = chosen.keys().map(|(subject, _)| subject).lean_collect::<BTreeSet<_>>().len();
+    let subjects = chosen.keys().map(|(subject, _)| subject).collect::<BTreeSet<_>>().len();
     let summary =
         format!("exported {} of {}", count(chosen.len() as u64, "version"), count(subjects as u64, "subject"));
     let archive = Archive { thalweg_schemas: FORMAT, settings, schemas: chosen.into_values().collect() };

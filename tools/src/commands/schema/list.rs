@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::cli::Global;
 use crate::failure::Failure;
@@ -37,13 +36,13 @@ struct Row {
 
 pub(super) fn run(global: &Global, registry: &Registry, arguments: &Arguments) -> Result<(), Failure> {
     let prefix = arguments.prefix.as_deref().unwrap_or(EVERYTHING);
-    let live: BTreeSet<_> = registry.subjects(prefix, Among::Live)?.into_iter().lean_collect();
+    let live: BTreeSet<_> = registry.subjects(prefix, Among::Live)?.into_iter().collect();
     let mut names = live.clone();
     if arguments.deleted {
         names.extend(registry.subjects(prefix, Among::All)?);
     }
     let latest = registry.schemas(prefix, "latestOnly=true")?;
-    let latest: BTreeMap<_, _> = latest.iter().map(|version| (&version.subject, version)).lean_collect();
+    let latest: BTreeMap<_, _> = latest.iter().map(|version| (&version.subject, version)).collect();
     let row = |subject: String| {
         let found = latest.get(&subject);
         Row {

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
-
 use super::archive::{Archive, Settings, Versions, fetch_versions};
 use crate::failure::Failure;
 use crate::output::count;
@@ -41,10 +39,10 @@ impl<'a> Plan<'a> {
         let deletions = ordered.into_iter().rev().filter(|version| version.deleted && is_live(version)).collect();
 
         let wanted = archive.settings.iter().filter(|_| has_settings);
-        let wanted: BTreeMap<_, _> = wanted.map(|settings| (settings.scope.as_str(), settings)).lean_collect();
-        let subjects: BTreeSet<_> = archive.schemas.iter().map(|version| version.subject.as_str()).lean_collect();
+        let wanted: BTreeMap<_, _> = wanted.map(|settings| (settings.scope.as_str(), settings)).collect();
+        let subjects: BTreeSet<_> = archive.schemas.iter().map(|version| version.subject.as_str()).collect();
         let mut names: Vec<_> = subjects.iter().chain(wanted.keys().filter(|it| !subjects.contains(*it))).collect();
-        names.lean_sort_by_key(|name| (name.is_empty(), **name == context_of(name)));
+        names.sort_by_key(|name| (name.is_empty(), **name == context_of(name)));
         let mut scopes = Vec::new();
         for name in &names {
             progress::show(format!("read the settings of {} of {} subjects", scopes.len(), names.len()));
@@ -68,7 +66,7 @@ impl Scope {
 /// In the mode IMPORT a registry overwrites a version without asking.
 fn check_conflicts(registry: &Registry, archive: &Archive, existing: &Versions) -> Result<(), Failure> {
     let id_of = |version: &Version| (context_of(&version.subject).to_owned(), version.id);
-    let holders: BTreeMap<_, _> = existing.values().map(|version| (id_of(version), version)).lean_collect();
+    let holders: BTreeMap<_, _> = existing.values().map(|version| (id_of(version), version)).collect();
     let mut conflicts = Vec::new();
     for version in &archive.schemas {
         let (name, id) = (version.selector(), version.id);
@@ -91,8 +89,8 @@ fn check_conflicts(registry: &Registry, archive: &Archive, existing: &Versions) 
 
 /// A version follows its references, and the earlier versions of its subject.
 fn in_order<'a>(archive: &'a Archive, existing: &Versions) -> Result<Vec<&'a Version>, Failure> {
-    let mut unvisited: BTreeMap<_, _> = archive.schemas.iter().map(|version| (version.key(), version)).lean_collect();
-    let known: BTreeSet<_> = unvisited.keys().chain(existing.keys()).cloned().lean_collect();
+    let mut unvisited: BTreeMap<_, _> = archive.schemas.iter().map(|version| (version.key(), version)).collect();
+    let known: BTreeSet<_> = unvisited.keys().chain(existing.keys()).cloned().collect();
     let (mut ordered, mut trail) = (Vec::new(), Vec::new());
     while let Some(version) = trail.pop().or_else(|| unvisited.pop_first().map(|(_, version)| version)) {
         if let Some((subject, number)) = version.needs().find(|key| !known.contains(key)) {

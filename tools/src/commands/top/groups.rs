@@ -1,7 +1,6 @@
 //! `thalweg top groups`: the lag of each group on each topic.
 
 use serde::Serialize;
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::column::Column;
 use super::column::Unit::{Name, Number, Seconds};
@@ -51,7 +50,7 @@ fn analyse(sample: &Sample) -> Analysis {
             }
         }
     }
-    rows.lean_sort_by_key(|row| row.group);
+    rows.sort_by_key(|row| row.group);
     sort_descending(&mut rows, |row| row.lag_records.map(|lag| lag as f64));
     let worst = rows.first().and_then(lagging).unwrap_or_else(|| "No group has a measured lag.".to_owned());
     Analysis::new(&rows, [Some(worst), unmeasured(sample)])

@@ -4,7 +4,6 @@ use std::num::NonZeroUsize;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::Arguments;
 use super::column::{self, Column};
@@ -52,7 +51,7 @@ pub(super) fn largest<T>(items: impl IntoIterator<Item = T>, figure: impl Fn(&T)
 
 /// A stable sort, with unknown figures last.
 pub(super) fn sort_descending<T>(rows: &mut [T], figure: impl Fn(&T) -> Option<f64>) {
-    rows.lean_sort_by(|a, b| figure(b).unwrap_or(f64::MIN).total_cmp(&figure(a).unwrap_or(f64::MIN)));
+    rows.sort_by(|a, b| figure(b).unwrap_or(f64::MIN).total_cmp(&figure(a).unwrap_or(f64::MIN)));
 }
 
 #[derive(Debug, Serialize)]

@@ -1,7 +1,6 @@
 //! `thalweg top requests`: the rate and latency of each API on each node, and the stage that takes the time.
 
 use serde::Serialize;
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::column::Column;
 use super::column::Unit::{Name, Number, Ratio, Seconds};
@@ -64,7 +63,7 @@ fn analyse(sample: &Sample) -> Analysis {
         rows.extend(node.metrics().by(["api"]).iter().filter_map(|([api], metrics)| row(node.id, api, metrics)));
     }
     sort_descending(&mut rows, |row| Some(row.requests_per_second));
-    rows.lean_sort_by_key(|row| row.api != "Produce");
+    rows.sort_by_key(|row| row.api != "Produce");
     let produce = slowest_produce(&rows).unwrap_or_else(|| "No Produce request completed in this interval.".to_owned());
     Analysis::new(&rows, [Some(produce), most_errors(&rows)])
 }

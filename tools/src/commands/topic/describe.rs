@@ -8,7 +8,6 @@ use thalweg_admin::sizes::Sizes;
 use thalweg_client::metadata::Partition;
 use thalweg_client::offsets::Moment;
 use thalweg_protocol::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::cli::Global;
 use crate::cluster::{Cluster, offset_or_warn, wait};
@@ -99,7 +98,7 @@ fn describe_topic(cluster: &mut Cluster, name: &str) -> Result<DescribedTopic, F
                 Remote { local_start_offset: it.local_start, end_offset: it.remote_end, size_bytes: it.remote_bytes },
             )
         })
-        .lean_collect();
+        .collect();
     let partition = |partition: &Partition| DescribedPartition {
         partition: partition.index,
         leader: partition.leader,

@@ -3,7 +3,6 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_client::metadata::known;
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::find;
 use crate::cli::Global;
@@ -59,7 +58,7 @@ fn describe(cluster: &mut Cluster, id: &str) -> Result<Transaction, Failure> {
     let is_over = state.transaction_state.starts_with("Complete");
     let partitions = state.topics.into_iter().map(|topic| {
         let mut partitions = topic.partitions;
-        partitions.lean_sort();
+        partitions.sort();
         Partitions { topic: topic.topic.0.to_string(), partitions }
     });
     Ok(Transaction {

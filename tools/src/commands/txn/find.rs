@@ -3,7 +3,6 @@
 use thalweg_admin::transactions;
 use thalweg_client::Brokers as _;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::ListTransactionsRequest;
 use thalweg_protocol::messages::describe_transactions_response::TransactionState;
 
@@ -35,7 +34,7 @@ pub(crate) fn all(cluster: &mut Cluster, request: &ListTransactionsRequest) -> R
             coordinator: broker,
         }));
     }
-    listed.lean_sort_by(|a, b| a.id.cmp(&b.id));
+    listed.sort_by(|a, b| a.id.cmp(&b.id));
     Ok(listed)
 }
 

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_producers_response::ProducerState;
 use thalweg_protocol::messages::{ListTransactionsRequest, ProducerId};
 
@@ -105,7 +104,7 @@ fn owners(cluster: &mut Cluster, suspects: &[ProducerState]) -> Result<BTreeMap<
     let ids = suspects.iter().map(|producer| ProducerId(producer.producer_id.0)).collect();
     let request = ListTransactionsRequest::default().with_producer_id_filters(ids).with_duration_filter(-1);
     let listed = find::all(cluster, &request)?;
-    Ok(listed.into_iter().map(|listed| (listed.producer_id, listed.id)).lean_collect())
+    Ok(listed.into_iter().map(|listed| (listed.producer_id, listed.id)).collect())
 }
 
 /// Whether a coordinator will end the transaction in this partition.

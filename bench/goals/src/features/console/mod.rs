@@ -16,7 +16,6 @@ use thalweg_bench::compare::results::{Case, metrics};
 use thalweg_bench::compare::scenario::plain;
 use thalweg_bench::compare::session::{Bench, Session};
 use thalweg_bench::result::Role;
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::http::Http;
 use super::registry::orders::Format;
@@ -159,7 +158,7 @@ fn pages(session: &mut Session<'_>, address: &str) -> Result<()> {
             times_ms.push(began.elapsed().as_secs_f64() * 1e3);
             session.bench.interrupt.sleep(LOAD_INTERVAL)?;
         }
-        times_ms.lean_sort_by(f64::total_cmp);
+        times_ms.sort_by(f64::total_cmp);
         let [median, slowest] =
             [times_ms.get(times_ms.len() / 2), times_ms.last()].map(|it| it.copied().unwrap_or(0.0));
         let figures = metrics(&[("median_ms", median), ("slowest_ms", slowest), ("kb", bytes as f64 / 1e3)]);

@@ -19,7 +19,6 @@ use thalweg_bench::compare::systems::Kind;
 use thalweg_bench::compare::{admin, load, meter};
 use thalweg_bench::load::scenario::{Consume, Scenario};
 use thalweg_bench::result::Role;
-use thalweg_protocol::lean::LeanSort as _;
 
 use self::minio::Minio;
 use crate::features::distance::{Distance, GIGABIT};
@@ -83,7 +82,7 @@ pub(super) fn run(session: &mut Session<'_>) -> Result<()> {
 }
 
 fn median(mut values: Vec<f64>) -> f64 {
-    values.lean_sort_by(f64::total_cmp);
+    values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
 }
 

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::NODES;
 use super::probes::Probes;
@@ -47,7 +46,7 @@ pub(super) fn run(session: &mut Session<'_>, shutdown: Shutdown) -> Result<()> {
         ("ready_ms", &mut timings.ready_ms),
         ("in_sync_ms", &mut timings.in_sync_ms),
     ] {
-        values.lean_sort_by(f64::total_cmp);
+        values.sort_by(f64::total_cmp);
         metrics.push((name.to_owned(), values.get(values.len() / 2).copied().unwrap_or_default()));
         if name == "outage_ms" {
             metrics.push(("outage_max_ms".to_owned(), values.last().copied().unwrap_or_default()));

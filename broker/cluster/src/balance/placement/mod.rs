@@ -12,7 +12,6 @@ use std::sync::Arc;
 use thalweg_messages::admin::NodeState;
 use thalweg_model::metadata::{Broker, ClusterImage, Topic};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_raft_types::GroupId;
 
 use crate::census::{Census, Count, Holdings, Role, each_replica};
@@ -157,7 +156,7 @@ impl Placer {
         }
 
         // Consecutive partitions have different leaders.
-        partitions.lean_sort_by_key(|(turn, partition)| (*turn, partition.group));
+        partitions.sort_by_key(|(turn, partition)| (*turn, partition.group));
         partitions.into_iter().map(|(_, partition)| partition).collect()
     }
 

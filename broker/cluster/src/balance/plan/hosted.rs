@@ -4,8 +4,6 @@ use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::lean::LeanSort as _;
-
 use super::{Role, Situation};
 
 /// Indexes into the situation's partitions, from before the plan's moves. A moved replica or leadership takes no
@@ -31,8 +29,7 @@ impl Listed {
     pub(super) fn heaviest_first(&self, role: Role, situation: &Situation) -> &[usize] {
         self.by_weight.get_or_init(|| {
             let mut sorted = self.by_topic.clone();
-            sorted
-                .lean_sort_by_key(|at| Reverse(situation.partitions.get(*at).map(|placed| role.weight(placed) as u64)));
+            sorted.sort_by_key(|at| Reverse(situation.partitions.get(*at).map(|placed| role.weight(placed) as u64)));
             sorted
         })
     }

@@ -4,7 +4,6 @@
 use std::cmp::Reverse;
 
 use thalweg_messages::admin::MoveReason;
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::{Host, Placed, Planner};
 
@@ -50,7 +49,7 @@ impl Planner {
         let is_short = |host: &Host| host.was_short || host.lacks_bytes_for(SHORT_PERCENT) > 0;
         let mut short: Vec<i32> =
             self.fill.nodes().filter(|node| self.situation.nodes.get(node).is_some_and(is_short)).collect();
-        short.lean_sort_by_key(|node| Reverse(self.lacks_bytes(*node, SHORT_PERCENT)));
+        short.sort_by_key(|node| Reverse(self.lacks_bytes(*node, SHORT_PERCENT)));
 
         for from in short {
             for at in self.largest_replicas(from) {
@@ -74,7 +73,7 @@ impl Planner {
         let mut replicas: Vec<usize> =
             self.hosted.get(&node).map(|hosted| hosted.all.by_topic.clone()).unwrap_or_default();
         replicas.retain(|at| size_bytes(at) > 0);
-        replicas.lean_sort_by_key(|at| Reverse(size_bytes(at)));
+        replicas.sort_by_key(|at| Reverse(size_bytes(at)));
         replicas
     }
 

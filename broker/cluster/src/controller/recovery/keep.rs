@@ -6,7 +6,6 @@ use thalweg_messages::admin::MetadataReport;
 use thalweg_model::limits::{ELECTION_TIME_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX, FOLLOWER_READ_BYTES};
 use thalweg_model::metadata::{Command, Generation};
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::{node_id, raft_id};
 use thalweg_raft_types::{EntryKind, RaftIndex, Term};
 use thalweg_reactor::join_all;
@@ -75,13 +74,12 @@ async fn ask_all(host: &impl MetadataHost) -> (Answers, BTreeSet<i32>) {
     let (here, me) = (describe(host).await, host.replicas().node.0);
     // Cores may have no image yet.
     let image = host.metadata_controller().map(Controller::image).unwrap_or_default();
-    let mut all: BTreeSet<i32> =
-        image.brokers.keys().copied().chain(here.voters.iter().flatten().copied()).lean_collect();
+    let mut all: BTreeSet<i32> = image.brokers.keys().copied().chain(here.voters.iter().flatten().copied()).collect();
     // A node that joined after the end of the local log has newer metadata.
     all.extend(host.live_peers().into_iter().map(|node| node.0));
     let live = all.iter().copied().filter(|node| *node != me && host.is_node_up(NodeId(*node)));
     let asked = live.map(async |node| (node, host.ask_metadata(NodeId(node)).await));
-    let mut answers: Answers = join_all(asked).await.into_iter().lean_collect();
+    let mut answers: Answers = join_all(asked).await.into_iter().collect();
     answers.insert(me, Some(here));
     (answers, all)
 }
@@ -234,7 +232,7 @@ pub(super) async fn lead(host: &impl MetadataHost) {
     // The first attempt makes Raft forget the other members, before the log records their removal.
     let members = host.replicas().raft.borrow().membership(GROUP).unwrap_or_default();
     let voters: BTreeSet<u64> =
-        members.voters.into_iter().chain(members.voters_outgoing).filter(|id| *id != me).lean_collect();
+        members.voters.into_iter().chain(members.voters_outgoing).filter(|id| *id != me).collect();
     let lost: Vec<u64> = voters.iter().copied().chain(members.learners).filter(|id| *id != me).collect();
     let voted = voters.into_iter().filter_map(node_id).map(|node| node.0).collect();
     let committed = host.metadata_controller().map(Controller::image).unwrap_or_default();

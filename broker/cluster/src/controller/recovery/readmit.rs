@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use thalweg_protocol::NodeId;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft::{Member, MemberChange, MembershipChange, raft_id};
 use thalweg_replica::replication::ready::propose_members;
 
@@ -42,7 +41,7 @@ fn missing_nodes(host: &impl MetadataHost) -> BTreeSet<NodeId> {
     let members = host.replicas().raft.borrow().membership(GROUP).unwrap_or_default();
     let image = host.metadata();
     let is_missing = |node: &NodeId| image.brokers.contains_key(&node.0) && !members.contains(raft_id(*node));
-    host.live_peers().into_iter().filter(is_missing).lean_collect()
+    host.live_peers().into_iter().filter(is_missing).collect()
 }
 
 fn add_learner(host: &impl MetadataHost, node: NodeId) {

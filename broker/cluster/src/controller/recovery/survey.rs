@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_messages::admin::{MetadataChange, MetadataNode, MetadataReport};
 use thalweg_model::metadata::Generation;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::question::metadata::{Change, MetadataHere};
 
@@ -74,7 +73,7 @@ pub(super) fn report(answers: &Answers, all: &BTreeSet<i32>) -> MetadataReport {
         let end = answers.get(node).and_then(Option::as_ref).map(MetadataHere::end);
         MetadataNode { node: *node, votes: votes(node), term: end.map(|end| end.0), index: end.map(|end| end.1) }
     });
-    let changes: BTreeSet<&Change> = there().flat_map(|(_, one)| &one.changes).lean_collect();
+    let changes: BTreeSet<&Change> = there().flat_map(|(_, one)| &one.changes).collect();
     let changes = changes.into_iter().rev().take(CHANGES_MAX).rev().map(|change| MetadataChange {
         index: change.index,
         at_ms: change.at_ms,

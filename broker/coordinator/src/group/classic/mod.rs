@@ -14,7 +14,6 @@ pub(super) mod sync;
 use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{LeaderEpoch, StrBytes, TimestampMs};
 use uuid::Uuid;
 
@@ -268,7 +267,7 @@ impl Group {
             .iter()
             .map(|protocol| &protocol.name)
             .filter(|name| self.members.values().all(|member| member.offers(name)))
-            .lean_collect();
+            .collect();
         let mut votes: IndexMap<&StrBytes, usize> = IndexMap::new();
         for member in self.members.values() {
             if let Some(choice) =

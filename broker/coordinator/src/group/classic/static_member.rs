@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::join::Joining;
 use super::member::{Member, Protocol};
@@ -59,7 +58,7 @@ impl Group {
         };
         let topics = |protocols: &[Protocol]| -> Option<BTreeSet<String>> {
             let offered = protocols.iter().find(|offered| &*offered.name == protocol)?;
-            Some(subscription::topics(&offered.metadata)?.into_iter().lean_collect())
+            Some(subscription::topics(&offered.metadata)?.into_iter().collect())
         };
         topics(&old.protocols) == topics(&joining.protocols)
     }

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{StrBytes, TimestampMs};
 use uuid::Uuid;
 
@@ -277,7 +276,7 @@ pub(crate) fn decode_target(from: &mut &[u8]) -> Result<Partitions, CodecError> 
         Ok((topic, partitions.into_iter().collect()))
     })?;
     tagged(from, |_, _| Ok(()))?;
-    Ok(topics.into_iter().lean_collect())
+    Ok(topics.into_iter().collect())
 }
 
 fn decode_current(from: &mut &[u8]) -> Result<CurrentAssignment, CodecError> {
@@ -305,7 +304,7 @@ fn decode_owned(from: &mut &[u8], epoch: i32) -> Result<Owned, CodecError> {
         let epochs = epochs.into_iter().chain(std::iter::repeat(epoch));
         Ok((topic, partitions.into_iter().zip(epochs).collect::<BTreeMap<i32, i32>>()))
     })?;
-    Ok(topics.into_iter().lean_collect())
+    Ok(topics.into_iter().collect())
 }
 
 fn decode_regex(from: &mut &[u8]) -> Result<ResolvedRegex, CodecError> {

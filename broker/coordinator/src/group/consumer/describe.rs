@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };
@@ -86,7 +85,7 @@ impl View<'_> {
     /// Deleted topics are omitted.
     fn assignment(&self, partitions: &Partitions) -> Assignment {
         let named: BTreeMap<&str, Uuid> =
-            partitions.keys().filter_map(|id| Some((self.cluster.name_of(*id)?, *id))).lean_collect();
+            partitions.keys().filter_map(|id| Some((self.cluster.name_of(*id)?, *id))).collect();
         let topic = |(name, id): (&str, Uuid)| {
             TopicPartitions::default()
                 .with_topic_id(id)

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use thalweg_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
@@ -56,7 +55,7 @@ impl GroupShard {
         let draft = &mut opened.draft;
         self.check_room(draft, &request.member_id, request.instance_id.as_deref())?;
         let owned = request.topic_partitions.as_ref().map(|topics| {
-            topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().copied().collect())).lean_collect()
+            topics.iter().map(|topic| (topic.topic_id, topic.partitions.iter().copied().collect())).collect()
         });
         let owned: Option<Partitions> = owned;
         let id = if request.member_id.is_empty() { self.cx.member_ids.bare() } else { own(&request.member_id) };

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
 
 use crate::group::classic::member::Protocol;
@@ -134,5 +133,5 @@ impl Member {
 
 /// The same partitions without their epochs.
 pub(crate) fn without_epochs(owned: &Owned) -> Partitions {
-    owned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).lean_collect()
+    owned.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied().collect())).collect()
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use thalweg_model::config::group::GroupBounds;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
 
 use super::hash::TopicsHash;
@@ -49,7 +48,7 @@ impl Cluster {
 
     /// The ids of those topics that exist.
     pub(crate) fn ids(&self, names: &BTreeSet<StrBytes>) -> BTreeSet<Uuid> {
-        names.iter().filter_map(|name| self.topic(name)).map(|topic| topic.id).lean_collect()
+        names.iter().filter_map(|name| self.topic(name)).map(|topic| topic.id).collect()
     }
 
     /// A group's own setting, if set.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use thalweg_model::limits::Limit;
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use thalweg_protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
@@ -122,7 +121,7 @@ impl Group {
         let pending = self.pending.keys().map(|(topic, index)| (topic, *index));
         let mut known: Vec<(StrBytes, i32)> =
             durable.chain(in_flight).chain(pending).map(|(topic, index)| (topic.clone(), index)).collect();
-        known.lean_sort();
+        known.sort();
         known.dedup();
         known
     }

@@ -6,7 +6,6 @@ use std::rc::Rc;
 
 use bytes::{BufMut, Bytes};
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::codec::{CodecError, compact, int32, int64, put_compact, put_varint, tagged, text};
 use crate::group::consumer::codec::{
@@ -144,7 +143,7 @@ fn decode_current(from: &mut &[u8]) -> Result<CurrentAssignment, CodecError> {
         Ok((topic, partitions.collect::<BTreeMap<i32, i32>>()))
     })?;
     tagged(from, |_, _| Ok(()))?;
-    let assigned: Owned = topics.into_iter().lean_collect();
+    let assigned: Owned = topics.into_iter().collect();
     Ok(CurrentAssignment { epoch, previous_epoch, state, assigned: Rc::new(assigned), revoking: Rc::default() })
 }
 
@@ -156,7 +155,7 @@ fn decode_kept(from: &mut &[u8]) -> Result<KeptTopics, CodecError> {
             tagged(from, |_, _| Ok(()))?;
             Ok((id, topic))
         })?;
-        Ok(topics.into_iter().lean_collect())
+        Ok(topics.into_iter().collect())
     };
     let (initializing, initialized) = (topics(from)?, topics(from)?);
     let deleting = array(from, "topics", |from| {
@@ -165,7 +164,7 @@ fn decode_kept(from: &mut &[u8]) -> Result<KeptTopics, CodecError> {
         Ok(topic)
     })?;
     tagged(from, |_, _| Ok(()))?;
-    Ok(KeptTopics { initializing, initialized, deleting: deleting.into_iter().lean_collect() })
+    Ok(KeptTopics { initializing, initialized, deleting: deleting.into_iter().collect() })
 }
 
 #[cfg(test)]

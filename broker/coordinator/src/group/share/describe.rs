@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };
@@ -72,7 +71,7 @@ fn told(member: &Member, cluster: &Cluster) -> DescribedMember {
 fn assignment(member: &Member, cluster: &Cluster) -> Assignment {
     let assigned = &member.current.assigned;
     let named: BTreeMap<&str, _> =
-        assigned.iter().filter_map(|(id, partitions)| Some((cluster.name_of(*id)?, (*id, partitions)))).lean_collect();
+        assigned.iter().filter_map(|(id, partitions)| Some((cluster.name_of(*id)?, (*id, partitions)))).collect();
     let topics = named.into_iter().map(|(name, (id, partitions))| {
         TopicPartitions::default()
             .with_topic_id(id)

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use thalweg_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
@@ -236,7 +235,7 @@ fn assigned(partitions: &Partitions) -> Owned {
     let topic = |(topic, partitions): (&uuid::Uuid, &BTreeSet<i32>)| {
         (*topic, partitions.iter().map(|index| (*index, 0)).collect::<BTreeMap<i32, i32>>())
     };
-    partitions.iter().map(topic).lean_collect()
+    partitions.iter().map(topic).collect()
 }
 
 fn assignment(assigned: &Owned) -> Assignment {

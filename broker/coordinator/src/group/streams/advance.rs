@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::assignor::{self, MemberSpec, Work};
 use super::config::{RACK_TAGS, STANDBY_REPLICAS, Terms};
@@ -204,7 +203,7 @@ fn specs(group: &StreamsGroup) -> BTreeMap<StrBytes, MemberSpec> {
             progress: group.soft.progress.get(&member.id).cloned().unwrap_or_default(),
         }
     };
-    group.members.iter().map(|(id, member)| (id.clone(), spec(member))).lean_collect()
+    group.members.iter().map(|(id, member)| (id.clone(), spec(member))).collect()
 }
 
 /// Reads an assignor setting from the group's epoch record, as Kafka does.

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::streams_group_heartbeat_response::{
     Endpoint, EndpointToPartitions, Status as ToldStatus, StreamsGroupHeartbeatResponse, TaskIds, TopicPartition,
 };
@@ -123,10 +122,10 @@ fn endpoints(group: &StreamsGroup, cluster: &Cluster) -> Vec<EndpointToPartition
 /// Task `n` reads partition `n` of each source topic of its subtopology, if that partition exists.
 fn partitions(tasks: &Tasks, group: &StreamsGroup, cluster: &Cluster) -> Vec<TopicPartition> {
     let parts = group.topology.iter().flat_map(|topology| &topology.subtopologies);
-    let parts: BTreeMap<&StrBytes, _> = parts.map(|part| (&part.id, part)).lean_collect();
+    let parts: BTreeMap<&StrBytes, _> = parts.map(|part| (&part.id, part)).collect();
     let mut told = Vec::new();
     for (id, indexes) in tasks {
-        let names: BTreeSet<&StrBytes> = parts.get(id).into_iter().flat_map(|part| part.sources()).lean_collect();
+        let names: BTreeSet<&StrBytes> = parts.get(id).into_iter().flat_map(|part| part.sources()).collect();
         for name in names {
             let count = cluster.topic(name).map_or(0, |topic| topic.partitions.len());
             let exists = |index: &i32| usize::try_from(*index).is_ok_and(|index| index < count);

@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 use bytes::{Buf, Bytes};
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::codec::{
     CURRENT_KEY, EPOCH_KEY, MEMBER_KEY, TAG_CONFIGS, TAG_DESCRIPTION, TAG_EPOCHS, TAG_VALIDATED, TARGET_EPOCH_KEY,
@@ -170,7 +169,7 @@ fn tasks(from: &mut &[u8]) -> Result<Tasks, CodecError> {
         end(from)?;
         Ok((id, partitions))
     })?;
-    Ok(found.into_iter().lean_collect())
+    Ok(found.into_iter().collect())
 }
 
 /// Records before Kafka 4.2 have no assignment epochs. The member epoch is used instead.
@@ -190,7 +189,7 @@ fn epoch_tasks(from: &mut &[u8], epoch: i32) -> Result<EpochTasks, CodecError> {
         }
         Ok((id, partitions.into_iter().zip(epochs).collect::<BTreeMap<i32, i32>>()))
     })?;
-    Ok(found.into_iter().lean_collect())
+    Ok(found.into_iter().collect())
 }
 
 fn pair(from: &mut &[u8]) -> Result<(StrBytes, StrBytes), CodecError> {

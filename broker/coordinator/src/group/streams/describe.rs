@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_model::config::group::streams::STICKY_ASSIGNOR;
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::streams_group_describe_response::{
     Assignment, DescribedGroup, Endpoint, KeyValue, Member as DescribedMember, Subtopology as DescribedPart, TaskIds,
     TaskOffset, TopicInfo, Topology as DescribedTopology,
@@ -85,10 +84,10 @@ fn describe_topology(described: DescribedGroup, group: &StreamsGroup, asked: boo
 /// Includes the partition counts of internal topics, if known.
 fn told_topology(topology: &Topology, configured: Option<&Configured>) -> DescribedTopology {
     let mut parts: Vec<&Subtopology> = topology.subtopologies.iter().collect();
-    parts.lean_sort_by(|a, b| a.id.cmp(&b.id));
+    parts.sort_by(|a, b| a.id.cmp(&b.id));
     let sorted = |names: &[StrBytes]| {
         let mut names: Vec<TopicName> = names.iter().cloned().map(TopicName).collect();
-        names.lean_sort();
+        names.sort();
         names
     };
     let part = |part: &&Subtopology| {
@@ -104,7 +103,7 @@ fn told_topology(topology: &Topology, configured: Option<&Configured>) -> Descri
 
 fn told_topics(topics: &[InternalTopic], configured: Option<&Configured>) -> Vec<TopicInfo> {
     let mut topics: Vec<&InternalTopic> = topics.iter().collect();
-    topics.lean_sort_by(|a, b| a.name.cmp(&b.name));
+    topics.sort_by(|a, b| a.name.cmp(&b.name));
     let told = |topic: &InternalTopic| {
         let decided = configured.and_then(|configured| configured.internal.get(&topic.name)).copied();
         let partitions = decided.filter(|_| topic.partitions == 0).unwrap_or(topic.partitions);

@@ -1,7 +1,6 @@
 //! StreamsGroupHeartbeat (KIP-1071): a member joins, renews its session, reports its tasks and receives its assignment.
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::StreamsGroupHeartbeatResponse;
 use thalweg_protocol::messages::streams_group_heartbeat_request::{StreamsGroupHeartbeatRequest, TaskIds};
 
@@ -158,7 +157,7 @@ fn updated(
 ) -> MemberMetadata {
     let tags = request.client_tags.as_ref().map(|tags| {
         let mut tags: Vec<(StrBytes, StrBytes)> = tags.iter().map(|tag| (own(&tag.key), own(&tag.value))).collect();
-        tags.lean_sort();
+        tags.sort();
         tags
     });
     let endpoint = request.user_endpoint.as_ref().map(|endpoint| (own(&endpoint.host), endpoint.port));

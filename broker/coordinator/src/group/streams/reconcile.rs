@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::group::Held;
 use super::member::{CurrentTasks, MemberState};
@@ -114,7 +113,7 @@ impl Situation<'_> {
     }
 
     fn compare_active(&self, assigned: &EpochTasks, difference: &mut Difference) {
-        let ids: BTreeSet<&StrBytes> = assigned.keys().chain(self.target.active.keys()).lean_collect();
+        let ids: BTreeSet<&StrBytes> = assigned.keys().chain(self.target.active.keys()).collect();
         let (none, nothing) = (BTreeMap::new(), BTreeSet::new());
         for id in ids {
             let assigned = assigned.get(id).unwrap_or(&none);
@@ -138,7 +137,7 @@ impl Situation<'_> {
             Copies::Standby => (&assigned.standby, &self.target.standby),
             Copies::Warmup => (&assigned.warmup, &self.target.warmup),
         };
-        let ids: BTreeSet<&StrBytes> = assigned.keys().chain(target.keys()).lean_collect();
+        let ids: BTreeSet<&StrBytes> = assigned.keys().chain(target.keys()).collect();
         let nothing = BTreeSet::new();
         for id in ids {
             let (assigned, target) = (assigned.get(id).unwrap_or(&nothing), target.get(id).unwrap_or(&nothing));

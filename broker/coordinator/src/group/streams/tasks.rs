@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 
 /// Partitions by subtopology.
 pub(crate) type Tasks = BTreeMap<StrBytes, BTreeSet<i32>>;
@@ -70,7 +69,7 @@ impl GivenTasks {
     /// Without the epochs.
     pub(crate) fn tasks(&self) -> TaskSet {
         let active = self.active.iter().map(|(id, partitions)| (id.clone(), partitions.keys().copied().collect()));
-        TaskSet { active: active.lean_collect(), standby: self.standby.clone(), warmup: self.warmup.clone() }
+        TaskSet { active: active.collect(), standby: self.standby.clone(), warmup: self.warmup.clone() }
     }
 }
 

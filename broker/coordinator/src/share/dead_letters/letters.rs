@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use thalweg_model::limits::DEAD_LETTERS_DECOMPRESSED_MAX_BYTES;
 use thalweg_protocol::TimestampMs;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::records::{BatchBuilder, RecordError, RecordRef, RecordRefs, batches};
 
 use crate::share::partition::{GivenUp, Reason};
@@ -60,7 +59,7 @@ struct Growing<'a> {
 
 impl Letters {
     pub fn new(source: Source, mut given_up: Vec<GivenUp>) -> Self {
-        given_up.lean_sort_by_key(|piece| piece.first);
+        given_up.sort_by_key(|piece| piece.first);
         Self { source, given_up: given_up.into() }
     }
 

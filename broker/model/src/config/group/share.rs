@@ -1,7 +1,5 @@
 //! The typed `group.share.`, `share.coordinator.` and `errors.deadletterqueue.` settings.
 
-use thalweg_protocol::lean::LeanCollect as _;
-
 use crate::config::broker::ReplicationFactor;
 use crate::config::layers::Overrides;
 
@@ -55,6 +53,6 @@ impl ShareSettings {
             ("retention.ms", "-1".to_owned()),
             ("segment.bytes", self.topic_segment_bytes.to_string()),
         ];
-        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).lean_collect()
+        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
     }
 }

@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use thalweg_protocol::lean::LeanCollect as _;
-
 use super::properties::{self, Origin};
 use super::{Setting, Settings, kafka_images, unknown};
 use crate::config::{BrokerTable, scope, tables};
@@ -45,7 +43,7 @@ impl Environment {
 
     pub(in crate::config) fn new(variables: impl Iterator<Item = (String, String)>, root: &Path) -> Self {
         let variables = variables.filter(|(name, _)| name.starts_with(PREFIX) || CLUSTER_IDS.contains(&name.as_str()));
-        Self { variables: variables.lean_collect(), root: Some(root.to_owned()) }
+        Self { variables: variables.collect(), root: Some(root.to_owned()) }
     }
 
     /// The variables that would change a broker's settings.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use thalweg_protocol::jaas::Entry;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::Secret;
 
@@ -18,7 +17,7 @@ impl LoginModule {
     pub fn parse(text: &str) -> Result<Self, String> {
         let Entry { class, options } = Entry::parse(text)?;
         let options = options.into_iter().map(|(key, value)| (key, Secret::new(value)));
-        Ok(Self { class, options: options.lean_collect() })
+        Ok(Self { class, options: options.collect() })
     }
 
     pub fn option(&self, name: &str) -> Option<&str> {

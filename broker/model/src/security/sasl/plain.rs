@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use subtle::ConstantTimeEq as _;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::scram;
 
 use super::{LoginModule, Refusal};
@@ -33,7 +32,7 @@ impl Users {
             let name = option.strip_prefix("user_")?;
             Some((name.to_owned(), digest(password.reveal())))
         });
-        Self(users.lean_collect())
+        Self(users.collect())
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::Stride;
 
@@ -55,6 +54,6 @@ impl UncleanTopics {
         let topics = self.names.iter().filter_map(|name| image.topic(name));
         let affected = topics.filter(|topic| topic.partitions.iter().any(|info| is_lost(&info)));
         let allowed = affected.filter(|topic| host.settings().topic_config(&topic.configs).unclean_elections);
-        allowed.flat_map(|topic| &topic.partitions).filter(is_lost).map(|info| info.group).lean_collect()
+        allowed.flat_map(|topic| &topic.partitions).filter(is_lost).map(|info| info.group).collect()
     }
 }

@@ -12,7 +12,6 @@ use thalweg_model::quota::find::{CLIENT_ID, IP, QuotaEntity, USER};
 use thalweg_model::quota::{Kind, Unit, connections};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::alter_client_quotas_request::{EntryData, OpData};
 use thalweg_protocol::messages::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response as response,
@@ -186,7 +185,7 @@ fn plan(
     let mut changes = Vec::new();
     for (entity, wanted) in wanted.iter().filter(|(_, wanted)| !wanted.is_empty()) {
         let set = wanted.iter().filter_map(|(key, value)| Some((key.clone(), value.as_ref()?.to_string())));
-        let set: BTreeMap<_, _> = set.lean_collect();
+        let set: BTreeMap<_, _> = set.collect();
         let unset = wanted.iter().filter(|(_, value)| value.is_none()).map(|(key, _)| key.clone()).collect();
         let is_new = !set.is_empty() && !security.quotas.contains_key(entity);
         match if is_new { room.take() } else { Ok(()) } {

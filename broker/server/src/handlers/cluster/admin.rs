@@ -17,7 +17,6 @@ use thalweg_model::metadata::{Broker, ClusterImage, Command};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_reactor::join_all;
 use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recover_without_store};
 
@@ -192,12 +191,12 @@ fn pinned(image: &ClusterImage) -> BTreeMap<String, Vec<i32>> {
         let pinned = topic.partitions.iter().zip(0..).filter(|(info, _)| info.is_pinned).map(|(_, index)| index);
         (topic.name.to_string(), pinned.collect::<Vec<_>>())
     });
-    of_topics.filter(|(_, indexes)| !indexes.is_empty()).lean_collect()
+    of_topics.filter(|(_, indexes)| !indexes.is_empty()).collect()
 }
 
 async fn release(context: &Context, topic: &str, partitions: &[i32]) -> Result<AdminReply, Refused> {
     let image = context.core.image();
-    let named: BTreeSet<i32> = partitions.iter().copied().lean_collect();
+    let named: BTreeSet<i32> = partitions.iter().copied().collect();
     let topic =
         image.topic(topic).ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, "there is no such topic"))?;
     let released = (0..).take(topic.partitions.len()).filter(|index| named.contains(index));

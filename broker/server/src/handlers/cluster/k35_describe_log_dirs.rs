@@ -14,7 +14,6 @@ use std::path::{Path, PathBuf};
 use thalweg_model::CoreId;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use thalweg_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
@@ -44,7 +43,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
         None => all_sizes(&context.core).await,
     };
     let mut by_dir: BTreeMap<PathBuf, Replicas> =
-        context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).lean_collect();
+        context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).collect();
     let offline = context.core.shared.config.lost_dirs.iter().map(|dir| {
         let dir = StrBytes::from_string(absolute(dir).display().to_string());
         DescribeLogDirsResult::default().with_error_code(ErrorCode::KafkaStorageError.code()).with_log_dir(dir)

@@ -14,7 +14,6 @@ use thalweg_model::metadata::features::{self, Feature, KRAFT_VERSION, METADATA_V
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::update_features_request::FeatureUpdateKey;
 use thalweg_protocol::messages::update_features_response::UpdatableFeatureResult;
 use thalweg_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
@@ -63,7 +62,7 @@ async fn update(context: &Context, request: &UpdateFeaturesRequest) -> Result<()
 
 fn check_all(image: &ClusterImage, node: i32, updates: &[FeatureUpdateKey]) -> Result<BTreeMap<String, i16>, Refused> {
     let proposed: BTreeMap<String, i16> =
-        updates.iter().map(|update| (update.feature.to_string(), update.max_version_level)).lean_collect();
+        updates.iter().map(|update| (update.feature.to_string(), update.max_version_level)).collect();
     for update in updates {
         check(image, node, update, &proposed)?;
     }

@@ -10,7 +10,6 @@ use std::collections::BTreeSet;
 
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::list_config_resources_response::ConfigResource;
 use thalweg_protocol::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
@@ -25,9 +24,9 @@ pub(crate) async fn handle(context: Context, request: ListConfigResourcesRequest
         return ListConfigResourcesResponse::default().with_error_code(code.code());
     }
     let wanted: BTreeSet<i8> = match (context.version, request.resource_types.is_empty()) {
-        (0, _) => [CLIENT_METRICS].into_iter().lean_collect(),
-        (_, true) => [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP].into_iter().lean_collect(),
-        (_, false) => request.resource_types.into_iter().lean_collect(),
+        (0, _) => [CLIENT_METRICS].into_iter().collect(),
+        (_, true) => [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP].into_iter().collect(),
+        (_, false) => request.resource_types.into_iter().collect(),
     };
     let mut resources = Vec::new();
     for kind in wanted {

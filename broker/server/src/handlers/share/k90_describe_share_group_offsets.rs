@@ -12,7 +12,6 @@ use thalweg_cluster::question::share::Kept;
 use thalweg_model::limits::NESTED_JOINS_AT_ONCE_MAX;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use thalweg_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseGroup, DescribeShareGroupOffsetsResponsePartition,
@@ -81,7 +80,7 @@ async fn read(context: &Context, group: &StrBytes) -> Result<Starts, ErrorCode> 
         });
         (of, Start { offset: kept.start_offset, leader_epoch, lag })
     };
-    Ok(states.into_iter().map(start).lean_collect())
+    Ok(states.into_iter().map(start).collect())
 }
 
 fn told(
@@ -99,7 +98,7 @@ fn told(
             .with_lag(start.lag)
     };
     let Some(asked) = &group.topics else {
-        let all: BTreeSet<uuid::Uuid> = starts.keys().map(|(topic, _)| *topic).lean_collect();
+        let all: BTreeSet<uuid::Uuid> = starts.keys().map(|(topic, _)| *topic).collect();
         // Deleted topics are omitted.
         let seen = |name: &str| context.is_allowed(Operation::Describe, ResourceType::Topic, name);
         let topics = all.into_iter().filter_map(|id| image.topic_by_id(id)).filter(|topic| seen(&topic.name));

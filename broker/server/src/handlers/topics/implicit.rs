@@ -6,7 +6,6 @@ use thalweg_cluster::balance::Placer;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::Reservations;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
 
 use crate::audit::Entry;
@@ -40,7 +39,7 @@ pub(crate) async fn auto_create(context: &Context, names: Vec<String>) -> BTreeM
     let mut placer = Placer::new(core, &image);
     let mut room = PARTITIONS_PER_REQUEST_MAX;
     let reservations = (!names.is_empty()).then(|| Reservations::of(&image));
-    for name in names.into_iter().lean_collect::<BTreeSet<_>>() {
+    for name in names.into_iter().collect::<BTreeSet<_>>() {
         thalweg_reactor::yield_if_due().await;
         // The topic stays unknown until its link creates it.
         if reservations.as_ref().is_some_and(|reserved| reserved.has(&name)) {

@@ -27,7 +27,6 @@ use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -135,7 +134,7 @@ async fn handle(context: &Context, request: MetadataRequest, size: &mut Size) ->
 
 /// A leader may have gone down while the response was built. Clients expect each leader among the brokers.
 async fn drop_unlisted_leaders(response: &mut MetadataResponse) {
-    let listed: BTreeSet<i32> = response.brokers.iter().map(|broker| broker.node_id.0).lean_collect();
+    let listed: BTreeSet<i32> = response.brokers.iter().map(|broker| broker.node_id.0).collect();
     for topic in &mut response.topics {
         for partition in &mut topic.partitions {
             if partition.leader_id.0 >= 0 && !listed.contains(&partition.leader_id.0) {
@@ -239,7 +238,7 @@ type Failures = BTreeMap<String, ErrorCode>;
 async fn create(context: &Context, names: Vec<String>) -> Failures {
     let may_create_all = context.is_allowed_to_cluster(Operation::Create);
     let may_create = |name: &String| may_create_all || context.check_topic(Operation::Create, name).is_ok();
-    let names: BTreeSet<String> = names.into_iter().lean_collect();
+    let names: BTreeSet<String> = names.into_iter().collect();
     let (mut allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(may_create);
     let (image, partitions) = (context.core.image(), context.core.shared.config.num_partitions);
     let is_new = |name: &str| creation::check_free(&image, name).is_ok();

@@ -20,7 +20,6 @@ use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
 use thalweg_protocol::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use thalweg_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse, TopicName};
@@ -180,7 +179,7 @@ fn manual(topic: &CreatableTopic, room: &mut usize) -> Result<Vec<Vec<i32>>, Ref
         .assignments
         .iter()
         .map(|assignment| (assignment.partition_index, assignment.broker_ids.iter().map(|id| id.0).collect()))
-        .lean_collect();
+        .collect();
     let consecutive = by_index.keys().enumerate().all(|(index, key)| usize::try_from(*key) == Ok(index));
     if !consecutive || by_index.len() != topic.assignments.len() {
         let message = "Partitions should be a consecutive 0-based integer sequence.";

@@ -12,7 +12,6 @@ use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
@@ -34,9 +33,9 @@ pub(crate) async fn handle(
         None => (String::new(), 0),
     };
     let names: BTreeSet<String> = if request.topics.is_empty() {
-        image.topics.keys().map(|name| name.to_string()).lean_collect()
+        image.topics.keys().map(|name| name.to_string()).collect()
     } else {
-        request.topics.iter().map(|topic| topic.name.0.to_string()).lean_collect()
+        request.topics.iter().map(|topic| topic.name.0.to_string()).collect()
     };
     let is_there = request.topics.is_empty() || names.contains(&from);
     if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0 || !is_there) {

@@ -8,7 +8,6 @@ use thalweg_client::{Brokers as _, To};
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::audit::{self, Cursor, Event, Filter, Query};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::{page, user_of};
 use crate::http::Reply;
@@ -69,7 +68,7 @@ async fn events(visit: &Visit) -> Result<Html> {
 }
 
 fn keep_newest(events: &mut Vec<Event>) {
-    events.lean_sort_by_key(|event| std::cmp::Reverse(event.time_ms));
+    events.sort_by_key(|event| std::cmp::Reverse(event.time_ms));
     events.truncate(EVENTS_MAX);
 }
 

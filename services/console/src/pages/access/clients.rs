@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::page;
 use crate::figures::Row;
@@ -20,7 +19,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
         errors.iter().map(|row| ((row.label("client_id"), row.label("address")), row.label("error"))).collect();
     let error =
         |row: &Row<'_>| errors.get(&(row.label("client_id"), row.label("address"))).map(|error| (*error).to_owned());
-    all.lean_sort_by_key(|row| (row.label("client_id"), row.label("user"), row.label("address")));
+    all.sort_by_key(|row| (row.label("client_id"), row.label("user"), row.label("address")));
     let is_positive = |row: &Row<'_>, metric| row.get(metric) > Some(0.0);
     all.retain(|row| is_positive(row, "clients_connections") || is_positive(row, "clients_requests_total"));
     let failing: Vec<_> = all.iter().copied().filter(|row| is_positive(row, "clients_failed_requests_total")).collect();

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
-use thalweg_protocol::lean::LeanSort as _;
 
 const HIDDEN: &str = "••••";
 /// In a name without its punctuation.
@@ -74,7 +73,7 @@ impl Screened {
         let shown = screened.settings.iter().filter_map(|(_, value)| value.as_ref());
         doubtful.retain(|part| !shown.clone().any(|value| value.contains(part)));
         screened.secrets.extend(doubtful);
-        screened.secrets.lean_sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        screened.secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
 
         let mut settings = std::mem::take(&mut screened.settings);
         for value in settings.iter_mut().filter_map(|(_, value)| value.as_mut()) {

@@ -5,7 +5,6 @@ mod topic;
 
 use thalweg_client::{Brokers as _, To, check_with_message, text};
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as Setting;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -85,7 +84,7 @@ fn gloss(name: &str, value: &str) -> String {
 /// `form` is the address for changes, if the visitor may make them.
 async fn table(visit: &Visit, owner: Owner<'_>, form: Option<String>) -> Result<Html> {
     let mut settings = describe(visit, owner).await?;
-    settings.lean_sort_by(|a, b| (a.config_source, &a.name).cmp(&(b.config_source, &b.name)));
+    settings.sort_by(|a, b| (a.config_source, &a.name).cmp(&(b.config_source, &b.name)));
     let value = |it: &Setting| it.value.as_deref().unwrap_or_default().to_owned();
     let change =
         |it: &Setting| Some(Link::new("Change", address(form.as_ref()?, &[("key", &it.name), ("value", &value(it))])));

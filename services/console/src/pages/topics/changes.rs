@@ -6,7 +6,6 @@ use thalweg_admin::{scope, trim};
 use thalweg_client::consumer::Until;
 use thalweg_client::{Brokers as _, To, check_with_message, metadata, text, topic_name};
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use thalweg_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use thalweg_protocol::messages::create_topics_response::CreatableTopicResult;
@@ -214,7 +213,7 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
         let groups = visit.console.figures.groups.latest().await;
         let readers = groups.rows().filter(|row| row.label("topic") == name).map(|row| row.label("group"));
         let mut readers: Vec<_> = readers.filter(|group| visit.may_see(On::Group(group))).collect();
-        readers.lean_sort();
+        readers.sort();
         let loss = match format::some(readers.iter().map(|group| format!("`{group}`"))) {
             named if has_all_readers(&groups) => {
                 (!named.is_empty()).then(|| format!("These groups lose their offsets in it: {named}."))

@@ -15,7 +15,6 @@ use thalweg_messages::link::{Cut, CutKind, GroupOffsets, Offer, OfferRequest, Pr
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{Command, LinkChange};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::cut::Covers;
 use thalweg_service::tasks::unless;
 
@@ -94,7 +93,7 @@ impl Asker {
         let image = lead.site.image();
         let mirrors = image.mirrors(lead.name()).filter(|(_, mirror)| mirror.stage != Stage::Promoted);
         let copies =
-            mirrors.map(|(topic, mirror)| (lead.link.source_name(&topic.name).to_owned(), mirror.began)).lean_collect();
+            mirrors.map(|(topic, mirror)| (lead.link.source_name(&topic.name).to_owned(), mirror.began)).collect();
         let mut pending = Pending::new(lead.site.now(), lead.site.date_ms(), copies);
         pending.expression = expression(&plan::expression(&lead.link), pending.copies.keys().map(String::as_str))?;
 
@@ -256,7 +255,7 @@ async fn store_arrived<S: Site>(lead: &Lead<S>, cuts: &mut Cuts, view: &View) ->
     lead.tell(Problem::HeldGroups, (!held_groups.is_empty()).then(|| format!("{held_groups:.500}")));
 
     let mut notes = lead.notes.borrow_mut();
-    notes.lacking = lacking.map(|seen| seen.status.name.clone()).lean_collect();
+    notes.lacking = lacking.map(|seen| seen.status.name.clone()).collect();
     notes.holds = cuts.holds().clone();
     notes.hidden = cuts.hidden().clone();
     notes.cut.clone_from(&cut);

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::{Edit, Entries, Subject};
 
@@ -38,7 +37,7 @@ fn group_of(key: &str) -> Option<String> {
 impl Baseline {
     /// The old site of a failback begins with these. It loses each that the promoted site has removed meanwhile.
     pub(crate) fn of_shared(keys: BTreeSet<String>) -> Self {
-        Self(keys.into_iter().map(|key| (key, None)).lean_collect())
+        Self(keys.into_iter().map(|key| (key, None)).collect())
     }
 
     pub(crate) fn add_shared(&mut self, keys: BTreeSet<String>) {
@@ -48,7 +47,7 @@ impl Baseline {
     }
 
     pub(crate) fn keys(&self) -> BTreeSet<String> {
-        self.0.keys().cloned().lean_collect()
+        self.0.keys().cloned().collect()
     }
 
     /// Release 0.3.0 has the keys of rules and quotas in one set. That of a quota begins with its entity.
@@ -69,7 +68,7 @@ impl Baseline {
 
     /// The keys that the source has added, changed or removed.
     pub(super) fn changed(&self, subject: Subject, sighted: &Sighted) -> Vec<String> {
-        let known: BTreeMap<&str, Option<&String>> = self.of(subject).lean_collect();
+        let known: BTreeMap<&str, Option<&String>> = self.of(subject).collect();
         let was_read = |key: &str| {
             sighted.groups.as_ref().is_none_or(|groups| group_of(key).is_some_and(|group| groups.contains(&group)))
         };

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 use thalweg_messages::link::{LinkState, Problem, Stage};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::lean::LeanCollect as _;
 use uuid::Uuid;
 
 pub(crate) use self::baseline::Baseline;
@@ -113,7 +112,7 @@ async fn read_source<S: Site>(lead: &Lead<S>, subject: Subject, baseline: &Basel
 
     let selection = Selection::parse(&lead.link.spec.groups)?;
     let listed = lead.control.configured_groups().await?.into_iter().chain(baseline.groups());
-    let groups: BTreeSet<String> = listed.filter(|group| selection.has(group)).lean_collect();
+    let groups: BTreeSet<String> = listed.filter(|group| selection.has(group)).collect();
     let names: Vec<&str> = groups.iter().map(String::as_str).collect();
 
     let mut entries = Entries::new();

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use thalweg_messages::link::{Cut, CutKind, GroupOffset, GroupOffsets, LinkState, MetadataVersion, Roles, Stage};
 use thalweg_model::metadata::{ClusterImage, Link, Topic};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::cluster::TopicOffsets;
 use thalweg_service::cut::Covers;
 use uuid::Uuid;
@@ -155,7 +154,7 @@ impl Targets {
     }
 
     pub(super) fn wanted_by_all(&self, source: &GroupOffsets) -> GroupOffsets {
-        source.iter().map(|(group, offsets)| (group.clone(), self.wanted(offsets))).lean_collect()
+        source.iter().map(|(group, offsets)| (group.clone(), self.wanted(offsets))).collect()
     }
 
     /// A group's positions under the names in this cluster, and not beyond the ends.
@@ -169,9 +168,9 @@ impl Targets {
                     GroupOffset { offset: at.offset.min(end), metadata: at.metadata.clone(), has_epoch: false },
                 ))
             });
-            Some((name.clone(), clamped.lean_collect()))
+            Some((name.clone(), clamped.collect()))
         });
-        topics.lean_collect()
+        topics.collect()
     }
 }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use thalweg_messages::link::{Cut, GroupOffsets, LinkReply, PartitionStatus, RemoteRequest, Stage};
 use thalweg_model::metadata::Link;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::book::{remember, remember_all, take_topics};
 use super::{Books, Lead, Read, decide};
@@ -32,7 +31,7 @@ impl Echoes {
         let own_names: BTreeMap<String, String> = {
             let (image, roles) = (lead.site.image(), lead.roles.borrow());
             let originals = decide::originals(&image, &lead.link, &cluster, roles.as_ref());
-            originals.map(|(theirs, topic)| (theirs.to_owned(), topic.name.to_string())).lean_collect()
+            originals.map(|(theirs, topic)| (theirs.to_owned(), topic.name.to_string())).collect()
         };
         if own_names.is_empty() {
             return Ok(Read::default());
@@ -75,15 +74,14 @@ pub(crate) async fn add_copied(site: &impl Site, link: &Arc<Link>, copied: &mut 
     let books: Books = Record::Positions.load(site, link.id).await?.unwrap_or_default();
     let view = View::observe(site, link).await;
 
-    let source_names: BTreeMap<&str, &str> =
-        view.mirrors().map(|seen| (&*seen.topic.name, seen.source_name)).lean_collect();
+    let source_names: BTreeMap<&str, &str> = view.mirrors().map(|seen| (&*seen.topic.name, seen.source_name)).collect();
     let kinds = [(&mut copied.groups, books.consumers, cut.groups), (&mut copied.shares, books.shares, cut.shares)];
     for (all, book, of_cut) in kinds {
         for (group, topics) in book.into_written() {
             let renamed = topics
                 .into_iter()
                 .filter_map(|(topic, offsets)| Some(((*source_names.get(&*topic)?).to_owned(), offsets)));
-            remember(all, &group, renamed.lean_collect());
+            remember(all, &group, renamed.collect());
         }
         remember_all(all, of_cut);
     }

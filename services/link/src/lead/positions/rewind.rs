@@ -6,7 +6,6 @@ use thalweg_coordinator::partition_for;
 use thalweg_messages::link::{CutStep, GroupOffsets, Stage};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::ClusterImage;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::cluster::TopicOffsets;
 use thalweg_service::cut::{ask, partitions};
 
@@ -75,7 +74,7 @@ impl Positions {
             return Ok(());
         }
 
-        let topics: Ends = self.deferred.values().flat_map(Ends::clone).lean_collect();
+        let topics: Ends = self.deferred.values().flat_map(Ends::clone).collect();
         let Found { offsets, silent } = find_groups(site, &image, &topics).await;
         for (index, ends) in self.deferred.clone().into_iter().filter(|(index, _)| !silent.contains(index)) {
             self.roll_call.call(site, ends.keys().cloned().collect()).await;

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_messages::link::{CutStep, History, Since, Tie};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_raft_types::GroupId;
 use thalweg_service::cut::{Rounds, ask, partitions};
 
@@ -47,7 +46,7 @@ impl Draft<'_> {
         let mut deciding = Producers::default();
         deciding.add(&rounds.held.rest.producers);
 
-        let written = decided.0.values().chain(deciding.0.values()).flatten().copied().lean_collect();
+        let written = decided.0.values().chain(deciding.0.values()).flatten().copied().collect();
         let staged = self.read_staged(site, rounds, since, &written).await;
         history.ties.extend(self.ties_of(&decided, &staged));
         self.offer.ties = self.ties_of(&deciding, &staged);
@@ -85,7 +84,7 @@ impl Draft<'_> {
     /// The history lacks the ties of the returned producers.
     async fn read_commits(&self, site: &impl Site, rounds: &Rounds, since: &Since) -> (History, Producers) {
         let mut topics: Vec<String> = self.offer.topics.keys().cloned().chain([OFFSETS_TOPIC.to_owned()]).collect();
-        topics.lean_sort();
+        topics.sort();
         let step = CutStep::Commits { topics: topics.clone(), from: self.readable_marks(since) };
         let findings = ask(site, self.image, &rounds.starts.nodes, step).await;
 
@@ -105,7 +104,7 @@ impl Draft<'_> {
         let is_remembered = u128::from(since.age_ms) < site.settings().producer_id_expiration.as_millis();
         let step = CutStep::Ties { topics: topics.clone(), from: Vec::new() };
         let findings = ask(site, self.image, &rounds.starts.nodes, step).await;
-        let plain: BTreeSet<&u64> = findings.rest.without_transactions.iter().lean_collect();
+        let plain: BTreeSet<&u64> = findings.rest.without_transactions.iter().collect();
         let all = topics.iter().flat_map(|topic| partitions(self.image, topic)).map(|info| info.group.0);
         let suspects: Vec<u64> = all.filter(|group| !is_remembered || !plain.contains(group)).collect();
 

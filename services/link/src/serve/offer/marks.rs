@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use thalweg_messages::link::{CutStep, Mark, Since};
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_service::cut::{Rounds, ask, partitions};
 
 use super::Draft;
@@ -56,7 +55,7 @@ impl Draft<'_> {
         before.dedup();
         let findings = ask(site, self.image, &rounds.starts.nodes, CutStep::Checksums { before }).await;
         let found = findings.rest.checksums.iter().map(|(group, offset, checksum)| ((*group, *offset), *checksum));
-        let checksums: BTreeMap<(u64, i64), u32> = found.lean_collect();
+        let checksums: BTreeMap<(u64, i64), u32> = found.collect();
         let checksum_at = |group: &u64, mark: &Mark| checksums.get(&(*group, mark.offset)).copied();
 
         for (group, mark) in &mut self.offer.marks {

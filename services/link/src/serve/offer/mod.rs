@@ -11,7 +11,6 @@ use thalweg_messages::link::{
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use thalweg_model::metadata::{ClusterImage, Link, is_mirrorable};
 use thalweg_model::selection::Selection;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::Term;
 use thalweg_service::cut::{Cover, Covers, NODE_ANSWER_TIME_MAX, Rounds, partitions};
 use thalweg_service::tasks::unless;
@@ -77,7 +76,7 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
     draft.distrust_unheld();
     draft.drop_silent_marks();
 
-    let active: BTreeSet<String> = rounds.offsets.rest.active_groups.drain(..).lean_collect();
+    let active: BTreeSet<String> = rounds.offsets.rest.active_groups.drain(..).collect();
     for link in image.links.values() {
         draft.add_link(site, link, since, &active).await;
     }
@@ -87,8 +86,8 @@ pub(crate) async fn offer(site: &impl Site, request: &OfferRequest) -> Result<Of
 
 impl Draft<'_> {
     fn add_topics(&mut self, rounds: &Rounds, names: &[String]) {
-        let unmarked: BTreeSet<u64> = rounds.held.rest.unmarked.iter().copied().lean_collect();
-        let mirrored: BTreeSet<u64> = rounds.ends.rest.mirrored.iter().copied().lean_collect();
+        let unmarked: BTreeSet<u64> = rounds.held.rest.unmarked.iter().copied().collect();
+        let mirrored: BTreeSet<u64> = rounds.ends.rest.mirrored.iter().copied().collect();
 
         for topic in names.iter().filter_map(|name| self.image.topic(name)) {
             let is_copy = topic.mirror.is_some() || !topic.succession.generation.is_first() || topic.origin.is_some();

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use thalweg_messages::link::{Cut, LinkMark, MetadataVersion, Offer, Since, Stage, Tie, TieLog};
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use crate::ties::Components;
 
@@ -112,9 +111,9 @@ impl<'a> Relay<'a> {
         let period = greatest_common_divisor(log.coordinators, offer.coordinators).max(1).cast_signed();
         let may_share_groups = |local: &i32| tie.coordinators.iter().any(|index| index % period == local % period);
         Tie {
-            topics: mirrors.map(|(topic, _)| topic.name.to_string()).lean_collect(),
+            topics: mirrors.map(|(topic, _)| topic.name.to_string()).collect(),
             groups: tie.groups.clone(),
-            coordinators: (0..offer.coordinators.cast_signed()).filter(may_share_groups).lean_collect(),
+            coordinators: (0..offer.coordinators.cast_signed()).filter(may_share_groups).collect(),
         }
     }
 
@@ -140,8 +139,8 @@ pub(super) fn add_lost_links(offer: &mut Offer, image: &ClusterImage, since: &Si
 
 fn tie_with_all_groups(topics: Vec<&Topic>, offer: &Offer) -> Tie {
     Tie {
-        topics: topics.into_iter().map(|topic| topic.name.to_string()).lean_collect(),
-        coordinators: (0..offer.coordinators.cast_signed()).lean_collect(),
+        topics: topics.into_iter().map(|topic| topic.name.to_string()).collect(),
+        coordinators: (0..offer.coordinators.cast_signed()).collect(),
         ..Tie::default()
     }
 }

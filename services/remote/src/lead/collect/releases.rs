@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use thalweg_model::metadata::{ClusterImage, Generation};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
 use thalweg_raft_types::Incarnation;
 use thalweg_raft_types::remote::{Extent, ObjectId, PageRef, SegmentList};
@@ -199,7 +198,7 @@ impl<'a> Judge<'a> {
     /// `damaged` has the partitions with an unreadable page, in their own lists or in a cut.
     pub(super) fn new(census: &'a Census, damaged: &BTreeSet<PartitionId>) -> Self {
         let unheard = census.partitions.iter().filter(|(_, counted)| counted.knowledge == Knowledge::Unknown);
-        let unknown: BTreeSet<_> = unheard.map(|(partition, _)| partition).chain(damaged).copied().lean_collect();
+        let unknown: BTreeSet<_> = unheard.map(|(partition, _)| partition).chain(damaged).copied().collect();
         let may_borrow = |partition| census.partitions.get(partition).is_none_or(|counted| counted.borrows);
         let has_unknown_borrower = unknown.iter().any(may_borrow);
         Self { census, unknown, has_unknown_borrower }

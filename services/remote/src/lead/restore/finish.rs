@@ -3,7 +3,6 @@
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use thalweg_messages::remote::Report;
 use thalweg_model::metadata::{ClusterImage, Command, ImageRecord, Origin, RemoteCommand};
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_service::cluster::{self, Cluster as _, Placing, TopicOffsets};
 
 use crate::bucket::{File, Kind};
@@ -56,7 +55,7 @@ impl<S: Site> Lead<S> {
             // The registry creates its topic whenever it is missing, so both commands go together.
             commands.push(Command::DeleteTopic { id: vacant.id });
         }
-        missing.lean_sort_by_key(|topic| topic.name != SCHEMAS_TOPIC);
+        missing.sort_by_key(|topic| topic.name != SCHEMAS_TOPIC);
 
         let mut faults = Vec::new();
         let replaces = !commands.is_empty();

@@ -9,7 +9,6 @@ use thalweg_model::config::alter::{self, BrokerTarget};
 use thalweg_model::config::{BrokerLayers, Config, Overrides, TopicConfig};
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange};
 use thalweg_model::security::secrets::{SecretKeys, key_of};
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_protocol::records::{BatchHeader, Marker, control, stamp};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, TimestampMs};
 use thalweg_storage::log::AbortedTransaction;
@@ -70,14 +69,14 @@ fn adapt_topic(topic: &mut SavedTopic, node_count: usize, layers: &BrokerLayers)
 
 /// Keeps the groups' offsets within the restored partitions.
 fn fit_groups(point: &mut Point) {
-    let by_name: BTreeMap<_, _> = point.topics.iter().map(|topic| (&topic.name, topic)).lean_collect();
+    let by_name: BTreeMap<_, _> = point.topics.iter().map(|topic| (&topic.name, topic)).collect();
     point.groups.retain(|_, topics| {
         topics.retain(|name, offsets| by_name.get(name).is_some_and(|topic| fit_offsets(offsets, topic)));
         !topics.is_empty()
     });
 
     let Some(surroundings) = &mut point.surroundings else { return };
-    let by_id: BTreeMap<_, _> = point.topics.iter().filter_map(|topic| Some((topic.id?, topic))).lean_collect();
+    let by_id: BTreeMap<_, _> = point.topics.iter().filter_map(|topic| Some((topic.id?, topic))).collect();
     surroundings.share_groups.retain(|_, topics| {
         topics.retain(|id, offsets| by_id.get(id).is_some_and(|topic| fit_offsets(offsets, topic)));
         !topics.is_empty()
@@ -148,7 +147,7 @@ fn keep_valid(
 /// Appends an abort marker for each open transaction, as a part of `writer`'s object.
 pub(super) fn abort_open(saved: &mut SavedPartition, index: usize, writer: &mut ObjectWriter, now: TimestampMs) {
     let mut open = std::mem::take(&mut saved.open);
-    open.lean_sort_by_key(|(_, first)| *first);
+    open.sort_by_key(|(_, first)| *first);
     let (base, epoch) = (KafkaOffset(saved.end), LeaderEpoch(saved.epochs.last().map_or(0, |(epoch, _)| *epoch)));
     let (end, mut aborted) = (base.plus(open.len() as i64), Vec::new());
     for (at, (producer, first)) in open.iter().enumerate() {

@@ -2,7 +2,6 @@
 
 use thalweg_messages::remote::Source;
 use thalweg_model::internal_topics::is_internal;
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::uuid_text;
 use thalweg_replica::orders::remote::OWN_TOPIC_PREFIX;
 use thalweg_text::time::format_ms;
@@ -90,8 +89,7 @@ impl Wanted {
         point.topics.retain(|topic| topic.name == *saved_name && (wanted_id.is_none() || topic.id == wanted_id));
         point.topics.first_mut()?.name.clone_from(restored_name);
         for topics in point.groups.values_mut() {
-            *topics =
-                topics.remove(saved_name).map(|offsets| (restored_name.clone(), offsets)).into_iter().lean_collect();
+            *topics = topics.remove(saved_name).map(|offsets| (restored_name.clone(), offsets)).into_iter().collect();
         }
         point.records.clear();
         point.features.clear();

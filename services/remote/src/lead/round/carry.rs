@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_messages::link::{GroupOffset, GroupOffsets, TiedSets};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange, Topic};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::GroupId;
 use thalweg_replica::orders::remote::may_be_uploaded;
 use thalweg_replica::replication::cut::coordinator_of;
@@ -264,7 +263,7 @@ impl<'a> Carry<'a> {
 
     fn ties(&self, recent: &RecentTies) -> Ties {
         let mut ties = self.draft.ties.clone();
-        ties.troubled = self.draft.troubles.keys().map(|group| group.0).lean_collect();
+        ties.troubled = self.draft.troubles.keys().map(|group| group.0).collect();
 
         let is_carried = |set: &&Vec<u64>| set.iter().any(|group| self.stale.contains_key(&GroupId(*group)));
         ties.sets.extend(self.known.sets().filter(is_carried).cloned());

@@ -2,7 +2,6 @@
 
 use thalweg_messages::link::CutStep;
 use thalweg_model::internal_topics::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use thalweg_protocol::lean::{LeanCollect as _, LeanSort as _};
 use thalweg_raft_types::{GroupId, Term};
 use thalweg_service::cluster::Cluster;
 use thalweg_service::cut::{Rounds, ask, partitions};
@@ -18,7 +17,7 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
     let covered =
         image.topics.values().filter_map(|topic| Some((topic.name.to_string(), Coverage::of(topic, &settings)?)));
     let mut draft =
-        Draft { image: image.clone(), taken_ms: cluster.date_ms(), topics: covered.lean_collect(), ..Draft::default() };
+        Draft { image: image.clone(), taken_ms: cluster.date_ms(), topics: covered.collect(), ..Draft::default() };
 
     let topics = topics_with(&draft, None);
     let starts = Rounds::read_starts(cluster, &image, &topics).await;
@@ -39,7 +38,7 @@ pub(super) async fn read(cluster: &impl Cluster) -> Result<Draft> {
 /// The sorted names of the cut's topics, and of an internal one.
 fn topics_with(draft: &Draft, internal: Option<&str>) -> Vec<String> {
     let mut names: Vec<String> = draft.topics.keys().cloned().chain(internal.map(str::to_owned)).collect();
-    names.lean_sort();
+    names.sort();
     names
 }
 
@@ -66,7 +65,7 @@ fn judge_groups(rounds: &mut Rounds, draft: &mut Draft) {
     }
 
     draft.groups = rounds.offsets.take_offsets(&image);
-    draft.active_groups = rounds.offsets.rest.active_groups.drain(..).lean_collect();
+    draft.active_groups = rounds.offsets.rest.active_groups.drain(..).collect();
 }
 
 fn judge_transactions(rounds: Rounds, draft: &mut Draft) {
@@ -116,6 +115,6 @@ pub(super) async fn read_ties(cluster: &impl Cluster, draft: &Draft, previous: O
     RecentTies {
         unread: unread.map(|info| info.group).collect(),
         sets: findings.rest.ties,
-        without_transactions: findings.rest.without_transactions.into_iter().map(GroupId).lean_collect(),
+        without_transactions: findings.rest.without_transactions.into_iter().map(GroupId).collect(),
     }
 }

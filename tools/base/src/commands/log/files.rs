@@ -4,7 +4,6 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_storage::dirs::other_owner;
 use thalweg_storage::io::HostLinks;
 
@@ -103,7 +102,7 @@ fn collect(path: &Path, depth: usize, given: &[PathBuf], found: &mut Vec<DataFil
         return Ok(());
     }
     let mut entries: Vec<PathBuf> = fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>()?;
-    entries.lean_sort();
+    entries.sort();
     for entry in entries {
         if entry.ends_with("wal") && entry.is_symlink() && !follows_link(&entry, given)? {
             continue;

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::batch::check;
 use super::files::{self, DataFile, Kind, unreadable};
@@ -164,7 +163,7 @@ fn verify_write_ahead(files: &[DataFile], report: &mut Report) -> Result<(), Fai
         .iter()
         .filter(|file| file.kind == Kind::WriteAhead)
         .map(|file| file.path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))
-        .lean_collect();
+        .collect();
     for dir in logs {
         let found = wal::verify(dir)?;
         report.wal_records += found.records;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use thalweg_admin::access::quotas::{self, Entity};
 use thalweg_client::To;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{Action, Plan, Result, Site};
 use crate::cluster::wait;
@@ -15,7 +14,7 @@ type Existing = BTreeMap<Entity, BTreeMap<String, f64>>;
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let Some(wanted) = &plan.file.quotas else { return Ok(()) };
     let listed = wait(quotas::list(site.cluster.brokers(), To::Any))?;
-    let existing: Existing = listed.into_iter().map(|quota| (quota.entity, quota.limits)).lean_collect();
+    let existing: Existing = listed.into_iter().map(|quota| (quota.entity, quota.limits)).collect();
 
     for (entity, limits) in wanted {
         let mut differences = Vec::new();

@@ -2,7 +2,6 @@
 
 use thalweg_admin::access::roles::{self, Roles};
 use thalweg_admin::access::rules::{Change, Permission, Rule, Rules};
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::{Action, Difference, Plan, Pruning, Result, Site};
 use crate::cluster::wait;
@@ -84,7 +83,7 @@ fn is_kept(plan: &Plan<'_>, principal: &str) -> bool {
 /// A role's records precede their copies, and denials precede grants. An interrupted run thus opens nothing.
 fn in_order_of_creation<'a>(rules: impl Iterator<Item = &'a Rule>) -> Vec<Rule> {
     let mut rules: Vec<_> = rules.cloned().collect();
-    rules.lean_sort_by_key(|rule| (!roles::is_record(rule), rule.permission));
+    rules.sort_by_key(|rule| (!roles::is_record(rule), rule.permission));
     rules
 }
 

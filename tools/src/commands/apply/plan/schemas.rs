@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_schema::Rigor;
 
 use super::{Action, Plan, Result, Site};
@@ -29,11 +28,11 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     site.require_own_registry()?;
     let registry = &site.registry;
     let listed = registry.schemas(EVERYTHING, "deleted=false")?;
-    let existing: Versions = listed.into_iter().map(|version| (version.key(), version)).lean_collect();
+    let existing: Versions = listed.into_iter().map(|version| (version.key(), version)).collect();
     let changed_levels = plan_levels(plan, registry, wanted)?;
 
     let is_extra = |(subject, _): &&Key| !wanted.contains_key(subject);
-    let mut extra: BTreeSet<Key> = existing.keys().filter(is_extra).cloned().lean_collect();
+    let mut extra: BTreeSet<Key> = existing.keys().filter(is_extra).cloned().collect();
     let mut missing = Vec::new();
     for (name, subject) in wanted {
         let (last_found, lacking) = compare(registry, name, subject, &existing)?;
@@ -212,7 +211,7 @@ fn imports(version: &Version, all: &Versions) -> Imports {
 fn plan_deletions(plan: &mut Plan<'_>, mut extra: BTreeSet<Key>, mut all: Versions) {
     let mut in_order = Vec::new();
     loop {
-        let needed: BTreeSet<Key> = all.values().flat_map(Version::needs).lean_collect();
+        let needed: BTreeSet<Key> = all.values().flat_map(Version::needs).collect();
         let free: Vec<_> = extra.difference(&needed).cloned().collect();
         if free.is_empty() {
             break;

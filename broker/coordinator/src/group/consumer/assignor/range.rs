@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use thalweg_protocol::lean::LeanSort as _;
 use uuid::Uuid;
 
 use super::super::member::Partitions;
@@ -38,7 +37,7 @@ pub(super) fn assign(spec: &Spec) -> Vec<Partitions> {
         cut.extra = partitions % cut.subscribers;
     }
     let mut order: Vec<(usize, &Subscriber)> = spec.members.iter().enumerate().collect();
-    order.lean_sort_by_key(|(_, member)| (member.instance_id.is_none(), member.instance_id.clone(), member.id.clone()));
+    order.sort_by_key(|(_, member)| (member.instance_id.is_none(), member.instance_id.clone(), member.id.clone()));
     let mut result: Vec<(usize, Partitions)> = order
         .into_iter()
         .map(|(index, member)| {
@@ -52,6 +51,6 @@ pub(super) fn assign(spec: &Spec) -> Vec<Partitions> {
             (index, assigned)
         })
         .collect();
-    result.lean_sort_by_key(|(index, _)| *index);
+    result.sort_by_key(|(index, _)| *index);
     result.into_iter().map(|(_, assigned)| assigned).collect()
 }

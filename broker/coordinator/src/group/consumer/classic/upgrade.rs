@@ -3,7 +3,6 @@
 
 use std::rc::Rc;
 
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_protocol::{StrBytes, TimestampMs};
 
 use super::embedded::{Subscription, decode_assignment};
@@ -73,7 +72,7 @@ fn convert(group: &Group, member: &Joined, terms: &Terms) -> Option<Converted> {
     let partitions = decode_assignment(&member.assignment, &terms.cluster)?;
     let since = |index: &i32| (*index, group.generation);
     let assigned: Owned =
-        partitions.iter().map(|(topic, partitions)| (*topic, partitions.iter().map(since).collect())).lean_collect();
+        partitions.iter().map(|(topic, partitions)| (*topic, partitions.iter().map(since).collect())).collect();
     let classic = ClassicMember { session_timeout_ms: member.session_timeout_ms, protocols: member.protocols.clone() };
     let metadata = MemberMetadata {
         instance_id: member.instance_id.clone(),

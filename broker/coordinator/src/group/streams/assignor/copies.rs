@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{MemberSpec, TaskId, Work, ids};
 
@@ -27,7 +26,7 @@ pub(super) fn owners(members: &BTreeMap<StrBytes, MemberSpec>, work: &Work) -> B
         copies.sort_by_key(|copy| (!copy.is_standby, Reverse(copy.offset)));
         (task, copies.into_iter().map(|copy| copy.member).collect())
     };
-    owners.into_iter().map(ranked).lean_collect()
+    owners.into_iter().map(ranked).collect()
 }
 
 fn copies(member: &MemberSpec, work: &Work) -> impl Iterator<Item = (TaskId, bool, i64)> {

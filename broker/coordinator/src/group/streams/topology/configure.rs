@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::partitions::{Counts, Deciding};
 use super::{InternalTopic, Topology};
@@ -119,7 +118,7 @@ fn try_configure(topology: &Topology, partitions_of: &dyn Fn(&str) -> Option<i32
 fn check_sources(topology: &Topology, partitions_of: &dyn Fn(&str) -> Option<i32>) -> Result<(), Failed> {
     let sources = topology.subtopologies.iter().flat_map(|subtopology| &subtopology.source_topics);
     let missing: BTreeSet<&str> =
-        sources.map(|name| name.as_str()).filter(|name| partitions_of(name).is_none()).lean_collect();
+        sources.map(|name| name.as_str()).filter(|name| partitions_of(name).is_none()).collect();
     if missing.is_empty() {
         return Ok(());
     }

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanSort as _;
 use thalweg_protocol::messages::{TopicName, streams_group_heartbeat_request as wire};
 
 use crate::group::ErrorCode;
@@ -87,7 +86,7 @@ impl Topology {
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let sorted = |topology: &'_ Self| {
             let mut parts: Vec<Subtopology> = topology.subtopologies.clone();
-            parts.lean_sort_by(|a, b| a.id.cmp(&b.id));
+            parts.sort_by(|a, b| a.id.cmp(&b.id));
             parts
         };
         self.epoch == other.epoch && (self.subtopologies == other.subtopologies || sorted(self) == sorted(other))

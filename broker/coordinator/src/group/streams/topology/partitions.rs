@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_protocol::StrBytes;
-use thalweg_protocol::lean::LeanSort as _;
 
 use super::configure::Failed;
 use super::{CopartitionGroup, Subtopology, Topology};
@@ -25,7 +24,7 @@ pub(crate) struct Deciding<'a> {
 impl<'a> Deciding<'a> {
     pub(crate) fn new(topology: &'a Topology, partitions_of: &'a dyn Fn(&str) -> Option<i32>) -> Self {
         let mut subtopologies: Vec<&Subtopology> = topology.subtopologies.iter().collect();
-        subtopologies.lean_sort_by(|a, b| a.id.cmp(&b.id));
+        subtopologies.sort_by(|a, b| a.id.cmp(&b.id));
         Self { subtopologies, partitions_of, decided: Counts::new() }
     }
 

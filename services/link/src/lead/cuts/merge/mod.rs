@@ -12,7 +12,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use thalweg_messages::link::{Cut, CutHold, CutKind, CutTopic, GroupOffsets, Since, Stage, Stop, Tie};
-use thalweg_protocol::lean::LeanCollect as _;
 use thalweg_raft_types::Limit;
 use thalweg_service::cut::Covers;
 
@@ -144,7 +143,7 @@ impl Cuts {
 
         let known = std::mem::take(&mut self.behind_since);
         let since = |part: &Part| known.get(part).copied().unwrap_or(pending.asked_at);
-        self.behind_since = pending.parts().map(|part| (part.clone(), since(&part))).lean_collect();
+        self.behind_since = pending.parts().map(|part| (part.clone(), since(&part))).collect();
         self.pending.push_back(pending);
     }
 
@@ -207,12 +206,12 @@ impl Cuts {
         };
 
         let unfound = last.offer.topics.keys().filter(|name| is_unfound(name));
-        self.hidden = unfound.filter(|name| self.hidden.contains(*name) || was_missed(name)).cloned().lean_collect();
+        self.hidden = unfound.filter(|name| self.hidden.contains(*name) || was_missed(name)).cloned().collect();
     }
 
     fn judge(&self, view: &View, discovery: &Discovery<'_>, pending: &Pending) -> Judged {
         let covers = self.cut.as_deref().map(|cut| Covers::new(cut, &view.link));
-        let mirrors: BTreeMap<&str, Seen<'_>> = view.mirrors().map(|seen| (seen.source_name, seen)).lean_collect();
+        let mirrors: BTreeMap<&str, Seen<'_>> = view.mirrors().map(|seen| (seen.source_name, seen)).collect();
         let mut judged = Judged::default();
 
         for name in pending.offer.topics.keys().filter(|name| !mirrors.contains_key(name.as_str())) {
@@ -409,13 +408,13 @@ impl Cuts {
 fn hold_all(judged: &Judged) -> Held {
     let Some(first) = judged.culprits.keys().next() else { return Held::new() };
     let ready = judged.ready.keys().map(|part| (part.clone(), first.clone()));
-    ready.chain(judged.culprits.keys().map(|part| (part.clone(), part.clone()))).lean_collect()
+    ready.chain(judged.culprits.keys().map(|part| (part.clone(), part.clone()))).collect()
 }
 
 /// Gives the cut the offer's date and selection. A topic that it lacks afterwards is uncovered, or was created later.
 fn note_uncovered(cut: &mut Cut, before: Option<&Cut>, view: &View, pending: &Pending, judged: &Judged) {
     let covers = before.map(|before| Covers::new(before, &view.link));
-    let mirrored: BTreeSet<&str> = view.mirrors().map(|seen| seen.source_name).lean_collect();
+    let mirrored: BTreeSet<&str> = view.mirrors().map(|seen| seen.source_name).collect();
     let is_awaited = |name: &String| pending.offer.topics.contains_key(name) && !judged.left_out.contains(name);
     cut.topics
         .retain(|name, topic| mirrored.contains(name.as_str()) || is_awaited(name) && topic.partitions.is_empty());

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use thalweg_messages::link::{Cut, Offer, Stage, Tie, TieLog};
-use thalweg_protocol::lean::LeanCollect as _;
 
 use super::{Cuts, Held, Judged, Pending, Trouble};
 use crate::status::View;
@@ -89,7 +88,7 @@ impl Cuts {
         // A mirror that has left the link may follow again, or pass its last commits on in a chain.
         let left =
             view.mirrors().filter(|seen| matches!(seen.mirror.stage, Stage::Sealed | Stage::Cutting | Stage::Promoted));
-        let left: BTreeSet<Part> = left.map(|seen| Part::Topic(seen.source_name.to_owned())).lean_collect();
+        let left: BTreeSet<Part> = left.map(|seen| Part::Topic(seen.source_name.to_owned())).collect();
 
         let components = Components::of(&known, pending.offer.coordinators);
         let mut ties = components.ties_with(&|part| is_held(part) || left.contains(part));
