@@ -57,8 +57,8 @@ pub async fn enforce_retention(log: &LogRef, now: Moment) -> Result<Option<Kafka
     }
     let expired = log.count_deletable(|segment| segment.content.next_offset <= log.expired_end);
     let below_start = log.count_deletable(|segment| log.is_below_start(segment));
-    let decides_alone = !log.shared.replicates_log_starts.get() || log.shared.is_disk_full();
-    let count = if decides_alone { expired.max(below_start) } else { below_start };
+    // The log start moves through a Raft entry. A full drive may have no room for one, and so decides alone.
+    let count = if log.shared.is_disk_full() { expired.max(below_start) } else { below_start };
     if count == 0 {
         return Ok(None);
     }

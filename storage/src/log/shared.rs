@@ -105,8 +105,6 @@ pub(crate) struct CoreShared {
     /// Logs with committed, unflushed entries, the longest waiting first. May include logs that were flushed meanwhile.
     pub(crate) unflushed: RefCell<VecDeque<GroupId>>,
     retention_wanted: RefCell<BTreeSet<GroupId>>,
-    /// Log starts move through Raft entries, so retention only reports what has expired.
-    pub(crate) replicates_log_starts: Cell<bool>,
     pub(crate) flushes: Flushes,
     pub(crate) eviction_wanted: Signal,
     /// The logs whose start has moved since the broker last asked.
@@ -175,7 +173,6 @@ impl CoreShared {
             flush_wanted: RefCell::default(),
             unflushed: RefCell::default(),
             retention_wanted: RefCell::default(),
-            replicates_log_starts: Cell::new(false),
             flushes: Flushes::default(),
             eviction_wanted: Signal::default(),
             moved_starts: RefCell::default(),

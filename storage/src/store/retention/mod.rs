@@ -42,11 +42,6 @@ impl Store {
         self.check_retention_among(self.logs(), self.inner.shared.moment_at(date)).await
     }
 
-    /// Lets the log start move only through Raft entries. All nodes must know that kind of entry.
-    pub fn replicate_log_starts(&self) {
-        self.inner.shared.replicates_log_starts.set(true);
-    }
-
     /// Waits until the start of any log moves, and returns those logs. For one caller at a time.
     pub async fn moved_starts(&self) -> impl Iterator<Item = GroupId> + use<> {
         self.inner.shared.moved_starts().await.into_iter()

@@ -115,7 +115,7 @@ fn retention_during_a_pass_causes_no_error() {
         if let Some(start) = start {
             store.persist_log_start(GroupId(1), start).unwrap();
         }
-        running.run(store.check_retention(history.now)).unwrap();
+        running.run(retain_as_leader(&store, history.now)).unwrap();
         pass.finish(&mut running);
         assert!(!running.run(read_all(&log)).is_empty(), "after {turns} turns");
     }

@@ -231,7 +231,7 @@ fn producer_snapshots_are_deleted_with_their_segments() {
     let before = bases(&log);
     running.store.persist_log_start(GroupId(1), KafkaOffset(before[2])).unwrap().unwrap();
     let store = running.store.clone();
-    running.run(store.check_retention(NOW)).unwrap();
+    running.run(retain_as_leader(&store, NOW)).unwrap();
     assert_eq!(bases(&log), before[2..]);
     assert_eq!(snapshots(&sim), before[2..], "the snapshots of live segments stay");
     let deleted = format!("{:020}.snapshot.deleted", before[1]);

@@ -116,7 +116,7 @@ fn membership_survives_retention() {
 fn apply_retention(running: &mut Running, log: &LogRef) {
     log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
     let (store, first) = (running.store.clone(), log.borrow().first_index());
-    running.run(store.check_retention(NOW)).unwrap();
+    running.run(retain_as_leader(&store, NOW)).unwrap();
     running.run(store.checkpoint()).unwrap();
     assert!(log.borrow().first_index() > first);
 }

@@ -154,7 +154,7 @@ fn parking_during_retention_keeps_the_referenced_segments() {
         let (retention, store) = (core.store.clone(), core.store.clone());
         assert!(store.direct_bytes() > 0);
         log.borrow_mut().set_config(LogConfig { retention_bytes: 1, ..log_config() });
-        core.begin(turns, async move { retention.check_retention_of(&log, NOW).await.unwrap() });
+        core.begin(turns, async move { retain_as_leader(&retention, NOW).await.unwrap() });
         core.run(store.park(GROUP)).unwrap();
         let log = store.resume(GROUP).unwrap().log;
         let entry = batch(&log, 1, 1, 9000);

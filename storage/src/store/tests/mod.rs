@@ -84,6 +84,23 @@ pub(super) struct Running {
     pool: LocalPool,
 }
 
+/// Applies retention as a sole replica does, which commits at once the log starts that it proposes.
+pub(super) async fn retain_as_leader(store: &Store, date: TimestampMs) -> Result<(), StorageError> {
+    store.check_retention(date).await?;
+    commit_log_starts(store);
+    store.check_retention(date).await
+}
+
+pub(super) fn commit_log_starts(store: &Store) {
+    for log in store.logs() {
+        let group = log.borrow().group();
+        let expired_end = log.borrow().expired_end;
+        if expired_end > log.borrow().log_start_offset() {
+            store.persist_log_start(group, expired_end).unwrap();
+        }
+    }
+}
+
 impl Running {
     pub(super) fn open(sim: &SimDisk) -> Self {
         Self::try_open(sim, config()).unwrap()

@@ -76,7 +76,7 @@ fn the_segment_of_the_checkpoint_may_be_deleted() {
         running.run(store.checkpoint()).unwrap();
         append_committed(running, log, 50, 9000);
         store.persist_log_start(GROUP, KafkaOffset(30)).unwrap();
-        running.run(store.check_retention(NOW)).unwrap();
+        running.run(retain_as_leader(&store, NOW)).unwrap();
     });
     assert!(sim.content(Path::new("/data/t-1/00000000000000000000.log")).is_none());
     assert_starts_within_budget(&sim, &records);

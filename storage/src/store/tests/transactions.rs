@@ -219,7 +219,7 @@ impl Harness {
         }
         self.running.settle();
         let (store, log) = (self.running.store.clone(), LogRef::clone(&self.log));
-        self.running.run(store.check_retention_of(&log, NOW)).unwrap();
+        self.running.run(retain_as_leader(&store, NOW)).unwrap();
         self.model.log_start = self.log.borrow().log_start_offset().0;
     }
 

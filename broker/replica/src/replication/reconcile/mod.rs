@@ -68,7 +68,6 @@ pub(super) fn is_reclaiming(host: &impl ReplicaHost, group: GroupId) -> bool {
 
 pub async fn plan(host: &impl ReplicaHost, image: Arc<ClusterImage>) -> Plan {
     // Images are published only from cluster level 6 on.
-    host.store().replicate_log_starts();
     host.store().allow_current_formats();
     screening::screen(host, &image);
     Reconciler::plan(&host.replicas().reconciler, image, host).await

@@ -84,7 +84,7 @@ impl Model {
                 let start = log.borrow().high_watermark();
                 store.persist_log_start(GROUP, start).unwrap();
             }
-            53..56 => running.begin(0, async move { store.check_retention(NOW).await.unwrap() }),
+            53..56 => running.begin(0, async move { retain_as_leader(&store, NOW).await.unwrap() }),
             56 => running.begin(0, async move { store.checkpoint().await.unwrap() }),
             57 => {
                 let dir = if self.random.one_in(2) { "/data" } else { "/more" };

@@ -34,7 +34,6 @@ fn pass_an_hour(sim: &SimDisk, running: &mut Running, ahead_ms: i64) {
 #[test]
 fn a_cutoff_does_not_outlast_the_clock_that_gave_it() {
     let (sim, mut running, log) = begin();
-    running.store.replicate_log_starts();
 
     pass_an_hour(&sim, &mut running, MONTH_MS);
     assert_eq!(log.borrow().unreplicated_log_start(), Some(KafkaOffset(400)));
@@ -120,10 +119,12 @@ fn records_without_timestamps_expire_by_their_last_write() {
     for hour in 1..=4 {
         append_undated(&mut running, &log);
         pass_an_hour(&sim, &mut running, hour * HOUR_MS);
+        commit_log_starts(&running.store);
         assert_eq!(log.borrow().log_start_offset(), KafkaOffset::ZERO);
     }
 
     (5..=6).for_each(|hour| pass_an_hour(&sim, &mut running, hour * HOUR_MS));
+    commit_log_starts(&running.store);
     assert_eq!(log.borrow().log_start_offset(), KafkaOffset(4));
 }
 
@@ -149,7 +150,6 @@ fn begin_undated() -> (SimDisk, Running, LogRef) {
 #[test]
 fn parts_of_a_segment_without_timestamps_expire_together() {
     let (sim, mut running, log) = begin_undated();
-    running.store.replicate_log_starts();
     log.borrow_mut().set_config(LogConfig { retention_ms: 3 * HOUR_MS / 2, ..log_config() });
 
     // The state after a repair has split one segment in two.

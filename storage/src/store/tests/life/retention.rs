@@ -10,7 +10,7 @@ fn retention_by_size_deletes_whole_old_segments() {
     let end = log.borrow().high_watermark();
     log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
     let store = running.store.clone();
-    running.run(store.check_retention(NOW)).unwrap();
+    running.run(retain_as_leader(&store, NOW)).unwrap();
     let start = log.borrow().log_start_offset();
     assert!(start > KafkaOffset::ZERO && start < end);
     assert!(log.borrow().size_bytes() >= 60 << 10, "never less than the limit is kept");
@@ -43,7 +43,7 @@ fn recovery_accepts_segments_that_retention_deleted_after_the_checkpoint() {
     assert_eq!(log.borrow().segments.len(), 1);
     fill(&mut running, 1, 200, 500);
     log.borrow_mut().set_config(LogConfig { retention_bytes: 60 << 10, ..log_config() });
-    running.run(store.check_retention(NOW)).unwrap();
+    running.run(retain_as_leader(&store, NOW)).unwrap();
     let start = log.borrow().log_start_offset();
     assert!(start > KafkaOffset(40), "retention deletes past the checkpoint's end");
     let kept = running.run(read_all(&log));
@@ -69,7 +69,7 @@ fn a_recovered_log_starts_at_its_first_remaining_segment() {
     store.persist_log_start(GroupId(1), KafkaOffset(250)).unwrap().unwrap();
     running.settle();
     running.run(store.checkpoint()).unwrap();
-    running.run(store.check_retention(NOW)).unwrap();
+    running.run(retain_as_leader(&store, NOW)).unwrap();
     let first = log.borrow().first_index();
     assert!(first > RaftIndex(1), "nothing was deleted");
     drop((running, store, log));
@@ -90,10 +90,10 @@ fn retention_by_time_deletes_the_active_segment_only_if_it_is_committed() {
     log.borrow_mut().set_config(LogConfig { retention_ms: 1000, ..log_config() });
     let store = running.store.clone();
     let later = TimestampMs(NOW.0 + 1_000_000);
-    running.run(store.check_retention(later)).unwrap();
+    running.run(retain_as_leader(&store, later)).unwrap();
     assert_eq!(log.borrow().log_start_offset(), KafkaOffset::ZERO, "an uncommitted entry follows");
     log.borrow_mut().commit(RaftIndex(21));
-    running.run(store.check_retention(later)).unwrap();
+    running.run(retain_as_leader(&store, later)).unwrap();
     assert_eq!(log.borrow().log_start_offset(), KafkaOffset(41));
     assert_eq!(log.borrow().next_offset(), KafkaOffset(41), "offsets continue");
     let log = fill(&mut running, 1, 1, 10);
@@ -112,7 +112,7 @@ fn delete_records_survives_a_crash() {
     assert_eq!(running.store.persist_log_start(GroupId(1), KafkaOffset(20)), Ok(None));
     running.settle();
     let store = running.store.clone();
-    running.run(store.check_retention(NOW)).unwrap();
+    running.run(retain_as_leader(&store, NOW)).unwrap();
     assert!(log.borrow().segments.front().unwrap().content.next_offset > KafkaOffset(150));
     drop((running, log, store));
     sim.power_cut();
@@ -142,7 +142,7 @@ fn a_log_reopens_after_all_its_records_were_deleted() {
         let mut again = Running::open(&sim);
         let log = fill(&mut again, 1, 60, 500);
         let store = again.store.clone();
-        again.run(store.check_retention(NOW)).unwrap();
+        again.run(retain_as_leader(&store, NOW)).unwrap();
         again.run(store.checkpoint()).unwrap();
         assert_eq!(log.borrow().log_start_offset(), end);
         let kept = again.run(read_all(&log));
@@ -197,7 +197,7 @@ fn log_start_entries_are_limited_and_their_records_stay() {
         let last = log.borrow().last_index();
         log.borrow_mut().commit(last);
         running.settle();
-        running.run(store.check_retention(NOW)).unwrap();
+        running.run(retain_as_leader(&store, NOW)).unwrap();
         log.borrow().first_index()
     };
     assert_eq!(append_log_starts(1025), RaftIndex(1), "each segment allows one more");
