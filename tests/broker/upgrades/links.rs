@@ -88,6 +88,15 @@ fn a_source_of_an_older_release_is_refused() {
     }
 }
 
+/// Waits until the link's status has a problem about `subject` that asks for the upgrade.
+fn await_refusal(release: &Release, standby: &Broker, subject: &str) {
+    eventually(|| {
+        let status = release.run_at(standby, "thalweg link status east");
+        let is_refused = status.stdout.lines().any(|line| line.contains(subject) && line.contains(REMEDY));
+        if is_refused { Ok(()) } else { Err(format!("{status:?}")) }
+    });
+}
+
 #[test]
 #[ignore = "long form: .ci/full upgrades"]
 fn a_standby_of_an_older_release_gets_no_cut_and_no_fence() {
@@ -100,14 +109,12 @@ fn a_standby_of_an_older_release_gets_no_cut_and_no_fence() {
         release.ok(&standby, &create_link(&source));
         assert_mirrors(&source, &standby, 10);
 
-        eventually(|| {
-            let status = release.run_at(&standby, "thalweg link status east");
-            if status.stdout.contains(REMEDY) { Ok(()) } else { Err(format!("{status:?}")) }
-        });
+        await_refusal(release, &standby, "the cut");
 
         // That release repeats a refused fence for as long as it is told to wait.
         let refusal = release.refusal(&standby, "thalweg link promote east --wait 3s");
         assert!(refusal.contains(REMEDY), "{refusal}");
+        await_refusal(release, &standby, "cannot fence the source");
         assert_mirrors(&source, &standby, 20);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use thalweg_testkit::{Broker, Cluster, Options, eventually};
+use thalweg_testkit::{Broker, Cluster, Options};
 
 use super::{Release, is_previous, newest_level_line, releases, upgrade, upgrade_all};
 
@@ -42,11 +42,8 @@ fn replica_directories(cluster: &Cluster) -> BTreeSet<PathBuf> {
 }
 
 /// Waits until the balancer knows all loads, and has nothing left to do.
-fn await_balance(cluster: &Cluster) {
-    eventually(|| {
-        let ran = Release::current().run_at(cluster.get(1), "thalweg cluster health && thalweg cluster balance");
-        if ran.code == Some(0) { Ok(()) } else { Err(format!("{ran:?}")) }
-    });
+fn await_balance(commands: &Release, cluster: &Cluster) {
+    commands.await_ok(cluster.get(1), "thalweg cluster health && thalweg cluster balance");
 }
 
 fn balanced_cluster(release: &Release) -> Cluster {
@@ -56,11 +53,12 @@ fn balanced_cluster(release: &Release) -> Cluster {
         release.ok(cluster.get(1), &format!("thalweg topic create placed{number} -p {partitions} -r {factor}"));
     }
     release.ok(cluster.get(1), "seq 100 | sed 's/.*/&:&/' | thalweg produce placed6 -K :");
-    await_balance(&cluster);
+    await_balance(release, &cluster);
     cluster
 }
 
 fn upgrades_in_place(release: &Release) {
+    let current = Release::current();
     let mut cluster = balanced_cluster(release);
     let before = replica_directories(&cluster);
     assert!(before.len() >= TOPICS.iter().map(|(partitions, factor)| partitions * factor).sum());
@@ -73,14 +71,14 @@ fn upgrades_in_place(release: &Release) {
         for id in 1..=cluster.nodes.len() {
             cluster.node(id).stop();
             upgrade(cluster.node(id));
-            await_balance(&cluster);
+            await_balance(&current, &cluster);
         }
     } else {
         cluster.nodes.iter_mut().for_each(Broker::stop);
         upgrade_all(&mut cluster);
     }
     cluster.get(1).await_log(&newest_level_line());
-    await_balance(&cluster);
+    await_balance(&current, &cluster);
 
     let mut moves = Moves::default();
     for (node, start) in cluster.nodes.iter().zip(log_starts) {
