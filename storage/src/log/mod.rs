@@ -122,7 +122,7 @@ pub struct PartitionLog {
     /// The highest log start in the entries that were committed since this log was opened.
     replicated_start: KafkaOffset,
     /// The end of the segments that the last retention check found expired. A leader checks them again.
-    expired_end: KafkaOffset,
+    pub(crate) expired_end: KafkaOffset,
     /// The last entry that was removed or replaced by a snapshot. Raft can still query its term.
     pub(crate) compacted: LogPoint,
     /// The last entry that is in segments (or, if Raft-only, in `offset_map`).
