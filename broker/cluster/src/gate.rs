@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use thalweg_model::metadata::{ClusterLevel, Command, KnownLevels, features};
 use thalweg_protocol::NodeId;
 
-/// A new cluster's leader waits this long for all founders to report their levels.
-const FOUNDERS_TIME_MAX: Duration = Duration::from_secs(5);
+/// Below the gate, a node waits this long after its start to hear of all other nodes.
+const REPORTS_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// A refused node counts as running for this long. It calls every few seconds.
 const OLD_PEER_SILENCE_MIN: Duration = Duration::from_secs(30);
@@ -37,8 +37,8 @@ pub(crate) fn refuse_old_release(me: NodeId, peer: NodeId, known: KnownLevels) -
     }
     Some(format!(
         "node {peer} runs a release before 0.4.0, which forms no cluster with the release of node {me}: stop all \
-         nodes, install the release of node {me} on each, and start them. Until a majority of the controller's voters \
-         has it, a node can return to its previous release"
+         nodes, install the release of node {me} on each, and start them. Until the cluster level has risen, \
+         a node can return to its previous release"
     ))
 }
 
@@ -49,8 +49,8 @@ pub(crate) fn upgrade_advice(level: ClusterLevel) -> Option<String> {
     }
     Some(format!(
         "the metadata is at cluster level {level}, and this release serves from level {} on: waiting for a majority \
-         of the controller's voters to raise it. To upgrade, stop all nodes, install this release on each, and start \
-         them",
+         of the controller's voters to raise it, which they do once no older release runs. To upgrade, stop all \
+         nodes, install this release on each, and start them",
         ClusterLevel::OLDEST_SERVED
     ))
 }
@@ -59,14 +59,18 @@ pub(crate) fn upgrade_advice(level: ClusterLevel) -> Option<String> {
 ///
 /// `reports` has the levels of each node, or `None` for a node that is down. Such a node holds back every level beyond
 /// the gate, because it may return with 0.4.0. It does not hold back the gate: an older release is refused anyway.
+///
+/// A refused node looks like one that is down. It holds back the gate while it runs, because its replicas may still
+/// acknowledge records, and the upgraded nodes would continue those partitions without them.
 pub(crate) fn next_level(
     current: ClusterLevel,
     reports: &[Option<KnownLevels>],
     waited: Duration,
+    old_peer: Option<NodeId>,
 ) -> Option<ClusterLevel> {
     let level = if reports.iter().all(Option::is_some) {
         reports.iter().flatten().map(|known| known.newest).min()?
-    } else if current == ClusterLevel::FIRST && waited < FOUNDERS_TIME_MAX {
+    } else if waited < REPORTS_TIME_MAX || old_peer.is_some() {
         return None;
     } else {
         ClusterLevel::OLDEST_SERVED
@@ -87,22 +91,27 @@ pub(crate) fn commands_to_raise(current: ClusterLevel, level: ClusterLevel) -> V
     commands
 }
 
-/// The last member that called with an old release. It looks dead to this node, but may lead the metadata.
+/// The last member that was heard with an old release. It looks dead to this node, but may lead the metadata or partitions.
 #[derive(Default)]
 pub struct OldPeer(Mutex<Option<(NodeId, Instant)>>);
 
 impl OldPeer {
-    pub(crate) fn note_call(&self, peer: NodeId, known: KnownLevels, now: Instant) {
+    pub(crate) fn note_handshake(&self, peer: NodeId, known: KnownLevels, now: Instant) {
         if !is_open(known.newest) {
             *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((peer, now));
         }
     }
 
+    /// A member that runs an old release now.
+    pub(crate) fn running(&self, now: Instant) -> Option<NodeId> {
+        let (peer, heard_at) = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (now.duration_since(heard_at) < OLD_PEER_SILENCE_MIN).then_some(peer)
+    }
+
     /// Checks that a recovery of metadata at `level` would not split a cluster that runs an old release.
     pub(crate) fn check_recovery(&self, level: ClusterLevel, now: Instant) -> Result<(), String> {
-        let last = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match last {
-            Some((peer, at)) if !is_open(level) && now.duration_since(at) < OLD_PEER_SILENCE_MIN => Err(format!(
+        match self.running(now) {
+            Some(peer) if !is_open(level) => Err(format!(
                 "node {peer} is not lost, but runs a release before 0.4.0: stop all nodes, install this release on \
                  each, and start them"
             )),
@@ -125,18 +134,29 @@ mod tests {
     }
 
     fn next(current: u16, reports: &[Option<KnownLevels>], waited: Duration) -> Option<u16> {
-        next_level(ClusterLevel(current), reports, waited).map(|level| level.0)
+        next_level(ClusterLevel(current), reports, waited, None).map(|level| level.0)
     }
 
     #[test]
     fn an_old_cluster_passes_the_gate_without_its_absent_nodes() {
         let ours = Some(up_to(7));
         for level in 2..=5 {
-            assert_eq!(next(level, &[ours, ours, DOWN], AT_ONCE), Some(6));
+            assert_eq!(next(level, &[ours, ours, DOWN], AT_ONCE), None, "it may run an old release");
+            assert_eq!(next(level, &[ours, ours, DOWN], REPORTS_TIME_MAX), Some(6));
             assert_eq!(next(level, &[ours, Some(up_to(6)), ours], AT_ONCE), Some(6));
             assert_eq!(next(level, &[ours, ours, ours], AT_ONCE), Some(7));
             assert_eq!(next(level, &[ours], AT_ONCE), Some(7));
         }
+    }
+
+    #[test]
+    fn a_running_node_of_an_old_release_holds_back_the_gate() {
+        let ours = Some(up_to(7));
+        let after_a_refusal = |reports: &[_]| next_level(ClusterLevel(5), reports, Duration::MAX, Some(NodeId(3)));
+
+        assert_eq!(after_a_refusal(&[ours, DOWN, DOWN]), None);
+        assert_eq!(after_a_refusal(&[ours, ours, DOWN]), None);
+        assert_eq!(after_a_refusal(&[ours, ours, ours]), Some(ClusterLevel(7)), "it was upgraded meanwhile");
     }
 
     #[test]
@@ -155,7 +175,7 @@ mod tests {
         assert_eq!(next(1, &[ours, ours, ours], AT_ONCE), Some(7));
         assert_eq!(next(1, &[ours, ours, Some(up_to(6))], AT_ONCE), Some(6));
         assert_eq!(next(1, &[ours, ours, DOWN], AT_ONCE), None);
-        assert_eq!(next(1, &[ours, ours, DOWN], FOUNDERS_TIME_MAX), Some(6), "a dead founder stops nothing");
+        assert_eq!(next(1, &[ours, ours, DOWN], REPORTS_TIME_MAX), Some(6), "a dead founder stops nothing");
     }
 
     #[test]
@@ -204,10 +224,10 @@ mod tests {
     fn old_metadata_is_not_recovered_while_an_old_release_runs() {
         let old_peer = OldPeer::default();
         let now = Instant::now();
-        old_peer.note_call(NodeId(3), up_to(6), now);
+        old_peer.note_handshake(NodeId(3), up_to(6), now);
         assert_eq!(old_peer.check_recovery(ClusterLevel(5), now), Ok(()));
 
-        old_peer.note_call(NodeId(2), up_to(5), now);
+        old_peer.note_handshake(NodeId(2), up_to(5), now);
         assert!(old_peer.check_recovery(ClusterLevel(5), now).is_err_and(|why| why.starts_with("node 2 is not lost")));
         assert_eq!(old_peer.check_recovery(ClusterLevel(5), now + OLD_PEER_SILENCE_MIN), Ok(()));
         assert_eq!(old_peer.check_recovery(ClusterLevel(6), now), Ok(()), "that node has missed the raise");

@@ -66,6 +66,34 @@ fn upgrades_only_all_at_once(release: &Release) {
     write(&current, cluster.get(1));
 }
 
+/// It has a majority of its own, as in a cluster that grew from one node.
+#[test]
+#[ignore = "long form: .ci/full upgrades"]
+fn the_only_voter_raises_no_level_beside_running_nodes_of_an_older_release() {
+    let release = older_releases().last().unwrap();
+    let mut cluster = Cluster::start::<1>(release.options());
+    for _ in 0..2 {
+        cluster.prepare_another().spawn();
+    }
+    cluster.await_ready();
+    release.ok(cluster.get(1), "thalweg topic create orders -p 4 -r 3");
+    write(release, cluster.get(1));
+    let expected = release.ok(cluster.get(1), READS);
+
+    let node = cluster.node(1);
+    node.stop();
+    let released_program = node.options_mut().program.take();
+    node.spawn();
+    // This comes 10 s after the start, when an absent node would no longer hold back the level.
+    node.await_log("serving only operators' requests");
+    assert_serves_no_client(node);
+
+    node.stop();
+    node.options_mut().program = released_program;
+    node.restart();
+    assert_eq!(release.ok(cluster.get(1), READS), expected);
+}
+
 #[test]
 #[ignore = "long form: .ci/full upgrades"]
 fn a_rolling_upgrade_of_an_older_release_is_refused_and_stopping_all_nodes_upgrades_it() {

@@ -70,8 +70,9 @@ pub async fn run_levels(host: impl ClusterHost) {
 
     loop {
         let current = controller.await_level(|level| level < newest).await;
+        let old_peer = host.node().old_peer.running(Instant::now());
         if let Some(reports) = reports_at_leader(&host, controller)
-            && let Some(level) = gate::next_level(current, &reports, began.elapsed())
+            && let Some(level) = gate::next_level(current, &reports, began.elapsed(), old_peer)
         {
             raise(&host, current, level).await;
         }

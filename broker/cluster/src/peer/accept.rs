@@ -107,7 +107,7 @@ async fn greet<H: PeerHost>(
     let me = host.node().facts();
     // Before the proof, because 0.1.0 knows no secret.
     if me.is_kin(&call.facts) {
-        host.node().old_peer.note_call(call.facts.id(), call.facts.levels, Instant::now());
+        host.node().old_peer.note_handshake(call.facts.id(), call.facts.levels, Instant::now());
     }
     let proven = demand(&mut wire, &call, host.node().node_secrets.as_ref()).await?;
     let twin = live_twin(host, &call).await?;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::time::Instant;
 
 use bytes::BytesMut;
 use thalweg_model::limits::PEER_CONNECT_TIME_MAX;
@@ -67,6 +68,10 @@ pub(super) async fn call(
         let mut wire = Wire::new(secure::connect(peers, stream, &address).await?, BytesMut::new());
         wire.introduce(&call).await?;
         let facts = prove(&mut wire, &call, secrets).await?;
+        if call.facts.is_kin(&facts) {
+            peers.local.old_peer.note_handshake(facts.id(), facts.levels, Instant::now());
+        }
+
         let fits = facts.check().and_then(|()| call.facts.check_levels(&facts));
         fits.map_err(CallError::Refused)?;
         peers.note_generation(&call.facts, &facts);

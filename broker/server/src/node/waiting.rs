@@ -40,9 +40,13 @@ impl Core {
             let image = Arc::clone(&image);
             self.tell(core, move |core| drop(core.view.replace_image(image)));
         }
-        tracing::warn!(
-            "the controller has no leader: serving only operators' requests until a majority of its voters is up"
-        );
+        if self.replicas().with(GroupId::CONTROLLER, |log| log.leader().node).flatten().is_some() {
+            tracing::warn!("serving only operators' requests until the controller's leader has registered this node");
+        } else {
+            tracing::warn!(
+                "the controller has no leader: serving only operators' requests until a majority of its voters is up"
+            );
+        }
         self.accept_clients(doors);
     }
 
