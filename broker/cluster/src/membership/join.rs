@@ -41,7 +41,10 @@ pub async fn take_in(host: &impl ClusterHost, joining: Joining) -> Reply {
                     "{address} is the address of node {other}: check thalweg.rpc.listener of node {node_id}"
                 ));
             }
-            owed_votes::owe_vote(host, NodeId(joining.node_id)).await;
+            // A voter is removed below, and would stay an observer without this record.
+            if owed_votes::owe_vote(host, NodeId(joining.node_id)).await.is_err() {
+                return Reply::NotController;
+            }
             let taken = within(PEER_ANSWER_TIME_MAX, add_learner(host, NodeId(joining.node_id))).await;
             if matches!(taken, Some(Ok(_))) {
                 host.note_joined(&joining);

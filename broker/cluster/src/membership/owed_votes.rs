@@ -9,7 +9,7 @@ use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::raft_id;
 
-use crate::controller::{ClusterHost, GROUP, propose};
+use crate::controller::{ClusterHost, ControllerError, GROUP, propose};
 use crate::leadership::elections;
 use crate::membership::voters;
 use crate::question::members::{Placing, Standing};
@@ -20,20 +20,18 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Records that a voter must regain its vote. Runs on the controller's leader before the node rejoins.
-pub(crate) async fn owe_vote(host: &impl ClusterHost, node: NodeId) {
-    let votes =
-        host.replicas().raft.borrow().membership(GROUP).is_some_and(|members| members.voters.contains(&raft_id(node)));
-    let is_known = host.metadata().brokers.contains_key(&node.0);
-    if votes && is_known {
-        note_owed(host, node.0, true).await;
+///
+/// The log decides whether the node is registered, because a leader that is still starting has no image yet.
+pub(crate) async fn owe_vote(host: &impl ClusterHost, node: NodeId) -> Result<(), ControllerError> {
+    let members = host.replicas().raft.borrow().membership(GROUP);
+    if members.is_some_and(|members| members.voters.contains(&raft_id(node))) {
+        note_owed(host, node.0, true).await?;
     }
+    Ok(())
 }
 
-async fn note_owed(host: &impl ClusterHost, node_id: i32, is_owed: bool) {
-    let command = Command::OweVote { node_id, is_owed };
-    if let Err(error) = propose::propose_commands(host, vec![command]).await {
-        tracing::warn!(node = node_id, %error, "cannot record whether the node must become a voter again");
-    }
+async fn note_owed(host: &impl ClusterHost, node_id: i32, is_owed: bool) -> Result<(), ControllerError> {
+    propose::propose_commands(host, vec![Command::OweVote { node_id, is_owed }]).await.map(drop)
 }
 
 /// On the first core: gives votes back while this node leads the controller's group.
@@ -51,8 +49,9 @@ pub async fn run_owed_votes(host: impl ClusterHost) {
         let owed = image.brokers.values().filter(|broker| broker.is_owed_vote);
         for broker in owed {
             let is_leaving = broker.state == NodeState::Decommissioning;
-            if is_leaving || give_vote(&host, broker.node_id).await {
-                note_owed(&host, broker.node_id, false).await;
+            let is_settled = is_leaving || give_vote(&host, broker.node_id).await;
+            if is_settled && let Err(error) = note_owed(&host, broker.node_id, false).await {
+                tracing::warn!(node = broker.node_id, %error, "cannot record that the node is owed no vote");
             }
         }
     }
