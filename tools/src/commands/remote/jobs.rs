@@ -15,7 +15,7 @@ pub(crate) struct Cancel {
     job: u64,
 }
 
-fn running(global: &Global) -> Result<Vec<ListedJob>, Failure> {
+pub(super) fn running(global: &Global) -> Result<Vec<ListedJob>, Failure> {
     match ask(&mut connect(global)?, StoreRequest::Jobs)? {
         StoreReply::Jobs(jobs) => Ok(jobs),
         _ => Err(unexpected()),

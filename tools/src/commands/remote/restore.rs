@@ -7,7 +7,7 @@ use thalweg_text::time;
 use uuid::Uuid;
 
 use super::backup::about;
-use super::run_job;
+use super::{jobs, run_job};
 use crate::cli::Global;
 use crate::failure::Failure;
 use crate::output::{Table, bytes};
@@ -55,14 +55,19 @@ fn parse_id(text: &str) -> Result<Uuid, &'static str> {
 }
 
 impl From {
-    fn source(&self, topic_id: Option<Uuid>) -> Source {
-        Source {
+    fn source(&self, global: &Global, topic_id: Option<Uuid>) -> Result<Source, Failure> {
+        // A broker before 0.4.0 would ignore these options, and restore another cut. It refuses the list of jobs.
+        if self.at.is_some() || topic_id.is_some() || self.accept_loss {
+            jobs::running(global).map_err(|failure| failure.or_hint("`thalweg` needs brokers of 0.4.0 or later"))?;
+        }
+
+        Ok(Source {
             cluster: self.cluster.clone(),
             backup: self.backup.clone(),
             at_ms: self.at,
             topic_id,
             accepts_loss: self.accept_loss,
-        }
+        })
     }
 
     fn text(&self, report: &Report) -> String {
@@ -84,12 +89,14 @@ impl From {
 }
 
 pub(crate) fn cluster(global: &Global, from: &From) -> Result<(), Failure> {
-    run_job(global, Job::RestoreCluster { source: from.source(None), is_dry: from.dry_run }, |it| from.text(it))
+    run_job(global, Job::RestoreCluster { source: from.source(global, None)?, is_dry: from.dry_run }, |it| {
+        from.text(it)
+    })
 }
 
 pub(crate) fn topic(global: &Global, Topic { topic, id, name, from }: &Topic) -> Result<(), Failure> {
     let (name, topic) = (name.as_ref().unwrap_or(topic).clone(), topic.clone());
-    run_job(global, Job::RestoreTopic { source: from.source(*id), topic, name, is_dry: from.dry_run }, |it| {
+    run_job(global, Job::RestoreTopic { source: from.source(global, *id)?, topic, name, is_dry: from.dry_run }, |it| {
         from.text(it)
     })
 }
