@@ -99,6 +99,24 @@ fn await_refusal(release: &Release, standby: &Broker, subject: &str) {
 
 #[test]
 #[ignore = "long form: .ci/full upgrades"]
+fn an_existing_link_reports_an_older_source_and_copies_its_further_topics() {
+    let current = Release::current();
+
+    for release in older_releases().filter(|release| release.has_services()) {
+        let source = Broker::start(release.options().cores(1));
+        let mut standby = Broker::start(release.options().cores(1));
+        release.ok(&standby, &create_link(&source));
+        standby.stop();
+        upgrade(&mut standby);
+        await_refusal(&current, &standby, "topics");
+
+        release.ok(&source, "thalweg topic create clicks");
+        assert_mirrors(&source, &standby, 10);
+    }
+}
+
+#[test]
+#[ignore = "long form: .ci/full upgrades"]
 fn a_standby_of_an_older_release_gets_no_cut_and_no_fence() {
     let current = Release::current();
 

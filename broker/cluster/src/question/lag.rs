@@ -21,10 +21,8 @@ pub struct Backlog {
     pub records: u64,
     /// The age of the first batch by its timestamp. 0 if there is none, or if it was not read.
     pub age_ms: u64,
-    /// The offsets between the position and the log's start. Release 0.3.0 sends neither this field nor the next.
-    #[serde(default)]
+    /// The offsets between the position and the log's start.
     pub deleted: u64,
     /// An open transaction begins at the position.
-    #[serde(default)]
     pub awaits_transaction: bool,
 }

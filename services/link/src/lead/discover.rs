@@ -43,13 +43,23 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     }
 }
 
-/// A failure of one step does not prevent the others.
+/// A source that is too old is reported. Its further topics and partitions are still copied, or a failover would lack them.
 async fn round<S: Site>(lead: &Lead<S>, link: &Link, with_settings: bool) -> Result<()> {
-    if !lead.is_source_checked.get() {
-        level::check_source(&lead.control, link).await?;
-        lead.is_source_checked.set(true);
+    if lead.is_source_checked.get() {
+        return follow_source(lead, link, with_settings).await;
     }
 
+    let checked = level::check_source(&lead.control, link).await;
+    if matches!(checked, Ok(()) | Err(Error::Invalid(_))) {
+        lead.is_source_checked.set(checked.is_ok());
+        let followed = follow_source(lead, link, with_settings).await;
+        return checked.and(followed);
+    }
+    checked
+}
+
+/// A failure of one step does not prevent the others.
+async fn follow_source<S: Site>(lead: &Lead<S>, link: &Link, with_settings: bool) -> Result<()> {
     let began = lead.site.now();
     let listing = Listing::read(&lead.control, link, false).await?;
     lead.note_heard();
