@@ -23,13 +23,24 @@ list_input() {
   esac
 }
 
-# hash_inputs INDEX NAME COMMAND…: the command, the functions that it names and the compiler count as inputs too.
+# functions_named TEXT: prints the shell functions that the text names, and those that they name in turn.
+functions_named() {
+  local text=$1 before='' names
+  until [ "$text" = "$before" ]; do
+    before=$text
+    mapfile -t names < <(grep --only-matching --word-regexp --fixed-strings --file=<(compgen -A function) <<< "$1 $text" | sort --unique)
+    text=$(declare -f -- "$1" "${names[@]}" || true)
+  done
+  echo "$text"
+}
+
+# hash_inputs INDEX NAME COMMAND…: the command, the functions that it calls and the compiler count as inputs too.
 hash_inputs() {
   local word words
   read -ra words <<< "${inputs[$2]}"
   {
     echo "${@:2}"
-    declare -f -- "${@:3}" || true
+    functions_named "${*:3}"
     rustc --version
     for word in "${words[@]}"; do list_input "$1" "$word" || exit; done
   } | sha256sum | cut --characters=-32

@@ -70,8 +70,13 @@ expect ran 'after an edit during the run'
 truncate --size=0 source/added.rs
 expect ran 'after that edit is undone'
 
-unit() { touch "$logs/ran"; }
+unit() { helper; }
+helper() { touch "$logs/ran"; }
 expect ran 'after a change of its function'
+helper() { date > "$logs/ran"; }
+expect ran 'after a change of a function that it calls'
+other() { true; }
+expect reused 'after a change of another function'
 inputs[unit]='code renamed'
 expect failed 'with an input that does not exist'
 summary
