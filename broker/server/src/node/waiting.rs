@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, select};
+use thalweg_cluster::controller::GROUP;
 use thalweg_reactor::sleep;
 
 use crate::cores::Core;
@@ -40,7 +41,7 @@ impl Core {
             let image = Arc::clone(&image);
             self.tell(core, move |core| drop(core.view.replace_image(image)));
         }
-        if self.replicas().with(GroupId::CONTROLLER, |log| log.leader().node).flatten().is_some() {
+        if self.with_partition(GROUP, |log| log.leader().node).flatten().is_some() {
             tracing::warn!("serving only operators' requests until the controller's leader has registered this node");
         } else {
             tracing::warn!(
