@@ -218,7 +218,7 @@ impl Harness {
             self.model.log_start = to.0;
         }
         self.running.settle();
-        let (store, log) = (self.running.store.clone(), LogRef::clone(&self.log));
+        let store = self.running.store.clone();
         self.running.run(retain_as_leader(&store, NOW)).unwrap();
         self.model.log_start = self.log.borrow().log_start_offset().0;
     }

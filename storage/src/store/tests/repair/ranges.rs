@@ -176,7 +176,7 @@ fn a_range_is_repaired_from_a_peer_that_has_deleted_its_start() {
     let (mut victim, mut peer) = (replica(1), Replica::filled(2, 100, 10 << 10));
     for replica in [&mut victim, &mut peer] {
         replica.store().persist_log_start(GROUP, KafkaOffset(41)).unwrap();
-        replica.running.run(retain_as_leader(replica.store(), NOW)).unwrap();
+        replica.running.run(retain_as_leader(&replica.store(), NOW)).unwrap();
     }
     assert!(peer.bases()[0] > KafkaOffset(30));
     victim.remove(&victim.file(0, FileKind::Log));
