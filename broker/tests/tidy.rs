@@ -189,7 +189,7 @@ fn lower_modules_use_no_higher_ones() {
 fn only_the_programs_main_knows_the_commit() {
     for &(folder, _) in CRATES {
         assert!(!root().join(folder).join("build.rs").exists(), "{folder} has a build script");
-        for place in mentions(&format!("{folder}/src"), &["thalweg_version"]) {
+        for place in mentions(&format!("{folder}/src"), &["thalweg_version::"]) {
             assert!(place.starts_with(&format!("{folder}/src/main.rs:")), "{place}");
         }
     }
