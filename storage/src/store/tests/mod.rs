@@ -87,18 +87,20 @@ pub(super) struct Running {
 /// Applies retention as a sole replica does, which commits at once the log starts that it proposes.
 pub(super) async fn retain_as_leader(store: &Store, date: TimestampMs) -> Result<(), StorageError> {
     store.check_retention(date).await?;
-    commit_log_starts(store);
-    store.check_retention(date).await
+    delete_expired(store, date).await
 }
 
-pub(super) fn commit_log_starts(store: &Store) {
+/// Moves each log's start past the segments that the last check found expired, and deletes them.
+pub(super) async fn delete_expired(store: &Store, date: TimestampMs) -> Result<(), StorageError> {
     for log in store.logs() {
         let group = log.borrow().group();
         let expired_end = log.borrow().expired_end;
         if expired_end > log.borrow().log_start_offset() {
             store.persist_log_start(group, expired_end).unwrap();
+            store.check_retention_of(&log, date).await?;
         }
     }
+    Ok(())
 }
 
 impl Running {

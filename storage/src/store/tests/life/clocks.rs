@@ -25,17 +25,24 @@ fn begin() -> (SimDisk, Running, LogRef) {
 }
 
 /// Lets an hour pass, after which the wall clock is `ahead_ms` from its first date.
-fn pass_an_hour(sim: &SimDisk, running: &mut Running, ahead_ms: i64) {
+fn tick_after_an_hour(sim: &SimDisk, running: &mut Running, ahead_ms: i64) {
     let date = TimestampMs(NOW.0 + ahead_ms);
     sim.set_clocks(sim.instant() + Duration::from_secs(3600), date);
     running.run(running.store.clone().tick(date)).unwrap();
+}
+
+/// Like [`tick_after_an_hour`], and deletes what has expired.
+fn pass_an_hour(sim: &SimDisk, running: &mut Running, ahead_ms: i64) {
+    tick_after_an_hour(sim, running, ahead_ms);
+    let store = running.store.clone();
+    running.run(delete_expired(&store, TimestampMs(NOW.0 + ahead_ms))).unwrap();
 }
 
 #[test]
 fn a_cutoff_does_not_outlast_the_clock_that_gave_it() {
     let (sim, mut running, log) = begin();
 
-    pass_an_hour(&sim, &mut running, MONTH_MS);
+    tick_after_an_hour(&sim, &mut running, MONTH_MS);
     assert_eq!(log.borrow().unreplicated_log_start(), Some(KafkaOffset(400)));
 
     sim.set_wall_clock(NOW);
@@ -119,12 +126,10 @@ fn records_without_timestamps_expire_by_their_last_write() {
     for hour in 1..=4 {
         append_undated(&mut running, &log);
         pass_an_hour(&sim, &mut running, hour * HOUR_MS);
-        commit_log_starts(&running.store);
         assert_eq!(log.borrow().log_start_offset(), KafkaOffset::ZERO);
     }
 
     (5..=6).for_each(|hour| pass_an_hour(&sim, &mut running, hour * HOUR_MS));
-    commit_log_starts(&running.store);
     assert_eq!(log.borrow().log_start_offset(), KafkaOffset(4));
 }
 
@@ -159,10 +164,10 @@ fn parts_of_a_segment_without_timestamps_expire_together() {
         part.rewritten.in_place = true;
     }
 
-    pass_an_hour(&sim, &mut running, 4 * HOUR_MS);
+    tick_after_an_hour(&sim, &mut running, 4 * HOUR_MS);
     assert_eq!(log.borrow().unreplicated_log_start(), None);
 
-    pass_an_hour(&sim, &mut running, 5 * HOUR_MS);
+    tick_after_an_hour(&sim, &mut running, 5 * HOUR_MS);
     assert_eq!(log.borrow().unreplicated_log_start(), Some(KafkaOffset(3)));
 }
 

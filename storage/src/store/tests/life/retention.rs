@@ -174,7 +174,9 @@ fn retention_and_producer_expiration_run_at_their_own_intervals() {
         if seconds == 25 {
             log.borrow_mut().set_config(LogConfig { retention_bytes: 1, ..log_config() });
         }
-        running.run(store.tick(TimestampMs(began.0 + seconds * 1000))).unwrap();
+        let date = TimestampMs(began.0 + seconds * 1000);
+        running.run(store.tick(date)).unwrap();
+        running.run(delete_expired(&store, date)).unwrap();
         let log = log.borrow();
         seen.push((log.segments.len(), log.producers().len()));
     }

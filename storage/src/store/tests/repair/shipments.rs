@@ -83,7 +83,7 @@ fn an_intact_shipment_is_accepted_after_a_damaged_one() {
         let limits = Some(CoreLimits { open_files_max: 100, ..CoreLimits::test_min() });
         let config = StoreConfig { log_config: compacted(), limits, ..two_dirs() };
         let (shipment, mut receiver) = (ship(&mut sender), Replica::with(2, config, writes_checksums));
-        assert_eq!(shipment.contents[0], if writes_checksums { 2 } else { 1 });
+        assert_eq!(shipment.contents[0], 2);
         let (delivery, all) = transfer(&mut receiver, &shipment, |file, bytes| change_first(file, bytes));
         assert!(receiver.running.run(delivery.finish()).is_err() && !receiver.is_damaged());
         receiver.running.run(delivery.abandon()).unwrap();
