@@ -4,8 +4,9 @@ no_code=':!*.md :!docs :!.ci :!.github :!ansible :!packaging :!monitoring'
 own_services=':!services/console :!services/link :!services/proxy :!services/registry :!services/remote'
 
 declare -A sets=(
-  # These two are defined by what they leave out, so a further crate belongs to them at once.
+  # These three are defined by what they leave out, so a further crate belongs to them at once.
   [code]=". $no_code"
+  [all_but_link]=". $no_code :!services/link"
   # The broker without its services, and the command line.
   [core]=". $no_code $own_services :!bench :!tests :!*/tests/*"
 

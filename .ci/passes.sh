@@ -46,6 +46,21 @@ hash_inputs() {
   } | sha256sum | cut --characters=-32
 }
 
+# store_pass NAME COMMAND…: notes that the suite has passed, unless its inputs have changed since this run began.
+store_pass() {
+  local at_start now
+  snapshot "$logs/$1.index"
+  at_start=$(hash_inputs "$logs/index" "$@") || return
+  now=$(hash_inputs "$logs/$1.index" "$@") || return
+
+  if [ "$now" != "$at_start" ]; then
+    echo "the inputs of $1 changed during this run, so its pass is not stored"
+    return
+  fi
+  mkdir -p "$passes"
+  date --utc '+%F %R UTC' > "$passes/$1-$at_start"
+}
+
 # with_pass NAME COMMAND…: runs the command in a subshell, and returns its status. With `reuses` set, a stored pass
 # replaces the run, and leaves the file $logs/NAME.reused. The command finds the hash in `inputs_hash`.
 # Call it with errexit off, and not on the left of `||`, where Bash would ignore errexit in the command too.
@@ -66,11 +81,5 @@ with_pass() {
   status=$?
   [ "$status" -eq 0 ] || return "$status"
 
-  snapshot "$logs/$1.index"
-  if [ "$(hash_inputs "$logs/$1.index" "$@")" != "$inputs_hash" ]; then
-    echo 'its inputs changed during this run, so the pass is not stored'
-    return
-  fi
-  mkdir -p "$passes"
-  date --utc '+%F %R UTC' > "$pass"
+  store_pass "$@"
 }
