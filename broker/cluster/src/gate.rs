@@ -68,9 +68,12 @@ pub(crate) fn next_level(
     waited: Duration,
     old_peer: Option<NodeId>,
 ) -> Option<ClusterLevel> {
+    // A new cluster has no records that such a node could hold.
+    let is_held_back = old_peer.is_some() && current != ClusterLevel::FIRST;
+
     let level = if reports.iter().all(Option::is_some) {
         reports.iter().flatten().map(|known| known.newest).min()?
-    } else if waited < REPORTS_TIME_MAX || old_peer.is_some() {
+    } else if waited < REPORTS_TIME_MAX || is_held_back {
         return None;
     } else {
         ClusterLevel::OLDEST_SERVED
@@ -91,15 +94,20 @@ pub(crate) fn commands_to_raise(current: ClusterLevel, level: ClusterLevel) -> V
     commands
 }
 
-/// The last member that was heard with an old release. It looks dead to this node, but may lead the metadata or partitions.
+/// The last member that was heard with an old release, or with an unknown one. It looks dead to this node, but may lead the metadata or partitions.
 #[derive(Default)]
 pub struct OldPeer(Mutex<Option<(NodeId, Instant)>>);
 
 impl OldPeer {
     pub(crate) fn note_handshake(&self, peer: NodeId, known: KnownLevels, now: Instant) {
         if !is_open(known.newest) {
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((peer, now));
+            self.note_failed_handshake(peer, now);
         }
+    }
+
+    /// The member runs, and may have an old release. A change of TLS between the nodes hides which.
+    pub(crate) fn note_failed_handshake(&self, peer: NodeId, now: Instant) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((peer, now));
     }
 
     /// A member that runs an old release now.
@@ -112,7 +120,7 @@ impl OldPeer {
     pub(crate) fn check_recovery(&self, level: ClusterLevel, now: Instant) -> Result<(), String> {
         match self.running(now) {
             Some(peer) if !is_open(level) => Err(format!(
-                "node {peer} is not lost, but runs a release before 0.4.0: stop all nodes, install this release on \
+                "node {peer} is not lost, but may run a release before 0.4.0: stop all nodes, install this release on \
                  each, and start them"
             )),
             _ => Ok(()),
@@ -157,6 +165,9 @@ mod tests {
         assert_eq!(after_a_refusal(&[ours, DOWN, DOWN]), None);
         assert_eq!(after_a_refusal(&[ours, ours, DOWN]), None);
         assert_eq!(after_a_refusal(&[ours, ours, ours]), Some(ClusterLevel(7)), "it was upgraded meanwhile");
+
+        let of_new_cluster = next_level(ClusterLevel::FIRST, &[ours, ours, DOWN], Duration::MAX, Some(NodeId(3)));
+        assert_eq!(of_new_cluster, Some(ClusterLevel(6)));
     }
 
     #[test]

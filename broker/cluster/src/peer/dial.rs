@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
-use std::time::Instant;
 
 use bytes::BytesMut;
 use thalweg_model::limits::PEER_CONNECT_TIME_MAX;
@@ -42,6 +41,11 @@ impl CallError {
         matches!(self, Self::Connect(error) if error.kind() == io::ErrorKind::ConnectionRefused)
     }
 
+    /// Whether a process has taken the connection, and the handshake with it has failed.
+    pub(super) const fn is_of_handshake(&self) -> bool {
+        matches!(self, Self::Refused(_) | Self::Ended(_))
+    }
+
     /// Whether the error persists until an operator fixes it.
     pub(super) fn is_lasting(&self) -> bool {
         match self {
@@ -68,10 +72,6 @@ pub(super) async fn call(
         let mut wire = Wire::new(secure::connect(peers, stream, &address).await?, BytesMut::new());
         wire.introduce(&call).await?;
         let facts = prove(&mut wire, &call, secrets).await?;
-        if call.facts.is_kin(&facts) {
-            peers.local.old_peer.note_handshake(facts.id(), facts.levels, Instant::now());
-        }
-
         let fits = facts.check().and_then(|()| call.facts.check_levels(&facts));
         fits.map_err(CallError::Refused)?;
         peers.note_generation(&call.facts, &facts);

@@ -215,6 +215,9 @@ impl Lane {
         if error.is_refused_by_kernel() {
             peers.note(Event::Gone(self.node));
         }
+        if error.is_of_handshake() {
+            peers.local.old_peer.note_failed_handshake(self.node, Instant::now());
+        }
         let complaint = format!("node {} is unreachable: {error}", self.node);
         if error.is_lasting() && peers.recent_lines.is_news(&complaint, Instant::now()) {
             tracing::error!(target: LOGGER, "{complaint}");

@@ -162,6 +162,9 @@ impl ReplicaHost for Core {
     }
 
     async fn submit(&self, commands: Vec<Command>) -> Result<(), String> {
+        if !self.shared.is_past_gate() {
+            return Err("this node waits for the cluster's level to rise: its log gives the steps".to_owned());
+        }
         if !self.shared.generations.may_send(Subject::Partitions) {
             return Err("this node is adopting recovered metadata: try again".to_owned());
         }
