@@ -1,5 +1,7 @@
 //! Follows the source's topics, their partitions, settings and generations.
 
+use std::time::Instant;
+
 use thalweg_client::metadata;
 use thalweg_messages::link::{LinkState, MetadataVersion, Problem, Roles, Stage};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
@@ -45,23 +47,30 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
 
 /// A source that is too old is reported. Its further topics and partitions are still copied, or a failover would lack them.
 async fn round<S: Site>(lead: &Lead<S>, link: &Link, with_settings: bool) -> Result<()> {
-    if lead.is_source_checked.get() {
-        return follow_source(lead, link, with_settings).await;
+    let began = lead.site.now();
+
+    if !lead.is_source_checked.get() {
+        let checked = level::check_source(&lead.control, link).await;
+        if matches!(checked, Err(Error::Invalid(_))) {
+            let listing = Listing { topics: lead.control.topics(None).await?, roles: None };
+            return checked.and(follow_listing(lead, link, listing, began, with_settings).await);
+        }
+        checked?;
+        lead.is_source_checked.set(true);
     }
 
-    let checked = level::check_source(&lead.control, link).await;
-    if matches!(checked, Ok(()) | Err(Error::Invalid(_))) {
-        lead.is_source_checked.set(checked.is_ok());
-        let followed = follow_source(lead, link, with_settings).await;
-        return checked.and(followed);
-    }
-    checked
+    let listing = Listing::read(&lead.control, link, false).await?;
+    follow_listing(lead, link, listing, began, with_settings).await
 }
 
-/// A failure of one step does not prevent the others.
-async fn follow_source<S: Site>(lead: &Lead<S>, link: &Link, with_settings: bool) -> Result<()> {
-    let began = lead.site.now();
-    let listing = Listing::read(&lead.control, link, false).await?;
+/// A failure of one step does not prevent the others. The listing was requested at `began`.
+async fn follow_listing<S: Site>(
+    lead: &Lead<S>,
+    link: &Link,
+    listing: Listing,
+    began: Instant,
+    with_settings: bool,
+) -> Result<()> {
     lead.note_heard();
     lead.roles.replace(listing.roles.clone());
 
