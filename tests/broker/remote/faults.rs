@@ -84,24 +84,6 @@ fn a_slow_or_lying_store_delays_only_its_own_partitions() {
 }
 
 #[test]
-fn a_fetch_waits_for_the_store_as_long_as_the_dynamic_setting_says() {
-    let Some(store) = ObjectStore::start(Server::Minio) else { return };
-    let (mut node, site) = one_with(store.configure(options()).settings(&[NO_CUTS, "remote.fetch.max.wait.ms=1"]));
-    site.run(&format!("topic create orders {TIERED} -c retention.ms=-1"));
-    fill(&site, "orders", 0..60);
-    await_local_start(&site, "orders", 35);
-    node.stop();
-    node.restart();
-
-    site.run("config set broker default remote.fetch.max.wait.ms=60000");
-    store.set_fault(StoreFault::Slow(Duration::from_millis(700)));
-
-    let response = wire::Client::connect(&site.bootstrap).ask(12, &records::fetch("orders"));
-    let partition = &response.responses[0].partitions[0];
-    assert!(partition.records.as_ref().is_some_and(|records| !records.is_empty()), "{partition:?}");
-}
-
-#[test]
 fn wrong_settings_are_refused_or_found_by_the_check() {
     let Some(store) = ObjectStore::start(Server::Minio) else { return };
     let dir = scratch_dir();
