@@ -86,6 +86,7 @@ fn the_only_voter_raises_no_level_beside_running_nodes_of_an_older_release() {
     node.spawn();
     // This comes 10 s after the start, when an absent node would no longer hold back the level.
     node.await_log("serving only operators' requests");
+    node.await_log("holds back the cluster's level");
     assert_serves_no_client(node);
 
     node.stop();

@@ -44,8 +44,20 @@ pub async fn await_gate(host: &impl ClusterHost) -> Result<(), Stopping> {
     let controller = host.metadata_controller().expect("the first core has the controller");
     let advice = gate::upgrade_advice(host.node().level());
     let mut advice_due = Instant::now();
+    let mut blocker_due = Instant::now();
 
     while !host.is_stopping() {
+        if advice.is_some()
+            && Instant::now() >= blocker_due
+            && let Some(peer) = host.node().old_peer.running(Instant::now())
+        {
+            tracing::warn!(
+                "node {peer} holds back the cluster's level, because its peer port answers with an older release or \
+                 fails the handshake: stop or upgrade it, or stop the proxy that holds that port"
+            );
+            blocker_due = Instant::now() + ADVICE_INTERVAL;
+        }
+
         if let Some(advice) = &advice
             && Instant::now() >= advice_due
         {
