@@ -52,7 +52,7 @@ use self::systems::{Kind, System, systems};
 /// The open files of a broker with ten thousand partitions. Brokers inherit this process's limit.
 const FILES_MAX: u64 = 200_000;
 
-/// What a program's comparison consists of, apart from the user's [`Options`].
+/// The parts of a comparison that its program chooses, apart from the user's [`Options`].
 pub struct Plan<'a> {
     /// The program `thalweg-bench`, which generates the loads.
     pub generator: PathBuf,

@@ -69,11 +69,17 @@ pub(crate) async fn note_follower(site: &impl Site, topics: Vec<Uuid>) -> Result
     Ok(LinkReply::Roles(roles(&site.image(), false)))
 }
 
-/// Lifts the fences of these topics, whoever has set them. Returns the names of the changed topics.
+/// Lifts the fences of these topics, regardless of their owners. Returns the names of the changed topics.
 pub(crate) async fn unfence(site: &impl Site, is_wanted: &dyn Fn(&Topic) -> bool) -> Result<Vec<String>> {
     let image = site.image();
-    let fenced = image.topics.values().filter(|topic| !topic.internal && topic.fence.is_some() && is_wanted(topic));
-    let (topics, names): (Vec<Uuid>, Vec<String>) = fenced.map(|topic| (topic.id, topic.name.to_string())).unzip();
+    let mut topics = Vec::new();
+    let mut names = Vec::new();
+    for topic in image.topics.values() {
+        if !topic.internal && topic.fence.is_some() && is_wanted(topic) {
+            topics.push(topic.id);
+            names.push(topic.name.to_string());
+        }
+    }
 
     if !topics.is_empty() {
         site.submit(vec![LinkChange::Fence { topics, fence: None }.into()]).await?;
