@@ -6,5 +6,6 @@ pub mod admin;
 pub mod audit;
 pub mod diagnostics;
 pub mod link;
+pub mod loss;
 pub mod relay;
 pub mod remote;

@@ -6,6 +6,7 @@
 pub mod client;
 pub mod cluster;
 pub mod commands;
+pub mod consent;
 pub mod diagnostics;
 pub mod encoding;
 pub mod failure;
