@@ -218,6 +218,8 @@ impl std::error::Error for Unaccepted {}
 
 #[cfg(test)]
 mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
     use super::*;
 
     fn two_kinds() -> Losses {
