@@ -171,9 +171,11 @@ impl Broker {
         self.path.join("thalwegd.log")
     }
 
-    /// The last lines of [`Broker::log`].
+    /// The last lines of [`Broker::log`]. They include a panic's message, however long its backtrace is.
     pub fn log_tail(&self) -> String {
-        tail(&self.log(), LOG_TAIL_LINES)
+        let log = self.log();
+        let from_panic = log.lines().rev().position(|line| line.contains(" panicked at ")).map_or(0, |at| at + 1);
+        tail(&log, LOG_TAIL_LINES + from_panic)
     }
 
     /// The process id; panics when the broker is not running.
