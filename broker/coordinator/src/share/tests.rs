@@ -357,6 +357,17 @@ fn a_late_write_undoes_no_step_towards_a_dead_letter() {
 }
 
 #[test]
+fn a_late_write_lowers_no_delivery_count() {
+    let released = |delivery_count| StateChange {
+        batches: vec![StateBatch { delivery_count, ..batch(3, 5, 0) }],
+        ..StateChange::default()
+    };
+    let [first, second] = [1, 2].map(released);
+    assert_eq!(state_after(&[&first, &second]).batches, second.batches);
+    assert_eq!(state_after(&[&second, &first]).batches, second.batches);
+}
+
+#[test]
 fn what_newer_snapshots_made_superfluous_is_deleted() {
     let (mut shard, mut end) = (ShareStateShard::new(config()), 0);
     shard.loaded();

@@ -75,12 +75,14 @@ impl RecordState {
 }
 
 impl StateBatch {
-    /// Whether a record in this state never returns to that of `other`.
+    /// Whether a record with this state and delivery count never returns to those of `other`.
     pub(crate) const fn is_ahead_of(&self, other: &Self) -> bool {
         match other.state {
             ACKNOWLEDGED | ARCHIVED => false,
             ARCHIVING => matches!(self.state, ACKNOWLEDGED | ARCHIVED),
-            _ => matches!(self.state, ACKNOWLEDGED | ARCHIVED | ARCHIVING),
+            _ => {
+                matches!(self.state, ACKNOWLEDGED | ARCHIVED | ARCHIVING) || self.delivery_count > other.delivery_count
+            }
         }
     }
 }
