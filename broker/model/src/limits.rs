@@ -296,8 +296,7 @@ pub const DEAD_LETTERS_READ_BYTES: usize = 1024 * 1024;
 /// Decompressed size of a batch whose records are copied to a dead-letter queue. Each write decompresses it again.
 pub const DEAD_LETTERS_DECOMPRESSED_MAX_BYTES: usize = 16 * 1024 * 1024;
 
-/// Timeout and retry interval for writes to a dead-letter queue. Kafka stops after five attempts within 30 s.
-pub const DEAD_LETTERS_TIME_MAX: Duration = Duration::from_secs(30);
+/// Interval between the attempts to write to a dead-letter queue.
 pub const DEAD_LETTERS_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Partitions of one share session.

@@ -74,15 +74,19 @@ fn reject(cluster: &mut Cluster, topic: Uuid, partition: i32, last: i64) {
     assert_eq!(said[&partition], 0, "it is answered before the letters are written");
 }
 
-/// Waits until there are so many letters, and a moment longer for one too many.
 fn letters(bootstrap: &str, count: usize) -> Vec<String> {
+    letters_in(QUEUE, bootstrap, count)
+}
+
+/// Waits until there are so many letters, and a moment longer for one too many.
+fn letters_in(queue: &str, bootstrap: &str, count: usize) -> Vec<String> {
     let deadline = Instant::now() + PATIENCE;
-    while read(bootstrap, QUEUE, 0).len() < count {
-        assert!(Instant::now() < deadline, "{:?}", read(bootstrap, QUEUE, 0));
+    while read(bootstrap, queue, 0).len() < count {
+        assert!(Instant::now() < deadline, "{:?}", read(bootstrap, queue, 0));
         std::thread::sleep(Duration::from_millis(50));
     }
     std::thread::sleep(Duration::from_secs(1));
-    let mut letters = read(bootstrap, QUEUE, 0);
+    let mut letters = read(bootstrap, queue, 0);
     letters.sort();
     letters
 }
@@ -110,4 +114,25 @@ fn another_leader_writes_the_letters_that_one_left() {
     cluster.node(2).restart();
     assert!(take(&mut cluster, topic, 0, -1).1.is_empty());
     assert_eq!(letters(&cluster.bootstrap(), 3).len(), 3, "none comes twice");
+}
+
+#[test]
+fn letters_wait_for_a_queue_that_is_missing() {
+    const LATE: &str = "dlq.late";
+
+    let (mut cluster, topic) = start();
+    let mut client = Client::connect(cluster.nodes[0].bootstrap());
+    set_group(&mut client, GROUP, &[("errors.deadletterqueue.topic.name", LATE)]);
+    reject(&mut cluster, topic, 0, 1);
+    let deadline = Instant::now() + PATIENCE;
+    while !cluster.nodes.iter().any(|node| node.log().contains("their records wait")) {
+        assert!(Instant::now() < deadline, "no attempt has failed");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+
+    let admin: AdminClient<DefaultClientContext> = config(&cluster.bootstrap()).create().unwrap();
+    let queue = NewTopic::new(LATE, 1, TopicReplication::Fixed(1)).set("errors.deadletterqueue.group.enable", "true");
+    let made = block_on(admin.create_topics([&queue], &AdminOptions::new().request_timeout(Some(PATIENCE))));
+    assert!(made.unwrap()[0].is_ok());
+    assert_eq!(letters_in(LATE, &cluster.bootstrap(), 2), ["0-0", "0-1"]);
 }

@@ -1,8 +1,8 @@
 //! Writes the dead letters of share groups (KIP-1191).
 //!
 //! An undeliverable record passes through two states, and the share coordinator stores both. It is *archiving* until
-//! its dead letter commits or fails permanently, and then *archived*. After a crash in between, the next leader writes
-//! the dead letter again.
+//! its dead letter commits, and then *archived*. After a crash in between, the next leader writes the dead letter
+//! again. No failure ends the attempts: only an operator does, by taking the queue out of the group's settings.
 //!
 //! Each share-partition writes one batch at a time, and releases its memory budget between retries.
 
@@ -10,15 +10,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use bytes::Bytes;
 use thalweg_coordinator::share::dead_letters::{Copies, Letters, Queue, Refusal, Round, Rules, Source};
 use thalweg_coordinator::share::topic_text;
-use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL, DEAD_LETTERS_TIME_MAX};
+use thalweg_model::limits::{DEAD_LETTERS_READ_BYTES, DEAD_LETTERS_RETRY_INTERVAL};
 use thalweg_model::metadata::{Topic, features};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::records::batches;
 use thalweg_protocol::{KafkaOffset, PartitionIndex};
 use thalweg_reactor::sleep;
 use thalweg_replica::errors;
 use thalweg_replica::shards::share_partitions::Hosted;
+use thalweg_storage::StorageError;
 
 use crate::append::own;
 use crate::cores::Core;
@@ -37,20 +40,8 @@ enum Undelivered {
     NotCreated(Refused),
     #[error("{0}")]
     Failed(ErrorCode),
-    /// The next leader continues the work, or this node after a restart.
-    #[error("the share-partition was unloaded")]
-    Left,
-}
-
-impl Undelivered {
-    fn is_passing(&self) -> bool {
-        match self {
-            Self::Refused(_) | Self::Left => false,
-            Self::NotCreated(refused) => refused.code == ErrorCode::TopicAlreadyExists || refused.code.is_retriable(),
-            // After a timeout the leader may have the batch. Kafka does not resend it either.
-            Self::Failed(code) => code.is_retriable() && *code != ErrorCode::RequestTimedOut,
-        }
-    }
+    #[error("the records cannot be read: {0}")]
+    Unreadable(#[from] StorageError),
 }
 
 impl Core {
@@ -76,13 +67,26 @@ impl Core {
     async fn write_letters(&self, hosted: &Rc<Hosted>) {
         while let Some(given_up) = hosted.next_given_up() {
             let mut letters = Letters::new(self.source_of(hosted), given_up);
-            match self.deliver(hosted, &mut letters).await {
-                Ok(()) => {}
-                Err(Undelivered::Left) => return,
-                Err(why) => {
-                    self.complain(&hosted.key.group, &why);
-                    self.shared.metrics.dead_letters_failed.add(count(&letters.rest()));
-                    self.archive(hosted, &letters.rest());
+            while letters.next().is_some() {
+                // The next leader continues the work, or this node after a restart.
+                if self.shared.is_stopping() || hosted.with(|_| ()).is_err() {
+                    return;
+                }
+                match self.deliver_some(hosted, &letters).await {
+                    Ok(Round { written, rest, .. }) => {
+                        self.shared.metrics.dead_letters.add(count(&written));
+                        self.archive(hosted, &written);
+                        letters = rest;
+                    }
+                    Err(Undelivered::Refused(Refusal::None)) => {
+                        self.archive(hosted, &letters.rest());
+                        break;
+                    }
+                    Err(why) => {
+                        self.complain(&hosted.key.group, &why);
+                        self.shared.metrics.dead_letters_failed.add(count(&letters.rest()));
+                        sleep(DEAD_LETTERS_RETRY_INTERVAL).await;
+                    }
                 }
             }
         }
@@ -91,7 +95,7 @@ impl Core {
     fn complain(&self, group: &str, why: &Undelivered) {
         let queue = self.dead_letter_queue_of(group).unwrap_or_default();
         if errors::is_news(&format!("{group} {queue} {why}"), Instant::now()) {
-            tracing::error!(group, queue, %why, "cannot write a share group's dead letters; the records are archived without them");
+            tracing::warn!(group, queue, %why, "cannot write a share group's dead letters; their records wait");
         }
     }
 
@@ -105,28 +109,7 @@ impl Core {
         }
     }
 
-    /// Writes dead letters and removes them from `letters`. Retries for up to `DEAD_LETTERS_TIME_MAX` per batch.
-    async fn deliver(&self, hosted: &Rc<Hosted>, letters: &mut Letters) -> Result<(), Undelivered> {
-        let mut deadline = Instant::now() + DEAD_LETTERS_TIME_MAX;
-        while letters.next().is_some() {
-            match self.deliver_some(hosted, letters).await {
-                Ok(Round { written, rest, .. }) => {
-                    self.shared.metrics.dead_letters.add(count(&written));
-                    self.archive(hosted, &written);
-                    *letters = rest;
-                    deadline = Instant::now() + DEAD_LETTERS_TIME_MAX;
-                }
-                Err(why) if why.is_passing() && Instant::now() < deadline => sleep(DEAD_LETTERS_RETRY_INTERVAL).await,
-                Err(why) => return Err(why),
-            }
-        }
-        Ok(())
-    }
-
     async fn deliver_some(&self, hosted: &Rc<Hosted>, letters: &Letters) -> Result<Round, Undelivered> {
-        if self.shared.is_stopping() || hosted.with(|_| ()).is_err() {
-            return Err(Undelivered::Left);
-        }
         let queue = self.dead_letter_queue(&hosted.key.group).await?;
         let count = i32::try_from(queue.partitions.len()).unwrap_or(i32::MAX).max(1);
         let index = PartitionIndex(hosted.key.partition % count);
@@ -139,7 +122,7 @@ impl Core {
         let written_bytes = if copied.is_some() { size_max_bytes } else { size_max_bytes.min(letters.size_bytes()) };
         let _memory = self.coordination.shares.letters_memory.take(read_bytes + written_bytes).await;
         let chunks = match copied {
-            Some(next) => self.read_given_up(hosted, next).await,
+            Some(next) => self.read_given_up(hosted, next).await?,
             None => None,
         };
         let copies = chunks.as_ref().map(|(chunks, until)| Copies { chunks, until: *until });
@@ -177,23 +160,21 @@ impl Core {
         copies.is_some_and(|copies| copies.trim().eq_ignore_ascii_case("true"))
     }
 
-    /// Reads batches from `next` on, and returns them with their end offset. `None` if the read fails or is empty.
-    async fn read_given_up(&self, hosted: &Hosted, next: i64) -> Option<(Vec<bytes::Bytes>, i64)> {
-        let (log, start, end) = self.with_partition(hosted.group, |partition| {
+    /// Reads batches from `next` on, and returns them with their end offset. `None` if the log has none any more.
+    async fn read_given_up(&self, hosted: &Hosted, next: i64) -> Result<Option<(Vec<Bytes>, i64)>, Undelivered> {
+        let bounds = self.with_partition(hosted.group, |partition| {
             (Rc::clone(&partition.log), partition.log_start_offset(), partition.high_watermark())
-        })?;
+        });
+        let (log, start, end) = bounds.ok_or(Undelivered::Failed(ErrorCode::NotLeaderOrFollower))?;
         let from = KafkaOffset(next).max(start);
-        match thalweg_storage::log::read(&log, from, end, DEAD_LETTERS_READ_BYTES).await {
-            Ok(read) => {
-                let until =
-                    thalweg_protocol::records::batches(read.batches.last()?).flatten().last()?.header.next_offset();
-                Some((read.batches, until.0))
-            }
-            Err(error) => {
-                tracing::warn!(group = &*hosted.key.group, %error, "cannot read records; their dead letters omit key and value");
-                None
-            }
+        let read = thalweg_storage::log::read(&log, from, end, DEAD_LETTERS_READ_BYTES).await?;
+        if read.out_of_range {
+            return Err(Undelivered::Failed(ErrorCode::OffsetOutOfRange));
         }
+
+        let last = read.batches.last().and_then(|chunk| batches(chunk).flatten().last());
+        let until = last.map(|batch| batch.header.next_offset().0);
+        Ok(until.map(|until| (read.batches, until)))
     }
 
     fn archive(&self, hosted: &Rc<Hosted>, pieces: &[(i64, i64)]) {

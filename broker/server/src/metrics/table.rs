@@ -88,7 +88,7 @@ metrics! {
         group_partition_committed_offset: Peak[group, topic, partition] from Partition,
             "Committed offset; for a share group, the start offset";
         dead_letters_total: Counter[], "Records written to dead-letter queues of share groups";
-        dead_letters_failed_total: Counter[], "Records that could not be written to their dead-letter queue";
+        dead_letters_failed_total: Counter[], "Failed attempts to write a record to its dead-letter queue";
         transactions: Gauge[state], "Transactional ids that this node coordinates";
         transaction_oldest_open_seconds: Peak[],
             "Longest time for which the oldest open transaction of a partition led here has not written";

@@ -49,7 +49,7 @@ impl SharePartition {
         given_up.collect()
     }
 
-    /// Archives records after their dead letters were written or failed permanently.
+    /// Archives records after their dead letters were written, or their group has lost its queue.
     pub fn archive(&mut self, pieces: &[(i64, i64)]) -> Option<StateChange> {
         let archived: Vec<GivenUp> =
             pieces.iter().flat_map(|(first, last)| self.given_up_within(*first, *last)).collect();

@@ -236,7 +236,7 @@ final class DeadLetterChecks {
         equal("CreateTime", config.get("message.timestamp.type").value(), "whose times stay");
     }
 
-    /** A queue that may not be one: the records are given up all the same, and the group goes on. */
+    /** A queue that may not be one gets no letter, and the records are not delivered again. */
     private void nowhere() throws Exception {
         String forbidden = name("d-forbidden");
         fixture.admin.createTopics(List.of(new NewTopic(forbidden, 1, (short) 1))).all().get();
