@@ -208,10 +208,11 @@ pub(crate) async fn contain(
 }
 
 /// Notes the segments whose files are missing, and those that were suspects at the last checkpoint. It reads no file.
+/// Returns the names in the log's directory.
 ///
 /// # Errors
 /// When the drive is dead or the directory cannot be listed.
-pub(crate) async fn check_files(log: &LogRef) -> Result<(), StorageError> {
+pub(crate) async fn check_files(log: &LogRef) -> Result<HashSet<PathBuf>, StorageError> {
     log.borrow().check_drive()?;
     let (shared, descriptor, segments) = {
         let log = log.borrow();
@@ -221,8 +222,8 @@ pub(crate) async fn check_files(log: &LogRef) -> Result<(), StorageError> {
             written.map(|it| (it.base_offset, it.place(dir, FileKind::Log), it.identity.clone())).collect();
         (Rc::clone(&log.shared), Rc::clone(&log.descriptor), segments)
     };
-    if segments.is_empty() {
-        return Ok(());
+    if segments.is_empty() && log.borrow().flushed.next_offset == KafkaOffset::ZERO {
+        return Ok(HashSet::new());
     }
     let names: HashSet<PathBuf> = match shared.disk.read_dir(&descriptor.dir).await {
         Err(error) if error.kind() == io::ErrorKind::NotFound => HashSet::new(),
@@ -238,5 +239,5 @@ pub(crate) async fn check_files(log: &LogRef) -> Result<(), StorageError> {
             log.note_damage(&StorageError::SegmentDamaged { file: place.path, position: 0, problem });
         }
     }
-    Ok(())
+    Ok(names)
 }

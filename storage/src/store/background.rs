@@ -129,7 +129,7 @@ impl Store {
     /// Runs retention, and renames files for their removal. A deletion waits until its record in the write-ahead log is durable.
     async fn run_tidying(&self) -> Result<(), StorageError> {
         let inner = &self.inner;
-        inner.look_for_missing_files().await;
+        inner.look_through_directories().await;
         inner.deleter.find_misplaced(inner).await?;
         let mut ticks = pin!(ticks(inner));
         while let Some(ticked) = next(inner, &inner.removals, ticks.as_mut()).await {

@@ -19,11 +19,13 @@ impl Store {
 }
 
 impl Inner {
-    pub(super) async fn look_for_missing_files(&self) {
+    /// Finds the files that are missing after a start, and those whose deletion a crash has interrupted.
+    pub(super) async fn look_through_directories(&self) {
         let mut stride = Stride::default();
         for log in self.all_logs() {
-            if let Err(error) = check_files(&log).await {
-                log.borrow().note_damage(&error);
+            match check_files(&log).await {
+                Ok(names) => self.deleter.resume_deletions(self, &log, &names).await,
+                Err(error) => log.borrow().note_damage(&error),
             }
             stride.advance().await;
         }

@@ -22,6 +22,7 @@ use crate::types::{GroupId, WalSequence};
 use crate::wal::WalRecord;
 
 mod gradual;
+mod interrupted;
 
 /// The pending deletions of one core.
 #[derive(Default)]

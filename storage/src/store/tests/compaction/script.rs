@@ -74,6 +74,41 @@ fn compacted_files_get_kafka_names_after_a_checkpoint() {
     assert_eq!(offsets(&mut running, &log), [1, 3, 4]);
 }
 
+#[test]
+fn a_crash_leaves_no_file_with_compacted_records() {
+    const MERGED: &str = "00000000000000000001.log";
+
+    for is_renamed in [true, false] {
+        let (sim, dir) = (SimDisk::new(1), Path::new("/data/t-1"));
+        let mut running = Running::try_open(&sim, store_config(1 << 20)).unwrap();
+        let log = filled(&mut running, &["a", "b", "a", "a", "b"]);
+        log.borrow_mut().set_config(compacted());
+        compact_at(&mut running, 0);
+        if !is_renamed {
+            running.run(sim.disk().rename(&dir.join(format!("{MERGED}.deleted")), &dir.join(MERGED))).unwrap();
+        }
+        running.run(sim.disk().sync_dir(dir)).unwrap();
+        drop(running);
+        sim.power_cut();
+
+        let mut again = Running::try_open(&sim, store_config(1 << 20)).unwrap();
+        let has_merged = |running: &mut Running| {
+            running.run(sim.disk().read_dir(dir)).unwrap().iter().any(|name| name.to_string_lossy().starts_with(MERGED))
+        };
+        assert!(has_merged(&mut again));
+        let store = again.store.clone();
+        again.run(store.inner.look_through_directories());
+        let later = store.inner.shared.instant() + std::time::Duration::from_secs(3600);
+        again.run(store.inner.deleter.sweep(&store.inner, later)).unwrap();
+        assert!(!has_merged(&mut again), "renamed: {is_renamed}");
+
+        let log = store.log(GroupId(1)).unwrap();
+        let last = log.borrow().last_index();
+        log.borrow_mut().commit(last);
+        assert_eq!(offsets(&mut again, &log), [1, 3, 4]);
+    }
+}
+
 fn is_due(log: &LogRef, now: TimestampMs) -> bool {
     let log = log.borrow();
     log.cleanable(log.shared.moment_at(now)).is_some_and(|cleanable| log.is_worth_compacting(&cleanable))
