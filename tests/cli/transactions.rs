@@ -26,6 +26,23 @@ fn begin(producer: &BaseProducer, topic: &str) {
 }
 
 #[test]
+fn a_copy_has_the_records_behind_an_open_transaction() {
+    let (broker, name) = (broker(), unique("behind"));
+    thalweg(broker.bootstrap(), &["topic", "create", &name, "-p", "1"]).ok();
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", broker.bootstrap());
+    let plain: BaseProducer = config.create().unwrap();
+    let dying: BaseProducer =
+        config.set("transactional.id", &name).set("transaction.timeout.ms", "3000").create().unwrap();
+    dying.init_transactions(PATIENCE).unwrap();
+    begin(&dying, &name);
+    plain.send(BaseRecord::<(), _>::to(&name).payload("acknowledged")).unwrap();
+    plain.flush(PATIENCE).unwrap();
+
+    assert_eq!(thalweg(broker.bootstrap(), &["consume", &name, "--until-end"]).ok(), "acknowledged\n");
+}
+
+#[test]
 fn transactions_are_listed_described_and_aborted() {
     let broker = broker();
     let run = |arguments: &[&str]| thalweg(broker.bootstrap(), arguments);

@@ -89,6 +89,11 @@ impl Consumer {
         self.reader.is_at_end()
     }
 
+    /// A partition that an open transaction keeps from [`Config::until`], with that transaction's first offset.
+    pub fn awaited_transaction(&self) -> Option<(Origin<'_>, i64)> {
+        self.reader.awaited_transaction()
+    }
+
     /// Whether the latest metadata request reached no broker.
     pub const fn is_disconnected(&self) -> bool {
         self.reader.is_disconnected

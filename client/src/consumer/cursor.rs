@@ -11,6 +11,14 @@ const STALE_ROUTINGS_MAX: u32 = 100;
 /// The partition has no offset to continue at.
 pub(super) struct NoOffset;
 
+/// A partition's ends in the latest response.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Ends {
+    /// The last stable offset for a reader of committed records, and otherwise the high watermark.
+    pub(super) readable: Option<i64>,
+    pub(super) high_watermark: Option<i64>,
+}
+
 pub(super) struct Cursor {
     /// The partition can be fetched once this is an offset.
     start: Start,
@@ -24,8 +32,7 @@ pub(super) struct Cursor {
     lost: Option<i64>,
     /// A fetch has moved the offset after the last [`Self::take_progress`].
     has_advanced: bool,
-    /// The last stable offset or high watermark in the latest response.
-    end: Option<i64>,
+    ends: Ends,
     /// The first offset that is not read.
     stop: Option<i64>,
     /// `stop` includes an end of the partition.
@@ -48,7 +55,7 @@ impl Cursor {
             is_given: matches!(start, Start::Offset(_)),
             lost: None,
             has_advanced: false,
-            end: None,
+            ends: Ends { readable: None, high_watermark: None },
             stop: config.until.offset,
             stops_at_end: false,
             leader: None,
@@ -83,7 +90,13 @@ impl Cursor {
     }
 
     pub(super) fn is_at_end(&self) -> bool {
-        self.position().zip(self.end).is_some_and(|(position, end)| position.offset >= end)
+        self.position().zip(self.ends.readable).is_some_and(|(position, end)| position.offset >= end)
+    }
+
+    /// The first offset of an open transaction that keeps this cursor from its stop.
+    pub(super) fn awaited_transaction(&self) -> Option<i64> {
+        let is_held = self.stops_at_end && self.is_at_end() && !self.is_finished();
+        self.ends.readable.filter(|_| is_held && self.ends.readable < self.ends.high_watermark)
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -102,18 +115,19 @@ impl Cursor {
         self.stop = Some(self.stop.map_or(offset, |stop| stop.min(offset)));
     }
 
-    /// Only the first end that is known counts, so a busy partition ends too.
+    /// Only the first end that is known counts, so a busy partition ends too. It is the high watermark, because
+    /// acknowledged records can lie behind an open transaction.
     pub(super) fn stop_at_end(&mut self) {
-        if let Some(end) = self.end.filter(|_| !self.stops_at_end) {
+        if let Some(end) = self.ends.high_watermark.filter(|_| !self.stops_at_end) {
             self.stops_at_end = true;
             self.stop_at(end);
         }
     }
 
-    pub(super) fn handle_fetch(&mut self, position: Position, end: Option<i64>) {
+    pub(super) fn handle_fetch(&mut self, position: Position, ends: Ends) {
         self.has_advanced |= self.start != Start::Offset(position.offset);
-        (self.start, self.last_epoch, self.end, self.is_given) =
-            (Start::Offset(position.offset), position.epoch, end, false);
+        (self.start, self.last_epoch, self.ends, self.is_given) =
+            (Start::Offset(position.offset), position.epoch, ends, false);
     }
 
     pub(super) fn handle_out_of_range(&mut self, config: &Config) -> Result<(), NoOffset> {
@@ -181,8 +195,23 @@ mod tests {
     fn read_up_to(offset: i64, epoch: i32, config: &Config) -> Cursor {
         let mut cursor = Cursor::new(Start::Offset(0), config);
         assert!(cursor.accept_leader_epoch(Some(epoch)));
-        cursor.handle_fetch(Position { offset, epoch: Some(epoch) }, Some(100));
+        cursor.handle_fetch(
+            Position { offset, epoch: Some(epoch) },
+            Ends { readable: Some(90), high_watermark: Some(100) },
+        );
         cursor
+    }
+
+    #[test]
+    fn the_end_lies_behind_an_open_transaction() {
+        let mut cursor = read_up_to(90, 1, &Config::default());
+        cursor.stop_at_end();
+        assert_eq!((cursor.is_finished(), cursor.awaited_transaction()), (false, Some(90)));
+
+        let ends = Ends { readable: Some(100), high_watermark: Some(120) };
+        cursor.handle_fetch(Position { offset: 100, epoch: Some(1) }, ends);
+        cursor.stop_at_end();
+        assert_eq!((cursor.is_finished(), cursor.awaited_transaction()), (true, None));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use thalweg_protocol::messages::FetchRequest;
 use thalweg_protocol::records::Record;
 use thalweg_protocol::{ErrorCode, FetchView, FetchedPartition, Request as _};
 
+use super::cursor::Ends;
 use super::reader::Cursors;
 use super::{Config, Origin, Place, no_offset};
 use crate::error::unless_retriable;
@@ -122,7 +123,8 @@ impl<C> Leader<C> {
             if visit(origin, record).is_break() { Visit::Last } else { Visit::Next }
         });
         let end = if self.config.limits.read_committed { fetched.last_stable_offset } else { fetched.high_watermark };
-        cursor.handle_fetch(position, known(end.0));
+        let ends = Ends { readable: known(end.0), high_watermark: known(fetched.high_watermark.0) };
+        cursor.handle_fetch(position, ends);
         if matches!(last, Ok(Visit::Leave)) {
             cursor.stop_at(position.offset);
         }

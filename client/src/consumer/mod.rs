@@ -71,7 +71,7 @@ pub enum Notice {
 /// The points at which each partition is finished. The first one that is reached counts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Until {
-    /// The end that its first response reports.
+    /// The high watermark in its first response. A reader of committed records waits for the transactions before it.
     pub end: bool,
     /// The first offset that is not read.
     pub offset: Option<i64>,

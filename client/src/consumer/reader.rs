@@ -65,6 +65,12 @@ impl<C> Reader<C> {
         !self.cursors.is_empty() && self.cursors.values().all(Cursor::is_at_end)
     }
 
+    /// A partition that an open transaction keeps from [`Config::until`], with that transaction's first offset.
+    pub(crate) fn awaited_transaction(&self) -> Option<(Origin<'_>, i64)> {
+        let mut cursors = self.cursors.iter();
+        cursors.find_map(|(place, cursor)| Some((self.topics.origin(*place), cursor.awaited_transaction()?)))
+    }
+
     /// The next offset to read, once it is known.
     pub(crate) fn position(&self, Origin { topic, partition }: Origin<'_>) -> Option<i64> {
         Some(self.cursors.get(&(self.topics.number_of(topic)?, partition))?.position()?.offset)

@@ -168,12 +168,16 @@ def test_aborted_and_open_records_are_marked_and_not_exported(page):
     page.goto("/topics/ledger/records")
     says(page, "3 records")
     assert column(page, "Records", 5) == ["undecidedv", "abortedv", "v"]
-    assert [json.loads(it)["key"] for it in download(page, "Download as JSON lines").splitlines()] == ["kept"]
+    refused = page.request.get("/topics/ledger/download?from=oldest")
+    assert not refused.ok
+    assert "A transaction is open at offset 4 of partition 0." in refused.text()
     page.goto("/access/transactions")
     inspect(page, "transactions")
     follow(row(page, "Open transactions", "ledger"), "Abort")
     apply(page, "The transaction is aborted.", confirming="ledger")
     says(page, "No transaction is open")
+    page.goto("/topics/ledger/records")
+    assert [json.loads(it)["key"] for it in download(page, "Download as JSON lines").splitlines()] == ["kept"]
 
 
 def test_a_live_view_shows_records_as_they_arrive_and_after_a_pause(page):

@@ -102,7 +102,7 @@ pub(crate) async fn copy(visit: &Visit) -> Result<Reply> {
                     .get("q")
                     .map(|text| format!("Only those that match `{text}` are copied. The command has no filter.")),
             )
-            .effect("Records of aborted and open transactions are left out."))
+            .effect("Records of aborted transactions are left out."))
     };
     Form::new("Copy records", "Copy", back(name))
         .field(Field::text("to", "To the topic").required())

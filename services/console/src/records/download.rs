@@ -1,4 +1,4 @@
-//! All matching records as a file, without those of aborted and open transactions.
+//! All matching records as a file, without those of aborted transactions.
 
 use std::io;
 

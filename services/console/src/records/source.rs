@@ -129,6 +129,14 @@ impl Source {
         }
     }
 
+    pub(super) async fn find_stable_offsets(&mut self) -> Result<()> {
+        let stables = self.client.offsets(&self.topic, Moment::Latest { read_committed: true }).await?;
+        for extent in &mut self.extents {
+            extent.stable = stables.get(extent.partition).map_or(extent.stable, |stable| stable.max(extent.stable));
+        }
+        Ok(())
+    }
+
     pub(super) const fn viewing<'a, V>(&'a self, view: &'a V) -> Viewing<'a, V> {
         Viewing { source: self, view }
     }

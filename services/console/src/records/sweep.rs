@@ -1,6 +1,7 @@
 //! Reads all matches, one partition after the other. A failure ends it, so nothing is left out in silence.
 
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use super::query::Start;
 use super::sift::{Keep, View};
@@ -9,6 +10,8 @@ use crate::limits::FETCH_BYTES;
 use crate::problem::{Problem, Result};
 
 const ATTEMPTS_MAX: usize = 5;
+const DECISION_TIME_MAX: Duration = Duration::from_secs(3);
+const DECISION_INTERVAL: Duration = Duration::from_millis(100);
 /// Of one round. Each takes memory, however small its record is.
 const MATCHES_MAX: usize = 10_000;
 
@@ -22,12 +25,10 @@ pub(super) struct Sweep<V> {
 }
 
 impl<V: View> Sweep<V> {
-    /// It ends where the oldest open transaction begins.
-    pub(super) async fn new(source: Source, start: Start, view: V) -> Result<Self> {
-        let ranges = start.ranges(&source).await?;
-        let decided =
-            ranges.into_iter().zip(&source.extents).map(|(range, extent)| range.start..range.end.min(extent.stable));
-        let unread = decided.collect();
+    /// Waits a moment for the transactions that are open within the range.
+    pub(super) async fn new(mut source: Source, start: Start, view: V) -> Result<Self> {
+        let unread = start.ranges(&source).await?;
+        await_decisions(&mut source, &unread).await?;
         Self::within(source, unread, view)
     }
 
@@ -59,6 +60,24 @@ impl<V: View> Sweep<V> {
         }
         let partition = self.source.extents.get(lane).map_or(-1, |extent| extent.partition);
         Err(unreadable(partition, reason.as_deref().unwrap_or("its leader sends no records")))
+    }
+}
+
+/// Acknowledged records can lie behind an open transaction, and cannot be told from its own until it ends.
+async fn await_decisions(source: &mut Source, ranges: &[Range<i64>]) -> Result<()> {
+    let deadline = Instant::now() + DECISION_TIME_MAX;
+    loop {
+        let mut lanes = ranges.iter().zip(&source.extents);
+        let Some((_, held)) = lanes.find(|(range, extent)| !range.is_empty() && range.end > extent.stable) else {
+            return Ok(());
+        };
+        if Instant::now() > deadline {
+            let (partition, offset) = (held.partition, held.stable);
+            return Err(Problem::busy(format!("A transaction is open at offset {offset} of partition {partition}."))
+                .hint("Try again when it has ended, or use `thalweg consume --until-end`, which waits for it."));
+        }
+        tokio::time::sleep(DECISION_INTERVAL).await;
+        source.find_stable_offsets().await?;
     }
 }
 

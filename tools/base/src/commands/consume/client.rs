@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use regex::Regex;
 use thalweg_admin::scope::check_partitions;
 use thalweg_client::Error;
-use thalweg_client::consumer::{Config, Consumer, Origin, Pattern, Selection, Start, Until};
+use thalweg_client::consumer::{Config, Consumer, Notice, Origin, Pattern, Selection, Start, Until};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::Record;
 
@@ -29,6 +29,8 @@ const POLL: Duration = Duration::from_millis(100);
 const POLL_TIME_MAX: Duration = Duration::from_secs(5);
 /// The time until an added partition or a new topic is found.
 const METADATA_AGE_MAX: Duration = Duration::from_secs(10);
+/// Most transactions end sooner, so a shorter wait for one gets no note.
+const QUIET_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The output is also written when it reaches this size.
 const OUTPUT_SIZE_BYTES: usize = 64 << 10;
 
@@ -45,10 +47,13 @@ pub(super) fn consume(global: &Global, arguments: &Arguments, show: Show) -> Res
         out: Vec::new(),
         unwritten: Vec::new(),
         written: Vec::new(),
+        first_gap: None,
     };
     let read = printer.run(&mut consumer);
     consumer.close().map_err(|error| Failure::from(error).context("cannot commit the group's offsets"))?;
-    read.and(printer.decoder.as_ref().map_or(Ok(()), Decoder::finish))
+    read?;
+    printer.check_whole()?;
+    printer.decoder.as_ref().map_or(Ok(()), Decoder::finish)
 }
 
 fn consumer(global: &Global, arguments: &Arguments, overrides: &Overrides) -> Result<Consumer, Failure> {
@@ -104,20 +109,39 @@ struct Printer<'a> {
     unwritten: Vec<(String, i32, i64)>,
     /// The same for the records on stdout. Only these may be committed.
     written: Vec<(String, i32, i64)>,
+    first_gap: Option<Notice>,
 }
 
 impl Printer<'_> {
     fn run(&mut self, consumer: &mut Consumer) -> Result<(), Failure> {
         let mut progress = Progress::new("records", None, !io::stdout().is_terminal());
+        let mut note_due = Some(Instant::now() + QUIET_WAIT_MAX);
         while !(self.has_enough() || consumer.is_finished()) {
             let was_disconnected = consumer.is_disconnected();
             self.poll(consumer)?;
             if consumer.is_disconnected() && !was_disconnected {
                 progress::note("warning: no broker answers; still trying (stop with Ctrl-C)");
             }
+            if note_due.is_some_and(|due| due <= Instant::now())
+                && let Some((partition, offset)) = consumer.awaited_transaction()
+            {
+                progress::note(format!(
+                    "note: waiting for the open transaction at offset {offset} of {partition}; `thalweg txn list` shows it"
+                ));
+                note_due = None;
+            }
             progress.at(self.count, self.size_bytes);
         }
         Ok(())
+    }
+
+    /// A read up to an end is a copy, and its original may be deleted next.
+    fn check_whole(&self) -> Result<(), Failure> {
+        let is_copy = self.arguments.until_end || self.arguments.until.is_some();
+        match self.first_gap.as_ref().filter(|_| is_copy) {
+            Some(gap) => Err(Failure::new(format!("the output is not the whole range: {gap}"))),
+            None => Ok(()),
+        }
     }
 
     fn has_enough(&self) -> bool {
@@ -142,7 +166,10 @@ impl Printer<'_> {
         if written.is_ok() {
             consumer.mark_processed();
         }
-        consumer.take_notices().iter().for_each(|notice| progress::note(format!("warning: {notice}")));
+        for notice in consumer.take_notices() {
+            progress::note(format!("warning: {notice}"));
+            self.first_gap.get_or_insert(notice);
+        }
         polled.map_err(read_failure).and(written)
     }
 

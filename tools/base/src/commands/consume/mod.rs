@@ -37,7 +37,7 @@ pub struct Arguments {
     /// Stop each partition before this offset, or before its first record at or after @TIME
     #[arg(long, value_name = "WHERE", value_parser = start::parse_until)]
     until: Option<Until>,
-    /// Stop at the ends that the partitions have now, instead of waiting for more
+    /// Stop at the ends that the partitions have now, instead of waiting for more. Open transactions before them are awaited
     #[arg(short = 'e', long)]
     until_end: bool,
     /// Only this partition; may be repeated
