@@ -21,6 +21,7 @@ says "image: \"thalweg:$version\"" render
 says '^ *log.segment.bytes=16777216$' full
 says '^ *a=x\\\\y\\nz$' render --set-json 'settings.a="x\\y\nz"'
 says '^ *min.insync.replicas=3$' render --set-json 'settings={"min.insync.replicas":3}'
+says 'thalweg.rpc.secret.file=/etc/thalweg/nodes/secret$' render --set tls.enabled=false
 says 'EXTERNAL://..POD_NAME..kafka.test:9093$' full --set external.type=LoadBalancer
 says 'hostname: thalweg-2.kafka.test$' full --set "external.annotations.hostname=\${POD_NAME}.kafka.test"
 says 'nodePort: 31092$' full
@@ -114,6 +115,7 @@ mechanisms auth.mechanisms={SCRAM}
 superUsers auth.superUsers={alice}
 listeners settings.listeners=PLAINTEXT://:1
 thalweg.proxy.listener settings.thalweg\.proxy\.listener=0.0.0.0:1
+thalweg.rpc.secret.file settings.thalweg\.rpc\.secret\.file=
 settings settings.nested.key=1
 external.domain external.enabled=true
 only.a.LoadBalancer external.type=NodePort,external.sourceRanges={10.0.0.0/8}

@@ -346,7 +346,14 @@ fn check_broker(target: BrokerTarget, overrides: &Overrides, config: &Config) ->
         BrokerTarget::This => config.with_dynamic(overrides.clone().into(), layers.dynamic_default.clone()),
         BrokerTarget::Default => config.with_dynamic(layers.dynamic_broker.clone(), overrides.clone().into()),
     };
-    let checked = after.and_then(|after| super::relations::check(&after));
+    let checked = after.and_then(|after| {
+        super::relations::check(&after)?;
+        // Logins that an older release has stored beside an open port do not block other changes.
+        if super::peer_port::check(config).is_ok() {
+            super::peer_port::check(&after)?;
+        }
+        Ok(())
+    });
     checked.map_err(|invalid| AlterError::request(invalid.to_string()))
 }
 

@@ -143,6 +143,10 @@ impl ServiceSettings for ConsoleSettings {
         let Some(address) = &config.http.console.address else { return Ok(settings) };
         let Some(shared) = config.listeners.get(settings.security_listener) else { return Ok(settings) };
 
+        if settings.oidc.is_some() {
+            config.require_closed_peer_port("the console's logins")?;
+        }
+
         let has_tls = shared.protocol.has_tls();
         let has_users = shared.protocol.has_sasl() || settings.oidc.is_some();
         let has_rules = config.authorizer.is_some();
@@ -228,7 +232,7 @@ fn masks(key: &'static str, text: &str) -> Result<Vec<Mask>, InvalidValue> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use thalweg_model::config::{BrokerTable, Config, Environment, ServiceTable};
 
     use super::ConsoleSettings;
@@ -237,7 +241,7 @@ mod tests {
     const SASL: &str = "listeners=SASL_PLAINTEXT://127.0.0.1:1\nsasl.enabled.mechanisms=SCRAM-SHA-512\n";
     const RULES: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
 
-    fn load(address: &str, more: &str) -> Result<ConsoleSettings, String> {
+    pub(crate) fn load(address: &str, more: &str) -> Result<ConsoleSettings, String> {
         let text = format!("thalweg.console.listener={address}\n{more}");
         let overrides: Vec<_> = text.lines().map(str::to_owned).collect();
         let loaded = Config::load_in(TABLE, &Environment::default(), None, &overrides);
@@ -247,6 +251,8 @@ mod tests {
     #[test]
     fn only_loopback_without_users_and_rules_needs_no_login() {
         let proxied = format!("{SASL}thalweg.console.url=https://a/b/");
+        let provider = "thalweg.console.oidc.issuer=https://login.example\nthalweg.console.oidc.client.id=console\n\
+                        thalweg.console.oidc.client.secret=sixteen characters\n";
         for (address, more, expected) in [
             ("127.0.0.1:8080", "", Ok(false)),
             ("127.0.0.1:8080", SASL, Ok(true)),
@@ -259,6 +265,8 @@ mod tests {
             ("10.0.0.1:8080", &proxied.replace("https", "http"), Err("needs TLS")),
             ("127.0.0.1:8080", "thalweg.console.oidc.issuer=http://login.example", Err("https://")),
             ("127.0.0.1:8080", "thalweg.console.oidc.issuer=https://login.example", Err("client.secret")),
+            ("127.0.0.1:8080", provider, Ok(true)),
+            ("127.0.0.1:8080", &format!("{provider}thalweg.rpc.listener=:9094"), Err("thalweg.rpc.secret.file")),
             ("127.0.0.1:8080", "thalweg.console.url=https://a/b?c", Err("without a user or a query")),
         ] {
             match (load(address, more), expected) {

@@ -40,7 +40,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.rpc.secret.file": String = Unset, Any, High, ReadOnly, Used;
         "File with the shared secret that authenticates nodes to each other: at least 32 characters (`openssl \
          rand -hex 32`), the same on all nodes. Further lines hold secrets that are also accepted. Without a \
-         secret or TLS between nodes, any host that reaches `thalweg.rpc.listener` can join the cluster."
+         secret or TLS between nodes, any host that reaches `thalweg.rpc.listener` can join the cluster. A node \
+         with logins or ACLs therefore needs one of them, unless that listener is on loopback."
     "thalweg.rpc.secret.required": Boolean = Is("true"), Any, Medium, ReadOnly, Used;
         "Whether peers without the secret are rejected. Set it to `false` while you roll out a secret to a \
          running cluster."

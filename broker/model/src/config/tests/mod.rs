@@ -7,6 +7,7 @@ mod groups;
 mod ignored;
 mod kafka_tables;
 mod loading;
+mod peer_port;
 mod property_syntax;
 mod topics;
 
