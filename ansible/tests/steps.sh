@@ -106,8 +106,8 @@ thalweg:
       thalweg.cores: 1
       listeners: SASL_PLAINTEXT://{{ thalweg_address }}:9093,PLAINTEXT://{{ thalweg_address }}:9092
       sasl.enabled.mechanisms: [PLAIN]
-      # The brokers begin without a secret.
-      thalweg.rpc.secret.file: ''
+      # The brokers begin open to strangers.
+      thalweg.rpc.secret.required: false
     thalweg_secret_properties:
       listener.name.sasl_plaintext.plain.sasl.jaas.config: >-
         org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="$secret";
@@ -225,8 +225,15 @@ verify=$!
 began=$(now)
 play restart rolling-restart.yml
 stopped_since "$began" 1 2 3
-sed -i '/begin without a secret/,+1 d' "$work/hosts.yml"
+sed -i '/begin open to strangers/,+1 d' "$work/hosts.yml"
 began=$(now)
+# These are the settings of a release that allowed logins without a secret.
+for host in 1 2 3; do on "$host" sed -i '/^thalweg.rpc.secret/d' /etc/thalweg/server.properties; done
+refused open-restart 'Set thalweg.rpc.secret.file' rolling-restart.yml
+echo 'thalweg: {vars: {thalweg_files: {new.pem: pending}}}' > "$work/files.yml"
+sed 's/^\( *\)thalweg.cores: 1$/&\n\1thalweg.rpc.secret.file: ""/' "$work/hosts.yml" > "$work/open.yml"
+refused open-change 'would not start with these settings' site.yml --inventory "$work/open.yml" --inventory "$work/files.yml"
+stopped_since "$began"
 play change site.yml --extra-vars "thalweg_release=$second thalweg_rack=z"
 stopped_since "$began" 1 2 3
 [ "$(on 1 thalweg cluster members | awk '$3 == "z"' | wc -l)" -eq 3 ] || fail 'the changed setting is not in force'

@@ -55,7 +55,7 @@
     - __thalweg_makes_secret
     - __thalweg_installed.stat.exists or not ansible_check_mode
 
-# They change in the broker's turn, with the settings that belong to them. What comes with new ones is only checked by the broker itself.
+# They change in the broker's turn, with the settings that belong to them. So their content is checked only then (verify.yml).
 - name: Look at further files
   ansible.builtin.stat:
     path: /etc/thalweg/{{ item }}
@@ -68,7 +68,6 @@
     - not ansible_check_mode or not __thalweg_secret_property or __thalweg_secret_here.content is defined
     # A dry run leaves io_uring switched off.
     - not (ansible_check_mode and __thalweg_sysctl is changed)
-    - __thalweg_further.results | map(attribute='stat.checksum', default='') | list == thalweg_files.values() | map('hash', 'sha1') | list
   block:
     - name: Ask the release what it thinks of them
       ansible.builtin.command:
@@ -82,9 +81,15 @@
 
     - name: Go on only if they are good
       ansible.builtin.assert:
-        that: __thalweg_opinion.rc == 0
+        that: __thalweg_opinion.rc == 0 or (__thalweg_awaits_files and not __thalweg_has_wrong_line)
         fail_msg: "{{ ['The broker would not start with these settings:'] + __thalweg_opinion.stderr_lines }}"
         quiet: true
+      vars:
+        __thalweg_awaits_files: >-
+          {{ __thalweg_further.results | map(attribute='stat.checksum', default='') | list
+             != thalweg_files.values() | map('hash', 'sha1') | list }}
+        # The settings themselves are judged before any file that they name is read.
+        __thalweg_has_wrong_line: "{{ __thalweg_opinion.stderr is match('thalwegd: /dev/stdin:') }}"
 
 # 0 is a broker that serves, not one that is still on its way.
 - name: Look whether the broker serves

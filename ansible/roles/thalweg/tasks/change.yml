@@ -8,6 +8,10 @@
 - name: Configure the broker
   ansible.builtin.import_tasks: configure.yml
 
+- name: Check that the broker can start again
+  ansible.builtin.import_tasks: verify.yml
+  when: not ansible_check_mode
+
 - name: Restart the broker
   ansible.builtin.import_tasks: start.yml
   vars:
