@@ -4,6 +4,7 @@
 pub mod body;
 mod body_memory;
 mod brake;
+mod departure;
 mod hosts;
 mod limits;
 mod load_balancer;
@@ -11,7 +12,6 @@ mod login;
 mod tls;
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::error::Error;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -31,6 +31,7 @@ use tokio::time::sleep;
 
 pub use self::body_memory::{BodyMemory, Transfer};
 pub use self::brake::Brake;
+use self::departure::{Departed, WatchedStream};
 use self::hosts::HostCheck;
 pub use self::hosts::{OpenTo, is_from_browser};
 pub use self::limits::{BODY_TIME_MAX, Limits, SMALL_BODY_BYTES};
@@ -78,13 +79,7 @@ pub struct HttpServer {
 
 impl HttpServer {
     pub fn new(socket: TcpListener, places: &Arc<Places>, config: &Config, open_to: OpenTo) -> Self {
-        // On another address, browsers use names that the node cannot know. A console without a login is published
-        // only on loopback, whatever its own address.
-        let is_on_loopback = socket.local_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback());
-        let hosts = HostCheck::new(
-            config,
-            if is_on_loopback || open_to == OpenTo::Browsers { open_to } else { OpenTo::Nobody },
-        );
+        let hosts = HostCheck::new(config, open_to);
         Self { socket, places: Arc::clone(places), hosts, load_balancers: config.load_balancers.clone(), tls: None }
     }
 
@@ -131,10 +126,12 @@ impl HttpServer {
             address = load_balancer::find_client(&mut stream, address).await.map_err(|error| error.to_string())?;
         }
         let (stream, peer) = tls::secure(self.tls.as_ref(), S::NAME, stream, address).await?;
+        let stream = &WatchedStream::new(stream);
         let connection = &Connection { peer, occupant, has_progressed: Rc::default() };
 
         let is_working = &Cell::new(false);
         let exchange = |request: Request<Incoming>| async move {
+            stream.begin_request(request.method()).await?;
             if !self.hosts.admits(request.headers()) {
                 return Ok(site.forbid(hosts::REFUSAL));
             }
@@ -142,7 +139,7 @@ impl HttpServer {
             let response = site.answer(request, connection).await;
             is_working.set(false);
             connection.has_progressed.set(true);
-            Ok::<_, Infallible>(response)
+            Ok::<_, Departed>(response)
         };
         // One timer ends connections that are idle, and those that send a head or read a response too slowly.
         let idleness = async {
@@ -154,7 +151,9 @@ impl HttpServer {
 
         let mut builder = http1::Builder::new();
         builder.max_buf_size(S::LIMITS.head_bytes_max).title_case_headers(S::CAPITALIZES_HEADERS);
-        let served = unless(idleness, builder.serve_connection(TokioIo::new(stream), service_fn(exchange))).await;
+        builder.half_close(true);
+        let serving = builder.serve_connection(TokioIo::new(stream), service_fn(exchange));
+        let served = unless(idleness, stream.while_present(serving)).await.flatten();
         served.unwrap_or(Ok(())).map_err(|error| error.to_string())
     }
 }

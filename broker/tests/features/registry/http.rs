@@ -1,9 +1,9 @@
 //! The listener, and requests that do not behave.
 
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 
-use thalweg_testkit::StartError;
+use thalweg_testkit::{StartError, free_ports};
 
 use super::*;
 
@@ -90,11 +90,15 @@ fn a_listener_that_was_asked_for_must_be_free() {
 
 #[test]
 fn a_browser_gets_in_only_under_a_known_name_and_a_program_under_any() {
-    let broker = Broker::start(options().property("thalweg.http.host.names", "ops.example"));
-    for (address, path) in [(broker.registry(), "/schemas/types"), (broker.admin(), "/ready")] {
+    let [port] = free_ports();
+    let everywhere = options().property("thalweg.proxy.listener", format!("0.0.0.0:{port}"));
+    let broker = Broker::start(everywhere.property("thalweg.http.host.names", "ops.example"));
+    let proxy = format!("127.0.0.1:{port}");
+    for (address, path) in [(broker.registry(), "/schemas/types"), (broker.admin(), "/ready"), (&proxy, "/topics")] {
         for (headers, expected) in [
             ("Host: page.example:1\r\nOrigin: http://page.example:1", "403"),
             ("Host: page.example\r\nUser-Agent: Mozilla/5.0", "403"),
+            ("Host: page.example\r\nUser-Agent: curl/8\r\nAccept-Language: en", "403"),
             ("Host: page.example", "200"),
             ("Host: OPS.example:1\r\nUser-Agent: Mozilla/5.0", "200"),
             ("Host: [::1]:1\r\nUser-Agent: Mozilla/5.0", "200"),
@@ -105,5 +109,26 @@ fn a_browser_gets_in_only_under_a_known_name_and_a_program_under_any() {
                 "{path} {headers}"
             );
         }
+    }
+}
+
+#[test]
+fn a_change_is_answered_after_its_client_has_closed_the_sending_side() {
+    let [port] = free_ports();
+    let proxy = format!("127.0.0.1:{port}");
+    let broker = Broker::start(options().property("thalweg.proxy.listener", &proxy));
+    for (address, path, body) in [
+        (broker.registry(), "/subjects/s/versions", r#"{"schema": "\"string\""}"#),
+        (&proxy, "/topics/orders/raw", "1"),
+    ] {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        let head = format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json");
+        write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
     }
 }

@@ -17,6 +17,6 @@ pub(crate) const KEYS: &[ConfigKey] = keys! {
         "Address of the console behind a proxy, with its path prefix: `https://ops.example.com/kafka`. With `https`, \
          the proxy provides TLS."
     "thalweg.http.host.names": List = Is(""), Any, Low, ReadOnly, Used;
-        "Host names beside localhost under which browsers may use the console, the registry and the admin listener, \
-         where these are on loopback and have no login."
+        "Host names under which browsers may use an HTTP listener that has no login. Localhost, IP addresses and the \
+         node's [own names](limits.md#http-listeners) need no entry."
 };
