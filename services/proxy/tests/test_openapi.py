@@ -136,9 +136,12 @@ def change_acls(contract, topic):
         "host": "*",
         "permission": "ALLOW",
     }
+    # The list below shows that a refused batch has created nothing.
+    mixed = [rule | {"operation": "DELETE"}, rule | {"operation": "DELETE", "principal": "ann"}]
+    assert contract.api.post(f"{contract.api.v3}/acls:batch", {"data": mixed}).status_code == 400
     contract.call("post", path, rule | {"operation": "READ"})
     contract.call("post", path + ":batch", {"data": [rule | {"operation": "WRITE"}]})
-    eventually(lambda: len(contract.call("get", path, params=rule)["data"]) == 2)
+    eventually(lambda: set(column(contract.call("get", path, params=rule)["data"], "operation")) == {"READ", "WRITE"})
     assert (
         contract.api.delete(f"{contract.api.v3}/acls", params=rule | {"operation": "READ", "principal": ""}).status_code
         == 400

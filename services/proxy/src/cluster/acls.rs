@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use thalweg_client::{Brokers as _, To, check_with_message, text};
-use thalweg_model::security::acl::words;
+use thalweg_model::limits::ACLS_MAX;
+use thalweg_model::security::acl::{self, Operation, ResourceType, words};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -159,12 +160,45 @@ pub(crate) async fn create_batch(call: &Call) -> Result<Reply> {
     create_all(call, &call.json::<Request>()?.data.0).await.map(|reply| reply.status(204))
 }
 
+/// A refusal means that nothing was created. CreateAcls itself would create the valid entries.
 async fn create_all(call: &Call, acls: &[Acl<String>]) -> Result<Reply> {
-    let request = CreateAclsRequest::default().with_creations(acls.iter().map(Acl::creation).collect::<Result<_>>()?);
-    for result in call.client().call(To::Any, &request).await?.results {
-        check_with_message("cannot create an ACL", result.error_code, result.error_message.as_deref())?;
+    let creations: Vec<_> = acls.iter().map(Acl::creation).collect::<Result<_>>()?;
+    call.require(Operation::Alter, ResourceType::Cluster, ResourceType::CLUSTER_NAME)?;
+    require_acceptable(call, &creations)?;
+
+    let request = CreateAclsRequest::default().with_creations(creations);
+    let results = call.client().call(To::Any, &request).await?.results;
+    let created = results.iter().filter(|result| result.error_code == 0).count();
+    for result in &results {
+        match check_with_message("cannot create an ACL", result.error_code, result.error_message.as_deref()) {
+            Ok(()) => {}
+            Err(error) if created == 0 => return Err(error.into()),
+            // Another request has used up the room meanwhile.
+            Err(error) => {
+                let all = results.len();
+                return Err(Code::Failed.because(format_args!("Only {created} of {all} ACLs were created: {error}")));
+            }
+        }
     }
     Ok(Reply::empty(201))
+}
+
+/// Fails if the broker would refuse an entry.
+fn require_acceptable(call: &Call, creations: &[AclCreation]) -> Result<()> {
+    let refusal = |why: String| Code::RefusedByKafka.because(format_args!("No ACL was created. {why}"));
+    let image = call.proxy.broker.host().image();
+    let mut count = image.security.acls.len();
+    for (index, creation) in creations.iter().enumerate() {
+        let valid = acl::Acl::try_from(creation).map_err(|invalid| refusal(format!("Entry {index}: {invalid}")))?;
+        if image.security.acls.contains(&valid) {
+            continue;
+        }
+        count += 1;
+        if count > ACLS_MAX {
+            return Err(refusal(format!("A cluster can have at most {ACLS_MAX} ACLs: delete unused ones.")));
+        }
+    }
+    Ok(())
 }
 
 /// The query must spell out each enumeration, so a bare request deletes nothing.

@@ -1,6 +1,7 @@
 //! Kafka's ACLs. `docs/security/acls.md` lists the permissions that each API requires.
 
 mod authorizer;
+mod creation;
 mod filter;
 mod index;
 mod names;
@@ -11,6 +12,7 @@ mod tests;
 pub mod words;
 
 pub use authorizer::Authorizer;
+pub use creation::InvalidAcl;
 pub use filter::AclFilter;
 pub use index::{AclIndex, Subject};
 pub use names::{ANY, Operation, ResourceType, pattern, permission};

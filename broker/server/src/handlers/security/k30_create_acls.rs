@@ -7,9 +7,9 @@
 //! Version notes:
 //! - v1 pattern types (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
 
-use thalweg_model::limits::{ACL_TEXT_LENGTH_MAX, ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
+use thalweg_model::limits::{ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
 use thalweg_model::metadata::{SecurityChange, SecurityImage};
-use thalweg_model::security::acl::{ANY, Acl, Operation, ResourceType, pattern, permission};
+use thalweg_model::security::acl::{Acl, Operation};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::create_acls_response::AclCreationResult;
@@ -76,50 +76,8 @@ pub(super) async fn carry_out(
     change_security(&context.core, acls.chunks(ACLS_PER_COMMAND_MAX).map(|part| change(part.to_vec()))).await
 }
 
-/// Validates one ACL. The checks and messages are those of Kafka's `AclApis` and `AclControlManager`.
 fn read(creation: &AclCreation) -> Result<Acl, Refused> {
-    let invalid = |message: String| Err(Refused::new(ErrorCode::InvalidRequest, message));
-    let name = creation.resource_name.as_str();
-    if creation.resource_type == ResourceType::Cluster as i8 && name != ResourceType::CLUSTER_NAME {
-        let valid = ResourceType::CLUSTER_NAME;
-        return invalid(format!("The only valid name for the CLUSTER resource is {valid}"));
-    }
-    if name.is_empty() {
-        return invalid("Invalid empty resource name".to_owned());
-    }
-    let numbers = [
-        ("resourceType", creation.resource_type, 2, ResourceType::LAST),
-        ("patternType", creation.resource_pattern_type, pattern::LITERAL, pattern::PREFIXED),
-        ("operation", creation.operation, 2, Operation::LAST),
-        ("permissionType", creation.permission_type, permission::DENY, permission::ALLOW),
-    ];
-    if let Some((what, given, ..)) = numbers.into_iter().find(|(_, given, min, max)| !(min..=max).contains(&given)) {
-        let given = match given {
-            ANY => "ANY",
-            pattern::MATCH => "MATCH",
-            _ => "UNKNOWN",
-        };
-        return invalid(format!("Invalid {what} {given}"));
-    }
-    let principal = creation.principal.as_str();
-    if !principal.contains(':') {
-        return invalid(format!(
-            "Could not parse principal from `{principal}` (no colon is present separating the principal type from the \
-             principal name)"
-        ));
-    }
-    if [name, principal, creation.host.as_str()].iter().any(|text| text.len() > ACL_TEXT_LENGTH_MAX) {
-        return invalid(format!("A name in an ACL is longer than {ACL_TEXT_LENGTH_MAX} bytes."));
-    }
-    Ok(Acl {
-        resource_type: creation.resource_type,
-        resource_name: name.to_owned(),
-        pattern_type: creation.resource_pattern_type,
-        principal: principal.to_owned(),
-        host: creation.host.to_string(),
-        operation: creation.operation,
-        permission: creation.permission_type,
-    })
+    Acl::try_from(creation).map_err(|invalid| Refused::new(ErrorCode::InvalidRequest, invalid.to_string()))
 }
 
 fn told(result: Result<(), Refused>) -> AclCreationResult {
@@ -134,6 +92,8 @@ fn told(result: Result<(), Refused>) -> AclCreationResult {
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
+    use thalweg_model::security::acl::{ANY, ResourceType, pattern, permission};
+
     use super::*;
 
     fn creation() -> AclCreation {
