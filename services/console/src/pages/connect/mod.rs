@@ -4,6 +4,7 @@
 
 mod calls;
 mod changes;
+mod quotes;
 mod secrets;
 
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ use crate::visit::{On, Visit};
 
 /// The tasks of a connector mostly fail alike.
 const ERRORS_MAX: usize = 4;
+const MESSAGES_HIDDEN: &str =
+    "The messages are hidden, because they can quote masked fields. The worker's log has them.";
 
 #[derive(Deserialize)]
 struct Expanded {
@@ -115,13 +118,16 @@ impl<'a> Connector<'a> {
         self.cluster.get(self.resource("status")).await
     }
 
-    async fn settings(&self) -> Result<Screened> {
+    async fn details(&self, visit: &Visit, status: &Status) -> Result<Html> {
         let settings: BTreeMap<String, Option<String>> = self.cluster.get(self.resource("config")).await?;
+        let is_sink = status.kind.as_deref() == Some("sink");
+        let hides_messages = quotes::may_quote_masked_fields(&visit.console.settings, is_sink, &settings);
+
         let class = settings.get("connector.class").cloned().flatten().unwrap_or_default();
         // Workers before Kafka 3.2 do not tell, and all settings of the plugin are then hidden.
         let declared: Vec<Declared> =
             self.cluster.get(format!("connector-plugins/{}/config", escaped(&class))).await.unwrap_or_default();
-        Ok(Screened::of(settings, &declared))
+        Ok(details(visit, status, &Screened::of(settings, &declared), hides_messages))
     }
 }
 
@@ -159,7 +165,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
     let connector = Connector::named(visit)?;
     let status = connector.status().await?;
     let details = if visit.may(Operation::DescribeConfigs, On::Cluster) {
-        connector.settings().await.map(|screened| details(visit, &status, &screened))
+        connector.details(visit, &status).await
     } else {
         Ok(Notice::new(Tone::Plain, "Its errors and settings need the right `DescribeConfigs` on the cluster.").html())
     };
@@ -193,10 +199,13 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
 }
 
 /// The errors and the settings.
-fn details(visit: &Visit, status: &Status, screened: &Screened) -> Html {
+fn details(visit: &Visit, status: &Status, screened: &Screened, hides_messages: bool) -> Html {
     let errors = [&status.connector].into_iter().chain(&status.tasks).filter_map(|instance| {
         let title = instance.id.map_or_else(|| "Error of the connector".to_owned(), |id| format!("Error of task {id}"));
-        Some(Code::new(&title, &screened.error(instance.trace.as_ref()?), Syntax::Plain).html())
+        let trace = instance.trace.as_ref()?;
+        let shown =
+            if hides_messages { quotes::exception_classes(trace) + MESSAGES_HIDDEN } else { screened.error(trace) };
+        Some(Code::new(&title, &shown, Syntax::Plain).html())
     });
     let settings = Table::new("Configuration", &screened.settings)
         .text("Setting", |(name, _)| Cell::code(name))
