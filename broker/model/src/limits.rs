@@ -56,6 +56,9 @@ pub const SLOW_CLIENT_GRACE: Duration = Duration::from_secs(2);
 /// Timeout for SASL authentication.
 pub const AUTHENTICATION_TIME_MAX: Duration = Duration::from_secs(30);
 
+/// A deleted user's connection stays this long for the responses to its earlier requests, such as the deletion itself.
+pub const REVOKED_CONNECTION_TIME_MAX: Duration = Duration::from_secs(1);
+
 /// Length of the user name and of the salt in a credential.
 pub const CREDENTIAL_TEXT_MAX_BYTES: usize = 1024;
 

@@ -180,6 +180,36 @@ fn users_with_scram_come_and_go() {
 }
 
 #[test]
+fn a_deleted_user_loses_its_connections_and_tokens() {
+    let (_broker, address) = start(Options::default());
+    let mut admin = Speaker::connect(&address);
+    admin.plain(ADMIN).unwrap();
+    let log_in = |user: &str| {
+        let mut client = Speaker::connect(&address);
+        client.scram(SHA256, user, "first").unwrap();
+        client
+    };
+    let is_served = |client: &mut Speaker| client.wire.try_ask(9, &MetadataRequest::default()).is_ok();
+    for user in ["alice", "bob"] {
+        assert_eq!(alter(&mut admin, set_password(SHA256, user, "first")), 0);
+    }
+    let [mut busy, mut idle, mut bob] = ["alice", "alice", "bob"].map(log_in);
+    let token = busy.wire.ask(3, &CreateDelegationTokenRequest::default().with_max_lifetime_ms(600_000));
+    let mut by_token = Speaker::connect(&address);
+    by_token.token(SHA256, &token.token_id, &token.hmac).unwrap();
+
+    assert_eq!(alter(&mut admin, set_password(SHA256, "alice", "second")), 0);
+    assert!(is_served(&mut busy) && is_served(&mut by_token), "a new password ends no connection");
+
+    assert_eq!(alter(&mut admin, delete(SHA256, "alice")), 0);
+    assert_eq!(alter(&mut admin, set_password(SHA256, "alice", "first")), 0);
+    assert!(!is_served(&mut busy) && !is_served(&mut by_token));
+    assert!(matches!(idle.wire.reply(PATIENCE), Reply::Closed));
+    assert!(Speaker::connect(&address).token(SHA256, &token.token_id, &token.hmac).is_err());
+    assert!(is_served(&mut bob) && is_served(&mut admin));
+}
+
+#[test]
 fn the_password_of_a_listener_is_changed_while_it_serves() {
     let (mut broker, address) = start(Options::default());
     let mut admin = Speaker::connect(&address);

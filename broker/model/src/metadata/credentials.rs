@@ -49,6 +49,11 @@ impl From<ScramMechanism> for scram::Mechanism {
 }
 
 impl SecurityImage {
+    /// A quick test that no SCRAM user and no token differs. It can fail for equal images that were built apart.
+    pub fn shares_credentials_with(&self, other: &Self) -> bool {
+        self.scram.ptr_eq(&other.scram) && self.tokens.ptr_eq(&other.tokens)
+    }
+
     /// `None` for an unknown user, or if `keys` cannot decrypt the credential.
     pub fn credential(&self, user: &str, mechanism: scram::Mechanism, keys: &SecretKeys) -> Option<Credential> {
         self.scram.get(&(user.into(), mechanism.into()))?.decode(keys)

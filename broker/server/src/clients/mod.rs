@@ -17,7 +17,7 @@ use futures::future::AbortHandle;
 use thalweg_messages::diagnostics::{CONNECTIONS_PER_CORE_MAX, ClientConnection};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
-use thalweg_model::limits::{AUTHENTICATION_TIME_MAX, HANG_UP_NOTICED_AFTER};
+use thalweg_model::limits::{AUTHENTICATION_TIME_MAX, HANG_UP_NOTICED_AFTER, REVOKED_CONNECTION_TIME_MAX};
 use thalweg_model::quota::ClientQuotas;
 use thalweg_model::security::Principal;
 use thalweg_protocol::StrBytes;
@@ -184,7 +184,7 @@ impl Connections {
     }
 
     /// Closes connections that are idle or stop reading a response for `idle_max`, leave a frame incomplete for
-    /// `frame_max`, or do not authenticate within `AUTHENTICATION_TIME_MAX`.
+    /// `frame_max`, do not authenticate within `AUTHENTICATION_TIME_MAX`, or belong to a deleted user.
     pub fn reap(&self, now: Instant, idle_max: Duration, frame_max: Duration) {
         for client in self.open.borrow().values() {
             let idle = client.requests_in_flight.get() == 0 && now.duration_since(client.active.get()) > idle_max;
@@ -200,10 +200,15 @@ impl Connections {
             if undecided > AUTHENTICATION_TIME_MAX {
                 tracing::warn!(target: LOGGER, client = %client.address, "closing a connection that did not authenticate within {AUTHENTICATION_TIME_MAX:?}");
             }
+            let revoked =
+                client.sasl().is_some_and(|session| session.borrow().revoked_for(now) > REVOKED_CONNECTION_TIME_MAX);
+            if revoked {
+                tracing::warn!(target: LOGGER, client = %client.address, "closing a connection whose user or token was deleted");
+            }
             if client.requests_in_flight.get() > 0 && now.duration_since(client.active.get()) > HANG_UP_NOTICED_AFTER {
                 client.looks.raise();
             }
-            if idle || stuck || unread || undecided > AUTHENTICATION_TIME_MAX {
+            if idle || stuck || unread || revoked || undecided > AUTHENTICATION_TIME_MAX {
                 client.abort.abort();
             }
         }

@@ -7,6 +7,7 @@ mod clients;
 mod coordination;
 mod core;
 pub(crate) mod loans;
+mod logins;
 pub(crate) mod mesh;
 mod producer_ids;
 mod read_memory;
@@ -18,6 +19,7 @@ mod view;
 pub(crate) mod watched_drives;
 
 pub use self::core::{Core, CoreState};
+pub(crate) use self::logins::review_logins;
 pub(crate) use self::services::Services;
 pub(crate) use self::shared::STOP_LOOK_INTERVAL;
 pub use self::shared::{Admission, Shared};

@@ -1,5 +1,6 @@
 //! Applies each image to a core: its settings, its coordinators and, through [`reconcile`], its replicas.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -14,8 +15,8 @@ use thalweg_replica::replication::{lifecycle, reconcile, walk};
 use thalweg_replica::settings;
 
 use super::registration::register;
-use crate::cores::Core;
 use crate::cores::mesh::await_all;
+use crate::cores::{Core, review_logins};
 
 impl Core {
     /// Adopts a newer image. The replicas are reconciled in the background.
@@ -46,8 +47,12 @@ impl Core {
 
     async fn reconcile(&self, plan: &reconcile::Plan) {
         let (before, image) = (&plan.before, &plan.image);
-        if before.broker_configs != image.broker_configs {
+        let has_new_settings = before.broker_configs != image.broker_configs;
+        if has_new_settings {
             self.take_settings(image).await;
+        }
+        if has_new_settings || !before.security.shares_credentials_with(&image.security) {
+            review_logins(self, self.clients.connections.all().iter().map(Rc::as_ref));
         }
         for topic in &plan.deleted_topics {
             self.forget_offsets(topic);

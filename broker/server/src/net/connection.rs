@@ -24,7 +24,7 @@ use super::pipeline::{ReaderEnd, pipeline};
 use super::writer::{InFlight, write_answers};
 use crate::clients::placement::Placement;
 use crate::clients::{Client, ConnectionState, Origin, Software};
-use crate::cores::Core;
+use crate::cores::{Core, review_logins};
 use crate::dispatch::{self, Started};
 use crate::metrics::Recorder;
 use crate::request::{RequestMemory, Starting};
@@ -122,6 +122,10 @@ pub async fn serve(core: Core, arrival: Arrival) {
     let (abort, registration) = futures::future::AbortHandle::new_pair();
     let placement = Placement::new(core.id, moves);
     let client = core.clients.connections.open(address, origin.clone(), placement, carried_state, abort);
+    if moves > 0 {
+        // Between two cores, the connection was in the list of neither.
+        review_logins(&core, [client.as_ref()]);
+    }
     let metrics = &core.shared.metrics;
     if moves == 0 { &metrics.connections_opened } else { &metrics.connections_moved }.add(1);
     let both = run(core.clone(), Rc::clone(&client), Frames { transport, buffer: received }, moves == 0);

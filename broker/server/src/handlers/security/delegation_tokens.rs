@@ -26,7 +26,8 @@ pub(super) fn is_client_known(context: &Context) -> bool {
     let client = &context.client;
     let protocol =
         client.origin.listener().and_then(|index| Some(context.core.shared.config.listeners.get(index)?.protocol));
-    let by_token = client.sasl().is_some_and(|session| session.borrow().identity().is_some_and(|who| who.by_token));
+    let by_token =
+        client.sasl().is_some_and(|session| session.borrow().identity().is_some_and(|who| who.token_id.is_some()));
     match protocol {
         None | Some(SecurityProtocol::Plaintext) => false,
         Some(SecurityProtocol::Ssl) => *client.principal() != Principal::anonymous(),

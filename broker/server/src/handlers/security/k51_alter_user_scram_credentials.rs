@@ -2,12 +2,14 @@
 //!
 //! Behaviour: sets and deletes credentials, as Kafka's `ScramControlManager` does. A user may appear once per request.
 //! The client sends the salted password, and only the keys derived from it are stored. Each node accepts a credential
-//! as soon as the change reaches its image.
+//! as soon as the change reaches its image. Unlike in Kafka, a user's delegation tokens are deleted with its last
+//! credential, because they would keep logging it in.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_model::limits::{CREDENTIAL_TEXT_MAX_BYTES, CREDENTIALS_MAX};
 use thalweg_model::metadata::{ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
+use thalweg_model::security::Principal;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_user_scram_credentials_request::{
@@ -41,7 +43,9 @@ pub(crate) async fn handle(
         plan(&image.security, request)
     };
     let changes: Vec<_> = planned.values().filter_map(|planned| planned.clone().ok()).collect();
-    if let Err(refused) = change_security(&context.core, changes).await {
+    // The tokens go first, so that the retry of an interrupted request still finds their owner.
+    let token_deletions = delete_orphaned_tokens(&image.security, &changes);
+    if let Err(refused) = change_security(&context.core, token_deletions.into_iter().chain(changes)).await {
         planned.values_mut().filter(|planned| planned.is_ok()).for_each(|planned| *planned = Err(refused.clone()));
     }
     let results = planned.into_iter().map(|(user, planned)| {
@@ -91,6 +95,20 @@ fn delete(security: &SecurityImage, deletion: &Deletion) -> Result<SecurityChang
         return Err(Refused::new(ErrorCode::ResourceNotFound, why));
     }
     Ok(SecurityChange::DeleteScramCredential { user: deletion.name.to_string(), mechanism })
+}
+
+/// Deletes the tokens of the users whose last credential `changes` delete.
+fn delete_orphaned_tokens(security: &SecurityImage, changes: &[SecurityChange]) -> Vec<SecurityChange> {
+    let mut deleted_users = BTreeSet::new();
+    for change in changes {
+        if let SecurityChange::DeleteScramCredential { user, .. } = change
+            && security.scram_of(user).count() == 1
+        {
+            deleted_users.insert(Principal::user(user.as_str()).to_string());
+        }
+    }
+    let orphaned = security.tokens.values().filter(|token| deleted_users.contains(&token.owner));
+    orphaned.map(|token| SecurityChange::DeleteToken { token_id: token.token_id.clone() }).collect()
 }
 
 fn set(security: &SecurityImage, upsertion: &Upsertion, room: &mut Room) -> Result<SecurityChange, Refused> {

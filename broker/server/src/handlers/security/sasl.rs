@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use crate::audit::{Entry, clip};
 use crate::clients::Client;
-use crate::cores::Core;
+use crate::cores::{Core, review_logins};
 use crate::request::Answer;
 use crate::security::sasl::{Checked, Identity, Now, Session, Step};
 
@@ -72,7 +72,7 @@ fn login_entry(session: &Session, mechanism: Mechanism, message: &[u8], refused:
         let entry = Entry::login("login.sasl", &identity.principal);
         return Some(match mechanism {
             Mechanism::Gssapi => entry.with("kerberos_principal", &session.claimed),
-            _ if identity.by_token => entry.with("token", &session.claimed),
+            _ if identity.token_id.is_some() => entry.with("token", &session.claimed),
             _ => entry,
         });
     }
@@ -113,6 +113,8 @@ async fn exchange(core: &Core, client: &Client, message: &[u8]) -> Result<Accept
             if let Some(identity) = session.borrow().identity() {
                 client.authenticate(Arc::clone(&identity.principal));
             }
+            // The user may have been deleted during the exchange.
+            review_logins(core, [client]);
             core.shared.metrics.authentications.add(1);
             core.recorder.note_login(mechanism_name, true);
             Ok(Accepted { message, lifetime: lifetime.unwrap_or_default() })
@@ -178,7 +180,7 @@ async fn look_up(core: &Core, mechanism: scram::Mechanism, first: &ClientFirst) 
     match known.filter(|_| !first.is_token) {
         Some(credential) => {
             let principal = Arc::new(Principal::user(first.user.as_str()));
-            (credential, Some(Identity { principal, by_token: false, expires_ms: None }))
+            (credential, Some(Identity { principal, token_id: None, expires_ms: None }))
         }
         None => (decoy(core.shared.cluster_id(), mechanism, &first.user), None),
     }
@@ -198,7 +200,8 @@ async fn look_up_token(
     let (image, now_ms) = (core.image(), core.wall_clock().0);
     let token = image.security.tokens.get(token_id).filter(|token| !token.has_expired(now_ms))?;
     let principal = Arc::new(Principal::parse(&token.owner)?);
-    let identity = Identity { principal, by_token: true, expires_ms: Some(token.expiry_timestamp_ms) };
+    let identity =
+        Identity { principal, token_id: Some(token_id.to_owned()), expires_ms: Some(token.expiry_timestamp_ms) };
     let (password, salt) = (settings.password(token_id), random_text().into_bytes());
     let iterations = scram::Mechanism::ITERATIONS_MIN;
     let credential = unblock(move || Credential::of_password(mechanism, password.as_bytes(), salt, iterations)).await;

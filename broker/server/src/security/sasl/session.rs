@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use thalweg_model::metadata::SecurityImage;
 use thalweg_model::security::Principal;
 use thalweg_model::security::sasl::{ListenerSasl, Mechanism, Refusal};
 use thalweg_protocol::messages::ApiKey;
@@ -23,12 +24,19 @@ pub struct Now {
     pub wall_clock_ms: i64,
 }
 
+impl Now {
+    /// Zero for a date in the past.
+    fn until(self, date_ms: i64) -> Duration {
+        Duration::from_millis(u64::try_from(date_ms.saturating_sub(self.wall_clock_ms)).unwrap_or(0))
+    }
+}
+
 /// An authenticated client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Identity {
     pub principal: Arc<Principal>,
-    /// The client used a delegation token, so it cannot request further tokens.
-    pub by_token: bool,
+    /// The delegation token that the client used. Such a client cannot request further tokens.
+    pub token_id: Option<String>,
     /// When the credential expires.
     pub expires_ms: Option<i64>,
 }
@@ -41,6 +49,8 @@ pub struct Session {
     /// The last successful authentication. It stays set during re-authentication.
     established: Option<Established>,
     reauthenticated: Option<Instant>,
+    /// When the deletion of its user or token was noticed.
+    revoked: Option<Instant>,
     /// The user, token or Kerberos principal that the client named in its latest attempt, for the audit log.
     pub claimed: String,
 }
@@ -115,6 +125,7 @@ impl Session {
             stage: Stage::Greeting { knows_versions: false },
             established: None,
             reauthenticated: None,
+            revoked: None,
             claimed: String::new(),
         }
     }
@@ -138,8 +149,39 @@ impl Session {
         self.established.as_ref().filter(|_| self.is_done()).map(|established| &established.identity)
     }
 
+    /// Revokes the session if its user or token is deleted, and shortens it if its token expires earlier.
+    ///
+    /// A changed password leaves it alone, as in Kafka, so that applications can get the new one without an outage.
+    pub fn review(&mut self, listener: &ListenerSasl, security: &SecurityImage, now: Now) {
+        let Some(Established { identity, mechanism, ends }) = &mut self.established else { return };
+        let user = identity.principal.name.as_str();
+        let exists = match (&identity.token_id, *mechanism) {
+            (Some(token_id), _) => {
+                let token = security.tokens.get(token_id.as_str());
+                let expiry = token.and_then(|token| now.instant.checked_add(now.until(token.expiry_timestamp_ms)));
+                *ends = ends.iter().copied().chain(expiry).min();
+                token.is_some()
+            }
+            (None, Mechanism::Plain) => listener.users.digest_of(user).is_some(),
+            (None, Mechanism::Scram(_)) => security.scram_of(user).next().is_some(),
+            // Only their provider knows these users.
+            (None, Mechanism::OAuthBearer | Mechanism::Gssapi) => true,
+        };
+        if !exists {
+            self.revoked.get_or_insert(now.instant);
+        }
+    }
+
+    /// The time since its revocation; zero for a valid session.
+    pub fn revoked_for(&self, now: Instant) -> Duration {
+        self.revoked.map_or(Duration::ZERO, |revoked| now.saturating_duration_since(revoked))
+    }
+
     /// Checks that the current stage allows this request. An error closes the connection.
     pub fn admit(&mut self, api_key: i16, now: Instant) -> Result<(), String> {
+        if self.revoked.is_some() {
+            return Err("its user or token was deleted".to_owned());
+        }
         let is = |key: ApiKey| api_key == key as i16;
         let stage = match &self.stage {
             Stage::Done => return self.admit_known(is(ApiKey::SaslHandshake), now),
@@ -222,7 +264,7 @@ impl Session {
             (Exchange::Begun, Mechanism::Plain) => {
                 let user = listener.users.authenticate(message)?;
                 let identity =
-                    Identity { principal: Arc::new(Principal::user(user)), by_token: false, expires_ms: None };
+                    Identity { principal: Arc::new(Principal::user(user)), token_id: None, expires_ms: None };
                 self.establish(identity, Bytes::new(), listener, now)
             }
             (Exchange::Begun, Mechanism::Scram(scram)) => {
@@ -233,7 +275,7 @@ impl Session {
                 match oauthbearer::authenticate(&listener.bearer, message, keys, now.wall_clock_ms)? {
                     Ok(claims) => {
                         let principal = Arc::new(claims.principal);
-                        let identity = Identity { principal, by_token: false, expires_ms: Some(claims.expires_ms) };
+                        let identity = Identity { principal, token_id: None, expires_ms: Some(claims.expires_ms) };
                         self.establish(identity, Bytes::new(), listener, now)
                     }
                     Err(why) => {
@@ -293,7 +335,7 @@ impl Session {
         self.claimed = claimed;
         let Admitted { principal, server, answer } = outcome.map_err(Refusal::Logged).inspect_err(|_| self.fail())?;
         let Stage::Exchanging { exchange, .. } = &mut self.stage else { return Err(Refusal::Credentials) };
-        let identity = Identity { principal: Arc::new(principal), by_token: false, expires_ms: None };
+        let identity = Identity { principal: Arc::new(principal), token_id: None, expires_ms: None };
         *exchange = Exchange::Negotiating(server, identity);
         Ok(answer.into())
     }
@@ -315,9 +357,7 @@ impl Session {
                 old.kind, old.name, new.kind, new.name
             )));
         }
-        let of_credential = identity.expires_ms.map(|expires| {
-            Duration::from_millis(u64::try_from(expires.saturating_sub(now.wall_clock_ms)).unwrap_or(0))
-        });
+        let of_credential = identity.expires_ms.map(|expires_ms| now.until(expires_ms));
         let of_listener = listener.session_of(mechanism).flatten();
         let lifetime = of_credential.into_iter().chain(of_listener).min();
         // A lifetime that overflows the clock never expires.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use thalweg_model::metadata::{DelegationToken, SecurityImage};
 use thalweg_model::security::Principal;
 use thalweg_model::security::sasl::{ListenerSasl, LoginModule, Mechanism, Refusal};
 use thalweg_protocol::messages::ApiKey;
@@ -157,7 +158,11 @@ fn scram_exchange(client: &mut Client, password: &str, known: Option<Identity>) 
 
 #[test]
 fn scram_says_no_more_to_strangers_than_to_who_mistypes() {
-    let identity = |expires_ms| Identity { principal: Arc::new(Principal::user("alice")), by_token: true, expires_ms };
+    let identity = |expires_ms| Identity {
+        principal: Arc::new(Principal::user("alice")),
+        token_id: Some("id".to_owned()),
+        expires_ms,
+    };
     let mut client = Client::new(Some(60));
     let ended = client.now.wall_clock_ms + 5_000;
     let done = scram_exchange(&mut client, "secret", Some(identity(Some(ended)))).unwrap();
@@ -170,6 +175,46 @@ fn scram_says_no_more_to_strangers_than_to_who_mistypes() {
     let mistyped = scram_exchange(&mut Client::new(None), "Secret", Some(identity(None)));
     let unknown = scram_exchange(&mut Client::new(None), "secret", None);
     assert_eq!((mistyped.unwrap_err(), unknown.unwrap_err()), (Refusal::Credentials, Refusal::Credentials));
+}
+
+#[test]
+fn a_session_ends_with_its_user_but_not_with_its_password() {
+    let mut client = Client::new(Some(60));
+    client.log_in(b"\0alice\0secret").unwrap();
+    let mut admits_after = |users: &str| {
+        let module = format!("org.apache.kafka.common.security.plain.PlainLoginModule required {users};");
+        client.listener.configure(Mechanism::Plain, &LoginModule::parse(&module).unwrap()).unwrap();
+        client.session.review(&client.listener, &SecurityImage::default(), client.now);
+        client.ask(ApiKey::Metadata).is_ok()
+    };
+    assert!(admits_after(r#"user_alice="changed""#));
+    assert!(!admits_after(r#"user_bob="b""#));
+    assert!(!admits_after(r#"user_alice="secret""#), "a new user of that name does not inherit the session");
+}
+
+#[test]
+fn a_session_ends_when_its_token_is_expired_early() {
+    let mut client = Client::new(None);
+    let now_ms = client.now.wall_clock_ms;
+    let principal = Arc::new(Principal::user("alice"));
+    let identity = Identity { principal, token_id: Some("id".to_owned()), expires_ms: Some(now_ms + 60_000) };
+    scram_exchange(&mut client, "secret", Some(identity)).unwrap();
+
+    let token = DelegationToken {
+        token_id: "id".to_owned(),
+        owner: "User:alice".to_owned(),
+        requester: "User:alice".to_owned(),
+        renewers: Vec::new(),
+        issue_timestamp_ms: now_ms,
+        max_timestamp_ms: now_ms + 60_000,
+        expiry_timestamp_ms: now_ms + 1_000,
+    };
+    let mut security = SecurityImage::default();
+    security.tokens.insert("id".into(), Arc::new(token));
+    client.session.review(&client.listener, &security, client.now);
+    assert!(client.ask(ApiKey::Metadata).is_ok());
+    client.pass(2);
+    assert!(client.ask(ApiKey::Metadata).is_err());
 }
 
 fn bearer(claims: &str) -> Vec<u8> {
