@@ -48,6 +48,7 @@ impl Resources {
         let quotas = limits("cpu.max", cpus_v2).chain(limits("cpu.cfs_quota_us", cpus_v1));
         let memory_files = ["memory.max", "memory.high", "memory.limit_in_bytes"];
         let memory_limits = memory_files.into_iter().flat_map(|file| limits(file, number));
+        let memory_limits = memory_limits.chain(limits("memory.stat", inherited_memory_v1));
         Self {
             cpus: lowest(cpus, quotas),
             memory_bytes: lowest(total_memory(root).unwrap_or(MEMORY_BYTES), memory_limits),
@@ -75,6 +76,11 @@ pub fn read(path: &Path) -> Option<String> {
 /// `None` for `max` and -1, which mean no limit.
 fn number(file: &Path) -> Option<usize> {
     read(file)?.parse().ok()
+}
+
+/// The lowest limit of a group and its ancestors, including those that a container cannot see.
+fn inherited_memory_v1(file: &Path) -> Option<usize> {
+    read(file)?.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "))?.parse().ok()
 }
 
 fn cpus_v2(file: &Path) -> Option<usize> {
@@ -152,6 +158,16 @@ mod tests {
         assert_eq!(allowed(&own), "2 cpu.max, 1024 memory.max");
         let above = [("slice/memory.high", "536870912"), ("cpu.max", "20000 100000"), ("other/memory.max", "1")];
         assert_eq!(allowed(&[&own[..], &above].concat()), "1 cpu.max, 512 memory.high");
+    }
+
+    #[test]
+    fn a_container_in_v1_has_the_memory_limit_of_a_hidden_parent() {
+        let mounts = "8 1 0:8 /pod/abc /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory";
+        let files = [
+            ("memory/memory.limit_in_bytes", "9223372036854771712"),
+            ("memory/memory.stat", "cache 0\nhierarchical_memory_limit 536870912\nhierarchical_memsw_limit 1"),
+        ];
+        assert_eq!(allowed(mounts, "4:memory:/pod/abc", &files), "8 host, 512 memory.stat");
     }
 
     #[test]
