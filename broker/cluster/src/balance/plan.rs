@@ -191,7 +191,7 @@ impl Planner {
             if !self.has_moves_left() {
                 return;
             }
-            if let Some(to) = self.least_crowded(at, from) {
+            if let Some(to) = self.least_crowded(at, from, |_| true) {
                 self.carry_out(at, from, to, reason);
             }
         }
@@ -218,21 +218,21 @@ impl Planner {
             if !self.has_moves_left() {
                 return;
             }
-            let crowded = self.movable(at).and_then(|placed| {
-                let crowds = placed.replicas.iter().map(|node| (self.crowd(placed, *node, *node), *node));
-                crowds.max().filter(|(crowd, _)| *crowd > 0)
-            });
-            if let Some((crowd, from)) = crowded
-                && let Some(to) = self.least_crowded(at, from)
-                && self
-                    .situation
-                    .partitions
-                    .get(at)
-                    .is_some_and(|placed| self.crowd(placed, from, to) < crowd && self.stays_roomy(placed, to))
-            {
+            if let Some((from, to)) = self.rack_move(at) {
                 self.carry_out(at, from, to, MoveReason::Rack);
             }
         }
+    }
+
+    /// A rack's failure weighs more than even space, so the target only must not become short of it.
+    fn rack_move(&self, at: usize) -> Option<(i32, i32)> {
+        let placed = self.movable(at)?;
+        let crowds = placed.replicas.iter().map(|node| (self.crowd(placed, *node, *node), *node));
+        let (crowd, from) = crowds.max().filter(|(crowd, _)| *crowd > 0)?;
+
+        let has_room = |node: i32| self.situation.nodes.get(&node).is_some_and(|host| !host.gets_short_with(placed));
+        let to = self.least_crowded(at, from, |to| self.crowd(placed, from, to) < crowd && has_room(to))?;
+        Some((from, to))
     }
 
     fn spread_replicas(&mut self) {
@@ -392,9 +392,9 @@ impl Planner {
         })
     }
 
-    fn least_crowded(&self, at: usize, from: i32) -> Option<i32> {
+    fn least_crowded(&self, at: usize, from: i32, is_allowed: impl Fn(i32) -> bool) -> Option<i32> {
         let placed = self.situation.partitions.get(at)?;
-        let free = self.fill.nodes().filter(|node| self.may_take(placed, *node));
+        let free = self.fill.nodes().filter(|node| self.may_take(placed, *node) && is_allowed(*node));
         let ranked = free.map(|node| {
             let strain = self.core_strain(Role::Replica, placed, from, node);
             let harms = (!self.stays_roomy(placed, node), self.leaves_preferred_rack(placed, from, node));

@@ -26,6 +26,10 @@ impl Host {
         self.free_bytes.saturating_sub(placed.size_bytes) >= self.capacity_bytes / 100 * KEPT_PERCENT
     }
 
+    pub(super) const fn gets_short_with(&self, placed: &Placed) -> bool {
+        self.free_bytes.saturating_sub(placed.size_bytes) < self.capacity_bytes / 100 * SHORT_PERCENT
+    }
+
     /// Whether the move would take back space that a relief gains, for a source that has clearly more.
     pub(super) fn would_undo_relief(&self, source: &Self, placed: &Placed) -> bool {
         let own_share = self.free_share_with(placed);

@@ -267,12 +267,20 @@ fn a_relieved_node_is_filled_again_only_for_its_rack() {
     let mut crowded = with_free_gib(&["a", "a", "b"], &[900, 900, 170]);
     crowded.partitions.iter_mut().for_each(|placed| placed.replicas.push(2));
     crowded.nodes.entry(3).or_default().was_short = true;
-    assert_eq!(targets(crowded), [3; 2]);
+    assert_eq!(targets(crowded), [3; 7]);
+}
+
+#[test]
+fn a_full_rack_does_not_keep_replicas_from_one_with_room() {
+    let mut situation = with_free_gib(&["a", "a", "a", "b", "b", "c"], &[900, 900, 900, 900, 140, 105]);
+    situation.partitions.truncate(1);
+    situation.partitions[0].replicas = vec![1, 2, 3, 4];
+    assert_eq!(targets(situation), [5]);
 }
 
 #[test]
 fn neither_a_drain_nor_a_rack_fills_a_node_that_is_short_of_space() {
-    let mut situation = with_free_gib(&["a", "a", "b"], &[900, 900, 120]);
+    let mut situation = with_free_gib(&["a", "a", "b"], &[900, 900, 105]);
     let mut crowded = situation.clone();
     crowded.partitions.iter_mut().for_each(|placed| placed.replicas.push(2));
     assert_eq!(targets(crowded), [0; 0]);
