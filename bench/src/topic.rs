@@ -14,7 +14,7 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 1)]
     pub(crate) partitions: i32,
     /// Replicas of each partition; -1 is the broker's default
-    #[arg(long, default_value_t = 1, allow_hyphen_values = true)]
+    #[arg(long, default_value_t = -1, allow_hyphen_values = true)]
     pub(crate) replication: i16,
     /// A key=value topic setting; may be repeated
     #[arg(long)]

@@ -62,6 +62,8 @@ pub enum AdminRequest {
     Rebalance,
     /// The partitions that an operator placed, and that the balancer leaves alone.
     Pinned,
+    /// The topics and partitions that one failure would take out needlessly.
+    Redundancy,
     /// Returns pinned partitions to the balancer.
     Release {
         topic: String,
@@ -114,6 +116,7 @@ pub enum AdminReply {
     Plan(Vec<PlannedMove>),
     /// Partition indexes by topic.
     Pinned(std::collections::BTreeMap<String, Vec<i32>>),
+    Redundancy(Redundancy),
     Refusing(Vec<RefusingPartition>),
     Leftovers(Vec<Leftover>),
     Metadata(MetadataReport),
@@ -180,6 +183,15 @@ pub struct NodeEncryption {
 pub struct Build {
     pub version: String,
     pub commit: String,
+}
+
+/// The topics and partitions that are less safe than the cluster's nodes allow.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Redundancy {
+    /// Topics that got a single replica from a default, and would get more now.
+    pub single_copy: Vec<String>,
+    /// Partitions, as `topic-partition`, with replicas in one rack although another has a node for one of them.
+    pub sharing_racks: Vec<String>,
 }
 
 /// A partition whose leader refuses records.

@@ -10,6 +10,7 @@ mod direct;
 mod failover;
 mod fenced;
 mod forming;
+mod growth;
 mod leaders;
 mod levels;
 mod listeners;

@@ -201,7 +201,7 @@ fn a_vote_lost_with_the_only_drive_is_named_until_it_is_back() {
         (1..=2).any(|node| nodes.get(node).log().contains("the controller's members changed node=3 standing=Voter"))
     );
     nodes.node(2).kill9();
-    run(&["topic", "create", "decided-with-its-vote"]).ok();
+    run(&["topic", "create", "decided-with-its-vote", "-r", "1"]).ok();
 }
 
 #[test]

@@ -191,6 +191,8 @@ pub const RELIEF_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Interval between balancer steps while reassignments are in flight.
 pub const BALANCE_STEP_INTERVAL: Duration = Duration::from_millis(500);
+/// The fewest replicas or voters that keep a majority after the loss of one.
+pub const FAULT_TOLERANT_COPIES: usize = 3;
 /// How long the balancer leaves a partition alone after it moved it.
 pub const BALANCE_REST_TIME: Duration = Duration::from_secs(600);
 /// The default of `thalweg.balance.moves.max` is this many for each node, and at least 10.

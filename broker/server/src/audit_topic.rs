@@ -124,9 +124,15 @@ impl Core {
     async fn create_audit_topic(&self) -> Result<(), Refused> {
         let settings = &self.shared.config.audit;
         let mut placer = Placer::new(self, &self.image());
-        let factor = settings.topic_replication_factor.among(placer.nodes());
+        let factor = creation::default_factor(self, &placer, TOPIC);
         let assignments = creation::assign(&mut placer, None, Stream::ALL.len(), factor)?;
-        let topic = NewTopic { name: TOPIC.to_owned(), internal: true, assignments, configs: settings.topic_configs() };
+        let topic = NewTopic {
+            name: TOPIC.to_owned(),
+            internal: true,
+            assignments,
+            is_factor_chosen: false,
+            configs: settings.topic_configs(),
+        };
         match creation::create(self, vec![topic]).await.pop() {
             Some(Err(refused)) if refused.code != ErrorCode::TopicAlreadyExists => Err(refused),
             _ => Ok(()),

@@ -6,7 +6,8 @@ use thalweg_cluster::balance::Placer;
 use thalweg_cluster::controller::{ControllerError, LOG_TOPIC, propose};
 use thalweg_cluster::leadership::leaders;
 use thalweg_model::internal_topics::is_internal;
-use thalweg_model::metadata::{ClusterImage, Command, Topic};
+use thalweg_model::limits::FAULT_TOLERANT_COPIES;
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Topic};
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::BrokerId;
@@ -25,7 +26,20 @@ pub struct NewTopic {
     pub name: String,
     pub internal: bool,
     pub assignments: Vec<Vec<i32>>,
+    /// The request named the replication factor, or the replicas.
+    pub is_factor_chosen: bool,
     pub configs: BTreeMap<String, String>,
+}
+
+impl NewTopic {
+    fn has_few_replicas_by_choice(&self) -> bool {
+        self.is_factor_chosen && self.assignments.iter().any(|replicas| replicas.len() < FAULT_TOLERANT_COPIES)
+    }
+}
+
+/// The replication factor of a topic whose creator names none.
+pub fn default_factor(core: &Core, placer: &Placer, name: &str) -> usize {
+    core.shared.config.replication_factor_of(name).among(placer.cluster_size())
 }
 
 /// Checks that a topic name is legal and unused, and collides with no other.
@@ -133,15 +147,23 @@ pub async fn create(core: &Core, new: Vec<NewTopic>) -> Vec<Result<Uuid, Refused
 
 async fn create_together(core: &Core, new: Vec<NewTopic>) -> Result<Vec<Result<Uuid, Refused>>, ControllerError> {
     let ids: Vec<Uuid> = new.iter().map(|_| Uuid::new_v4()).collect();
-    let commands = new.into_iter().zip(&ids).map(|(topic, id)| Command::CreateTopic {
+    let mut choices = Vec::new();
+    if core.image().level >= ClusterLevel::SAFEGUARDS {
+        let chosen = new.iter().zip(&ids).filter(|(topic, _)| topic.has_few_replicas_by_choice());
+        choices.extend(chosen.map(|(_, id)| Command::ChooseFactor { id: *id }));
+    }
+
+    let creations = new.into_iter().zip(&ids).map(|(topic, id)| Command::CreateTopic {
         name: topic.name,
         id: *id,
         internal: topic.internal,
         assignments: topic.assignments,
         configs: topic.configs,
     });
-    let outcomes = propose::change_all(core, commands.collect()).await?;
-    if outcomes.len() != ids.len() {
+    let commands: Vec<Command> = creations.chain(choices).collect();
+    let count = commands.len();
+    let outcomes = propose::change_all(core, commands).await?;
+    if outcomes.len() != count {
         return Err(ControllerError::Unheard);
     }
     let outcomes = outcomes.into_iter().zip(ids);
@@ -155,24 +177,19 @@ pub(crate) fn audit_entry(topic: &NewTopic, cause: &str) -> Entry {
 /// A topic with the broker's defaults. A coordinator's topic uses its own broker settings, such as `offsets.topic.*`.
 pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTopic, Refused> {
     let config = &core.shared.config;
-    let brokers = placer.nodes();
-    let (partitions, factor, configs) = match name {
+    let (partitions, configs) = match name {
         thalweg_coordinator::group::OFFSETS_TOPIC => {
-            let factor = config.offsets_topic_replication_factor.among(brokers);
-            (config.offsets_topic_num_partitions, factor, config.offsets_topic_configs())
+            (config.offsets_topic_num_partitions, config.offsets_topic_configs())
         }
         thalweg_coordinator::transaction::STATE_TOPIC => {
-            let settings = &config.transactions;
-            (settings.topic_num_partitions, settings.topic_replication_factor.among(brokers), settings.topic_configs())
+            (config.transactions.topic_num_partitions, config.transactions.topic_configs())
         }
-        thalweg_coordinator::share::STATE_TOPIC => {
-            let settings = &config.share;
-            (settings.topic_num_partitions, settings.topic_replication_factor.among(brokers), settings.topic_configs())
-        }
-        _ => (config.num_partitions, usize::from(config.default_replication_factor), BTreeMap::new()),
+        thalweg_coordinator::share::STATE_TOPIC => (config.share.topic_num_partitions, config.share.topic_configs()),
+        _ => (config.num_partitions, BTreeMap::new()),
     };
+    let factor = default_factor(core, placer, name);
     let assignments = assign(placer, None, partitions, factor)?;
-    Ok(NewTopic { internal: is_internal(name), name: name.to_owned(), assignments, configs })
+    Ok(NewTopic { internal: is_internal(name), name: name.to_owned(), assignments, is_factor_chosen: false, configs })
 }
 
 /// Creates a topic that share groups can use as a dead-letter queue.

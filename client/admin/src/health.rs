@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use thalweg_client::Brokers;
 use thalweg_client::metadata::Topic;
-use thalweg_messages::admin::{Concern, NodeDuty, NodeState, RefusingPartition, is_under_replicated};
+use thalweg_messages::admin::{Concern, NodeDuty, NodeState, Redundancy, RefusingPartition, is_under_replicated};
 
 use crate::reassign::{self, Ongoing};
 use crate::{Result, nodes, strangers};
@@ -37,6 +37,9 @@ pub struct Health {
     pub without_leader: Vec<String>,
     /// A replica is out of sync and not being added, or a recovery has left fewer replicas than there were.
     pub under_replicated: Vec<String>,
+    /// It does not count as unhealthy, because a rolling upgrade waits for health.
+    #[serde(flatten)]
+    pub redundancy: Redundancy,
     /// These have a leader, which refuses records with acks=all or lets them time out.
     pub refusing_writes: BTreeSet<RefusingPartition>,
     /// These accept unauthenticated peers, which does not count as unhealthy.
@@ -95,6 +98,7 @@ impl Health {
         let ids = |is_down: bool| all.iter().filter(|it| it.is_fenced == is_down).map(|it| it.broker_id.0).collect();
         let (nodes_down, up): (Vec<i32>, Vec<i32>) = (ids(true), ids(false));
         let duties = nodes::duties(brokers).await?;
+        let redundancy = nodes::redundancy(brokers).await?;
         let (moving, topics) = (reassign::ongoing(brokers).await?, brokers.topics().await?);
         let (mut own, mut refusing_writes, mut nodes_open_to_strangers) = (Vec::new(), BTreeSet::new(), Vec::new());
         for node in up {
@@ -122,6 +126,7 @@ impl Health {
             partitions: topics.iter().map(|topic| topic.partitions.len()).sum(),
             without_leader,
             under_replicated,
+            redundancy,
             refusing_writes,
             nodes_open_to_strangers,
             versions: versions(own),

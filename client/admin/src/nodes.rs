@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata::known;
 use thalweg_client::{Brokers, To, check, check_with_message};
-use thalweg_messages::admin::{AdminReply, AdminRequest, NodeDuty, NodeState, RefusingPartition};
+use thalweg_messages::admin::{AdminReply, AdminRequest, NodeDuty, NodeState, Redundancy, RefusingPartition};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_cluster_response::DescribeClusterBroker;
 use thalweg_protocol::messages::describe_quorum_request::{PartitionData as AskedPartition, TopicData};
@@ -88,6 +88,15 @@ pub async fn duties(brokers: &mut impl Brokers) -> Result<Vec<NodeDuty>> {
     match call_admin(brokers, &AdminRequest::Nodes).await? {
         Some(AdminReply::Nodes(nodes)) => Ok(nodes),
         _ => Ok(Vec::new()),
+    }
+}
+
+/// Empty for brokers that do not know the request.
+pub async fn redundancy(brokers: &mut impl Brokers) -> Result<Redundancy> {
+    match call_admin(brokers, &AdminRequest::Redundancy).await {
+        Ok(Some(AdminReply::Redundancy(found))) => Ok(found),
+        Ok(_) | Err(Error::Refused { code: ErrorCode::InvalidRequest, .. }) => Ok(Redundancy::default()),
+        Err(error) => Err(error),
     }
 }
 

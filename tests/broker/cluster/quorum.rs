@@ -116,7 +116,7 @@ fn members_of_the_controllers_group_are_shown_added_removed_and_forgotten() {
     assert_eq!(remove(&nodes[2], leader, Uuid::from_u128(7)), VOTER_NOT_FOUND);
     assert_eq!(remove(&nodes[2], leader, of_leader), 0);
     assert_eq!(remove(&nodes[2], leader, of_leader), VOTER_NOT_FOUND);
-    let mut rest: Vec<i32> = (1..=4).filter(|node| *node != leader).collect();
+    let rest: Vec<i32> = (1..=4).filter(|node| *node != leader).collect();
     for node in &nodes {
         await_quorum(node, |of| voters(of) == rest && observers(of) == [leader] && of.leader_id.0 != leader);
     }
@@ -143,8 +143,8 @@ fn members_of_the_controllers_group_are_shown_added_removed_and_forgotten() {
     await_metadata(&nodes[0], "held", |answer| answer.topics[0].error_code == UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(unregister(&nodes[0], 4), 0);
     assert_eq!(unregister(&nodes[0], 4), BROKER_ID_NOT_REGISTERED);
-    rest.retain(|node| *node != 4);
-    await_quorum(&nodes[1], |of| voters(of) == rest && observers(of) == [leader]);
+    // The observer takes the free seat.
+    await_quorum(&nodes[1], |of| voters(of) == [1, 2, 3] && observers(of).is_empty());
     let request = DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
     let known = Client::connect(&nodes[0]).ask(2, &request).brokers;
     assert_eq!(ids(&known.iter().map(|broker| broker.broker_id).collect::<Vec<_>>()), [1, 2, 3]);

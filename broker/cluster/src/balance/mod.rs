@@ -3,12 +3,15 @@
 //!
 //! The controller's leader periodically collects every node's load (`loads`), chooses moves on a worker (`survey`,
 //! `plan`) and proposes them as ordinary reassignments. The next leader can therefore continue from the image.
-//! `placement` places the replicas of new partitions.
+//! `placement` places the replicas of new partitions, `growth` adds replicas to the cluster's own topics, and
+//! `redundancy` names what one failure would take out.
 
+pub mod growth;
 mod loads;
 pub mod measure;
 mod placement;
 mod plan;
+pub mod redundancy;
 pub mod report;
 mod survey;
 

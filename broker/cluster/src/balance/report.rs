@@ -57,6 +57,7 @@ pub async fn answer_as_balancer(host: &impl BalanceHost, request: &AdminRequest)
         AdminRequest::Nodes
         | AdminRequest::SetNodeState { .. }
         | AdminRequest::Pinned
+        | AdminRequest::Redundancy
         | AdminRequest::ComparePassword { .. }
         | AdminRequest::Relay(_)
         | AdminRequest::Release { .. }

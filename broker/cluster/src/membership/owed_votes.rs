@@ -58,7 +58,7 @@ pub async fn run_owed_votes(host: impl ClusterHost) {
 }
 
 /// Returns whether the node is now a voter. A node that is down or catching up is retried later.
-async fn give_vote(host: &impl ClusterHost, node: i32) -> bool {
+pub(super) async fn give_vote(host: &impl ClusterHost, node: i32) -> bool {
     if !elections::keeps_up(host, GROUP, NodeId(node)) || !host.is_node_up(NodeId(node)) {
         return false;
     }

@@ -6,14 +6,16 @@ use std::time::Instant;
 
 use thalweg_model::CoreId;
 use thalweg_model::limits::{
-    CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, ELECTION_TIME_MAX, PEER_ANSWER_TIME_MAX, VOTER_TIME_MAX,
+    CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, ELECTION_TIME_MAX, FAULT_TOLERANT_COPIES,
+    PEER_ANSWER_TIME_MAX, VOTER_TIME_MAX,
 };
+use thalweg_model::metadata::{ClusterLevel, Command};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft::{Member, ProposeError, node_id, raft_id};
 use thalweg_reactor::within;
 
-use crate::controller::{ClusterHost, GROUP, publish};
+use crate::controller::{ClusterHost, ControllerError, GROUP, propose, publish};
 use crate::leadership::elections;
 use crate::membership::join;
 use crate::peer::ask_question;
@@ -103,6 +105,9 @@ pub async fn place(host: &impl ClusterHost, placing: Placing) -> ErrorCode {
         leave_office(host, &members.voters).await;
         return ErrorCode::NotController;
     }
+    if record_choice(host, node, to, members.voters.len()).await.is_err() {
+        return ErrorCode::NotController;
+    }
     let changed = async {
         if to == Member::Voter {
             await_all_read(host, node).await;
@@ -118,6 +123,29 @@ pub async fn place(host: &impl ClusterHost, placing: Placing) -> ErrorCode {
         Some(Err(_)) => ErrorCode::InvalidRequest,
         None => ErrorCode::RequestTimedOut,
     }
+}
+
+/// Records that an operator leaves fewer than three voters although there are nodes for them, or restores the third.
+/// It precedes the change, which `more_voters` would otherwise undo.
+async fn record_choice(
+    host: &impl ClusterHost,
+    node: NodeId,
+    to: Member,
+    voters: usize,
+) -> Result<(), ControllerError> {
+    let image = host.metadata_controller().ok_or(ControllerError::NotController)?.image();
+    let stays = image.staying_nodes().any(|broker| broker.node_id == node.0);
+    let has_enough_nodes = image.staying_nodes().count() >= FAULT_TOLERANT_COPIES;
+    let are_chosen = match to {
+        Member::Learner if voters <= FAULT_TOLERANT_COPIES && stays && has_enough_nodes => true,
+        Member::Voter if voters + 1 >= FAULT_TOLERANT_COPIES => false,
+        _ => image.are_voters_chosen,
+    };
+
+    if are_chosen != image.are_voters_chosen && image.level >= ClusterLevel::SAFEGUARDS {
+        propose::propose_commands(host, vec![Command::ChooseVoters { are_chosen }]).await?;
+    }
+    Ok(())
 }
 
 /// Whether a majority of the voters would be up after a change. The old voters commit the change, and without a new

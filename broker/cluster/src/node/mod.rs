@@ -14,6 +14,7 @@ use arc_swap::ArcSwap;
 use thalweg_model::config::Config;
 use thalweg_model::counters::{Counter, Gauge};
 use thalweg_model::metadata::{ClusterLevel, KnownLevels};
+use thalweg_protocol::NodeId;
 use thalweg_transport::tls;
 use uuid::Uuid;
 
@@ -38,6 +39,8 @@ pub struct LocalNode {
     pub cluster: OnceLock<ClusterIdentity>,
     /// The id of the node's previous cluster, if it must rejoin.
     pub was_in: Option<String>,
+    /// The founders that had not registered when this node began to serve.
+    pub late_founders: OnceLock<Vec<NodeId>>,
     /// The mutable part of the cluster identity; see [`Self::identity`].
     pub generations: Generations,
     /// The id of the first data directory, which holds the controller's log.

@@ -22,6 +22,8 @@ use super::machine::Machine;
 use super::monitoring::MonitoringSettings;
 use super::services::{DecoderSettings, HttpSettings, RemoteUse, ServiceValues};
 use super::transactions::TransactionSettings;
+use crate::internal_topics::{CUTS_TOPIC, OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::limits::FAULT_TOLERANT_COPIES;
 use crate::limits::{FileNeeds, FileShares, PEER_FRAME_EXTRA_BYTES};
 use crate::security::LoadBalancers;
 use crate::security::acl::Authorizer;
@@ -140,7 +142,9 @@ pub struct Config {
     pub auto_create_topics_enable: bool,
     pub delete_topic_enable: bool,
     pub num_partitions: usize,
-    pub default_replication_factor: u16,
+    pub default_replication_factor: ReplicationFactor,
+    /// `thalweg.registry.topic.replication.factor`
+    pub schemas_topic_replication_factor: ReplicationFactor,
 
     pub telemetry_max_bytes: usize,
     /// `replica.alter.log.dirs.io.max.bytes.per.second`
@@ -212,20 +216,44 @@ pub struct Config {
     pub machine: Machine,
 }
 
-/// The replication factor of an internal topic.
+/// The value of a setting that gives a replication factor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ReplicationFactor {
-    /// The configured or default value.
-    pub wanted: u16,
-    /// Whether the value was configured. The default of 3 must not prevent consumer groups on a single node.
-    pub explicit: bool,
+pub enum ReplicationFactor {
+    /// It follows the cluster's size.
+    Unset,
+    Set(u16),
 }
 
 impl ReplicationFactor {
-    /// The number of replicas to create in a cluster of `brokers`.
-    pub fn among(self, brokers: usize) -> usize {
-        let wanted = usize::from(self.wanted);
-        if self.explicit { wanted } else { wanted.min(brokers.max(1)) }
+    /// The number of replicas in a cluster of so many nodes, including those that are down.
+    ///
+    /// Two nodes get one replica, because a majority of two replicas needs both.
+    pub fn among(self, nodes: usize) -> usize {
+        match self {
+            Self::Set(factor) => usize::from(factor),
+            Self::Unset if nodes >= FAULT_TOLERANT_COPIES => FAULT_TOLERANT_COPIES,
+            Self::Unset => 1,
+        }
+    }
+}
+
+impl Config {
+    /// The topics that the cluster keeps for itself, each with its setting.
+    pub fn own_replication_factors(&self) -> [(&'static str, ReplicationFactor); 6] {
+        [
+            (OFFSETS_TOPIC, self.offsets_topic_replication_factor),
+            (TRANSACTIONS_TOPIC, self.transactions.topic_replication_factor),
+            (SHARE_STATE_TOPIC, self.share.topic_replication_factor),
+            (SCHEMAS_TOPIC, self.schemas_topic_replication_factor),
+            (thalweg_messages::audit::TOPIC, self.audit.topic_replication_factor),
+            (CUTS_TOPIC, ReplicationFactor::Unset),
+        ]
+    }
+
+    /// The setting that applies to a topic whose creator names no replication factor.
+    pub fn replication_factor_of(&self, topic: &str) -> ReplicationFactor {
+        let own = self.own_replication_factors().into_iter().find(|(name, _)| *name == topic);
+        own.map_or(self.default_replication_factor, |(_, setting)| setting)
     }
 }
 

@@ -108,7 +108,8 @@ impl Config {
             auto_create_topics_enable: from.boolean("auto.create.topics.enable")?,
             delete_topic_enable: from.boolean("delete.topic.enable")?,
             num_partitions: from.size("num.partitions")?,
-            default_replication_factor: from.factor("default.replication.factor")?,
+            default_replication_factor: from.replication_factor("default.replication.factor")?,
+            schemas_topic_replication_factor: from.replication_factor("thalweg.registry.topic.replication.factor")?,
             telemetry_max_bytes: from.size("telemetry.max.bytes")?,
             metadata_snapshot_bytes: from.blocks("metadata.log.max.record.bytes.between.snapshots")?,
             replica_lag_time_max: from.millis("replica.lag.time.max.ms")?,
@@ -195,17 +196,15 @@ const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareRepl
 const WAL_WRITES_IN_FLIGHT: usize = 4;
 
 impl Reader<'_> {
-    fn factor(&self, name: &str) -> Built<u16> {
+    fn replication_factor(&self, name: &str) -> Built<ReplicationFactor> {
+        if !self.layers.is_set(name) {
+            return Ok(ReplicationFactor::Unset);
+        }
         let number = self.integer(name)?;
         match u16::try_from(number) {
-            Ok(factor) if factor > 0 => Ok(factor),
+            Ok(factor) if factor > 0 => Ok(ReplicationFactor::Set(factor)),
             _ => Err(invalid(name, &number.to_string(), "Value must be at least 1".to_owned())),
         }
-    }
-
-    /// The replication factor of an internal topic.
-    pub fn replication_factor(&self, name: &str) -> Built<ReplicationFactor> {
-        Ok(ReplicationFactor { wanted: self.factor(name)?, explicit: self.layers.is_set(name) })
     }
 
     fn streams(&self) -> Built<StreamsSettings> {

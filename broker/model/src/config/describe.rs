@@ -107,6 +107,18 @@ pub fn broker(config: &Config, wanted: Wanted<'_>) -> Vec<Described> {
     sorted(entries.chain(listener_entries(&config.layers, wanted)).collect())
 }
 
+/// Like [`broker`], with the replication factor that a new topic gets in a cluster of so many nodes.
+pub fn broker_among(config: &Config, nodes: usize, wanted: Wanted<'_>) -> Vec<Described> {
+    let mut entries = broker(config, wanted);
+    if let Some(entry) = entries.iter_mut().find(|entry| entry.name == "default.replication.factor") {
+        entry.value = Some(config.default_replication_factor.among(nodes).to_string());
+        for synonym in entry.synonyms.iter_mut().filter(|synonym| synonym.source == entry.source) {
+            synonym.value.clone_from(&entry.value);
+        }
+    }
+    entries
+}
+
 /// The per-listener settings that are set explicitly.
 fn listener_entries(layers: &BrokerLayers, wanted: Wanted<'_>) -> impl Iterator<Item = Described> {
     layers.of_listeners().into_iter().filter(move |(name, ..)| wanted.wants(name)).filter_map(

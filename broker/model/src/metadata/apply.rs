@@ -44,6 +44,10 @@ impl ClusterImage {
             Command::OweVote { node_id, is_owed } => {
                 self.change_broker(node_id, |broker| broker.is_owed_vote = is_owed)
             }
+            Command::ChooseVoters { are_chosen } => {
+                self.are_voters_chosen = are_chosen;
+                Ok(Outcome::Done)
+            }
             Command::MarkAbsent { node_id } => {
                 let last = GroupId(self.next_group);
                 self.change_broker(node_id, |broker| broker.absent_after = broker.absent_after.or(Some(last)))
@@ -76,6 +80,7 @@ impl ClusterImage {
                 let ends_recovery = self.level < ClusterLevel::INCARNATIONS || assigned.is_none() && replicas.is_some();
                 self.reassign(id, partition, replicas, ends_recovery)
             }
+            Command::ChooseFactor { id } => self.change_topic(id, |topic| topic.is_factor_chosen = true),
             Command::ReleasePartition { id, partition } => {
                 self.change_partition(id, partition, |info| info.is_pinned = false)
             }
@@ -270,6 +275,7 @@ impl ClusterImage {
                 id,
                 name,
                 internal,
+                is_factor_chosen: false,
                 partitions,
                 configs,
                 mirror: None,

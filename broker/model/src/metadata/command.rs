@@ -67,6 +67,10 @@ pub enum Command {
         node_id: i32,
         is_owed: bool,
     },
+    /// Records whether an operator wants fewer than three voters. Requires cluster level 7.
+    ChooseVoters {
+        are_chosen: bool,
+    },
     /// A node lost the write-ahead logs of some cores and took a new directory id. The replicas on its other cores are
     /// intact.
     LoseCores {
@@ -145,6 +149,10 @@ pub enum Command {
         /// The expected version of the current target. The command is ignored if it differs.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         assigned: Option<u64>,
+    },
+    /// Records that the topic's creator named its replication factor. Requires cluster level 7.
+    ChooseFactor {
+        id: Uuid,
     },
     /// Lets the balancer move a partition that an operator placed. Needs cluster level 5.
     ReleasePartition {

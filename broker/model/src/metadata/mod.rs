@@ -43,9 +43,7 @@ use thalweg_raft_types::GroupId;
 use uuid::Uuid;
 
 use crate::config::client_metrics::Subscriptions;
-
-/// Holds each link's newest cut that has arrived.
-pub const CUTS_TOPIC: &str = "__thalweg_links";
+pub use crate::internal_topics::CUTS_TOPIC;
 
 /// The cluster's metadata at one point of the controller's log.
 #[derive(Clone, Default)]
@@ -74,6 +72,8 @@ pub struct ClusterImage {
     pub security: SecurityImage,
     /// The id of the operator's key that encrypts secrets.
     pub secrets_key: Option<String>,
+    /// An operator has left fewer than three voters on purpose, so the cluster adds none.
+    pub are_voters_chosen: bool,
     /// By name.
     pub links: OrdMap<Arc<str>, Arc<Link>>,
     pub remote: RemoteImage,
@@ -91,6 +91,8 @@ pub struct Topic {
     pub id: Uuid,
     pub name: Arc<str>,
     pub internal: bool,
+    /// Its creator named a replication factor below three, so that is no default.
+    pub is_factor_chosen: bool,
     pub partitions: Vec<PartitionInfo>,
     /// The topic's overrides. Other settings follow the broker's defaults.
     pub configs: BTreeMap<String, String>,
@@ -179,6 +181,11 @@ impl ClusterImage {
     pub fn partition_of_group(&self, group: GroupId) -> Option<&PartitionInfo> {
         let (topic, index) = self.groups.get(&group)?;
         self.topics.get(topic)?.partition(*index)
+    }
+
+    /// The registered nodes that are not being decommissioned, whether they are up or down.
+    pub fn staying_nodes(&self) -> impl Iterator<Item = &Arc<Broker>> {
+        self.brokers.values().filter(|broker| broker.state != NodeState::Decommissioning)
     }
 
     /// Whether a node has reported that its drives are full.

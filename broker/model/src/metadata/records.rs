@@ -38,6 +38,8 @@ pub enum ImageRecord {
         forks: Vec<Fork>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         secrets_key: Option<String>,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        are_voters_chosen: bool,
     },
     Broker {
         node_id: i32,
@@ -59,6 +61,8 @@ pub enum ImageRecord {
         name: String,
         id: Uuid,
         internal: bool,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_factor_chosen: bool,
         configs: Configs,
         partitions: Vec<PartitionRecord>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -158,6 +162,7 @@ impl ClusterImage {
             group_configs,
             security,
             secrets_key,
+            are_voters_chosen,
             links,
             remote,
             groups: _,
@@ -177,6 +182,7 @@ impl ClusterImage {
             generation: *generation,
             forks: forks.clone(),
             secrets_key: secrets_key.clone(),
+            are_voters_chosen: *are_voters_chosen,
         };
         let brokers = brokers.values().map(|broker| {
             let Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote, absent_after } =
@@ -195,13 +201,26 @@ impl ClusterImage {
             }
         });
         let topics = topics.values().map(|topic| {
-            let Topic { id, name, internal, partitions, configs, mirror, fence, succession, origin } = topic.as_ref();
+            let Topic { id, name, internal, is_factor_chosen, partitions, configs, mirror, fence, succession, origin } =
+                topic.as_ref();
             let partitions = partitions.iter().map(PartitionRecord::of).collect();
             let (name, configs) = (name.to_string(), configs.clone());
             let (mirror, fence) = (mirror.as_deref().cloned(), fence.as_deref().cloned());
             let origin = origin.as_deref().cloned();
             let (id, internal, succession) = (*id, *internal, *succession);
-            ImageRecord::Topic { name, id, internal, configs, partitions, mirror, fence, succession, origin }
+            let is_factor_chosen = *is_factor_chosen;
+            ImageRecord::Topic {
+                name,
+                id,
+                internal,
+                is_factor_chosen,
+                configs,
+                partitions,
+                mirror,
+                fence,
+                succession,
+                origin,
+            }
         });
         let broker_configs = broker_configs
             .iter()
@@ -237,7 +256,9 @@ impl ClusterImage {
                 generation,
                 forks,
                 secrets_key,
+                are_voters_chosen,
             } => {
+                self.are_voters_chosen = are_voters_chosen;
                 (self.version, self.topics_version) = (version, topics_version);
                 (self.next_group, self.next_producer_id) = (next_group, next_producer_id);
                 (self.level, self.features) = (level, features);
@@ -259,7 +280,18 @@ impl ClusterImage {
                     Broker { node_id, endpoints, rack, rpc, directory_id, state, is_full, is_owed_vote, absent_after };
                 self.brokers.insert(node_id, Arc::new(broker));
             }
-            ImageRecord::Topic { name, id, internal, configs, partitions, mirror, fence, succession, origin } => {
+            ImageRecord::Topic {
+                name,
+                id,
+                internal,
+                is_factor_chosen,
+                configs,
+                partitions,
+                mirror,
+                fence,
+                succession,
+                origin,
+            } => {
                 let name: Arc<str> = name.into();
                 for (index, partition) in (0..).map(PartitionIndex).zip(&partitions) {
                     self.groups.insert(GroupId(partition.group), (Arc::clone(&name), index));
@@ -267,7 +299,18 @@ impl ClusterImage {
                 self.add_name(id, &name);
                 let partitions = partitions.into_iter().map(PartitionRecord::into_info).collect();
                 let (mirror, fence, origin) = (mirror.map(Arc::new), fence.map(Arc::new), origin.map(Arc::new));
-                let topic = Topic { id, name, internal, partitions, configs, mirror, fence, succession, origin };
+                let topic = Topic {
+                    id,
+                    name,
+                    internal,
+                    is_factor_chosen,
+                    partitions,
+                    configs,
+                    mirror,
+                    fence,
+                    succession,
+                    origin,
+                };
                 self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
             ImageRecord::Remote { remote } => self.remote = remote,

@@ -184,9 +184,8 @@ impl Partition {
         self.activate();
 
         self.config = resolved;
-        // Kafka's `Partition.effectiveMinIsr`.
-        if self.config.min_insync_replicas > info.replication_factor() {
-            Rc::make_mut(&mut self.config).min_insync_replicas = info.replication_factor();
+        if self.config.min_insync_replicas > info.min_in_sync_max() {
+            Rc::make_mut(&mut self.config).min_insync_replicas = info.min_in_sync_max();
         }
         if self.config.write_caching && topic.internal {
             Rc::make_mut(&mut self.config).write_caching = false;

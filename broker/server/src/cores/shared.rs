@@ -191,6 +191,7 @@ impl Shared {
             cores: config.cores,
             cluster: identity.cluster.clone().map_or_else(OnceLock::new, OnceLock::from),
             was_in: identity.was_in.clone(),
+            late_founders: OnceLock::new(),
             generations: Generations::of(identity.cluster.as_ref().map(ClusterIdentity::lineage).unwrap_or_default()),
             directory_id: identity.directory_id,
             incarnation: Uuid::new_v4().as_u64_pair().0,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use thalweg_cluster::balance;
 use thalweg_cluster::controller::GROUP;
 use thalweg_cluster::leadership::{elections, leaders, maintenance, room};
-use thalweg_cluster::membership::owed_votes;
+use thalweg_cluster::membership::{more_voters, owed_votes};
 use thalweg_model::CoreId;
 use thalweg_reactor::{Class, spawn_in, yield_now};
 use thalweg_replica::replication::{self, ReplicaHost as _, lifecycle};
@@ -64,6 +64,8 @@ pub(super) fn run_tasks(core: &Core) {
         core.in_background(room::run_room(core.clone()));
         core.in_class(Class::Background, drives::strays::watch(Arc::clone(&core.shared.node)));
         core.in_background(owed_votes::run_owed_votes(core.clone()));
+        core.in_background(more_voters::run_more_voters(core.clone()));
+        core.in_class(Class::Background, balance::growth::run_growth(core.clone()));
         core.in_background(replication::recovery::run_unclean_elections(core.clone()));
         core.in_class(Class::Background, balance::run_balancer(core.clone()));
         core.in_background(crate::replicas::migration::run_migrations(core.clone()));

@@ -11,7 +11,7 @@ use futures::future::{LocalBoxFuture, select};
 use rustix::thread::{CpuSet, sched_getaffinity};
 use thalweg_cluster::controller::{GROUP, publish};
 use thalweg_cluster::leadership::leaders;
-use thalweg_cluster::membership::{begin, levels, lost_majority, solitude};
+use thalweg_cluster::membership::{begin, founders, levels, lost_majority, solitude};
 use thalweg_cluster::peer::{self, pulse};
 use thalweg_model::CoreId;
 use thalweg_model::config::Config;
@@ -303,6 +303,7 @@ impl Core {
             self.shared.status.set(WAITING_FOR_VOTERS);
         }
         registration::register(self).await;
+        founders::await_founders(self).await;
     }
 
     async fn serve_until_stopped(&self) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_admin::health::{Condition, Health};
+use thalweg_messages::admin::Redundancy;
 use thalweg_model::security::acl::Operation;
 
 use super::{groups, runbooks, topics};
@@ -96,10 +97,8 @@ fn findings(visit: &Visit, health: &Health) -> Vec<Notice> {
         problem(Tone::Bad, "Controller: nobody leads it, or its leader does not respond".into(), NO_CONTROLLER)
     }));
     let partitions = |tone, words: &str, names: &[String], alert| {
-        let is_visible =
-            |name: &&String| name.rsplit_once('-').is_some_and(|(topic, _)| visit.may_see(On::Topic(topic)));
         let title = format!("{} {words}", count(names.len(), "partition"));
-        (!names.is_empty()).then(|| problem(tone, title, alert).says(&some(names.iter().filter(is_visible))))
+        (!names.is_empty()).then(|| problem(tone, title, alert).says(&visible_partitions(visit, names)))
     };
     findings.extend(partitions(Tone::Bad, "without leader", &health.without_leader, LEADERLESS));
     let mut refusing = BTreeMap::<_, Vec<_>>::new();
@@ -115,8 +114,33 @@ fn findings(visit: &Visit, health: &Health) -> Vec<Notice> {
         let tone = if concern.is_ailment { Tone::Bad } else { Tone::Warn };
         findings.push(Notice::new(tone, &format!("Node {node}: {}", concern.subject)).says(&concern.message));
     }
+    findings.extend(redundancy(visit, &health.redundancy));
     findings.extend(remarks(health));
     findings
+}
+
+fn redundancy(visit: &Visit, found: &Redundancy) -> Vec<Notice> {
+    let mut notices = Vec::new();
+    if !found.single_copy.is_empty() {
+        let title = format!("{} with a single copy", count(found.single_copy.len(), "topic"));
+        let names = some(found.single_copy.iter().filter(|topic| visit.may_see(On::Topic(topic))));
+        let remedy = "Raise each with `thalweg reassign start --topic TOPIC --replication-factor 3`.";
+        notices.push(Notice::new(Tone::Warn, &title).says(&names).says(remedy));
+    }
+    if !found.sharing_racks.is_empty() {
+        let title = format!("{} with replicas that share a rack", count(found.sharing_racks.len(), "partition"));
+        let names = visible_partitions(visit, &found.sharing_racks);
+        let remedy = "The balancer spreads them if they are not pinned, and another rack's node is up and keeps 10 % \
+                      of free space.";
+        notices.push(Notice::new(Tone::Warn, &title).says(&names).says(remedy));
+    }
+    notices
+}
+
+/// Some of the names, each `topic-partition`, that the user may see.
+fn visible_partitions(visit: &Visit, names: &[String]) -> String {
+    let is_visible = |name: &&String| name.rsplit_once('-').is_some_and(|(topic, _)| visit.may_see(On::Topic(topic)));
+    some(names.iter().filter(is_visible))
 }
 
 /// These do not count as unhealthy.

@@ -147,7 +147,8 @@ pub(crate) fn settings(link: &Link, config: &Config, source: &Settings) -> (BTre
 }
 
 pub(crate) fn replication_factor(link: &Link, config: &Config, image: &ClusterImage, topic: &metadata::Topic) -> usize {
-    let usual = topic.replication_factor().max(config.default_replication_factor.into()).min(image.brokers.len());
+    let nodes = image.staying_nodes().count();
+    let usual = topic.replication_factor().max(config.default_replication_factor.among(nodes)).min(nodes);
     link.spec.replication_factor.map_or(usual, usize::from)
 }
 

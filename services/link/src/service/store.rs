@@ -7,6 +7,7 @@ use bytes::Bytes;
 use thalweg_client::check;
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::Moment;
+use thalweg_model::config::ReplicationFactor;
 use thalweg_model::metadata::{CUTS_TOPIC, Command};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::{BatchBuilder, Compression, DECOMPRESSED_SIZE_MAX_BYTES, RecordError, batches};
@@ -27,7 +28,6 @@ const SETTINGS: [(&str, &str); 5] = [
     ("segment.bytes", "4194304"),
     ("unclean.leader.election.enable", "false"),
 ];
-const REPLICAS_MAX: usize = 3;
 const ELECTION_LOOKS_MAX: usize = 100;
 const ELECTION_LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -69,7 +69,7 @@ async fn await_leader(site: &Local) {
 }
 
 async fn create(site: &Local) -> Result<()> {
-    let replication_factor = site.image().brokers.len().min(REPLICAS_MAX);
+    let replication_factor = ReplicationFactor::Unset.among(site.image().staying_nodes().count());
     let placing = Placing { topic: CUTS_TOPIC.to_owned(), is_new: false, partitions: 1, replication_factor };
     let assignments = site.place(vec![placing]).await?.pop().ok_or(Error::Moved)?.map_err(Error::Unavailable)?;
     let (name, configs) = (CUTS_TOPIC.to_owned(), SETTINGS.map(|(key, it)| (key.to_owned(), it.to_owned())).into());

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_client::{Brokers as _, To, check_with_message};
-use thalweg_messages::admin::NodeState;
 use thalweg_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use thalweg_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
@@ -18,7 +17,6 @@ use super::{HEADER, Snapshot, Store, TOPIC};
 use crate::error::{Code, Error, Result, refuse};
 use crate::limits::{CALL_TIMEOUT, RETRY_BACKOFF};
 use crate::model::Encoded;
-use crate::settings::RegistrySettings;
 
 const TOPIC_SETTINGS: &[(&str, &str)] = &[
     ("cleanup.policy", "compact"),
@@ -108,9 +106,6 @@ impl Writer<'_> {
     }
 
     async fn create_topic(&self) -> thalweg_client::Result<()> {
-        let host = self.store.broker.host();
-        let brokers = host.image().brokers.values().filter(|broker| broker.state != NodeState::Decommissioning).count();
-        let replicas = host.config().service::<RegistrySettings>().topic_replication_factor.among(brokers);
         let setting = |(name, value): &(&'static str, &'static str)| {
             let value = Some(StrBytes::from_static_str(value));
             CreatableTopicConfig::default().with_name(StrBytes::from_static_str(name)).with_value(value)
@@ -118,7 +113,8 @@ impl Writer<'_> {
         let topic = CreatableTopic::default()
             .with_name(topic_name())
             .with_num_partitions(1)
-            .with_replication_factor(i16::try_from(replicas).unwrap_or(i16::MAX))
+            // The broker applies `thalweg.registry.topic.replication.factor`.
+            .with_replication_factor(-1)
             .with_configs(TOPIC_SETTINGS.iter().map(setting).collect());
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(broker_timeout_ms());
         let response = self.store.client.clone().call(To::Any, &request).await?;

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use thalweg_admin::nodes;
 use thalweg_messages::admin::{AdminReply, AdminRequest, BalanceReport, PlannedMove};
 
+use super::health::racks_line;
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{self, Cluster};
 use crate::failure::Failure;
 use crate::metrics::{Query, rates};
 use crate::output::{Table, bytes, commas, count, or_dash};
@@ -44,6 +46,8 @@ struct Balanced {
     done: bool,
     /// The live nodes with less than a tenth of their space free, at their last reports.
     short_of_space: Vec<i32>,
+    /// The partitions whose replicas still share a rack needlessly.
+    sharing_racks: Vec<String>,
 }
 
 pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
@@ -64,9 +68,9 @@ pub(super) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let nodes = report(&mut cluster)?.nodes;
     let short = nodes.iter().filter(|node| node.up && node.free_bytes < node.capacity_bytes / 10);
     let short_of_space = short.map(|node| node.node).collect();
-    global
-        .output()
-        .emit(&Balanced { moves, done, short_of_space }, |balanced| text_of_moves(balanced, arguments.dry_run))
+    let sharing_racks = cluster::wait(nodes::redundancy(cluster.brokers()))?.sharing_racks;
+    let text = |balanced: &Balanced| text_of_moves(balanced, arguments.dry_run) + &racks_line(&balanced.sharing_racks);
+    global.output().emit(&Balanced { moves, done, short_of_space, sharing_racks }, text)
 }
 
 fn report(cluster: &mut Cluster) -> Result<BalanceReport, Failure> {

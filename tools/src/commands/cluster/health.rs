@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use thalweg_admin::health::Health;
-use thalweg_messages::admin::RefusingPartition;
+use thalweg_messages::admin::{Redundancy, RefusingPartition};
 use thalweg_text::escape::printable;
 
 use crate::cli::Global;
@@ -51,16 +51,40 @@ fn text_of(health: &Health) -> String {
         ),
     };
     format!(
-        "nodes             {} ({})\ncontroller        {controller}\npartitions        {}\nwithout leader    {}\nunder-replicated  {}\n{}{}{}{}{open}",
+        "nodes             {} ({})\ncontroller        {controller}\npartitions        {}\nwithout leader    {}\nunder-replicated  {}\n{}{}{}{}{}{open}",
         health.nodes,
         nodes.join("; "),
         health.partitions,
         named(&health.without_leader),
         named(&health.under_replicated),
         refusing_lines(&health.refusing_writes),
+        redundancy_lines(&health.redundancy),
         concern_lines(health),
         versions_line(&health.versions),
         encryption_lines(health),
+    )
+}
+
+fn redundancy_lines(found: &Redundancy) -> String {
+    let mut lines = String::new();
+    if !found.single_copy.is_empty() {
+        lines += &format!(
+            "single copy       {}: raise each with `thalweg reassign start --topic TOPIC --replication-factor 3`\n",
+            named(&found.single_copy)
+        );
+    }
+    lines + &racks_line(&found.sharing_racks)
+}
+
+/// Empty if no partition's replicas share a rack needlessly.
+pub(super) fn racks_line(partitions: &[String]) -> String {
+    if partitions.is_empty() {
+        return String::new();
+    }
+    format!(
+        "sharing a rack    {}: the balancer spreads them if they are not pinned, and another rack's node is up and \
+         keeps 10 % of free space\n",
+        named(partitions)
     )
 }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use thalweg_messages::admin::NodeState;
-use thalweg_model::metadata::{Broker, ClusterImage, Topic};
+use thalweg_model::metadata::{Broker, ClusterImage, PartitionInfo, Topic};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::GroupId;
 
@@ -24,6 +24,8 @@ const TOLERANCE_SHARE: i64 = 32;
 /// Places a sequence of topics, accounting for its earlier placements.
 pub struct Placer {
     nodes: BTreeMap<i32, Candidate>,
+    /// The founders that have not registered yet.
+    awaited_nodes: usize,
     last_group: GroupId,
     tolerance: Count,
 }
@@ -79,15 +81,17 @@ impl Placer {
             reasons.into_iter().filter(|applies| *applies).count()
         };
 
-        let placer = Self::of(image, &census, &reluctance);
+        let mut placer = Self::of(image, &census, &reluctance);
+        let late_founders = host.node().late_founders.get().into_iter().flatten();
+        placer.awaited_nodes = late_founders.filter(|node| !image.brokers.contains_key(&node.0)).count();
         host.node().census.store(Arc::new(census));
         placer
     }
 
-    fn of(image: &ClusterImage, census: &Census, reluctance: &dyn Fn(&Broker) -> usize) -> Self {
+    pub(super) fn of(image: &ClusterImage, census: &Census, reluctance: &dyn Fn(&Broker) -> usize) -> Self {
         let mut racks = BTreeMap::new();
         let mut nodes = BTreeMap::new();
-        for broker in image.brokers.values().filter(|broker| broker.state != NodeState::Decommissioning) {
+        for broker in image.staying_nodes() {
             let candidate = Candidate {
                 rack: broker.rack.as_ref().map(|rack| *racks.entry(rack).or_insert(broker.node_id)),
                 reluctance: reluctance(broker),
@@ -96,12 +100,39 @@ impl Placer {
             };
             nodes.insert(broker.node_id, candidate);
         }
-        Self { nodes, last_group: image.last_group(), tolerance: Count::default() }
+        Self { nodes, awaited_nodes: 0, last_group: image.last_group(), tolerance: Count::default() }
     }
 
     /// The number of nodes that accept replicas.
     pub fn nodes(&self) -> usize {
         self.nodes.len()
+    }
+
+    /// The number of nodes on which an unset replication factor depends.
+    pub fn cluster_size(&self) -> usize {
+        self.nodes.len() + self.awaited_nodes
+    }
+
+    /// Leaves the other nodes out of all further placements.
+    pub(super) fn retain_nodes(&mut self, is_wanted: impl Fn(NodeId) -> bool) {
+        self.nodes.retain(|node, _| is_wanted(NodeId(*node)));
+    }
+
+    /// The replicas of an existing partition, followed by as many more as make `factor`. `None` if there are too few
+    /// nodes, or if a present replica is on a node that accepts none.
+    pub(super) fn extend(&mut self, info: &PartitionInfo, factor: usize) -> Option<Vec<i32>> {
+        let mut replicas = info.target();
+        if self.nodes.len() < factor || !replicas.iter().all(|node| self.nodes.contains_key(node)) {
+            return None;
+        }
+
+        let role = Role::FollowerOf(*replicas.first()?);
+        while replicas.len() < factor {
+            let node = self.best(info.group, role, &replicas)?;
+            self.add(node, info.group, role, 1);
+            replicas.push(node);
+        }
+        Some(replicas)
     }
 
     /// Places `count` more partitions of a topic, each with `factor` replicas (at most [`Self::nodes`]).
@@ -124,7 +155,7 @@ impl Placer {
         partitions.into_iter().map(|partition| [vec![partition.leader], partition.followers].concat()).collect()
     }
 
-    fn begin_topic(&mut self, topic: Option<&Topic>) {
+    pub(super) fn begin_topic(&mut self, topic: Option<&Topic>) {
         let mut sum = Count::default();
         for candidate in self.nodes.values_mut() {
             candidate.of_topic = Count::default();

@@ -79,10 +79,14 @@ fn founds_alone(setting: &Setting) -> String {
     format!("this node founds a cluster of its own. For a single node, remove the line. For several, {remedy}")
 }
 
-/// ZooKeeper's address says nothing about other brokers. A second id or a second replica does.
-fn expects_other_brokers(config: &Config) -> bool {
-    let offsets = &config.offsets_topic_replication_factor;
-    config.node_id.0 > 1 || config.default_replication_factor > 1 || offsets.explicit && offsets.wanted > 1
+/// ZooKeeper's address says nothing about other brokers. Their ids differ or are unset, so at most one of them passes.
+fn may_be_sole_broker(config: &Config) -> bool {
+    let factors = [config.default_replication_factor, config.offsets_topic_replication_factor];
+    has_id(config) && config.node_id.0 == 1 && factors.iter().all(|factor| factor.among(1) == 1)
+}
+
+fn has_id(config: &Config) -> bool {
+    config.layers.is_set("node.id") || config.layers.is_set("broker.id")
 }
 
 fn membership(setting: &Setting, config: &Config) -> Option<Verdict> {
@@ -90,7 +94,6 @@ fn membership(setting: &Setting, config: &Config) -> Option<Verdict> {
     let founds_alone = founds_alone(setting);
     // Such a node has said in Thalweg's terms which cluster it is in.
     let names_founders = config.rpc_listener.is_some() && !config.bootstrap_servers.is_empty();
-    let has_id = config.layers.is_set("node.id") || config.layers.is_set("broker.id");
     let is_true = value.eq_ignore_ascii_case("true");
 
     Some(match setting.key.as_str() {
@@ -106,18 +109,17 @@ fn membership(setting: &Setting, config: &Config) -> Option<Verdict> {
         BOOTSTRAP if !names_founders && !config.bootstrap_servers.iter().all(|server| is_this_node(server, config)) => {
             Verdict::Refuse(format!("is not the address of this node's controller listener, but {founds_alone}"))
         }
-        "zookeeper.connect" if !names_founders && setting.is_variable() && !expects_other_brokers(config) => Verdict::Tell(
+        "zookeeper.connect" if !names_founders && may_be_sole_broker(config) => Verdict::Tell(
             "has no effect: this node is a cluster of its own. For several nodes, see docs/setup/containers.md".to_owned(),
         ),
         "zookeeper.connect" if !names_founders => {
-            let problem = format!("has no effect: there is no ZooKeeper, so {founds_alone}");
-            if setting.is_variable() { Verdict::Refuse(problem) } else { Verdict::Tell(problem) }
+            Verdict::Refuse(format!("has no effect: there is no ZooKeeper, so {founds_alone}"))
         }
         "zookeeper.metadata.migration.enable" if is_true => Verdict::Refuse(
             "cannot be honoured: nothing is read from ZooKeeper. Remove the line, and copy the cluster with `thalweg link`"
                 .to_owned(),
         ),
-        "broker.id.generation.enable" if is_true && !has_id => {
+        "broker.id.generation.enable" if is_true && !has_id(config) => {
             let problem = format!("has no effect: every such node is node {}. Set node.id", config.node_id);
             if config.founds_alone() { Verdict::Tell(problem) } else { Verdict::Refuse(problem) }
         }

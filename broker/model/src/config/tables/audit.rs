@@ -27,7 +27,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.audit.topic.enable": Boolean = Is("false"), Any, Medium, ReadOnly, Used;
         "Whether this node writes its audit events to the internal topic `__thalweg_audit`."
     "thalweg.audit.topic.replication.factor": Short = Is("3"), AtLeast(1), Low, ReadOnly, Used;
-        "Replication factor of the audit topic at its creation. If unset, it is capped by the number of brokers."
+        "Replication factor of the audit topic. If unset, it is 1 until the cluster has three nodes."
     "thalweg.audit.topic.retention.ms": Long = Is("7776000000"), AtLeast(-1), Medium, ReadOnly, Used;
         "Retention time of the audit topic; -1 for no limit."
     "thalweg.audit.topic.retention.bytes": Long = Is("1073741824"), AtLeast(-1), Medium, ReadOnly, Used;

@@ -10,7 +10,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "offsets.topic.num.partitions": Int = Is("50"), AtLeast(1), High, ReadOnly, Used;
         "Partition count of `__consumer_offsets`. Do not change it after the topic is created."
     "offsets.topic.replication.factor": Short = Is("3"), AtLeast(1), High, ReadOnly, Used;
-        "Replication factor of `__consumer_offsets`. If unset, the default is capped at the number of known nodes."
+        "Replication factor of `__consumer_offsets`. If unset, it is 1 until the cluster has three nodes."
     "offsets.topic.segment.bytes": Int = Is("104857600"), AtLeast(1), High, ReadOnly, Used;
         "Segment size of `__consumer_offsets`, small so that it compacts and loads quickly."
     "offsets.topic.compression.codec": Int = Is("0"), Any, High, ReadOnly, NoEffect(reasons::OFFSETS_CODEC);

@@ -41,6 +41,7 @@ pub(super) const UNCLEAN: &str = "the check runs every few seconds";
 pub(super) const UNSTABLE: &str = "unfinished versions are never offered";
 pub(super) const WARMUP: &str = "tasks move immediately, without warm-up";
 
+pub(super) const WHY_COPIES: &str = "three nodes survive the loss of one";
 pub(super) const WHY_DATA: &str = "data stays under the working directory";
 pub(super) const WHY_DURABLE: &str = "without write caching an acknowledged record is durable";
 pub(super) const WHY_LOOPBACK: &str = "an unconfigured broker is not exposed to the network";

@@ -68,7 +68,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "share.coordinator.state.topic.num.partitions": Int = Is("50"), AtLeast(1), High, ReadOnly, Used;
         "Partitions of the share state topic."
     "share.coordinator.state.topic.replication.factor": Short = Is("3"), AtLeast(1), High, ReadOnly, Used;
-        "Replicas of the share state topic."
+        "Replication factor of `__share_group_state`. If unset, it is 1 until the cluster has three nodes."
     "share.coordinator.state.topic.segment.bytes": Int = Is("104857600"), AtLeast(1), High, ReadOnly, Used;
         "Segment size of the share state topic."
     "share.coordinator.threads": Int = Is("1"), AtLeast(1), Medium, ReadOnly, NoEffect(reasons::SHARE);

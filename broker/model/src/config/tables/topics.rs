@@ -1,7 +1,8 @@
 //! Creating and deleting topics.
 
+use super::reasons;
 use crate::config::schema::Check::{Any, AtLeast, Between, BetweenOr, OneOf};
-use crate::config::schema::DefaultValue::Is;
+use crate::config::schema::DefaultValue::{Differs, Is};
 use crate::config::schema::Use::Used;
 use crate::config::schema::{ConfigKey, keys};
 
@@ -11,8 +12,8 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          first write."
     "num.partitions": Int = Is("1"), AtLeast(1), Medium, ReadOnly, Used;
         "Default partition count of a new topic."
-    "default.replication.factor": Int = Is("1"), Any, Medium, ReadOnly, Used;
-        "Default replication factor of a new topic."
+    "default.replication.factor": Int = Differs { ours: Some("3"), kafka: Some("1"), why: reasons::WHY_COPIES }, Any, Medium, ReadOnly, Used;
+        "Default replication factor of a new topic. If unset, it is 1 in a cluster of fewer than three nodes."
     "delete.topic.enable": Boolean = Is("true"), Any, High, ReadOnly, Used;
         "Whether topics can be deleted."
     "min.insync.replicas": Int = Is("1"), AtLeast(1), High, ClusterWide, Used;

@@ -28,7 +28,7 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
     "transaction.state.log.num.partitions": Int = Is("50"), AtLeast(1), High, ReadOnly, Used;
         "Partition count of `__transaction_state`. Do not change it after the topic is created."
     "transaction.state.log.replication.factor": Short = Is("3"), AtLeast(1), High, ReadOnly, Used;
-        "Replication factor of `__transaction_state`. If unset, the default is capped at the number of known nodes."
+        "Replication factor of `__transaction_state`. If unset, it is 1 until the cluster has three nodes."
     "transaction.state.log.segment.bytes": Int = Is("104857600"), AtLeast(1), High, ReadOnly, Used;
         "Segment size of `__transaction_state`."
     "add.partitions.to.txn.retry.backoff.ms": Int = Is("20"), AtLeast(1), High, ReadOnly, Used;

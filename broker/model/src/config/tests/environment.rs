@@ -127,7 +127,9 @@ fn a_topology_that_cannot_work_gets_the_lines_to_change() {
         "KAFKA_PROCESS_ROLES=broker KAFKA_CONTROLLER_QUORUM_VOTERS=7@a:2,8@b:2",
         &format!("{COMBINED} KAFKA_CONTROLLER_QUORUM_VOTERS=7@a:2,8@b:2"),
         "KAFKA_ZOOKEEPER_CONNECT=z:1 KAFKA_BROKER_ID=2",
-        "KAFKA_ZOOKEEPER_CONNECT=z:1 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3",
+        "KAFKA_ZOOKEEPER_CONNECT=z:1 KAFKA_BROKER_ID=0",
+        "KAFKA_ZOOKEEPER_CONNECT=z:1",
+        "KAFKA_ZOOKEEPER_CONNECT=z:1 KAFKA_BROKER_ID=1 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3",
     ] {
         let message = start(variables).unwrap_err();
         assert!(message.contains("\n  KAFKA_PROCESS_ROLES: broker,controller\n"), "{variables}: {message}");

@@ -58,9 +58,9 @@ fn nothing_at_all_is_one_node_on_loopback() {
     assert_eq!(config.connections_max_idle, Duration::from_secs(600));
     assert_eq!(config.fetch_session_slots, 1000);
     assert_eq!(config.topic_defaults.flush_messages, 1);
-    assert!(!config.offsets_topic_replication_factor.explicit);
-    assert_eq!(config.offsets_topic_replication_factor.among(1), 1);
-    assert_eq!(config.offsets_topic_replication_factor.among(5), 3);
+    for topic in ["orders", "__consumer_offsets", "_schemas"] {
+        assert_eq!([1, 2, 3, 5].map(|nodes| config.replication_factor_of(topic).among(nodes)), [1, 1, 3, 3]);
+    }
 }
 
 #[test]
@@ -124,8 +124,8 @@ fn kafkas_own_file_is_taken_and_what_means_nothing_is_named_once() {
     assert_eq!(config.listeners[0].address, address("0.0.0.0", 9092));
     assert_eq!(config.advertised_listeners[0].address, address("localhost", 9092));
     assert_eq!(config.bootstrap_servers, [address("localhost", 9093)]);
-    assert!(config.offsets_topic_replication_factor.explicit);
-    assert!(config.transactions.topic_replication_factor.explicit);
+    assert_eq!(config.offsets_topic_replication_factor.among(3), 1);
+    assert_eq!(config.transactions.topic_replication_factor.among(3), 1);
     let named: Vec<(String, &str)> =
         loaded.warnings.iter().map(|it| (it.origin.to_string(), it.key.as_str())).collect();
     let expected = [

@@ -36,6 +36,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
         | AdminRequest::Pinned
+        | AdminRequest::Redundancy
         | AdminRequest::ComparePassword { .. }
         | AdminRequest::Relay(_)
         | AdminRequest::Refusing

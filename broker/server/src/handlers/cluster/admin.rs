@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::ready;
+use thalweg_cluster::balance::redundancy;
 use thalweg_cluster::balance::report::ask_balancer;
 use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_cluster::leadership::last_resort;
@@ -17,7 +18,7 @@ use thalweg_model::metadata::{Broker, ClusterImage, Command};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_all, unblock};
 use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recover_without_store};
 
 use super::{audit_log, diagnostics, links, passwords, store};
@@ -74,6 +75,7 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
         | AdminRequest::Pinned
+        | AdminRequest::Redundancy
         | AdminRequest::Refusing
         | AdminRequest::Leftovers
         | AdminRequest::Audit(_)
@@ -140,6 +142,11 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             None => Ok(AdminReply::Relayed(Relayed::Absent)),
         },
         AdminRequest::Pinned => Ok(AdminReply::Pinned(pinned(&core.image()))),
+        AdminRequest::Redundancy => {
+            let image = ClusterImage::clone(&core.image());
+            let shared = Arc::clone(&core.shared.node);
+            Ok(AdminReply::Redundancy(unblock(move || redundancy::survey(&image, &shared.config)).await))
+        }
         AdminRequest::Release { topic, partitions } => release(context, &topic, &partitions).await,
         AdminRequest::Audit(query) => audit_log::answer(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Link(request) => links::answer(context, *request).await.map(|it| AdminReply::Link(Box::new(it))),

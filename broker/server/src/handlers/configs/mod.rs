@@ -133,7 +133,9 @@ pub fn describe(context: &Context, resource: &Resource, wanted: Wanted<'_>) -> V
     let config = context.core.config();
     match resource {
         Resource::Topic(topic) => describe::topic(&topic.configs, &config.layers, wanted),
-        Resource::Broker(BrokerTarget::This) => describe::broker(&config, wanted),
+        Resource::Broker(BrokerTarget::This) => {
+            describe::broker_among(&config, context.core.image().staying_nodes().count(), wanted)
+        }
         Resource::Broker(BrokerTarget::Default) => describe::broker_default(&config.layers, wanted),
         Resource::Group(name) => describe::group(&of_group(context, name), &config.layers, wanted),
         Resource::ClientMetrics(name) => client_metrics::describe(&subscription(context, name), wanted),

@@ -96,7 +96,7 @@ async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsR
 /// Whether a topic needs brokers that are missing from this node's image.
 fn asks_for_strangers(context: &Context, topic: &CreatableTopic, image: &ClusterImage) -> bool {
     let factor = match topic.replication_factor {
-        -1 => usize::from(context.core.shared.config.default_replication_factor),
+        -1 => context.core.shared.config.replication_factor_of(&topic.name).among(image.brokers.len()),
         factor => usize::try_from(factor).unwrap_or_default(),
     };
     let mut assigned = topic.assignments.iter().flat_map(|assignment| &assignment.broker_ids);
@@ -141,7 +141,7 @@ fn check(
             })?,
         };
         let factor = match topic.replication_factor {
-            -1 => usize::from(config.default_replication_factor),
+            -1 => creation::default_factor(&context.core, placer, &topic.name),
             factor => usize::try_from(factor).ok().filter(|factor| *factor > 0).ok_or_else(|| {
                 Refused::new(
                     ErrorCode::InvalidReplicationFactor,
@@ -157,7 +157,14 @@ fn check(
     creation::check_assignments(&image, &assignments)?;
     let configs = configs(context, topic)?;
     context.change_partitions(assignments.len(), 6)?;
-    Ok(NewTopic { name: topic.name.0.to_string(), internal: is_internal(&topic.name.0), assignments, configs })
+    let is_factor_chosen = topic.replication_factor != -1 || !topic.assignments.is_empty();
+    Ok(NewTopic {
+        name: topic.name.0.to_string(),
+        internal: is_internal(&topic.name.0),
+        assignments,
+        is_factor_chosen,
+        configs,
+    })
 }
 
 fn within(room: &mut usize, count: usize) -> Result<(), Refused> {

@@ -13,6 +13,8 @@ pub(crate) const KEYS: &[ConfigKey] = keys! {
     "thalweg.registry.security.listener": String = Unset, Any, High, ReadOnly, Used;
         "Name of the Kafka listener whose TLS and users the registry shares. If unset, the first one; it must be set \
          if the listeners have different security protocols."
+    "thalweg.registry.topic.replication.factor": Short = Is("3"), AtLeast(1), Medium, ReadOnly, Used;
+        "Replication factor of `_schemas`. If unset, it is 1 until the cluster has three nodes."
     "thalweg.decoder.memory.bytes": Long = Unset, AtLeast(134_217_728), Low, ReadOnly, Used;
         "Memory limit for all decoders, the child processes that parse schemas and decode records. Each gets a \
          quarter of it, or with the HTTP proxy a fifth, and at most 512 MiB. If unset, it is a quarter of \
