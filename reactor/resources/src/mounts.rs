@@ -11,8 +11,8 @@ use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 pub struct Mount {
     id: u64,
     /// The directory of the file system that appears at `point`.
-    pub(crate) root: PathBuf,
-    pub(crate) point: PathBuf,
+    pub root: PathBuf,
+    pub point: PathBuf,
     pub file_system: String,
     /// The block device, or a name such as `tmpfs`.
     pub source: PathBuf,
@@ -31,13 +31,21 @@ impl Mount {
 
     /// A device number would not do as the key: each subvolume of btrfs has its own, which the list lacks.
     fn find(mounts: Vec<Self>, id: Option<u64>, dir: &Path) -> Option<Self> {
-        let holding = mounts.into_iter().filter(|mount| id.map_or(dir.starts_with(&mount.point), |id| mount.id == id));
+        match id {
+            Some(id) => mounts.into_iter().find(|mount| mount.id == id),
+            None => Self::holding(&mounts, dir).cloned(),
+        }
+    }
+
+    /// The mount that holds an absolute path without links. The path need not exist.
+    pub fn holding<'a>(mounts: &'a [Self], path: &Path) -> Option<&'a Self> {
+        let holding = mounts.iter().filter(|mount| path.starts_with(&mount.point));
         // Of several mounts on one point, the last hides the others.
         holding.max_by_key(|mount| mount.point.as_os_str().len())
     }
 
     /// `root` is the parent of `proc`.
-    pub(crate) fn all(root: &Path) -> Vec<Self> {
+    pub fn all(root: &Path) -> Vec<Self> {
         Self::parse_all(&fs::read(root.join("proc/self/mountinfo")).unwrap_or_default())
     }
 

@@ -9,6 +9,7 @@ pub mod properties;
 mod quorum;
 mod settings;
 mod shell_syntax;
+mod volumes;
 
 use std::fmt;
 use std::io::Read;

@@ -1,9 +1,9 @@
 //! The image's own file, `packaging/container.properties`. Its lines are defaults, and give way where they do not fit.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use super::settings::{ADVERTISED, LISTENERS};
+use super::volumes::Volumes;
 use super::{ConfigError, Environment, Origin, Settings, read};
 use crate::config::Listener;
 
@@ -17,17 +17,6 @@ const MOUNTED_FILES: [&str; 3] = [
     "/mnt/shared/config/server.properties",
     "/bitnami/kafka/config/server.properties",
     "/opt/bitnami/kafka/config/server.properties",
-];
-
-/// The usual places of a volume in Kafka's images, each with Kafka's data directory in it.
-const VOLUMES: [(&str, &str); 7] = [
-    ("/var/lib/kafka/data", "/var/lib/kafka/data"),
-    ("/var/lib/kafka", "/var/lib/kafka/data"),
-    ("/bitnami/kafka/data", "/bitnami/kafka/data"),
-    ("/bitnami/kafka", "/bitnami/kafka/data"),
-    ("/bitnami", "/bitnami/kafka/data"),
-    ("/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs"),
-    ("/tmp/kafka-logs", "/tmp/kafka-logs"),
 ];
 
 /// Empty unless the file is the image's.
@@ -57,12 +46,15 @@ impl Defaults {
             self.0.remove(ADVERTISED);
         }
         self.drop_ambiguous_registry(settings);
-        self.place_data(settings, environment);
+        let is_image = self.0.get(MARK).is_some();
+        let volumes = if is_image { Volumes::of(environment) } else { Volumes::default() };
+        self.place_data(settings, volumes.dir_for_kafka().and_then(|dir| environment.path(dir)));
 
         settings.warnings.append(&mut self.0.warnings);
         for default in self.0.values() {
             settings.set_if_absent(default.clone());
         }
+        warn_of_transient_data(settings, &volumes);
     }
 
     /// A guess could give the registry the security of the weaker listener.
@@ -87,7 +79,7 @@ impl Defaults {
     }
 
     /// Existing data stays where it is. Otherwise a volume that was meant for Kafka's data takes it.
-    fn place_data(&mut self, settings: &mut Settings, environment: &Environment) {
+    fn place_data(&mut self, settings: &mut Settings, dir_in_kafkas_volume: Option<PathBuf>) {
         let Some(default) = self.0.get(LOG_DIRS).cloned() else { return };
         let is_default_in_use = has_data(&default.value);
         let older_name = settings.get("log.dir").filter(|setting| setting.origin != Origin::Override);
@@ -104,13 +96,26 @@ impl Defaults {
                 let unused = |dir: PathBuf| {
                     default.warn(format!("has this node's data, so the volume at {} stays empty", dir.display()))
                 };
-                settings.warnings.extend(dir_in_kafkas_volume(environment).map(unused));
+                settings.warnings.extend(dir_in_kafkas_volume.map(unused));
             }
             None => {
-                if let Some(dir) = dir_in_kafkas_volume(environment) {
+                if let Some(dir) = dir_in_kafkas_volume {
                     self.0.set(default.derive(LOG_DIRS, dir.to_string_lossy()));
                 }
             }
+        }
+    }
+}
+
+fn warn_of_transient_data(settings: &mut Settings, volumes: &Volumes) {
+    let Some(setting) = settings.get(LOG_DIRS).or_else(|| settings.get("log.dir")).cloned() else { return };
+    for dir in settings.list(&setting.key) {
+        if let Some(place) = volumes.transient_place(Path::new(&dir)) {
+            let problem = format!(
+                "has {dir} {place}, so the next container starts without the records. To keep them, mount a named \
+                 volume there"
+            );
+            settings.warnings.push(setting.warn(problem));
         }
     }
 }
@@ -126,12 +131,4 @@ fn own_logins(listener: &Listener, settings: &Settings) -> Vec<String> {
 
 fn has_data(dir: &str) -> bool {
     Path::new(dir).join("meta.properties").exists()
-}
-
-fn dir_in_kafkas_volume(environment: &Environment) -> Option<PathBuf> {
-    let device = |path: &str| Some(environment.path(path)?.metadata().ok()?.dev());
-    let is_mounted =
-        |path: &str| device(path).zip(device(&format!("{path}/.."))).is_some_and(|(own, outer)| own != outer);
-    let (_, dir) = VOLUMES.iter().find(|(volume, _)| is_mounted(volume))?;
-    environment.path(dir)
 }

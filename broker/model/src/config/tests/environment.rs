@@ -107,6 +107,40 @@ fn data_from_a_release_that_ignored_the_variables_stays_in_use() {
     assert!(dir_of(&[("data/meta.properties", "")]).ends_with("data"));
 }
 
+/// A container with these mounts besides its root, each as `directory-on-the-host mount-point`. All are on one device.
+fn with_mounts(mounts: &[&str]) -> Container {
+    let container = Container::with(&[("proc/self/mountinfo", "")]);
+    let default_dir = container.0.path().join("data");
+    let lines = ["/ /"].iter().chain(mounts).map(|mount| format!("1 1 8:1 {mount} rw - ext4 /dev/sda1 rw\n"));
+    let text = lines.collect::<String>().replace("DEFAULT", default_dir.to_str().unwrap());
+    fs::write(container.0.path().join("proc/self/mountinfo"), text).unwrap();
+    container
+}
+
+#[test]
+fn a_volume_on_the_roots_own_device_takes_the_data() {
+    let config = with_mounts(&["/host/kafka /var/lib/kafka/data"]).start("", "").unwrap().config;
+    assert!(config.log_dirs[0].ends_with("var/lib/kafka/data"));
+}
+
+#[test]
+fn data_outside_a_volume_gets_a_warning() {
+    let anonymous = format!("/var/lib/docker/volumes/{}/_data DEFAULT", "0f".repeat(32));
+    for (mount, variables, warning) in [
+        ("/var/lib/docker/volumes/data/_data DEFAULT", "", None),
+        ("/host /mnt", "KAFKA_LOG_DIRS=/mnt/logs", None),
+        ("/host /mnt", "", Some("on no volume")),
+        ("/host DEFAULT", "KAFKA_LOG_DIRS=/tmp/logs", Some("on no volume")),
+        (anonymous.as_str(), "", Some("on an anonymous volume")),
+    ] {
+        let warnings = with_mounts(&[mount]).start(variables, "").unwrap().warnings;
+        match warning {
+            Some(words) => assert!(warnings.iter().any(|found| found.problem.contains(words)), "{mount}: {warnings:?}"),
+            None => assert!(warnings.is_empty(), "{mount}: {warnings:?}"),
+        }
+    }
+}
+
 #[test]
 fn kafkas_controllers_become_the_founders() {
     for list in ["VOTERS=0@a:2,1@b:2,2@c:2", "BOOTSTRAP_SERVERS=a:2,b:2,c:2 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://b:1"]
