@@ -83,10 +83,17 @@ impl AsFd for Transport {
 }
 
 impl Read for Transport {
+    /// Linux never restarts a read that has a timeout. Even the end of another thread's child process interrupts it.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        match &mut self.0 {
-            Stream::Plain(socket) => socket.read(buffer),
-            Stream::Tls(tls) => tls.read(buffer),
+        loop {
+            let read = match &mut self.0 {
+                Stream::Plain(socket) => socket.read(buffer),
+                Stream::Tls(tls) => tls.read(buffer),
+            };
+            match read {
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                read => return read,
+            }
         }
     }
 }
@@ -163,4 +170,31 @@ fn dial(peer: &str, timeout: Duration) -> io::Result<TcpStream> {
 
 fn invalid_data(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, error)
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use std::net::TcpListener;
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_read_outlasts_the_children_of_other_threads() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let peer = listener.local_addr().unwrap().to_string();
+        let mut transport = Transport::connect(&peer, Duration::from_secs(300), None).unwrap();
+        let (mut accepted, _) = listener.accept().unwrap();
+
+        let reader = std::thread::spawn(move || transport.read(&mut [0]).map_err(|error| error.kind()));
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| (0..50).for_each(|_| assert!(Command::new("true").status().unwrap().success())));
+            }
+        });
+        let _ = accepted.write_all(&[1]);
+        assert_eq!(reader.join().unwrap(), Ok(1));
+    }
 }

@@ -1,6 +1,6 @@
 //! Nodes behind HAProxy. It connects from 127.0.0.9, and the clients from 127.0.0.1.
 
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Child;
 
@@ -32,7 +32,8 @@ impl Drop for Haproxy {
 
 fn is_closed(mut stream: TcpStream) -> bool {
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    stream.read(&mut [0]).map_or_else(|error| error.kind() == std::io::ErrorKind::ConnectionReset, |bytes| bytes == 0)
+    let read = stream.read_exact(&mut [0]);
+    read.is_err_and(|error| matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset))
 }
 
 #[test]

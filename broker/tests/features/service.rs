@@ -28,7 +28,10 @@ impl Manager {
     fn await_message(&self, beginning: &str) {
         let mut buffer = [0; 4096];
         for _ in 0..100 {
-            let length = self.socket.recv(&mut buffer).unwrap_or_else(|error| panic!("no {beginning:?}: {error}"));
+            let length = match self.socket.recv(&mut buffer) {
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
+                received => received.unwrap_or_else(|error| panic!("no {beginning:?}: {error}")),
+            };
             if buffer[..length].starts_with(beginning.as_bytes()) {
                 return;
             }

@@ -105,7 +105,6 @@ impl Fetcher {
                         return Ok(false);
                     }
                 }
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }

@@ -137,6 +137,7 @@ impl Node {
             match self.0.read(&mut received) {
                 Ok(0) => return began.elapsed(),
                 Ok(_) => {}
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
                 Err(error) if matches!(error.kind(), std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut) => {
                     panic!("the connection is still open after {:?}", began.elapsed());
                 }

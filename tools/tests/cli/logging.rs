@@ -40,7 +40,7 @@ fn send_empty_frame(address: &str) {
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.write_all(&[0; 4]).unwrap();
     let _ = stream.shutdown(Shutdown::Write);
-    assert_eq!(stream.read(&mut [0]).unwrap(), 0);
+    assert_eq!(stream.read_to_end(&mut Vec::new()).unwrap(), 0);
 }
 
 /// Sets loggers of node 1 to INFO through Kafka's API, and returns the error code.
