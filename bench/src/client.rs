@@ -49,7 +49,11 @@ impl PartialEq for ConfigFile {
 }
 
 fn load(path: &str) -> thalweg_client::Result<ConfigFile> {
-    Ok(ConfigFile { path: path.into(), security: Security::read(&Properties::load(Path::new(path))?)? })
+    let security = Security::read(&Properties::load(Path::new(path))?)?;
+    for unused in security.unused() {
+        eprintln!("thalweg-bench: warning: {path}: {unused}");
+    }
+    Ok(ConfigFile { path: path.into(), security })
 }
 
 impl Access {

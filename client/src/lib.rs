@@ -12,6 +12,7 @@
 //!
 //! **Invariant:** `thalweg-protocol` is the only crate of the workspace that this crate links.
 
+pub mod aws;
 mod brokers;
 mod cluster;
 mod connection;

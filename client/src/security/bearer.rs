@@ -28,6 +28,7 @@ impl UnsignedToken {
                 "or enable.sasl.oauthbearer.unsecure.jwt=true for an unsigned token",
             ));
         }
+        properties.accept("sasl.oauthbearer.method", &["default"]);
         Self::parse(properties.get(&[CONFIG]).unwrap_or_default()).ok_or_else(|| {
             properties.invalid_with_hint(
                 &format!("{CONFIG} is invalid"),

@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 
 use thalweg_kerberos::{Config, Contents, Error, Keytab, Name, Source, TicketCache, Tickets};
 
-use super::{Properties, jaas_option};
+use super::Properties;
+use super::properties::JAAS;
 use crate::Result;
 
 /// The names under which files travel to another host.
 const KEYTAB: &str = "sasl.kerberos.keytab";
 const CACHE: &str = "ticket cache";
 const CONFIG: &str = "krb5.conf";
+
+const PRINCIPAL: &str = "sasl.kerberos.principal";
 
 #[derive(PartialEq, Eq)]
 pub(super) struct Kerberos {
@@ -21,20 +24,33 @@ pub(super) struct Kerberos {
 impl Kerberos {
     /// GSSAPI is Kafka's default mechanism, so its clients' files often leave it out.
     pub(super) fn is_implied(properties: &Properties) -> bool {
-        properties.get(&["sasl.jaas.config"]).is_some_and(|jaas| jaas.contains("Krb5LoginModule"))
-            || properties.get(&["sasl.kerberos.service.name", KEYTAB]).is_some()
+        properties.peek(&[JAAS]).is_some_and(|jaas| jaas.contains("Krb5LoginModule"))
+            || properties.peek(&["sasl.kerberos.service.name", KEYTAB]).is_some()
     }
 
     /// Also returns the client's principal. No KDC is asked yet.
     pub(super) fn read(properties: &Properties) -> Result<(Self, String)> {
         let read = || {
             let config = Config::parse(&config_text(properties)?);
+            let wanted = wanted_principal(properties, &config)?;
             let tickets = Tickets::new(source(properties, &config)?, config);
-            let service = properties.login_option("serviceName", "sasl.kerberos.service.name");
-            let principal = tickets.principal()?.to_string();
-            Ok((Self { service: service.unwrap_or_else(|| "kafka".to_owned()), tickets }, principal))
+            let principal = tickets.principal()?;
+            Ok((tickets, principal, wanted))
         };
-        read().map_err(|error| invalid(properties, &error))
+        let (tickets, principal, wanted) = read().map_err(|error| invalid(properties, &error))?;
+
+        if let Some(wanted) = wanted.filter(|wanted| *wanted != principal) {
+            let problem = format!("GSSAPI: the principal is {wanted}, but the ticket cache belongs to {principal}");
+            return Err(properties.invalid_with_hint(&problem, "run kinit for that principal, or name its keytab"));
+        }
+
+        // This client never prompts, and reads krb5.conf at each start. Only a server needs its key stored.
+        properties.accept_option("doNotPrompt", &["true"]);
+        properties.accept_option("refreshKrb5Config", &["true", "false"]);
+        properties.accept_option("storeKey", &["true", "false"]);
+
+        let service = properties.login_option("serviceName", "sasl.kerberos.service.name");
+        Ok((Self { service: service.unwrap_or_else(|| "kafka".to_owned()), tickets }, principal.to_string()))
     }
 
     /// The files that a client on another host needs.
@@ -63,14 +79,33 @@ fn config_text(properties: &Properties) -> Result<String, Error> {
     }
 }
 
+fn wanted_principal(properties: &Properties, config: &Config) -> Result<Option<Name>, Error> {
+    let text = properties.login_option("principal", PRINCIPAL);
+    text.map(|text| Name::parse(&text, config.default_realm())).transpose()
+}
+
+/// `None` if the tickets come from a cache.
+fn keytab_path(properties: &Properties) -> Option<String> {
+    let is_off = match properties.sent(KEYTAB) {
+        Some(bytes) => bytes.is_empty(),
+        None => properties.module().options.get("useKeyTab").is_some_and(|value| value.eq_ignore_ascii_case("false")),
+    };
+    if is_off && !properties.is_overridden(KEYTAB) { None } else { properties.login_option("keyTab", KEYTAB) }
+}
+
 fn source(properties: &Properties, config: &Config) -> Result<Source, Error> {
     let sent = |name| properties.sent(name).map(|bytes| Contents::Bytes(bytes.to_vec()));
-    let Some(path) = properties.login_option("keyTab", KEYTAB) else {
+    let Some(path) = keytab_path(properties) else {
+        properties.accept_option("useKeyTab", &["false"]);
+        properties.accept_option("useTicketCache", &["true"]);
         return sent(CACHE).map_or_else(|| cache(properties, config), Ok).map(Source::Cache);
     };
+    properties.accept_option("useKeyTab", &["true"]);
+    properties.accept_option("useTicketCache", &["false"]);
+
     let contents = sent(KEYTAB).unwrap_or_else(|| Contents::File(path.trim_start_matches("FILE:").into()));
-    let principal = match properties.login_option("principal", "sasl.kerberos.principal") {
-        Some(text) => Name::parse(&text, config.default_realm())?,
+    let principal = match wanted_principal(properties, config)? {
+        Some(principal) => principal,
         None => {
             let first = Keytab::parse(&contents.read()?)?.principals().next().cloned();
             first.ok_or_else(|| Error::NoKey("any principal".to_owned()))?
@@ -80,7 +115,7 @@ fn source(properties: &Properties, config: &Config) -> Result<Source, Error> {
 }
 
 fn cache(properties: &Properties, config: &Config) -> Result<Contents, Error> {
-    let named = properties.get(&["sasl.jaas.config"]).and_then(|jaas| jaas_option(jaas, "ticketCache"));
+    let named = properties.module_option("ticketCache");
     let name = named.or_else(|| std::env::var("KRB5CCNAME").ok()).unwrap_or_else(|| config.default_cache().to_owned());
     TicketCache::path(&name, rustix::process::getuid().as_raw()).map(Contents::File)
 }

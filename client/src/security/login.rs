@@ -79,7 +79,7 @@ impl Login {
             }
             msk_iam::MECHANISM => {
                 let keys = AwsKeys::read(properties)?;
-                return Ok(Self::without_password(keys.id.clone(), Method::MskIam(Box::new(keys))));
+                return Ok(Self::without_password(keys.key.id.clone(), Method::MskIam(Box::new(keys))));
             }
             "OAUTHBEARER" => {
                 let token = UnsignedToken::read(properties)?;
@@ -93,7 +93,6 @@ impl Login {
                 return Err(properties.invalid_with_hint(&format!("sasl.mechanism={other} is unknown"), MECHANISMS));
             }
         };
-        let jaas = properties.get(&["sasl.jaas.config"]).unwrap_or_default();
         let found = properties
             .login_option("username", "sasl.username")
             .zip(properties.login_option("password", "sasl.password"));
@@ -103,7 +102,11 @@ impl Login {
                 "or set sasl.username and sasl.password",
             )
         })?;
-        let is_token = jaas_option(jaas, "tokenauth").map_or(Ok(false), |given| given.to_ascii_lowercase().parse());
+        let token_option = match method {
+            Method::Scram(_) => properties.module_option("tokenauth"),
+            _ => None,
+        };
+        let is_token = token_option.map_or(Ok(false), |given| given.to_ascii_lowercase().parse());
         let is_token =
             is_token.map_err(|_| properties.invalid("tokenauth in sasl.jaas.config must be true or false"))?;
         Ok(Self { method, user, password, is_token })

@@ -8,11 +8,13 @@ mod properties;
 mod provider;
 pub mod stores;
 mod tls;
+mod unused;
 
 use std::sync::Arc;
 
 pub use login::{Exchange, Login, Step, Ticket, jaas_option, nonce, renewal_time};
 pub use properties::Properties;
+pub use unused::Unused;
 
 use crate::Result;
 
@@ -21,7 +23,7 @@ use crate::Result;
 pub struct Security {
     tls: Option<Arc<rustls::ClientConfig>>,
     login: Option<Login>,
-    warnings: Vec<String>,
+    unused: Vec<Unused>,
 }
 
 impl Security {
@@ -40,13 +42,12 @@ impl Security {
         };
         let tls = has_tls.then(|| tls::client_config(properties).map(Arc::new)).transpose()?;
         let login = has_sasl.then(|| Login::read(properties)).transpose()?;
-        let warnings = if has_tls { tls::warnings(properties) } else { Vec::new() };
-        Ok(Self { tls, login, warnings })
+        Ok(Self { tls, login, unused: unused::find(properties, &protocol) })
     }
 
-    /// A message for each TLS restriction in the properties that has no effect.
-    pub fn warnings(&self) -> &[String] {
-        &self.warnings
+    /// The lines about security that have no effect. A program that has read a user's file must show them.
+    pub fn unused(&self) -> &[Unused] {
+        &self.unused
     }
 
     pub const fn tls(&self) -> Option<&Arc<rustls::ClientConfig>> {

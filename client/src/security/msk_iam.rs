@@ -1,4 +1,4 @@
-//! The mechanism `AWS_MSK_IAM` with static keys: a request to connect, presigned with AWS Signature Version 4.
+//! The mechanism `AWS_MSK_IAM` with an access key: a request to connect, presigned with AWS Signature Version 4.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -8,6 +8,7 @@ use ring::{digest, hmac};
 use serde_json::{Map, Value};
 
 use super::Properties;
+use crate::aws::{AccessKey, Environment, NoKey};
 use crate::{Error, Result};
 
 pub(super) const MECHANISM: &str = "AWS_MSK_IAM";
@@ -16,62 +17,70 @@ const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 const PAYLOAD_VERSION: &str = "2020_10_22";
 const EXPIRY_SECONDS: &str = "900";
 
-/// A value's option of the login module, its property, and its environment variable.
-type Names = [&'static str; 3];
-const ID: Names = ["awsAccessKeyId", "sasl.aws.access.key.id", "AWS_ACCESS_KEY_ID"];
-const SECRET: Names = ["awsSecretAccessKey", "sasl.aws.secret.access.key", "AWS_SECRET_ACCESS_KEY"];
-const SESSION_TOKEN: Names = ["awsSessionToken", "sasl.aws.session.token", "AWS_SESSION_TOKEN"];
-const REGION: Names = ["awsRegion", "sasl.aws.region", "AWS_REGION"];
+const HANDLER: &str = "software.amazon.msk.auth.iam.IAMClientCallbackHandler";
+
+/// A value's option of the login module, and its property.
+type Names = [&'static str; 2];
+const ID: Names = ["awsAccessKeyId", "sasl.aws.access.key.id"];
+const SECRET: Names = ["awsSecretAccessKey", "sasl.aws.secret.access.key"];
+const SESSION_TOKEN: Names = ["awsSessionToken", "sasl.aws.session.token"];
+const REGION: Names = ["awsRegion", "sasl.aws.region"];
+/// The name under which the file's own region travels to another host. `sasl.aws.region` is only a default there.
+const SENT_REGION: &str = "file's region";
 
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct AwsKeys {
-    pub(super) id: String,
-    secret: String,
-    session_token: Option<String>,
-    /// For a broker whose name has none.
+    pub(super) key: AccessKey,
+    /// The file's, which wins over the one in a broker's name.
     region: Option<String>,
+    /// For a broker whose name has none.
+    default_region: Option<String>,
 }
 
 impl AwsKeys {
-    /// The environment counts only on the host that has read the file, and its keys only if the file has none.
     pub(super) fn read(properties: &Properties) -> Result<Self> {
-        let in_file = |[option, property, _]: Names| properties.login_option(option, property);
-        let in_environment = |[.., variable]: Names| match properties.is_imported() {
-            true => None,
-            false => std::env::var(variable).ok(),
-        };
-        let key = |names| if in_file(ID).is_some() { in_file(names) } else { in_environment(names) };
+        Self::read_in(properties, Environment::PROCESS)
+    }
 
+    /// The environment counts only on the host that has read the file.
+    fn read_in(properties: &Properties, environment: Environment<'_>) -> Result<Self> {
         if properties.login_option("awsRoleArn", "sasl.aws.role.arn").is_some() {
             return Err(properties.invalid_with_hint("awsRoleArn is not supported", "use the static keys of a user"));
         }
-        let Some((id, secret)) = key(ID).zip(key(SECRET)) else {
-            return Err(properties.invalid_with_hint(
-                "AWS_MSK_IAM needs awsAccessKeyId and awsSecretAccessKey in sasl.jaas.config",
-                "or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-            ));
+        properties.accept("sasl.client.callback.handler.class", &[HANDLER]);
+
+        let key = match key_in_file(properties)? {
+            Some(key) => key,
+            None if properties.is_imported() => return Err(no_key(properties)),
+            None => key_on_host(properties, environment)?,
         };
-        Ok(Self {
-            id,
-            secret,
-            session_token: key(SESSION_TOKEN),
-            region: in_file(REGION).or_else(|| in_environment(REGION)),
-        })
+
+        let in_file = in_file(properties, REGION);
+        if properties.is_imported() {
+            let region = properties.get(&[SENT_REGION]).map(str::to_owned);
+            return Ok(Self { key, region, default_region: in_file });
+        }
+        Ok(Self { key, region: in_file, default_region: environment.variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]) })
     }
 
     /// The properties that give a client on another host these keys.
     pub(super) fn export(self) -> Vec<(String, String)> {
         let values = [
-            (ID, Some(self.id)),
-            (SECRET, Some(self.secret)),
-            (SESSION_TOKEN, self.session_token),
-            (REGION, self.region),
+            (ID, Some(self.key.id)),
+            (SECRET, Some(self.key.secret)),
+            (SESSION_TOKEN, self.key.session_token),
+            (REGION, self.region.clone().or(self.default_region)),
         ];
-        values.into_iter().filter_map(|([_, property, _], value)| Some((property.to_owned(), value?))).collect()
+        let values = values.into_iter().filter_map(|([_, property], value)| Some((property.to_owned(), value?)));
+        values.chain(self.region.map(|region| (SENT_REGION.to_owned(), region))).collect()
+    }
+
+    fn region_for<'a>(&'a self, host: &'a str) -> Option<&'a str> {
+        self.region.as_deref().or(region_of(host)).or(self.default_region.as_deref())
     }
 
     pub(super) fn first_message(&self, host: &str, now: SystemTime) -> Result<Vec<u8>> {
-        let Some(region) = region_of(host).or(self.region.as_deref()) else {
+        let Some(region) = self.region_for(host) else {
             let problem = format!("the name of broker {host} has no region");
             let hint = Some("set awsRegion in sasl.jaas.config, or AWS_REGION");
             return Err(Error::InvalidProperty { origin: MECHANISM.to_owned(), problem, hint });
@@ -83,12 +92,12 @@ impl AwsKeys {
         let mut query = BTreeMap::from([
             ("Action", format!("{SERVICE}:Connect")),
             ("X-Amz-Algorithm", ALGORITHM.to_owned()),
-            ("X-Amz-Credential", format!("{}/{scope}", self.id)),
+            ("X-Amz-Credential", format!("{}/{scope}", self.key.id)),
             ("X-Amz-Date", date.clone()),
             ("X-Amz-Expires", EXPIRY_SECONDS.to_owned()),
             ("X-Amz-SignedHeaders", "host".to_owned()),
         ]);
-        query.extend(self.session_token.clone().map(|token| ("X-Amz-Security-Token", token)));
+        query.extend(self.key.session_token.clone().map(|token| ("X-Amz-Security-Token", token)));
 
         let pairs: Vec<String> = query.iter().map(|(name, value)| format!("{name}={}", escaped(value))).collect();
         let request = format!("GET\n/\n{}\nhost:{host}\n\nhost\n{}", pairs.join("&"), sha256(""));
@@ -105,12 +114,55 @@ impl AwsKeys {
 
     /// Each part of the scope derives the next key.
     fn sign(&self, scope: &str, text: &str) -> String {
-        let mut key = format!("AWS4{}", self.secret).into_bytes();
+        let mut key = format!("AWS4{}", self.key.secret).into_bytes();
         for part in scope.split('/').chain([text]) {
             key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec();
         }
         hex(&key)
     }
+}
+
+fn in_file(properties: &Properties, [option, property]: Names) -> Option<String> {
+    properties.login_option(option, property)
+}
+
+/// Half a key is an error, because the environment's would be another identity.
+fn key_in_file(properties: &Properties) -> Result<Option<AccessKey>> {
+    match (in_file(properties, ID), in_file(properties, SECRET)) {
+        (Some(id), Some(secret)) => {
+            Ok(Some(AccessKey { id, secret, session_token: in_file(properties, SESSION_TOKEN) }))
+        }
+        (None, None) => Ok(None),
+        _ => Err(properties.invalid("AWS_MSK_IAM needs both awsAccessKeyId and awsSecretAccessKey, or neither")),
+    }
+}
+
+/// The file's profile comes first, as in Amazon's library, and then the variables' key and their profile.
+fn key_on_host(properties: &Properties, environment: Environment<'_>) -> Result<AccessKey> {
+    let named = properties.module_option("awsProfileName");
+    if named.is_none()
+        && let Some(key) = environment.access_key()
+    {
+        return Ok(key);
+    }
+
+    let name = named.or_else(|| environment.profile_name()).ok_or_else(|| no_key(properties))?;
+    AccessKey::of_profile(&environment.profile(&name)).map_err(|reason| {
+        let problem = match reason {
+            NoKey::Indirect(key) => format!("the AWS profile `{name}` has {key}, which is not supported"),
+            NoKey::Missing => {
+                format!("{} lacks the keys of the AWS profile `{name}`", environment.credentials_path().display())
+            }
+        };
+        properties.invalid_with_hint(&problem, "name a profile with keys of its own in awsProfileName or AWS_PROFILE")
+    })
+}
+
+fn no_key(properties: &Properties) -> Error {
+    properties.invalid_with_hint(
+        "AWS_MSK_IAM needs awsAccessKeyId and awsSecretAccessKey, or awsProfileName, in sasl.jaas.config",
+        "or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
+    )
 }
 
 /// Brokers have names such as `b-1.NAME.c2.kafka.us-east-1.amazonaws.com`.
@@ -150,6 +202,50 @@ mod tests {
 
     use super::*;
 
+    const HOST: &str = "b-1.demo.c2.kafka.us-east-1.amazonaws.com";
+    const WITH_KEY: &str = "AWS_ACCESS_KEY_ID=VARIABLE AWS_SECRET_ACCESS_KEY=s";
+
+    fn read(options: &str, variables: &str) -> Result<AwsKeys> {
+        let properties = Properties::parse("file".to_owned(), &format!("sasl.jaas.config=a.B required {options};"))?;
+        let variables = |name: &str| {
+            let mut pairs = variables.split_whitespace();
+            pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
+        };
+        let profiles = "[shop]\naws_access_key_id=SHOP\naws_secret_access_key=s\n[role]\nrole_arn=arn";
+        AwsKeys::read_in(&properties, Environment { variables: &variables, files: &|_| Ok(profiles.into()) })
+    }
+
+    #[test]
+    fn the_identity_that_the_file_names_signs_or_none_does() {
+        for (options, variables, expected) in [
+            ("awsAccessKeyId=FILE awsSecretAccessKey=s", WITH_KEY, "FILE"),
+            ("awsProfileName=shop", WITH_KEY, "SHOP"),
+            ("", WITH_KEY, "VARIABLE"),
+            ("", "AWS_PROFILE=shop", "SHOP"),
+            ("awsProfileName=other", WITH_KEY, "lacks the keys of the AWS profile `other`"),
+            ("awsProfileName=role", WITH_KEY, "`role` has role_arn"),
+            ("awsSecretAccessKey=s", WITH_KEY, "needs both"),
+            ("", "", "needs awsAccessKeyId"),
+        ] {
+            let found = read(options, variables).map_or_else(|error| error.to_string(), |keys| keys.key.id);
+            assert!(found.contains(expected), "{options} {variables}: {found}");
+        }
+    }
+
+    #[test]
+    fn only_the_files_region_wins_over_the_brokers_name_also_on_another_host() {
+        for (options, at_amazon, elsewhere) in [("awsRegion=file", "file", "file"), ("", "us-east-1", "shell")] {
+            let here = read(options, &format!("{WITH_KEY} AWS_REGION=shell")).unwrap();
+            let values = here.clone().export().into_iter().collect();
+            let sent =
+                Properties::import(String::new(), thalweg_messages::link::Login { values, files: BTreeMap::new() });
+
+            for keys in [here, AwsKeys::read(&sent).unwrap()] {
+                assert_eq!([HOST, "broker"].map(|host| keys.region_for(host)), [Some(at_amazon), Some(elsewhere)]);
+            }
+        }
+    }
+
     /// The signatures are from `AWS4SignedPayloadGenerator` of Amazon's aws-msk-iam-auth 2.4.0.
     #[test]
     fn the_payload_is_that_of_amazons_library() {
@@ -174,7 +270,8 @@ mod tests {
             ),
         ] {
             let (id, secret) = ("EXAMPLEID".to_owned(), "example/secret+key".to_owned());
-            let keys = AwsKeys { id, secret, session_token: token.map(str::to_owned), region: None };
+            let key = AccessKey { id, secret, session_token: token.map(str::to_owned) };
+            let keys = AwsKeys { key, region: None, default_region: None };
             let message = keys.first_message(host, date.parse::<jiff::Timestamp>().unwrap().into()).unwrap();
 
             let mut expected = json!({

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use thalweg_testkit::certificates::{Authority, write};
 use thalweg_testkit::{Options, Secured};
 
 use super::{becomes, eventually, numbers, one, one_with, options, three};
@@ -138,6 +139,55 @@ fn a_link_logs_in_with_oauths_client_credentials() {
     east.run(&format!("produce orders one --command-config {librdkafka}"));
     west.run(&format!("link create east --from {} --topics orders --from-config {java}", east.bootstrap));
     becomes(vec!["one".to_owned()], || west.read("orders", 0));
+}
+
+#[test]
+fn a_token_provider_is_reached_with_the_files_own_certificates() {
+    let authority = Authority::new("company");
+    let signers = [Signer::new("open"), Signer::new("mutual")];
+    let keys = signers.each_ref().map(|signer| signer.published()["keys"][0].clone());
+    let [open, mutual] = signers;
+    let open = Provider::start_with_tls(open, &authority, false);
+    let mutual = Provider::start_with_tls(mutual, &authority, true);
+
+    let dir = thalweg_testkit::scratch_dir();
+    let keys = write(dir.path(), "keys.json", &serde_json::json!({ "keys": keys }).to_string());
+    let options = options()
+        .protocol("SASL_PLAINTEXT")
+        .property("sasl.enabled.mechanisms", "OAUTHBEARER")
+        .property("sasl.oauthbearer.jwks.endpoint.url", format!("file:{}", keys.display()))
+        .property("sasl.oauthbearer.expected.audience", "kafka")
+        .property("sasl.oauthbearer.expected.issuer", ISSUER);
+    let ((_source, east), (_west, west)) = (one_with(options), one());
+
+    let login = |name: &str, provider: &Provider, lines: &str| {
+        let common =
+            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url";
+        write(dir.path(), name, &format!("{common}={}\n{lines}\n", provider.url("/token"))).display().to_string()
+    };
+    let trusted = write(dir.path(), "authority.pem", authority.pem());
+    let identity = write(dir.path(), "alice.pem", &authority.vouch_for("alice").pem());
+    let credentials = "sasl.oauthbearer.client.id=alice\nsasl.oauthbearer.client.secret=secret";
+    let librdkafka = login("librdkafka", &open, &format!("{credentials}\nhttps.ca.location={}", trusted.display()));
+    let module = format!(
+        "sasl.jaas.config=a.OAuthBearerLoginModule required clientId=alice clientSecret=secret \
+         ssl.truststore.location='{}' ssl.keystore.location='{}';",
+        trusted.display(),
+        identity.display()
+    );
+    let java = login("java", &mutual, &module);
+
+    eventually(|| east.try_run(&format!("topic create librdkafka java --command-config {librdkafka}")));
+    for (name, file) in [("librdkafka", &librdkafka), ("java", &java)] {
+        east.run(&format!("produce {name} one --command-config {file}"));
+        west.run(&format!("link create {name} --from {} --topics {name} --from-config {file}", east.bootstrap));
+        becomes(vec!["one".to_owned()], || west.read(name, 0));
+    }
+
+    // The brokers' authority does not count for the provider.
+    let stranger = login("stranger", &open, &format!("{credentials}\nssl.ca.location={}", trusted.display()));
+    let said = east.try_run(&format!("topic list --timeout 1 --command-config {stranger}")).unwrap_err();
+    assert!(said.contains("gets no token") && said.contains("ssl.ca.location has no effect"), "{said}");
 }
 
 #[test]

@@ -211,6 +211,10 @@ fn links_and_the_load_generator_log_in_with_a_keytab_or_a_cache() {
     let (_source, address) = start(&kdc, Options::default().property("connections.max.reauth.ms", 2_000), &[SHA2]);
     let logins = [kdc.user("alice", &[SHA2]), kdc.login("cached", "useTicketCache=true")];
     kdc.kinit("alice", &kdc.path("alice.keytab"));
+    let other = kdc.login("other", "useTicketCache=true principal=bob");
+    let refusal = thalweg(&kdc, &address, &format!("topic list --command-config {other}")).unwrap_err();
+    assert!(refusal.contains("the ticket cache belongs to alice@"), "{refusal}");
+
     // The target's node has neither krb5.conf nor the keytab.
     let mut target = Broker::start(Options::default().env("KRB5_CONFIG", kdc.path("none").display()));
     for (number, login) in logins.iter().enumerate() {

@@ -8,9 +8,9 @@ use rustls::{CipherSuite, NamedGroup, SignatureScheme};
 use super::Properties;
 use crate::Result;
 
-pub(super) const SUITES: &str = "ssl.cipher.suites";
-pub(super) const CURVES: &str = "ssl.curves.list";
-pub(super) const SIGNATURES: &str = "ssl.sigalgs.list";
+const SUITES: &str = "ssl.cipher.suites";
+const CURVES: &str = "ssl.curves.list";
+const SIGNATURES: &str = "ssl.sigalgs.list";
 
 /// The aliases that cover every TLS 1.2 suite of rustls.
 const ALL_SUITES: &str = "ALL DEFAULT HIGH TLSv1.2 ECDH ECDHE EECDH kECDHE kEECDH";

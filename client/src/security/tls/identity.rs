@@ -17,6 +17,8 @@ pub(super) fn read(properties: &Properties) -> Result<Option<Identity>> {
     let Some((name, chain)) = properties.contents(chains)? else { return Ok(None) };
     let invalid = |name: &str, problem: String| properties.invalid(&format!("{name}: {problem}"));
     if name == STORE && Format::of(&chain) == Format::Pkcs12 {
+        // One password opens the store and its key.
+        properties.accept("ssl.key.password", properties.peek(&["ssl.keystore.password"]).as_slice());
         let identity = pkcs12(properties, "ssl.keystore.password", &chain).identity();
         return identity.map(Some).map_err(|problem| invalid(name, problem));
     }

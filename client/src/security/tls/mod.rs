@@ -1,6 +1,10 @@
 //! The TLS configuration, from client properties.
+//!
+//! Revocation lists and lists of algorithms apply as overrides only. A file is shared with other clients, whose values
+//! need not suit this one.
 
 mod algorithms;
+pub(super) mod https;
 mod identity;
 mod trust;
 mod verifier;
@@ -15,9 +19,6 @@ use super::Properties;
 use super::stores::{self, Certificates, Format, Identity, Pkcs12};
 use crate::Result;
 
-/// These apply as overrides only. A file is shared with other clients, whose values need not suit this one.
-const RESTRICTIONS: [&str; 4] = [trust::CRL, algorithms::SUITES, algorithms::CURVES, algorithms::SIGNATURES];
-
 const STORE_TYPES: &[&str] = &["PEM", "PKCS12", "JKS", "JCEKS"];
 const PROTOCOLS: &[&str] = &["TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "TLS", "SSL", "SSLv3", "SSLv2Hello"];
 /// The properties with a fixed set of values.
@@ -31,7 +32,7 @@ const CHOICES: [(&str, &[&str]); 6] = [
 ];
 
 pub(super) fn client_config(properties: &Properties) -> Result<ClientConfig> {
-    CHOICES.iter().try_for_each(|(key, known)| properties.check_words(key, known))?;
+    check_choices(properties)?;
     let provider = Arc::new(algorithms::provider(properties)?);
     let verifier = Verifier::read(properties, &provider)?;
     let invalid = |error: rustls::Error| properties.invalid(&error.to_string());
@@ -46,17 +47,21 @@ pub(super) fn client_config(properties: &Properties) -> Result<ClientConfig> {
     }
 }
 
-/// The restrictions that are set but have no effect.
-pub(super) fn warnings(properties: &Properties) -> Vec<String> {
-    let in_file = RESTRICTIONS.iter().filter(|key| properties.get(&[key]).is_some() && !properties.is_overridden(key));
-    let mut warnings: Vec<_> = in_file.map(|key| format!("{key} has no effect in a properties file")).collect();
-    if properties.get(&["ssl.enabled.protocols"]).is_some_and(|versions| !versions.contains("TLSv1.2")) {
-        warnings.push("ssl.enabled.protocols has no effect: TLS 1.2 and 1.3 are enabled".to_owned());
+/// Refuses unknown words, and accepts those that ask for what this client does anyway.
+fn check_choices(properties: &Properties) -> Result<()> {
+    CHOICES.iter().try_for_each(|(key, known)| properties.check_words(key, known))?;
+
+    // A store's bytes tell its format.
+    properties.accept("ssl.truststore.type", STORE_TYPES);
+    properties.accept("ssl.keystore.type", STORE_TYPES);
+    properties.accept("ssl.providers", &["default", "default,legacy", "legacy,default"]);
+
+    // TLS 1.2 and 1.3 are enabled, which is no weaker than any list with 1.2.
+    properties.accept("ssl.protocol", &["TLS", "TLSv1.2", "TLSv1.3"]);
+    if properties.peek(&["ssl.enabled.protocols"]).is_some_and(|versions| versions.contains("TLSv1.2")) {
+        properties.mark_used("ssl.enabled.protocols");
     }
-    if properties.is_overridden(trust::CRL) && !properties.checks_certificates() {
-        warnings.push(format!("{} has no effect without certificate verification", trust::CRL));
-    }
-    warnings
+    Ok(())
 }
 
 /// The certificates in a property's text or file. In PKCS12, the trusted ones.
@@ -64,7 +69,7 @@ fn certificates(properties: &Properties, name: &str, bytes: &[u8]) -> Result<Cer
     let read = match Format::of(bytes) {
         Format::Pem => stores::certificates(&java_text::decode(bytes)),
         Format::Pkcs12 => pkcs12(properties, "ssl.truststore.password", bytes).trusted(),
-        Format::Jks => Err(stores::jks_advice(properties.get(&[name]).unwrap_or(name))),
+        Format::Jks => Err(stores::jks_advice(properties.peek(&[name]).unwrap_or(name))),
     };
     read.map_err(|problem| properties.invalid(&format!("{name}: {problem}")))
 }

@@ -7,38 +7,59 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use rustls_native_certs::{load_certs_from_paths, load_native_certs};
 
-use super::{Properties, certificates};
+use super::{Certificates, Properties, certificates};
 use crate::Result;
 use crate::security::properties::SYSTEM_STORE;
 
-pub(super) const CRL: &str = "ssl.crl.location";
-const TEXTS: [&str; 2] = ["ssl.truststore.certificates", "ssl.ca.pem"];
-const LOCATIONS: [&str; 2] = ["ssl.truststore.location", "ssl.ca.location"];
+const CRL: &str = "ssl.crl.location";
 
-/// In a file, a text replaces a location. With overrides both count, as in librdkafka. The default is the system's store.
+/// The properties that name the trusted certificates.
+pub(super) struct TrustKeys {
+    texts: &'static [&'static str],
+    locations: &'static [&'static str],
+}
+
+pub(super) const SSL: TrustKeys = TrustKeys {
+    texts: &["ssl.truststore.certificates", "ssl.ca.pem"],
+    locations: &["ssl.truststore.location", "ssl.ca.location"],
+};
+/// librdkafka's, for a token provider.
+pub(super) const HTTPS: TrustKeys = TrustKeys { texts: &["https.ca.pem"], locations: &["https.ca.location"] };
+
+impl TrustKeys {
+    pub(super) fn is_set(&self, properties: &Properties) -> bool {
+        properties.peek(self.texts).is_some() || properties.peek(self.locations).is_some()
+    }
+}
+
 pub(super) fn roots(properties: &Properties) -> Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
-    add_pem(&mut roots, properties, &TEXTS)?;
-    if !roots.is_empty() && !TEXTS.iter().chain(&LOCATIONS).any(|key| properties.is_overridden(key)) {
-        return Ok(roots);
+    roots.add_parsable_certificates(trusted(properties, &SSL)?);
+    Ok(roots)
+}
+
+/// In a file, a text replaces a location. With overrides both count, as in librdkafka. The default is the system's store.
+pub(super) fn trusted(properties: &Properties, keys: &TrustKeys) -> Result<Certificates> {
+    let mut trusted = authorities(properties, keys.texts)?;
+    if !trusted.is_empty() && !keys.texts.iter().chain(keys.locations).any(|key| properties.is_overridden(key)) {
+        return Ok(trusted);
     }
-    match properties.get(&LOCATIONS) {
-        None if !roots.is_empty() => {}
-        None | Some(SYSTEM_STORE) => {
-            roots.add_parsable_certificates(load_native_certs().certs);
-        }
+    match properties.get(keys.locations) {
+        None if !trusted.is_empty() => {}
+        None | Some(SYSTEM_STORE) => trusted.extend(load_native_certs().certs),
         Some(path) if !properties.is_imported() && Path::new(path).is_dir() => {
-            roots.add_parsable_certificates(hashed_certificates(Path::new(path)));
+            trusted.extend(hashed_certificates(Path::new(path)));
         }
-        Some(_) => add_pem(&mut roots, properties, &LOCATIONS)?,
+        Some(_) => trusted.extend(authorities(properties, keys.locations)?),
     }
-    if roots.is_empty() {
+    if trusted.is_empty() {
+        let key = keys.locations.first().copied().unwrap_or_default();
         return Err(properties.invalid_with_hint(
-            "with TLS, ssl.truststore.location must name a file of trusted certificates",
+            &format!("with TLS, {key} must name a file of trusted certificates"),
             "in PEM (ssl.truststore.type=PEM)",
         ));
     }
-    Ok(roots)
+    Ok(trusted)
 }
 
 pub(super) fn revocation_lists(properties: &Properties) -> Result<Vec<CertificateRevocationListDer<'static>>> {
@@ -51,12 +72,15 @@ pub(super) fn revocation_lists(properties: &Properties) -> Result<Vec<Certificat
     lists.ok_or_else(|| properties.invalid(&format!("{CRL} holds no revocation list in PEM")))
 }
 
-fn add_pem(roots: &mut RootCertStore, properties: &Properties, names: &[&str]) -> Result<()> {
-    let Some((name, pem)) = properties.contents(names)? else { return Ok(()) };
-    for certificate in certificates(properties, name, &pem)? {
-        roots.add(certificate).map_err(|error| properties.invalid(&format!("{name}: {error}")))?;
+/// The certificates of a property. Each must be fit to be trusted.
+fn authorities(properties: &Properties, names: &[&str]) -> Result<Certificates> {
+    let Some((name, pem)) = properties.contents(names)? else { return Ok(Certificates::new()) };
+    let authorities = certificates(properties, name, &pem)?;
+    for certificate in &authorities {
+        let checked = RootCertStore::empty().add(certificate.clone());
+        checked.map_err(|error| properties.invalid(&format!("{name}: {error}")))?;
     }
-    Ok(())
+    Ok(authorities)
 }
 
 /// OpenSSL trusts only the files that `openssl rehash` has named, such as `5ed36f99.0`.

@@ -4,15 +4,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, Checksum};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::list::PaginatedListStore;
 use object_store::local::LocalFileSystem;
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
 use reqwest::{Certificate, Url};
+use thalweg_client::aws::AccessKey;
 
-use super::credentials::{Access, AwsKey, AzureAccount, AzureSecret};
+use super::credentials::{Access, AzureAccount, AzureSecret};
 use super::directory::Directory;
 use super::failure::SetupError;
 use super::http::Connector;
@@ -47,8 +48,12 @@ impl Backend {
     pub(super) fn open(settings: &RemoteSettings, access: Access) -> Result<Self, SetupError> {
         match access {
             Access::Directory(dir) => Self::directory(dir),
-            Access::S3 { bucket, region, key } => Self::s3(settings, &bucket, &region, key),
-            Access::Google { bucket, service_account } => Self::google(settings, &bucket, service_account),
+            Access::S3 { bucket, region, key, endpoint } => {
+                Self::s3(settings, Route::new(settings, endpoint.as_deref())?, &bucket, &region, key)
+            }
+            Access::Google { bucket, service_account, endpoint } => {
+                Self::google(Route::new(settings, endpoint.as_deref())?, &bucket, service_account)
+            }
             Access::Azure { container, account } => Self::azure(settings, &container, account),
         }
     }
@@ -66,17 +71,23 @@ impl Backend {
         Ok(Self { client, basic_client: None, lister: Lister::Directory(Arc::new(Directory::new(root))) })
     }
 
-    fn s3(settings: &RemoteSettings, bucket: &str, region: &str, key: Option<AwsKey>) -> Result<Self, SetupError> {
-        let route = Route::new(settings, None)?;
+    fn s3(
+        settings: &RemoteSettings,
+        route: Route,
+        bucket: &str,
+        region: &str,
+        key: Option<AccessKey>,
+    ) -> Result<Self, SetupError> {
         let mut builder = match key {
-            Some(AwsKey { id, secret, session_token }) => {
+            Some(AccessKey { id, secret, session_token }) => {
                 let builder = AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret);
                 session_token.into_iter().fold(builder, AmazonS3Builder::with_token)
             }
             None => AmazonS3Builder::from_env(),
         };
         builder = match route.endpoint {
-            Some(url) => builder.with_endpoint(url),
+            // This key wins over both variables that `from_env` reads.
+            Some(url) => builder.with_config(AmazonS3ConfigKey::S3Endpoint, url),
             None => builder.with_virtual_hosted_style_request(!bucket.contains('.')),
         };
         if let Some(kms_key) = &settings.kms_key {
@@ -91,8 +102,7 @@ impl Backend {
         Ok(Self { basic_client: Some(Arc::new(basic_client)), ..Self::of_bucket(client) })
     }
 
-    fn google(settings: &RemoteSettings, bucket: &str, service_account: Option<String>) -> Result<Self, SetupError> {
-        let route = Route::new(settings, None)?;
+    fn google(route: Route, bucket: &str, service_account: Option<String>) -> Result<Self, SetupError> {
         let mut builder = match service_account {
             Some(json) => GoogleCloudStorageBuilder::new().with_service_account_key(json),
             None => GoogleCloudStorageBuilder::from_env(),

@@ -1,31 +1,32 @@
-//! Finds a store's credentials and region in the settings, the environment and files.
+//! Finds a store's credentials, region and endpoint in the settings, the environment and files.
 //!
 //! **Invariant:** credentials are left to `object_store` only with `thalweg.remote.credentials.source=cloud`, because
 //! it then asks a metadata service.
 
 use std::path::{Path, PathBuf};
 
+use thalweg_client::aws::{AccessKey, Environment, NoKey, Profile, Profiles};
+
 use super::failure::SetupError;
-use super::profiles::{Profile, Profiles};
 use crate::settings::{RemoteSettings, StoreUrl};
 
 const FILE_SETTING: &str = "thalweg.remote.credentials.file";
 const DEFAULT_REGION: &str = "us-east-1";
+/// The keys of an AWS profile that say where the store is, and not who asks.
+const PLACE_KEYS: [&str; 5] =
+    ["region", "endpoint_url", "s3.endpoint_url", "services", "ignore_configured_endpoint_urls"];
+const AZURE_ENDPOINT_VARIABLES: [&str; 3] =
+    ["AZURE_STORAGE_SERVICE_ENDPOINT", "AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"];
 
 /// A store, and all that a client needs to be let in. Credentials that are `None` are left to the cloud.
+///
+/// An endpoint is one from the environment or a file. `thalweg.remote.endpoint` wins over it.
 #[derive(Clone, PartialEq)]
 pub(super) enum Access {
     Directory(PathBuf),
-    S3 { bucket: String, region: String, key: Option<AwsKey> },
-    Google { bucket: String, service_account: Option<String> },
+    S3 { bucket: String, region: String, key: Option<AccessKey>, endpoint: Option<String> },
+    Google { bucket: String, service_account: Option<String>, endpoint: Option<String> },
     Azure { container: String, account: Option<AzureAccount> },
-}
-
-#[derive(Clone, PartialEq)]
-pub(super) struct AwsKey {
-    pub(super) id: String,
-    pub(super) secret: String,
-    pub(super) session_token: Option<String>,
 }
 
 #[derive(Clone, PartialEq)]
@@ -44,8 +45,7 @@ pub(super) enum AzureSecret {
 /// The places in which credentials can be.
 struct Sources<'a> {
     settings: &'a RemoteSettings,
-    variables: &'a dyn Fn(&str) -> Option<String>,
-    files: &'a dyn Fn(&Path) -> std::io::Result<Vec<u8>>,
+    environment: Environment<'a>,
 }
 
 /// The chosen profile of AWS's files.
@@ -58,7 +58,7 @@ struct Chosen {
 
 impl Access {
     pub(super) fn find(settings: &RemoteSettings) -> Result<Self, SetupError> {
-        Sources { settings, variables: &|name| std::env::var(name).ok(), files: &|path| std::fs::read(path) }.access()
+        Sources { settings, environment: Environment::PROCESS }.access()
     }
 }
 
@@ -67,20 +67,16 @@ impl Sources<'_> {
         Ok(match self.settings.url.clone().ok_or(SetupError::NoUrl)? {
             StoreUrl::Directory(dir) => Access::Directory(dir),
             StoreUrl::S3 { bucket, .. } => self.s3(bucket)?,
-            StoreUrl::Google { bucket, .. } => Access::Google { bucket, service_account: self.google()? },
+            StoreUrl::Google { bucket, .. } => {
+                Access::Google { bucket, service_account: self.google()?, endpoint: self.google_endpoint() }
+            }
             StoreUrl::Azure { container, .. } => Access::Azure { container, account: self.azure()? },
         })
     }
 
-    /// The first of these variables that has a value.
-    fn variable(&self, names: &[&str]) -> Option<String> {
-        let values = names.iter().filter_map(|name| (self.variables)(name));
-        values.map(|value| value.trim().to_owned()).find(|value| !value.is_empty())
-    }
-
     fn read(&self, path: &Path, named_by: &'static str) -> Result<String, SetupError> {
         let unreadable = |cause| SetupError::Unreadable { named_by, path: path.to_owned(), cause };
-        Ok(decode(&(self.files)(path).map_err(unreadable)?))
+        Ok(decode(&(self.environment.files)(path).map_err(unreadable)?))
     }
 
     fn leave_to_cloud<T>(&self, alternatives: &'static str) -> Result<Option<T>, SetupError> {
@@ -90,33 +86,32 @@ impl Sources<'_> {
     fn s3(&self, bucket: String) -> Result<Access, SetupError> {
         let profile = self.profile()?;
         let key = self.aws_key(&profile)?;
-        let region = self.settings.region.clone().or_else(|| self.variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
+        let region =
+            self.settings.region.clone().or_else(|| self.environment.variable(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
         let region = region.or_else(|| profile.values.get("region").cloned());
         let region = region.unwrap_or_else(|| DEFAULT_REGION.to_owned());
 
         // `object_store` panics at a value that no header or host name can hold.
         check_name(&region, "region")?;
-        if let Some(AwsKey { id, session_token, .. }) = &key
+        if let Some(AccessKey { id, session_token, .. }) = &key
             && session_token.iter().chain([id]).any(|text| text.contains(char::is_control))
         {
             return Err(SetupError::Malformed("access key"));
         }
-        Ok(Access::S3 { bucket, region, key })
+        Ok(Access::S3 { bucket, region, key, endpoint: self.s3_endpoint(&profile.values) })
     }
 
     /// The settings come first, and then the order of AWS's tools.
-    fn aws_key(&self, profile: &Chosen) -> Result<Option<AwsKey>, SetupError> {
+    fn aws_key(&self, profile: &Chosen) -> Result<Option<AccessKey>, SetupError> {
         let settings = self.settings;
         if let Some((id, secret)) = &settings.access_key {
-            return Ok(Some(AwsKey { id: id.clone(), secret: secret.reveal().to_owned(), session_token: None }));
+            return Ok(Some(AccessKey { id: id.clone(), secret: secret.reveal().to_owned(), session_token: None }));
         }
         if settings.credentials_file.is_some() || settings.profile.is_some() {
             return profile.key().map(Some);
         }
-        if let Some(id) = self.variable(&["AWS_ACCESS_KEY_ID"])
-            && let Some(secret) = self.variable(&["AWS_SECRET_ACCESS_KEY"])
-        {
-            return Ok(Some(AwsKey { id, secret, session_token: self.variable(&["AWS_SESSION_TOKEN"]) }));
+        if let Some(key) = self.environment.access_key() {
+            return Ok(Some(key));
         }
 
         // A file that lies in a home directory must not displace a role that the operator has asked for.
@@ -132,43 +127,46 @@ impl Sources<'_> {
 
     fn profile(&self) -> Result<Chosen, SetupError> {
         let settings = self.settings;
-        let wanted = settings.profile.clone().or_else(|| self.variable(&["AWS_PROFILE", "AWS_DEFAULT_PROFILE"]));
+        let wanted = settings.profile.clone().or_else(|| self.environment.profile_name());
         let name = wanted.clone().unwrap_or_else(|| "default".to_owned());
         if settings.access_key.is_some() {
             return Ok(Chosen { name, path: PathBuf::new(), values: Profile::new() });
         }
 
-        // AWS's tools take a shared file that they cannot read for an empty one.
-        let shared = |path: &Path| {
-            let text = decode(&(self.files)(path).unwrap_or_default());
-            Profiles::parse(&text).named(&name).cloned().unwrap_or_default()
-        };
-        let mut values = shared(&self.shared_path("AWS_CONFIG_FILE", "config"));
-
         let Some(path) = settings.credentials_file.clone() else {
-            let path = self.shared_path("AWS_SHARED_CREDENTIALS_FILE", "credentials");
-            let credentials = shared(&path);
-            if credentials.contains_key("aws_access_key_id") {
-                // The parts of a key come from one file.
-                values.retain(|key, _| !key.starts_with("aws_"));
-            }
-            values.extend(credentials);
-            return Ok(Chosen { name, path, values });
+            let values = self.environment.profile(&name);
+            return Ok(Chosen { name, path: self.environment.credentials_path(), values });
         };
 
         let file = Profiles::parse(&self.read(&path, FILE_SETTING)?);
         let fallback = if wanted.is_none() { file.only() } else { None };
-        values.retain(|key, _| key == "region");
+        let mut values = self.environment.config().named(&name).cloned().unwrap_or_default();
+        values.retain(|key, _| PLACE_KEYS.contains(&key.as_str()));
         values.extend(file.named(&name).or(fallback).cloned().unwrap_or_default());
         Ok(Chosen { name, path, values })
     }
 
-    fn shared_path(&self, variable: &str, file: &str) -> PathBuf {
-        let path = self.variable(&[variable]).unwrap_or_else(|| format!("~/.aws/{file}"));
-        match (path.strip_prefix("~/"), self.variable(&["HOME"])) {
-            (Some(rest), Some(home)) => Path::new(&home).join(rest),
-            _ => path.into(),
+    /// The order of AWS's tools: variables precede the profile, and in each, S3's endpoint precedes the general one.
+    fn s3_endpoint(&self, profile: &Profile) -> Option<String> {
+        let ignores = self.environment.variable(&["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"]);
+        let ignores = ignores.or_else(|| profile.get("ignore_configured_endpoint_urls").cloned());
+        if ignores.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+            return None;
         }
+
+        let in_services = || {
+            let section = format!("services {}", profile.get("services")?);
+            self.environment.config().named(&section)?.get("s3.endpoint_url").cloned()
+        };
+        let in_profile = || profile.get("s3.endpoint_url").or(profile.get("endpoint_url")).cloned();
+        let variable = self.environment.variable(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]);
+        variable.or_else(in_services).or_else(in_profile)
+    }
+
+    /// Google's libraries take an emulator's address also without a scheme.
+    fn google_endpoint(&self) -> Option<String> {
+        let url = self.environment.variable(&["GOOGLE_BASE_URL", "STORAGE_EMULATOR_HOST"])?;
+        Some(if url.contains("://") { url } else { format!("http://{url}") })
     }
 
     fn google(&self) -> Result<Option<String>, SetupError> {
@@ -176,21 +174,21 @@ impl Sources<'_> {
         if let Some(path) = &self.settings.credentials_file {
             return self.read(path, FILE_SETTING).map(Some);
         }
-        match self.variable(&[VARIABLE]) {
+        match self.environment.variable(&[VARIABLE]) {
             Some(path) if !self.settings.may_ask_cloud => self.read(Path::new(&path), VARIABLE).map(Some),
             _ => self.leave_to_cloud("thalweg.remote.credentials.file, GOOGLE_APPLICATION_CREDENTIALS"),
         }
     }
 
     fn azure(&self) -> Result<Option<AzureAccount>, SetupError> {
-        let account = if let Some((name, key)) = &self.settings.access_key {
+        let mut account = if let Some((name, key)) = &self.settings.access_key {
             AzureAccount { name: name.clone(), secret: AzureSecret::Key(key.reveal().to_owned()), endpoint: None }
         } else if let Some(path) = &self.settings.credentials_file {
             AzureAccount::parse(&self.read(path, FILE_SETTING)?).ok_or(SetupError::ConnectionString)?
-        } else if let Some(text) = self.variable(&["AZURE_STORAGE_CONNECTION_STRING"]) {
+        } else if let Some(text) = self.environment.variable(&["AZURE_STORAGE_CONNECTION_STRING"]) {
             AzureAccount::parse(&text).ok_or(SetupError::ConnectionString)?
-        } else if let Some(name) = self.variable(&["AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT_NAME"])
-            && let Some(key) = self.variable(&["AZURE_STORAGE_KEY", "AZURE_STORAGE_ACCOUNT_KEY"])
+        } else if let Some(name) = self.environment.variable(&["AZURE_STORAGE_ACCOUNT", "AZURE_STORAGE_ACCOUNT_NAME"])
+            && let Some(key) = self.environment.variable(&["AZURE_STORAGE_KEY", "AZURE_STORAGE_ACCOUNT_KEY"])
         {
             AzureAccount { name, secret: AzureSecret::Key(key), endpoint: None }
         } else {
@@ -200,28 +198,18 @@ impl Sources<'_> {
             );
         };
         check_name(&account.name, "account name")?;
+        account.endpoint = account.endpoint.or_else(|| self.environment.variable(&AZURE_ENDPOINT_VARIABLES));
         Ok(Some(account))
     }
 }
 
 impl Chosen {
-    fn key(&self) -> Result<AwsKey, SetupError> {
-        let get = |key: &str| self.values.get(key).cloned();
-        // Keys beside a role are those of another identity.
-        if let Some(id) = get("aws_access_key_id")
-            && let Some(secret) = get("aws_secret_access_key")
-            && get("role_arn").is_none()
-        {
-            let session_token = get("aws_session_token").or_else(|| get("aws_security_token"));
-            return Ok(AwsKey { id, secret, session_token });
-        }
-
+    fn key(&self) -> Result<AccessKey, SetupError> {
         let profile = self.name.clone();
-        let indirect = ["role_arn", "credential_process", "sso_session", "sso_start_url"];
-        match indirect.into_iter().find(|key| self.values.contains_key(*key)) {
-            Some(key) => Err(SetupError::IndirectProfile { profile, key }),
-            None => Err(SetupError::NoKeys { profile, path: self.path.clone() }),
-        }
+        AccessKey::of_profile(&self.values).map_err(|reason| match reason {
+            NoKey::Indirect(key) => SetupError::IndirectProfile { profile, key },
+            NoKey::Missing => SetupError::NoKeys { profile, path: self.path.clone() },
+        })
     }
 }
 
@@ -267,7 +255,7 @@ fn decode(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use thalweg_model::config::{BrokerTable, Config, Environment, ServiceTable};
+    use thalweg_model::config::{self, BrokerTable, Config, ServiceTable};
 
     use super::*;
 
@@ -276,6 +264,9 @@ mod tests {
         let text = match path.to_str().unwrap_or_default() {
             "/home/.aws/credentials" => profile("admin", "ADMIN") + &profile("default", "HOME") + &profile("role", "R"),
             "/home/.aws/config" => "[profile admin]\nregion=far\n[profile role]\nrole_arn=arn".to_owned(),
+            "/endpoints" => "[default]\nendpoint_url=general\n[profile admin]\nendpoint_url=general\nservices=own\n\
+                [services own]\nsts =\n  endpoint_url=other\ns3 =\n  endpoint_url=service"
+                .to_owned(),
             "/one" => format!("\u{feff}{}", profile("backup", "ONLY")),
             "/two" => profile("a", "A") + &profile("b", "B"),
             "/key" => "DefaultEndpointsProtocol=https;AccountName=shop;AccountKey=a==;EndpointSuffix=test\n".to_owned(),
@@ -291,7 +282,7 @@ mod tests {
     fn found(settings: &str, variables: &str) -> String {
         let mut properties = vec!["log.dirs=/data".to_owned(), "thalweg.remote.url=s3://bucket".to_owned()];
         properties.extend(settings.split_whitespace().map(|setting| format!("thalweg.remote.{setting}")));
-        let Ok(loaded) = Config::load_in(TABLE, &Environment::default(), None, &properties) else {
+        let Ok(loaded) = Config::load_in(TABLE, &config::Environment::default(), None, &properties) else {
             return "wrong setting".to_owned();
         };
         let variables = |name: &str| {
@@ -299,9 +290,13 @@ mod tests {
             pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
         };
 
-        let sources = Sources { settings: loaded.config.service(), variables: &variables, files: &file };
+        let environment = Environment { variables: &variables, files: &file };
+        let sources = Sources { settings: loaded.config.service(), environment };
         match sources.access() {
-            Ok(Access::S3 { region, key: Some(key), .. }) => format!("{} in {region}", key.id),
+            Ok(Access::S3 { region, key: Some(key), endpoint, .. }) => {
+                format!("{} in {region} at {}", key.id, endpoint.as_deref().unwrap_or("Amazon"))
+            }
+            Ok(Access::Google { endpoint: Some(endpoint), .. }) => format!("at {endpoint}"),
             Ok(Access::Azure { account: Some(account), .. }) => {
                 format!("{} at {}", account.name, account.endpoint.unwrap_or_default())
             }
@@ -330,6 +325,28 @@ mod tests {
         ] {
             let found = found(settings, variables);
             assert!(found.starts_with(expected), "{settings} {variables}: {found}");
+        }
+    }
+
+    #[test]
+    fn an_endpoint_in_the_environment_counts_with_static_keys() {
+        let key = "access.key.id=SET secret.access.key=s";
+        let azure_key = "url=az://c access.key.id=shop secret.access.key=s";
+        for (settings, variables, expected) in [
+            (key, "", "Amazon"),
+            (key, "AWS_ENDPOINT_URL=general", "general"),
+            (key, "AWS_ENDPOINT_URL=general AWS_ENDPOINT_URL_S3=service", "service"),
+            (key, "AWS_ENDPOINT_URL=general AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true", "Amazon"),
+            ("", "AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=s AWS_ENDPOINT_URL=general", "general"),
+            ("", "HOME=/home AWS_CONFIG_FILE=/endpoints", "general"),
+            ("", "HOME=/home AWS_CONFIG_FILE=/endpoints AWS_PROFILE=admin", "service"),
+            ("", "HOME=/home AWS_CONFIG_FILE=/endpoints AWS_ENDPOINT_URL=variable", "variable"),
+            ("credentials.file=/one", "AWS_CONFIG_FILE=/endpoints", "general"),
+            (azure_key, "AZURE_STORAGE_ENDPOINT=variable", "variable"),
+            ("url=gs://b credentials.file=/one", "STORAGE_EMULATOR_HOST=127.0.0.1:1", "http://127.0.0.1:1"),
+        ] {
+            let found = found(settings, variables);
+            assert!(found.ends_with(&format!("at {expected}")), "{settings} {variables}: {found}");
         }
     }
 

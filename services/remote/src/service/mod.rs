@@ -5,7 +5,6 @@ mod credentials;
 mod directory;
 mod failure;
 mod http;
-mod profiles;
 mod site;
 mod source;
 mod store;

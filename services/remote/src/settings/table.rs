@@ -7,7 +7,8 @@ use thalweg_model::config::schema::{ConfigKey, keys};
 
 pub(super) const KEYS: &[ConfigKey] = keys! {
     "thalweg.remote.endpoint": String = Unset, Any, High, ReadOnly, Used;
-        "URL of the store's server. If unset, it is Amazon's, Google's or Azure's."
+        "URL of the store's server. If unset, variables such as `AWS_ENDPOINT_URL` and the profile precede Amazon's, \
+         Google's or Azure's."
     "thalweg.remote.region": String = Is("us-east-1"), NonEmpty, Medium, ReadOnly, Used;
         "Region of an S3 bucket. If unset, `AWS_REGION`, `AWS_DEFAULT_REGION` and the profile precede the default."
     "thalweg.remote.access.key.id": String = Unset, Any, High, ReadOnly, Used;

@@ -1,7 +1,7 @@
 //! Somebody who gives out tokens, over HTTP: its keys at `/keys`, and at `/token` a token in the name of whoever asks.
 
 use std::collections::HashMap;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,7 +12,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
+use rustls::server::WebPkiClientVerifier;
+use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
+use thalweg_client::security::stores::{certificates, private_keys};
+
+use crate::certificates::Authority;
 
 pub const ISSUER: &str = "https://tokens.example";
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -52,6 +57,7 @@ pub fn claims(who: &str) -> Value {
 }
 
 pub struct Provider {
+    scheme: &'static str,
     address: String,
     signer: Arc<Mutex<Signer>>,
     is_over: Arc<AtomicBool>,
@@ -60,21 +66,50 @@ pub struct Provider {
 
 impl Provider {
     pub fn start(signer: Signer) -> Self {
+        Self::serve(signer, None)
+    }
+
+    /// Over HTTPS, with a certificate from `authority`.
+    pub fn start_with_tls(signer: Signer, authority: &Authority, needs_client_certificate: bool) -> Self {
+        #[expect(deprecated, reason = "it has no post-quantum keys, and is built without CMake")]
+        let cryptography = Arc::new(rustls::crypto::ring::default_provider());
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(certificates(authority.pem()).unwrap());
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&cryptography));
+        let clients = if needs_client_certificate { clients } else { clients.allow_unauthenticated() };
+
+        let identity = authority.vouch_for("provider");
+        let key = private_keys(&identity.key, None).unwrap().next().unwrap().unwrap();
+        let config = ServerConfig::builder_with_provider(cryptography)
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_client_cert_verifier(clients.build().unwrap())
+            .with_single_cert(certificates(&identity.certificate).unwrap(), key);
+        Self::serve(signer, Some(Arc::new(config.unwrap())))
+    }
+
+    fn serve(signer: Signer, tls: Option<Arc<ServerConfig>>) -> Self {
+        let scheme = if tls.is_some() { "https" } else { "http" };
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let (signer, is_over) = (Arc::new(Mutex::new(signer)), Arc::new(AtomicBool::new(false)));
         let (signs, ends) = (Arc::clone(&signer), Arc::clone(&is_over));
         let thread = std::thread::spawn(move || {
             while let (Ok((stream, _)), false) = (listener.accept(), ends.load(Ordering::Acquire)) {
-                // Who asks may have gone.
-                let _ = answer(stream, &signs);
+                // The client may have gone.
+                let _ = stream.set_read_timeout(Some(PATIENCE)).and_then(|()| match &tls {
+                    Some(tls) => {
+                        answer(StreamOwned::new(ServerConnection::new(Arc::clone(tls)).unwrap(), stream), &signs)
+                    }
+                    None => answer(stream, &signs),
+                });
             }
         });
-        Self { address, signer, is_over, thread: Some(thread) }
+        Self { scheme, address, signer, is_over, thread: Some(thread) }
     }
 
     pub fn url(&self, path: &str) -> String {
-        format!("http://{}{path}", self.address)
+        format!("{}://{}{path}", self.scheme, self.address)
     }
 
     pub fn sign(&self, claims: &Value) -> String {
@@ -96,8 +131,7 @@ impl Drop for Provider {
     }
 }
 
-fn answer(stream: TcpStream, signer: &Mutex<Signer>) -> std::io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
+fn answer(stream: impl Read + Write, signer: &Mutex<Signer>) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut request = String::new();
     stream.read_line(&mut request)?;
@@ -124,5 +158,7 @@ fn answer(stream: TcpStream, signer: &Mutex<Signer>) -> std::io::Result<()> {
         "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close\r\nContent-Length: {}",
         body.len()
     );
-    stream.into_inner().write_all(format!("{head}\r\n\r\n{body}").as_bytes())
+    let mut stream = stream.into_inner();
+    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes())?;
+    stream.flush()
 }

@@ -20,19 +20,24 @@ pub fn connect(global: &Global, overrides: &Overrides) -> Result<Cluster, Failur
     overrides.iter().for_each(|(key, value)| properties.set(key, value));
     // Scripts expect exit code 1 if valid values of -X cannot be used together, or name a missing file.
     let is_overridden =
-        overrides.iter().any(|(key, _)| ["security.", "ssl.", "sasl."].iter().any(|it| key.contains(it)));
+        overrides.iter().any(|(key, _)| ["security.", "ssl.", "sasl.", "https."].iter().any(|it| key.contains(it)));
     let security = Security::read(&properties).map_err(Failure::from);
     let security = security.map_err(|failure| if is_overridden { failure.into_failed() } else { failure })?;
+    name_unused(&security);
     let mut connector = Connector::new("thalweg", security);
-    for warning in connector.security.warnings() {
-        progress::note(format!("warning: {warning}"));
-    }
     if let Some(client_id) = overrides.get("client.id") {
         connector.client_id = text(client_id);
     }
     let bootstrap = overrides.get("bootstrap.servers").map(|list| addresses(list, &connector.security));
     let bootstrap = bootstrap.transpose()?.unwrap_or_else(|| global.bootstrap.clone());
     Ok(Cluster::connect(connector, &bootstrap, global.timeout())?)
+}
+
+/// Warns of each line about security that has no effect.
+pub fn name_unused(security: &Security) {
+    for unused in security.unused() {
+        progress::note(format!("warning: {unused}"));
+    }
 }
 
 /// librdkafka also takes spaces between addresses, and `PROTOCOL://` before each.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use percent_encoding::percent_decode_str;
-use thalweg_client::security::{Properties, Security, jaas_option};
+use thalweg_client::security::{Properties, Security, Unused, jaas_option};
 use ureq::http::Uri;
 
 use crate::client::Overrides;
@@ -13,6 +13,7 @@ use crate::encoding::base64;
 use crate::failure::Failure;
 use crate::files::{self, Pairs, value_of};
 use crate::global::{Global, Source};
+use crate::progress;
 
 pub const URL: &str = "schema.registry.url";
 /// Confluent's clients take their other properties with this prefix too.
@@ -76,8 +77,12 @@ impl Address {
         let list = urls
             .iter()
             .map(|url| Endpoint { url: format!("{}{}", url.origin, url.path), login: settings.login(url, overrides) });
-        let tls = if urls.iter().any(|url| url.is_tls) { settings.tls(global, overrides)? } else { None };
-        Ok(Endpoints { list: list.collect(), tls })
+        let security =
+            if urls.iter().any(|url| url.is_tls) { Some(settings.security(global, overrides)?) } else { None };
+        for key in settings.unused(security.as_ref()) {
+            progress::note(format!("warning: {key} has no effect"));
+        }
+        Ok(Endpoints { list: list.collect(), tls: security.and_then(|security| security.tls().cloned()) })
     }
 }
 
@@ -141,7 +146,7 @@ impl Settings<'_> {
         protocol.starts_with("SASL").then(|| Some(format!("{}:{}", find("username")?, find("password")?)))?
     }
 
-    fn tls(&self, global: &Global, overrides: &Overrides) -> Result<Option<Arc<rustls::ClientConfig>>, Failure> {
+    fn security(&self, global: &Global, overrides: &Overrides) -> Result<Security, Failure> {
         let origin = global.command_config.as_ref().map_or_else(|| "-X".to_owned(), |file| file.display().to_string());
         let mut properties = Properties::parse(origin, &files::render_properties(&self.pairs))?;
         overrides.iter().for_each(|(key, value)| properties.set(key, value));
@@ -150,7 +155,28 @@ impl Settings<'_> {
         }
         // As an override, this also makes the system's certificates the default.
         properties.set("security.protocol", "SSL");
-        Ok(Security::read(&properties)?.tls().cloned())
+        Ok(Security::read(&properties)?)
+    }
+
+    /// The registry's lines about security that have no effect. `security` is `None` if no URL has TLS.
+    fn unused(&self, security: Option<&Security>) -> Vec<&str> {
+        let mut unused = Vec::new();
+        for (key, value) in &self.pairs {
+            let is_used = match key.strip_prefix(PREFIX).unwrap_or(key) {
+                "basic.auth.user.info" | "bearer.auth.token" => true,
+                "basic.auth.credentials.source" => matches!(value.as_str(), "URL" | "USER_INFO" | "SASL_INHERIT"),
+                "bearer.auth.credentials.source" => value == "STATIC_TOKEN",
+                name if name.starts_with("basic.auth.") || name.starts_with("bearer.auth.") => false,
+                name if name.starts_with("ssl.") && key.starts_with(PREFIX) => {
+                    security.is_some_and(|security| !security.unused().contains(&Unused::Property(name.to_owned())))
+                }
+                _ => true,
+            };
+            if !is_used {
+                unused.push(key.as_str());
+            }
+        }
+        unused
     }
 }
 
@@ -243,6 +269,14 @@ mod tests {
         for (url, is_sent) in [("https://b", true), ("http://b", false), ("http://127.0.0.1", true)] {
             assert_eq!(matches!(login(&remote, url), Login::Header(_)), is_sent, "{url}");
         }
+    }
+
+    #[test]
+    fn lines_of_another_login_are_named() {
+        let lines = "basic.auth.credentials.source=USER_INFO basic.auth.user.info=a:b bearer.auth.client.id=a \
+            schema.registry.ssl.truststore.location=a ssl.truststore.location=a";
+        let unused = ["bearer.auth.client.id", "schema.registry.ssl.truststore.location"];
+        assert_eq!(settings("a", lines).unused(None), unused);
     }
 
     #[test]

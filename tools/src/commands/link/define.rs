@@ -15,6 +15,7 @@ use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{Table, count};
+use crate::progress;
 
 #[derive(Debug, Args)]
 pub(crate) struct Create {
@@ -153,7 +154,10 @@ fn login(file: Option<&Path>) -> Result<Option<Login>, Failure> {
     let Some(file) = file else { return Ok(None) };
     let properties = Properties::load(file)?;
     // A mistake is reported with the file's name.
-    Security::read(&properties)?;
+    let security = Security::read(&properties)?;
+    for unused in security.unused() {
+        progress::note(format!("warning: {}: {unused}", file.display()));
+    }
     Ok(Some(properties.export()?))
 }
 

@@ -9,7 +9,7 @@ use crate::cli::{Global, Source};
 use crate::failure::Failure;
 use crate::files::{self, Pairs, value_of};
 use crate::profiles::{BOOTSTRAP, Profiles, jaas, parse_name};
-use crate::{password, registry};
+use crate::{client, password, registry};
 
 const PROTOCOL: &str = "security.protocol";
 
@@ -77,7 +77,8 @@ pub(super) fn run(global: &Global, profiles: &Profiles, arguments: &Arguments) -
     for (_, value) in pairs.iter_mut().filter(|(key, value)| is_path(key) && Path::new(value).exists()) {
         *value = path::absolute(&*value).map_or_else(|_| value.clone(), |path| path.display().to_string());
     }
-    Security::read(&Properties::parse(format!("profile {name}"), &files::render_properties(&pairs))?)?;
+    let properties = Properties::parse(format!("profile {name}"), &files::render_properties(&pairs))?;
+    client::name_unused(&Security::read(&properties)?);
     profiles.write(name, &pairs)?;
     if profiles.current().is_some_and(|current| current != *name) {
         return Ok(format!("created profile {name}; use it with --profile {name}, or `thalweg profile use {name}`"));

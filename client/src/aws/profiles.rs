@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-/// Values by their keys in lower case.
-pub(super) type Profile = BTreeMap<String, String>;
+/// Values by their keys in lower case. A nested key follows its parent and a dot, as in `s3.endpoint_url`.
+pub type Profile = BTreeMap<String, String>;
 
 /// The sections that have values. Lines above the first heading form a section without a name.
-pub(super) struct Profiles(BTreeMap<String, Profile>);
+pub struct Profiles(BTreeMap<String, Profile>);
 
 impl Profiles {
     /// As in AWS's SDKs, repeated sections are merged, and a key's last value counts.
-    pub(super) fn parse(text: &str) -> Self {
+    pub fn parse(text: &str) -> Self {
         let mut sections = BTreeMap::<String, Profile>::new();
         let mut section = String::new();
         // A key without a value, such as `s3 =`, owns the lines that are indented further.
-        let mut parent_indent = None;
+        let mut parent: Option<(String, usize)> = None;
 
         for line in text.split(['\n', '\r']) {
             let indent = line.len() - line.trim_start().len();
@@ -22,30 +22,31 @@ impl Profiles {
             if let Some(heading) = line.strip_prefix('[') {
                 let words = heading.split(']').next().unwrap_or_default().split_whitespace();
                 section = words.collect::<Vec<_>>().join(" ").replace('"', "");
-                parent_indent = None;
+                parent = None;
                 continue;
             }
 
             let Some((key, value)) = line.split_once(['=', ':']) else { continue };
-            if parent_indent.is_some_and(|parent| indent > parent) {
-                continue;
-            }
+            let mut key = key.trim().to_lowercase();
             let value = value.trim().trim_matches(['"', '\'']);
-            parent_indent = value.is_empty().then_some(indent);
+            match &parent {
+                Some((name, parent_indent)) if indent > *parent_indent => key = format!("{name}.{key}"),
+                _ => parent = value.is_empty().then(|| (key.clone(), indent)),
+            }
             if !value.is_empty() {
-                sections.entry(section.clone()).or_default().insert(key.trim().to_lowercase(), value.to_owned());
+                sections.entry(section.clone()).or_default().insert(key, value.to_owned());
             }
         }
         Self(sections)
     }
 
     /// `credentials` has the heading `[NAME]`, and `config` has `[profile NAME]`.
-    pub(super) fn named(&self, name: &str) -> Option<&Profile> {
+    pub fn named(&self, name: &str) -> Option<&Profile> {
         self.0.get(name).or_else(|| self.0.get(&format!("profile {name}")))
     }
 
     /// The profile of a file that leaves no choice.
-    pub(super) fn only(&self) -> Option<&Profile> {
+    pub fn only(&self) -> Option<&Profile> {
         if self.0.len() == 1 { self.0.values().next() } else { None }
     }
 }
@@ -77,8 +78,9 @@ mod tests {
             "[profile  default]\nkey = #a;b=\ns3 =\n  key = nested",
             "[default]\ns3 =\n  size = 1\nkey = #a;b=",
         ] {
-            let expected = Profile::from([("key".to_owned(), "#a;b=".to_owned())]);
-            assert_eq!(Profiles::parse(text).named("default"), Some(&expected), "{text}");
+            let mut profile = Profiles::parse(text).named("default").cloned().unwrap_or_default();
+            profile.retain(|key, _| !key.starts_with("s3."));
+            assert_eq!(profile, Profile::from([("key".to_owned(), "#a;b=".to_owned())]), "{text}");
         }
     }
 }
