@@ -18,6 +18,7 @@ pub mod metadata_response;
 mod newer;
 pub mod proxy_header;
 pub mod records;
+pub mod redact;
 pub mod request;
 pub mod response;
 mod response_errors;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_protocol::redact::redact_urls;
+
 use super::broker::Config;
 use super::layers::{BrokerLayers, Overrides, Source};
 use super::schema::{ConfigKey, UpdateMode, ValueKind};
@@ -181,8 +183,16 @@ pub fn loggers(levels: &BTreeMap<String, String>, wanted: Wanted<'_>) -> Vec<Des
 }
 
 fn synonym(key: &ConfigKey, (name, text, source): (&'static str, &str, Source)) -> DescribedSynonym {
-    let value = (!key.is_sensitive()).then(|| text.to_owned());
-    DescribedSynonym { name: name.to_owned(), value, source }
+    DescribedSynonym { name: name.to_owned(), value: without_secrets(key, text.to_owned()), source }
+}
+
+/// Hides a password, and unlike Kafka also the user and the query of a URL. A principal or a path keeps its `@`.
+fn without_secrets(key: &ConfigKey, value: String) -> Option<String> {
+    if key.is_sensitive() {
+        return None;
+    }
+    let is_url = [".url", ".endpoint", ".issuer"].iter().any(|end| key.name.ends_with(end));
+    Some(if is_url && !value.starts_with("file:") { redact_urls(&value) } else { value })
 }
 
 pub(super) fn entry(
@@ -194,7 +204,7 @@ pub(super) fn entry(
 ) -> Described {
     Described {
         name: key.name.to_owned(),
-        value: value.filter(|_| !key.is_sensitive()),
+        value: value.and_then(|value| without_secrets(key, value)),
         source: synonyms.first().map_or(Source::Default, |first| first.source),
         read_only,
         sensitive: key.is_sensitive(),

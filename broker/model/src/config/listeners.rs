@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::fmt;
 use std::net::IpAddr;
 
+use thalweg_protocol::redact::redact_urls;
+
 use super::value::InvalidValue;
 use crate::security::SecurityProtocol;
 
@@ -146,7 +148,7 @@ fn named(listener: &Listener, host_name: &str) -> Listener {
     listener
 }
 
-/// The error for the value `given` of the key `name`.
+/// The error for the value `given` of the key `name`. A URL loses its credentials.
 pub fn invalid(name: &str, given: &str, expected: String) -> InvalidValue {
-    InvalidValue { name: name.to_owned(), given: given.to_owned(), expected }
+    InvalidValue { name: name.to_owned(), given: redact_urls(given), expected }
 }

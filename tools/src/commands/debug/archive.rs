@@ -7,8 +7,8 @@ use std::path::{Component, Path};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use thalweg_messages::diagnostics::BundleFile;
+use thalweg_protocol::redact::redact_urls;
 
-use super::redact::redact_urls;
 use crate::time;
 
 /// Writes the redacted files under the folder `root`, and returns the archive's size in bytes.

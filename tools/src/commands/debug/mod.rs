@@ -3,7 +3,6 @@
 mod archive;
 mod bundle;
 mod collect;
-mod redact;
 
 use clap::Subcommand;
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::{config, layers, overrides};
 use crate::config::Source::{self, Default as Unset, DynamicBroker, DynamicDefaultBroker, DynamicTopic, StaticBroker};
 use crate::config::describe::{self, Described, Wanted};
+use crate::config::schema::UpdateMode;
 use crate::config::{Overrides, tables};
 
 const ALL: Wanted<'static> = Wanted { keys: None, synonyms: true, documentation: true };
@@ -99,6 +100,30 @@ fn a_broker_describes_every_documented_key() {
     assert_eq!(synonyms(hours), [(StaticBroker, "log.retention.hours", "2"), (Unset, "log.retention.hours", "168")]);
     let ms = entry(&entries, "log.retention.ms");
     assert_eq!((ms.value.as_deref(), ms.source, ms.synonyms.len()), (None, Unset, 0), "as Kafka describes it");
+}
+
+#[test]
+fn a_url_is_described_without_its_credentials() {
+    let principals = "User:spiffe://shop/a;User:bob@REALM";
+    let config = config(&format!(
+        "thalweg.traces.endpoint=https://a:hunter2@collector/v1?key=hunter2\nsuper.users={principals}\n\
+         listener.name.plaintext.sasl.oauthbearer.jwks.endpoint.url=https://a:hunter2@provider/keys"
+    ));
+    let entries = describe::broker(&config, ALL);
+
+    assert!(!format!("{entries:?}").contains("hunter2"), "a secret was described");
+    let value = |name| entry(&entries, name).value.as_deref();
+    assert_eq!(value("thalweg.traces.endpoint"), Some("https://REDACTED@collector/v1?REDACTED"));
+    assert_eq!(value("super.users"), Some(principals));
+}
+
+/// Cuts have the cluster-wide settings, and may be stored without a key.
+#[test]
+fn no_password_is_a_cluster_wide_setting() {
+    let broker = tables::broker_keys().filter(|key| key.mode == UpdateMode::ClusterWide);
+    for key in broker.chain(tables::topic_keys()).chain(tables::GROUP_KEYS) {
+        assert!(!key.is_sensitive(), "{}", key.name);
+    }
 }
 
 #[test]

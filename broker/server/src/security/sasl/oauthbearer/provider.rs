@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use thalweg_model::security::sasl::{KeySource, SaslSettings};
+use thalweg_protocol::redact::redact_urls;
 use thalweg_service::http_client;
 use thalweg_service::jwt::{Key, Token, parse_set};
 use thalweg_transport::tls::read_file;
@@ -85,10 +86,12 @@ impl Known {
                 if self.keys.as_deref() != Some(&keys) {
                     match keys.len() {
                         0 => tracing::error!(
-                            url = source.url,
+                            url = redact_urls(&source.url),
                             "the key set has no usable signing key: all tokens are refused"
                         ),
-                        keys => tracing::info!(url = source.url, keys, "loaded new token verification keys"),
+                        keys => {
+                            tracing::info!(url = redact_urls(&source.url), keys, "loaded new token verification keys")
+                        }
                     }
                     self.keys = Some(Arc::new(keys));
                 }
@@ -99,7 +102,10 @@ impl Known {
                 if self.failure.as_ref() != Some(&why) {
                     let goes_on =
                         if self.keys.is_some() { "the previous keys stay in use" } else { "all tokens are refused" };
-                    tracing::error!(url = source.url, "cannot fetch the token verification keys, so {goes_on}: {why}");
+                    tracing::error!(
+                        url = redact_urls(&source.url),
+                        "cannot fetch the token verification keys, so {goes_on}: {why}"
+                    );
                     self.failure = Some(why);
                 }
             }

@@ -1,7 +1,7 @@
-//! Removes credentials from URLs. A setting with a URL is no secret to Kafka, so its value appears in settings and logs.
+//! Removes credentials from URLs, before they are described, logged or collected.
 
 /// Replaces the user information and the query of each URL.
-pub(super) fn redact_urls(text: &str) -> String {
+pub fn redact_urls(text: &str) -> String {
     let mut redacted = String::with_capacity(text.len());
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("://") {
