@@ -32,6 +32,9 @@ pub(crate) struct Surroundings {
     pub(crate) has_stale_share_groups: bool,
     /// The names of the links, which a restore leaves out.
     pub(crate) links: Vec<String>,
+    /// The names of the passwords that were set on running nodes, with those nodes. No cut has their values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) passwords: BTreeMap<String, Vec<i32>>,
 }
 
 impl Surroundings {
@@ -41,6 +44,7 @@ impl Surroundings {
         let mut surroundings = Self {
             topic_defaults: topic_defaults(&cluster.settings().layers),
             links: image.links.keys().map(ToString::to_string).collect(),
+            passwords: image.node_passwords(),
             ..Self::default()
         };
         if image.topic(SHARE_STATE_TOPIC).is_none() {

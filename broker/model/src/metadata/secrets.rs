@@ -35,6 +35,17 @@ impl ClusterImage {
         used.filter_map(|text| key_of(text)).chain(self.secrets_key.as_deref()).any(|id| keys.get(id).is_none())
     }
 
+    /// The names of the passwords among the nodes' own dynamic settings, with their nodes.
+    pub fn node_passwords(&self) -> BTreeMap<String, Vec<i32>> {
+        let mut nodes_by_name = BTreeMap::<String, Vec<i32>>::new();
+        for (node_id, settings) in &self.broker_configs {
+            for (name, _) in passwords(settings) {
+                nodes_by_name.entry(name.clone()).or_default().extend(*node_id);
+            }
+        }
+        nodes_by_name
+    }
+
     /// The commands that store again each secret that `keys` can read and that is not under the cluster's key.
     ///
     /// They hold the secrets as they are stored now. They must directly follow this image in the log.

@@ -35,6 +35,9 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
     remarks.extend(naming("share groups that begin at their start offsets again, if they have no members", groups));
     if is_cluster {
         remarks.extend(naming("links that must be created again", surroundings.links.iter().collect()));
+        for (name, nodes) in &surroundings.passwords {
+            remarks.push(format!("a password that must be set again: `{name}`, of the old nodes {nodes:?}"));
+        }
     }
     remarks
 }
@@ -56,7 +59,7 @@ pub(in crate::lead) fn of_records(point: &Point, config: &Config) -> Vec<String>
     remarks
 }
 
-fn naming(subject: &str, names: Vec<&String>) -> Option<String> {
+pub(super) fn naming(subject: &str, names: Vec<&String>) -> Option<String> {
     let shown: Vec<_> = names.iter().take(NAMES_MAX).map(|name| format!("`{name}`")).collect();
     match names.len() {
         0 => None,

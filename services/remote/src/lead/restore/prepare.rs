@@ -1,6 +1,6 @@
 //! Turns a cut into the seed of a restore: settings that this cluster accepts, and no open transactions. Sans-IO.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -15,6 +15,7 @@ use thalweg_storage::log::AbortedTransaction;
 use thalweg_storage::object::{ObjectWriter, Part};
 
 use super::inherit::keep_defaults;
+use super::omissions::naming;
 use crate::point::{Point, SavedPartition, SavedTopic};
 use crate::surroundings::topic_defaults;
 
@@ -95,26 +96,23 @@ fn fit_offsets(offsets: &mut BTreeMap<i32, GroupOffset>, topic: &SavedTopic) -> 
     !offsets.is_empty()
 }
 
-/// Drops the users and passwords whose key this cluster lacks. They would replace usable ones.
+/// Drops the users' passwords whose key this cluster lacks. They would replace usable ones.
 fn drop_unreadable(records: &mut Vec<ImageRecord>, keys: &SecretKeys) -> impl Iterator<Item = String> + use<> {
-    let mut lacking = BTreeMap::<String, usize>::new();
-    let mut is_readable = |text: &str| {
-        let id = key_of(text).filter(|id| keys.get(id).is_none());
-        id.map(|id| *lacking.entry(id.to_owned()).or_default() += 1).is_none()
-    };
-    records.retain_mut(|record| match record {
-        ImageRecord::Security { change: SecurityChange::SetScramCredential { credential, .. } } => {
-            is_readable(&credential.stored_key)
+    let mut users_by_key = BTreeMap::<String, BTreeSet<String>>::new();
+    records.retain(|record| {
+        if let ImageRecord::Security { change: SecurityChange::SetScramCredential { user, credential, .. } } = record
+            && let Some(id) = key_of(&credential.stored_key)
+            && keys.get(id).is_none()
+        {
+            users_by_key.entry(id.to_owned()).or_default().insert(user.clone());
+            return false;
         }
-        ImageRecord::BrokerConfigs { configs, .. } => {
-            configs.retain(|_, text| is_readable(text));
-            true
-        }
-        _ => true,
+        true
     });
-    lacking
-        .into_iter()
-        .map(|(id, count)| format!("thalweg.secrets.key.file lacks the key {id}; passwords that are left out: {count}"))
+    users_by_key.into_iter().filter_map(|(id, users)| {
+        let subject = format!("thalweg.secrets.key.file lacks the key {id}; users whose passwords are left out");
+        naming(&subject, users.iter().collect())
+    })
 }
 
 /// Keeps as many settings as pass together, and returns a remark for each other one.
