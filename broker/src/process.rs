@@ -57,6 +57,7 @@ pub fn main(services: &[Prepare], commit: &'static str) -> ExitCode {
 }
 
 fn run(arguments: &Arguments, services: &[Prepare], commit: &'static str, began: Instant) -> Result<(), String> {
+    preflight::close_new_files();
     let signals = signals::Handler::install().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let Loaded { mut config, warnings, ignored } = arguments.load(&[]).map_err(|error| error.to_string())?;
     allocator::keep_freed_memory();

@@ -4,6 +4,7 @@
 mod ignored;
 mod losses;
 mod meta;
+mod modes;
 mod place;
 mod resources;
 mod strangers;
@@ -24,6 +25,7 @@ pub use self::ignored::refuse_ignored_settings;
 pub use self::ignored::report_ignored_settings;
 pub use self::losses::{accept_loss, begin_run};
 use self::meta::{Life, Meta};
+pub use self::modes::close_new_files;
 pub use self::resources::report_resources;
 use crate::drives;
 use crate::startup_io::explain_ring_error;
@@ -140,6 +142,7 @@ pub fn claim_directories(config: &Config) -> Result<Identity, String> {
     let first = metas.iter().find_map(|(_, meta)| Some(meta.as_ref()?.directory_id()));
     let mut metas = bring_back(config, metas, newest.unwrap_or_default())?;
     let wal_dirs = drives::wal_dir::claim(config)?;
+    modes::close_metadata(config);
     // `wal_dir::prepare` reports a directory that cannot be created.
     if let Some(dir) = &config.wal_dir
         && fs::create_dir_all(dir).is_ok()

@@ -1,4 +1,4 @@
-//! `thalweg.secrets.key.file`: the passwords and SCRAM keys in the controller's log and in backups.
+//! The passwords and SCRAM keys in a node's files and in backups, with and without `thalweg.secrets.key.file`.
 
 use std::path::Path;
 use std::process::Command;
@@ -56,6 +56,13 @@ fn logs_in(address: &str, user: &str) -> [bool; 2] {
 
 fn holds(dir: &Path, texts: &[String; 2]) -> [bool; 2] {
     texts.each_ref().map(|text| Command::new("grep").args(["-rqaF", "-e", text]).arg(dir).status().unwrap().success())
+}
+
+/// The files below `dir` that hold the text, and that every user may read.
+fn open_files_with(dir: &Path, text: &str) -> String {
+    let mut find = Command::new("find");
+    find.arg(dir).args(["-type", "f", "-perm", "-o=r", "-exec", "grep", "-laF", "-e", text, "{}", "+"]);
+    String::from_utf8(find.output().unwrap().stdout).unwrap()
 }
 
 fn health(node: &Broker) -> Value {
@@ -138,11 +145,61 @@ fn a_backup_gives_its_users_only_to_a_cluster_with_the_key() {
     for (digits, has_key) in [("c", false), ("ca", true)] {
         let (site, _node, address) = start(digits);
         let said = site.says(&format!("cluster restore --backup last --cluster={cluster}"), "");
-        assert_eq!(said.contains("passwords that are left out: 1"), !has_key, "{said}");
+        assert_eq!(said.contains("passwords are left out: `alice`"), !has_key, "{said}");
         // A node's own settings are not restored.
         becomes([has_key, false], || logs_in(&address, "alice"));
     }
 
     let mut node = Broker::prepare(Options::default().property(KEY_FILE, key_file(dir.path(), "ax")));
     assert!(format!("{:?}", node.try_restart().unwrap_err()).contains("openssl rand -hex 32"));
+}
+
+#[test]
+fn without_a_key_a_backup_keeps_scrams_keys_and_names_the_plain_passwords() {
+    let store = scratch_dir();
+    let start = || {
+        let options = Options::default()
+            .cores(1)
+            .property("remote.log.storage.system.enable", true)
+            .property("thalweg.remote.url", format!("file://{}", store.path().display()));
+        let mut node = Broker::prepare(options);
+        let address = add_listener(&mut node);
+        node.restart();
+        (Site::at(node.bootstrap()), node, address)
+    };
+    let (site, mut lost, _) = start();
+    let secrets = set_passwords(std::slice::from_ref(&lost), "alice");
+    site.refuses(&format!("config set broker default {JAAS}=secret"), "broker id must be specified");
+    let said = site.says("backup create last", "last");
+    let cluster = said.split(' ').skip_while(|word| *word != "cluster").nth(1).unwrap();
+    lost.kill9();
+    assert_eq!(holds(store.path(), &secrets), [true, false]);
+
+    let (site, _node, address) = start();
+    let said = site.says(&format!("cluster restore --backup last --cluster={cluster}"), "");
+    assert!(said.contains(&format!("a password that must be set again: `{JAAS}`")), "{said}");
+    becomes([true, false], || logs_in(&address, "alice"));
+}
+
+#[test]
+fn other_users_can_read_no_file_with_a_password() {
+    let wal = scratch_dir();
+    let options =
+        Options::default().cores(1).after_shell("umask 022").property("thalweg.wal.dir", wal.path().display());
+    let mut node = Broker::prepare(options);
+    add_listener(&mut node);
+    node.restart();
+    let [_, password] = set_passwords(std::slice::from_ref(&node), "alice");
+    node.stop();
+
+    let dirs = [node.data_dir(), wal.path().to_owned()];
+    let open_files = || dirs.each_ref().map(|dir| open_files_with(dir, &password));
+    assert_eq!(open_files(), [""; 2]);
+
+    // Releases before 0.5.0 leave their files like this.
+    assert!(Command::new("chmod").args(["-R", "o+rX"]).args(&dirs).status().unwrap().success());
+    assert!(open_files().iter().all(|files| !files.is_empty()));
+    node.restart();
+    node.stop();
+    assert_eq!(open_files(), [""; 2]);
 }
