@@ -76,6 +76,7 @@ fn vanished_and_damaged_objects_are_uploaded_again() {
     std::fs::remove_file(two_blocks).unwrap();
 
     becomes(3, || node.metric(MENDED));
+    node.await_log("the remote store has a problem with earlier backups");
     assert!(backed_up(&site, "orders") == site.read("orders", 0));
     assert_eq!(backed_up(&site, "quiet"), numbers(0..3));
 }

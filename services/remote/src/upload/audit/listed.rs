@@ -1,45 +1,79 @@
-//! The names of a listing, in a Bloom filter of a fixed size. Sans-IO.
+//! The names of a listing, as fingerprints of 64 bits. Sans-IO.
 //!
-//! It takes a missing object for a listed one in 1 of 6 000 cases with a million objects, and in 1 of 4 with ten
-//! million. Each audit has another salt, so a later one finds that object.
+//! A store with more objects than fit is compared in *slices* of the fingerprints' range, with a listing for each.
+//! With ten million objects, a missing one passes for a listed one in 1 of 10¹² cases.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::ops::RangeInclusive;
 
 use thalweg_raft_types::remote::ObjectId;
 
-const FILTER_BYTES: usize = 4 << 20;
-const BITS_PER_OBJECT: u8 = 4;
+/// They take 16 MiB.
+pub(super) const FINGERPRINTS_MAX: usize = 1 << 21;
 
 pub(super) struct Listed {
     salt: u64,
-    bytes: Vec<u8>,
+    capacity: usize,
+    /// Its end falls whenever the fingerprints fill their capacity.
+    slice: RangeInclusive<u64>,
+    /// Those within the slice. They are ascending after [`Self::sort`].
+    fingerprints: Vec<u64>,
 }
 
 impl Listed {
-    pub(super) fn new(salt: u64) -> Self {
-        Self { salt, bytes: vec![0; FILTER_BYTES] }
+    pub(super) const fn new(salt: u64, capacity: usize) -> Self {
+        Self { salt, capacity, slice: 0..=u64::MAX, fingerprints: Vec::new() }
     }
 
-    fn bits_of(&self, object: ObjectId) -> impl Iterator<Item = usize> + use<> {
+    fn fingerprint(&self, object: ObjectId) -> u64 {
         let mut hasher = DefaultHasher::new();
         hasher.write_u64(self.salt);
         object.hash(&mut hasher);
-        (0..BITS_PER_OBJECT).map(move |number| {
-            hasher.write_u8(number);
-            hasher.finish() as usize % (8 * FILTER_BYTES)
-        })
+        hasher.finish()
     }
 
     pub(super) fn insert(&mut self, object: ObjectId) {
-        for bit in self.bits_of(object) {
-            if let Some(byte) = self.bytes.get_mut(bit / 8) {
-                *byte |= 1 << (bit % 8);
-            }
+        if self.fingerprints.len() == self.capacity {
+            self.sort();
+            self.narrow();
+        }
+        let fingerprint = self.fingerprint(object);
+        if self.slice.contains(&fingerprint) {
+            self.fingerprints.push(fingerprint);
         }
     }
 
+    /// Leaves the highest quarter to the next slice.
+    fn narrow(&mut self) {
+        let kept = self.capacity / 4 * 3;
+        if let Some(first_dropped) = self.fingerprints.get(kept) {
+            self.slice = *self.slice.start()..=first_dropped - 1;
+            self.fingerprints.truncate(kept);
+        }
+    }
+
+    /// Must follow the insertions.
+    pub(super) fn sort(&mut self) {
+        self.fingerprints.sort_unstable();
+        self.fingerprints.dedup();
+    }
+
+    /// Whether the object belongs to this slice.
+    pub(super) fn covers(&self, object: ObjectId) -> bool {
+        self.slice.contains(&self.fingerprint(object))
+    }
+
     pub(super) fn has(&self, object: ObjectId) -> bool {
-        self.bits_of(object).all(|bit| self.bytes.get(bit / 8).is_some_and(|byte| byte & (1 << (bit % 8)) != 0))
+        self.fingerprints.binary_search(&self.fingerprint(object)).is_ok()
+    }
+
+    pub(super) const fn is_last_slice(&self) -> bool {
+        *self.slice.end() == u64::MAX
+    }
+
+    pub(super) fn begin_next_slice(&mut self) {
+        self.slice = self.slice.end().saturating_add(1)..=u64::MAX;
+        self.fingerprints.clear();
     }
 }
 
@@ -47,14 +81,27 @@ impl Listed {
 mod tests {
     use super::*;
 
+    fn object(number: u128) -> ObjectId {
+        ObjectId { owner: 1, serial: number.to_be_bytes() }
+    }
+
     #[test]
-    fn it_tells_listed_objects_from_others() {
-        let object = |owner, number: u128| ObjectId { owner, serial: number.to_be_bytes() };
-        let mut listed = Listed::new(7);
-        (0..10_000).for_each(|number| listed.insert(object(1, number)));
-        for number in 0..20_000 {
-            assert_eq!(listed.has(object(1, number)), number < 10_000);
-            assert!(!listed.has(object(2, number)));
+    fn every_missing_object_is_found_once_in_a_store_of_ten_times_the_capacity() {
+        let mut listed = Listed::new(7, 200);
+        let mut missing = Vec::new();
+        loop {
+            (0..2000).for_each(|number| listed.insert(object(number)));
+            listed.sort();
+            assert!(listed.fingerprints.len() <= 200);
+
+            missing.extend((0..3000).filter(|number| listed.covers(object(*number)) && !listed.has(object(*number))));
+            if listed.is_last_slice() {
+                break;
+            }
+            listed.begin_next_slice();
         }
+
+        missing.sort_unstable();
+        assert_eq!(missing, Vec::from_iter(2000..3000));
     }
 }

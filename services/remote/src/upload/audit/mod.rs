@@ -33,6 +33,8 @@ pub(crate) struct Auditor<S> {
     next_pass: Cell<Option<Instant>>,
     /// The pause after the next failure.
     retry: Cell<Duration>,
+    /// The end of the last pass that has replaced an object.
+    mended_at: Cell<Option<Instant>>,
 }
 
 impl<S: Site> Auditor<S> {
@@ -44,6 +46,7 @@ impl<S: Site> Auditor<S> {
             began: Cell::new(now),
             next_pass: Cell::new(Some(now)),
             retry: Cell::new(RETRY_MIN),
+            mended_at: Cell::default(),
         }
     }
 
@@ -63,6 +66,7 @@ impl<S: Site> Auditor<S> {
         }
         let site = &self.uploader.shared.site;
         self.report(led);
+        self.report_mending();
         if site.now() - self.began.get() >= site.settings().service::<RemoteSettings>().audit_interval {
             self.request();
         }
@@ -86,9 +90,13 @@ impl<S: Site> Auditor<S> {
     async fn run(self: Rc<Self>, due: Vec<Standing>) {
         let shared = &self.uploader.shared;
         let began = shared.site.now();
+        let mended_before = shared.gauges.borrow().mended_segments;
         let outcome = self.audit(&due).await;
 
         let now = shared.site.now();
+        if shared.gauges.borrow().mended_segments > mended_before {
+            self.mended_at.set(Some(now));
+        }
         let mut pause = PAUSE_PER_WORK * (now - began);
         if outcome.is_ok() {
             self.retry.set(RETRY_MIN);
@@ -104,25 +112,32 @@ impl<S: Site> Auditor<S> {
         let number = self.number.get();
         let mut pass = Pass::over(&self.uploader, due);
         let mut outcome = Ok(());
-        for leader in due {
-            match pass.audit(leader).await {
-                Ok(losses) => {
-                    self.uploader.tenure(leader, |tenure| {
-                        tenure.audit = Some(number);
-                        tenure.is_checked = true;
-                        tenure.losses = losses;
-                    });
-                    self.uploader.shared.gauges.borrow_mut().audited_partitions += 1;
-                }
-                Err(Error::Moved) => {}
-                Err(error) => {
-                    // An outage of the whole store ends the pass.
-                    self.uploader.shared.bucket.check_mark(self.uploader.shared.owner()?).await?;
-                    outcome = Err(error);
+        let mut unfinished: Vec<_> = due.iter().map(|leader| (leader, Losses::default())).collect();
+        while !unfinished.is_empty() {
+            for (leader, mut losses) in std::mem::take(&mut unfinished) {
+                match pass.audit(leader, &mut losses).await {
+                    Ok(true) => self.note_audited(leader, number, losses),
+                    Ok(false) => unfinished.push((leader, losses)),
+                    Err(Error::Moved) => {}
+                    Err(error) => {
+                        // An outage of the whole store ends the pass.
+                        self.uploader.shared.bucket.check_mark(self.uploader.shared.owner()?).await?;
+                        outcome = Err(error);
+                    }
                 }
             }
+            pass.begin_next_slice();
         }
         outcome
+    }
+
+    fn note_audited(&self, leader: &Standing, number: u64, losses: Losses) {
+        self.uploader.tenure(leader, |tenure| {
+            tenure.audit = Some(number);
+            tenure.is_checked = true;
+            tenure.losses = losses;
+        });
+        self.uploader.shared.gauges.borrow_mut().audited_partitions += 1;
     }
 
     fn report(&self, led: &[Standing]) {
@@ -148,6 +163,16 @@ impl<S: Site> Auditor<S> {
         shared.tell("objects", first.map(problem));
     }
 
+    /// Earlier cuts and backups still name a replaced object, so an audit that has mended one is no clean result.
+    fn report_mending(&self) {
+        let shared = &self.uploader.shared;
+        let interval = shared.site.settings().service::<RemoteSettings>().audit_interval;
+        let is_recent = self.mended_at.get().is_some_and(|at| shared.site.now() - at < interval);
+        let problem = "unreadable objects were uploaded again under other names, which mends no earlier cut or backup; \
+            `thalweg backup verify` shows whether a backup is whole";
+        shared.tell("earlier backups", is_recent.then(|| problem.to_owned()));
+    }
+
     fn describe(&self, leader: &Standing, losses: &Losses) -> String {
         let Losses { offsets, first_reason, .. } = losses;
         let partition = self.uploader.name_of(leader);
@@ -163,7 +188,7 @@ pub(super) async fn check_recovered<S: Site>(uploader: &Uploader<S>, leader: &St
         return Ok(false);
     }
 
-    Pass::direct(uploader).check_list(leader, leader.local_start).await?;
+    Pass::direct(uploader).check_list(leader, leader.local_start, &mut Losses::default()).await?;
     uploader.tenure(leader, |tenure| tenure.is_checked = true);
     Ok(true)
 }

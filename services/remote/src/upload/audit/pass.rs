@@ -13,7 +13,7 @@ use thalweg_replica::orders::remote::{Order, Standing};
 use thalweg_service::cluster::Cluster as _;
 
 use super::faults::{Fault, Losses, Remedy};
-use super::listed::Listed;
+use super::listed::{FINGERPRINTS_MAX, Listed};
 use crate::limits::CONCURRENCY;
 use crate::node::Shared;
 use crate::upload::Uploader;
@@ -65,14 +65,27 @@ impl<'a, S: Site> Pass<'a, S> {
         let mut pass = Self::direct(uploader);
         pass.stride = (segments + pieces).div_ceil(SAMPLES).max(1);
         if segments > DIRECT_SEGMENTS_MAX {
-            pass.listed = Some(Listed::new(pass.random as u64));
+            pass.listed = Some(Listed::new(pass.random as u64, FINGERPRINTS_MAX));
         }
         pass
     }
 
-    pub(super) async fn audit(&mut self, leader: &Standing) -> Result<Losses> {
+    /// Checks the partition's objects in the current slice. Returns false if further slices must follow.
+    pub(super) async fn audit(&mut self, leader: &Standing, losses: &mut Losses) -> Result<bool> {
         self.check_pieces(leader).await?;
-        self.check_list(leader, leader.log_start).await
+        self.check_list(leader, leader.log_start, losses).await?;
+        Ok(self.listed.as_ref().is_none_or(Listed::is_last_slice))
+    }
+
+    pub(super) fn begin_next_slice(&mut self) {
+        if let Some(listed) = &mut self.listed {
+            listed.begin_next_slice();
+        }
+        self.listed_folders.clear();
+    }
+
+    fn covers(&self, extent: &Extent) -> bool {
+        self.listed.as_ref().is_none_or(|listed| listed.covers(extent.object()))
     }
 
     fn trial_of(&mut self, segment: RemoteSegment) -> Trial {
@@ -101,10 +114,9 @@ impl<'a, S: Site> Pass<'a, S> {
     }
 
     /// Checks the segments from `from` on, and uploads the faulty ones again as far as the drive has them.
-    pub(super) async fn check_list(&mut self, leader: &Standing, from: KafkaOffset) -> Result<Losses> {
-        let mut losses = Losses::default();
+    pub(super) async fn check_list(&mut self, leader: &Standing, from: KafkaOffset, losses: &mut Losses) -> Result<()> {
         if leader.segments == 0 {
-            return Ok(losses);
+            return Ok(());
         }
         let list = self.uploader.list(leader).await?;
         for folder in list.folders() {
@@ -122,10 +134,13 @@ impl<'a, S: Site> Pass<'a, S> {
                 Extent::Page(page) => match self.shared.pages.read(page).await {
                     Ok(below) => walk.enter(&below),
                     Err(error) if error.is_fault() => {
-                        self.mend(leader, vec![Fault { extent, error }], &mut losses).await?;
+                        if self.covers(&extent) {
+                            self.mend(leader, vec![Fault { extent, error }], losses).await?;
+                        }
                     }
                     Err(error) => return Err(error),
                 },
+                Extent::Segment(_) if !self.covers(&extent) => {}
                 Extent::Segment(segment) => {
                     let trial = self.trial_of(*segment);
                     if trial.is_sample || !self.seems_whole(segment) {
@@ -134,11 +149,10 @@ impl<'a, S: Site> Pass<'a, S> {
                 }
             }
             if trials.len() >= Limit::StoreRequests.of(CONCURRENCY) {
-                self.try_all(leader, std::mem::take(&mut trials), &mut losses).await?;
+                self.try_all(leader, std::mem::take(&mut trials), losses).await?;
             }
         }
-        self.try_all(leader, trials, &mut losses).await?;
-        Ok(losses)
+        self.try_all(leader, trials, losses).await
     }
 
     async fn list_folder(&mut self, folder: u64) -> Result<()> {
@@ -149,6 +163,7 @@ impl<'a, S: Site> Pass<'a, S> {
             page.objects.iter().for_each(|object| listed.insert(object.id));
             token = page.next;
             if token.is_none() {
+                listed.sort();
                 self.listed_folders.insert(folder);
             }
         }
