@@ -157,10 +157,12 @@ fn a_cluster_that_loses_all_write_ahead_logs_is_recovered_from_what_is_left() {
 
     let first = cluster.get(1).bootstrap().to_owned();
     cluster.get(1).await_log("3 replicas may have forgotten records");
-    eventually(|| try_operate(&first, "cluster recover --metadata --keep 1 --execute"));
+    // Another node may have an entry from the stops, which has no records.
+    let keep = "--keep 1 --execute --accept removed-records";
+    eventually(|| try_operate(&first, &format!("cluster recover --metadata {keep}")));
     cluster.await_ready();
     for topic in TOPICS {
-        eventually(|| try_operate(&first, &format!("cluster recover {topic}:0 --keep 1 --execute")));
+        eventually(|| try_operate(&first, &format!("cluster recover {topic}:0 {keep}")));
     }
     await_health(cluster.get(1));
     write(&first, "late");

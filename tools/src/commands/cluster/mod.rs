@@ -10,6 +10,7 @@ mod join_info;
 mod local;
 pub(super) mod members;
 mod recover;
+mod recover_losses;
 mod recover_metadata;
 
 use clap::Subcommand;

@@ -4,9 +4,11 @@
 use clap::{ArgGroup, Args};
 use serde::Serialize;
 use thalweg_messages::admin::{AdminReply, AdminRequest, LeftReplica, LeftState, Leftover, StoredPartition};
+use thalweg_messages::loss::{Loss, Losses};
 use thalweg_messages::remote::{StoreReply, StoreRequest};
+use thalweg_tools_base::consent::{self, Accept};
 
-use super::recover_metadata;
+use super::{recover_losses, recover_metadata};
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -30,6 +32,8 @@ pub(crate) struct Arguments {
     /// Give up the records that only the remote store has, instead of waiting for it
     #[arg(long, requires = "keep", conflicts_with = "metadata")]
     without_store: bool,
+    #[command(flatten)]
+    accept: Accept,
 }
 
 fn partition(text: &str) -> Result<(String, i32), String> {
@@ -47,11 +51,13 @@ struct Report {
     stored: Vec<StoredPartition>,
     /// The reason why they are unknown.
     store_problem: Option<String>,
+    /// The records that `--keep` gives up, although a live node or the store has them.
+    losses: Losses,
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     if arguments.metadata {
-        return recover_metadata::run(global, arguments.keep, arguments.execute);
+        return recover_metadata::run(global, arguments.keep, arguments.execute, &arguments.accept.consent());
     }
     let mut cluster = Cluster::connect(global)?;
     let AdminReply::Leftovers(mut partitions) = cluster.admin(&AdminRequest::Leftovers)? else {
@@ -71,19 +77,45 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     };
 
     let mut kept = None;
+    let mut losses = Losses::default();
     if let (Some(node), Some(wanted)) = (arguments.keep, partitions.first()) {
         let known = wanted.replicas.iter().find(|replica| replica.node == node);
         if known.is_none_or(|replica| replica.end_offset.is_none() && !is_all_lost(wanted)) {
             return Err(Failure::new(format!("node {node} has no live replica of this partition"))
                 .hint("`thalweg cluster recover` lists the replicas"));
         }
+
+        let (unasked, asked) = losses_of(wanted, node, stored.first(), arguments.without_store);
+        losses = unasked.iter().cloned().chain(asked).collect();
         if arguments.execute {
+            unasked.check(&arguments.accept.consent())?;
             let (topic, partition) = (wanted.topic.clone(), wanted.partition);
             cluster.admin(&AdminRequest::Keep { topic, partition, node, without_store: arguments.without_store })?;
             kept = Some(node);
         }
     }
-    global.output().emit(&Report { partitions, kept, stored, store_problem }, |report| text_of(report, arguments))
+    global
+        .output()
+        .emit(&Report { partitions, kept, stored, store_problem, losses }, |report| text_of(report, arguments))
+}
+
+/// The losses that need `--accept`, and the one that `--without-store` asks for.
+fn losses_of(
+    partition: &Leftover,
+    node: i32,
+    stored: Option<&StoredPartition>,
+    without_store: bool,
+) -> (Losses, Option<Loss>) {
+    let (taken, unused) = match stored {
+        Some(stored) if stored.is_recoverable && !without_store => (Some(stored), None),
+        _ => (None, stored),
+    };
+    let of_replicas = recover_losses::of_replicas(partition, node, taken);
+    let of_store = unused.and_then(|unused| recover_losses::of_store(partition, node, unused));
+    if without_store {
+        return (of_replicas.into_iter().collect(), of_store);
+    }
+    (of_replicas.into_iter().chain(of_store).collect(), None)
 }
 
 /// Empty if the cluster has no remote store.
@@ -161,7 +193,7 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
                 .to_owned()
         }
     };
-    table.render() + &store_text_of(report, arguments) + &what
+    table.render() + &store_text_of(report, arguments) + &consent::render(&report.losses) + &what
 }
 
 fn store_text_of(report: &Report, arguments: &Arguments) -> String {

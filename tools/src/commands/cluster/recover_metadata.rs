@@ -4,7 +4,10 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 use thalweg_messages::admin::{AdminReply, AdminRequest, MetadataNode, MetadataReport};
+use thalweg_messages::loss::{Consent, Losses};
+use thalweg_tools_base::consent;
 
+use super::recover_losses;
 use crate::cli::Global;
 use crate::cluster::Cluster;
 use crate::failure::Failure;
@@ -17,20 +20,25 @@ struct Report {
     metadata: MetadataReport,
     /// The node whose metadata was kept.
     kept: Option<i32>,
+    /// The changes that `--keep` gives up, although a live node has them.
+    losses: Losses,
 }
 
-pub(super) fn run(global: &Global, keep: Option<i32>, execute: bool) -> Result<(), Failure> {
+pub(super) fn run(global: &Global, keep: Option<i32>, execute: bool, consent: &Consent) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     let AdminReply::Metadata(metadata) = cluster.admin(&AdminRequest::Metadata)? else {
         return Err(Failure::new("cannot fetch the state of the cluster's metadata"));
     };
+    let mut losses = Losses::default();
     if let Some(node) = keep {
         check(&metadata, node)?;
+        losses.extend(recover_losses::of_metadata(&metadata, node));
         if execute {
+            losses.check(consent)?;
             cluster.admin(&AdminRequest::KeepMetadata { node })?;
         }
     }
-    let report = Report { metadata, kept: keep.filter(|_| execute) };
+    let report = Report { metadata, kept: keep.filter(|_| execute), losses };
     global.output().emit(&report, |report| text_of(report, keep))
 }
 
@@ -49,7 +57,7 @@ fn check(metadata: &MetadataReport, node: i32) -> Result<(), Failure> {
 
 fn text_of(report: &Report, keep: Option<i32>) -> String {
     let metadata = &report.metadata;
-    let mut text = nodes_of(metadata) + &changes_of(metadata);
+    let mut text = nodes_of(metadata) + &changes_of(metadata) + &consent::render(&report.losses);
     let said = match (report.kept, keep) {
         (Some(node), _) => writeln!(
             text,
@@ -57,9 +65,6 @@ fn text_of(report: &Report, keep: Option<i32>) -> String {
              lost their majority, run: thalweg cluster recover"
         ),
         (None, Some(node)) => {
-            for warning in losses(metadata, node) {
-                let _ = writeln!(text, "warning: {warning}");
-            }
             writeln!(
                 text,
                 "nothing was changed: --execute recovers the metadata from node {node}, without the down nodes; \
@@ -101,40 +106,4 @@ fn changes_of(metadata: &MetadataReport) -> String {
         table.row([format_ms(change.at_ms), change.index.to_string(), missing, change.what.clone()]);
     }
     table.render()
-}
-
-/// The changes that other responding nodes have and this node lacks.
-fn losses(metadata: &MetadataReport, node: i32) -> Vec<String> {
-    let end = |of: &MetadataNode| Some((of.term?, of.index?));
-    let own = metadata.nodes.iter().find(|one| one.node == node).and_then(end);
-    let best = metadata.nodes.iter().filter(|one| end(one).is_some()).max_by_key(|one| end(one));
-    let longer = best
-        .filter(|best| end(best) > own)
-        .map(|best| format!("the log of node {} is ahead of node {node}: keep that node to lose less", best.node));
-    let lost = metadata.changes.iter().filter(|change| change.missing_on.contains(&node));
-    longer.into_iter().chain(lost.map(|change| format!("lost with node {node}: {}", change.what))).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use thalweg_messages::admin::MetadataChange;
-
-    use super::*;
-
-    #[test]
-    fn what_a_shorter_log_loses_is_named() {
-        let node = |node, end: Option<(u64, u64)>| MetadataNode {
-            node,
-            votes: true,
-            term: end.map(|end| end.0),
-            index: end.map(|end| end.1),
-        };
-        let change = MetadataChange { index: 9, at_ms: 0, what: "topic late created".to_owned(), missing_on: vec![1] };
-        let nodes = vec![node(1, Some((2, 8))), node(2, None), node(3, Some((2, 9)))];
-        let metadata = MetadataReport { leader: None, refused: None, nodes, changes: vec![change] };
-        assert_eq!(losses(&metadata, 3), Vec::<String>::new());
-        let [longer, lost] = losses(&metadata, 1).try_into().unwrap_or_default();
-        assert!(longer.contains("node 3 is ahead"), "{longer}");
-        assert_eq!(lost, "lost with node 1: topic late created");
-    }
 }

@@ -81,6 +81,38 @@ fn lost_nodes_that_return_with_longer_logs_copy_the_recovered_partition() {
 }
 
 #[test]
+fn a_shorter_survivor_is_kept_only_with_consent() {
+    let mut nodes = Cluster::start::<5>(Options::default().cores(1).property("thalweg.balance.enable", false));
+    let bootstrap = nodes.bootstrap();
+    let run = |arguments: &[&str]| thalweg(&bootstrap, arguments);
+    let succeed = |arguments: &[&str]| {
+        eventually(|| Some(run(arguments)).filter(|it| it.code == Some(0)).ok_or(format!("{arguments:?}")))
+    };
+    // The two survivors are no majority of four replicas, and the controller keeps three of its five.
+    run(&["topic", "create", "t", "--replication-factor", "4", "--config", "min.insync.replicas=3"]).ok();
+    succeed(&["cluster", "health"]);
+    let topic = run(&["topic", "describe", "t", "--json"]).json();
+    let [first, second, longer, shorter] =
+        [0, 1, 2, 3].map(|at| topic["topics"][0]["partitions"][0]["replicas"][at].as_i64().unwrap());
+    nodes.node(shorter).stop();
+    thalweg_with_input(&bootstrap, &["produce", "t"], b"a\nb\nc\n").ok();
+    [first, second].into_iter().for_each(|lost| nodes.node(lost).kill9());
+    [longer, shorter].into_iter().for_each(|survivor| nodes.node(survivor).spawn());
+
+    let losses = |node: i64| {
+        let report = run(&["cluster", "recover", "t:0", "--keep", &node.to_string(), "--json"]);
+        if report.code == Some(0) { Ok(report.json()["losses"].clone()) } else { Err(report.to_string()) }
+    };
+    eventually(|| losses(shorter).and_then(|it| if it[0]["records"] == 3 { Ok(()) } else { Err(it.to_string()) }));
+    assert_eq!(eventually(|| losses(longer)), json!([]));
+
+    let node = shorter.to_string();
+    let keep = ["cluster", "recover", "t:0", "--keep", &node, "--execute", "--accept", "removed-records"];
+    assert!(run(&keep[..6]).failed().contains("`--accept removed-records`"));
+    assert!(succeed(&keep).ok().contains("went on alone"));
+}
+
+#[test]
 fn a_partition_without_any_replica_continues_empty() {
     let mut nodes = Cluster::start::<3>(Options::default().cores(1));
     let bootstrap = nodes.bootstrap();

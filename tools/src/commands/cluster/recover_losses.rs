@@ -1,0 +1,147 @@
+//! The losses of a recovery beyond its purpose, which is to give up the data of the nodes that are gone. Sans-IO.
+
+use thalweg_messages::admin::{LeftReplica, LeftState, Leftover, MetadataNode, MetadataReport, StoredPartition};
+use thalweg_messages::loss::{Loss, LossKind};
+
+/// The end of a log. As in Raft, the epoch counts first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct End {
+    epoch: i32,
+    offset: i64,
+}
+
+impl End {
+    fn of(replica: &LeftReplica) -> Option<Self> {
+        Some(Self { epoch: replica.epoch?, offset: replica.end_offset? })
+    }
+}
+
+/// The records that another live replica could save. `taken` is the store's copy, if the recovery uses it.
+pub(super) fn of_replicas(partition: &Leftover, node: i32, taken: Option<&StoredPartition>) -> Option<Loss> {
+    let kept = partition.replicas.iter().find(|replica| replica.node == node)?;
+    let kept_end = End::of(kept)?;
+    let is_stored =
+        |end: End| taken.is_some_and(|stored| stored.epoch >= Some(end.epoch) && stored.end_offset >= end.offset);
+    let loss = |detail| Loss::new(LossKind::RemovedRecords, subject(partition), detail);
+
+    // A replica on a dead drive can be read no more than one on a lost node.
+    let mut others = partition.replicas.clone();
+    others.retain(|other| other.node != node && other.state != LeftState::OnDeadDrive);
+
+    let best = others.iter().filter_map(|other| Some((End::of(other)?, other.node))).max();
+    if let Some((end, other)) = best
+        && end > kept_end
+        && !is_stored(end)
+    {
+        let loss = loss(format!("the replica of node {other} is ahead of node {node}; keep that one to lose less"));
+        let saved_end = taken.map_or(kept_end.offset, |stored| stored.end_offset.max(kept_end.offset));
+        return Some(with_count(loss, end.offset - saved_end));
+    }
+
+    let is_unreadable = matches!(kept.state, LeftState::Damaged | LeftState::OnDeadDrive);
+    let has_records = |other: &&LeftReplica| other.state == LeftState::Intact && other.end_offset > Some(0);
+    let intact = others.iter().find(has_records)?.node;
+    is_unreadable
+        .then(|| loss(format!("node {node} cannot read all of its replica, and node {intact} has an intact one")))
+}
+
+/// The records of a copy in the store that the recovery does not use.
+pub(super) fn of_store(partition: &Leftover, node: i32, unused: &StoredPartition) -> Option<Loss> {
+    let kept = partition.replicas.iter().find(|replica| replica.node == node)?;
+    let first_lost = kept.end_offset.unwrap_or(0).max(unused.start_offset);
+    if first_lost >= unused.end_offset {
+        return None;
+    }
+
+    let detail =
+        format!("the recovery does not take the store's offsets from {first_lost} up to {}", unused.end_offset);
+    Some(with_count(Loss::new(LossKind::RemovedRecords, subject(partition), detail), unused.end_offset - first_lost))
+}
+
+fn subject(partition: &Leftover) -> String {
+    format!("partition {}:{}", partition.topic, partition.partition)
+}
+
+/// Logs of different epochs can differ although the better one is no longer.
+fn with_count(loss: Loss, offsets: i64) -> Loss {
+    if offsets > 0 { loss.of_records(offsets.unsigned_abs()) } else { loss }
+}
+
+/// The changes of the metadata that another live node could save.
+pub(super) fn of_metadata(metadata: &MetadataReport, node: i32) -> Vec<Loss> {
+    let end = |of: &MetadataNode| of.term.zip(of.index);
+    let kept_end = metadata.nodes.iter().find(|one| one.node == node).and_then(end);
+    let Some(best) = metadata.nodes.iter().filter(|one| end(one) > kept_end).max_by_key(|one| end(one)) else {
+        return Vec::new();
+    };
+
+    let mut details =
+        vec![format!("the log of node {} is ahead of node {node}; keep that one to lose less", best.node)];
+    let lost = metadata.changes.iter().filter(|change| change.missing_on.contains(&node));
+    details.extend(lost.map(|change| format!("node {node} lacks a change: {}", change.what)));
+    details.into_iter().map(|detail| Loss::new(LossKind::RemovedRecords, "the metadata", detail)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use thalweg_messages::admin::MetadataChange;
+
+    use super::*;
+
+    /// Node 1 is kept, node 2 is another survivor, and node 3 is down.
+    fn partition(kept: (i32, i64, LeftState), other: (i32, i64, LeftState)) -> Leftover {
+        let replica =
+            |node, (epoch, end, state)| LeftReplica { node, epoch: Some(epoch), end_offset: Some(end), state };
+        let down = LeftReplica { node: 3, epoch: None, end_offset: None, state: LeftState::Down };
+        Leftover { topic: "t".to_owned(), partition: 0, replicas: vec![replica(1, kept), replica(2, other), down] }
+    }
+
+    fn stored(end_offset: i64) -> StoredPartition {
+        let topic = "t".to_owned();
+        StoredPartition { topic, partition: 0, start_offset: 0, end_offset, epoch: Some(2), is_recoverable: true }
+    }
+
+    #[test]
+    fn only_a_choice_that_is_worse_than_another_survivor_is_a_loss() {
+        use LeftState::{Damaged, Fenced, Intact, OnDeadDrive};
+        let table = [
+            ((2, 10, Intact), (2, 10, Intact), None),
+            ((2, 10, Intact), (2, 15, Intact), Some(Some(5))),
+            ((2, 10, Intact), (3, 8, Intact), Some(None)),
+            ((3, 8, Intact), (2, 10, Intact), None),
+            ((10_002, 8, Intact), (2, 10, Fenced), None),
+            ((2, 10, Intact), (2, 15, OnDeadDrive), None),
+            ((2, 10, Damaged), (2, 10, Intact), Some(None)),
+            ((2, 10, OnDeadDrive), (2, 8, Intact), Some(None)),
+            ((2, 10, Damaged), (2, 10, Damaged), None),
+        ];
+        for (kept, other, expected) in table {
+            let loss = of_replicas(&partition(kept, other), 1, None);
+            assert_eq!(loss.map(|loss| loss.records), expected, "{kept:?} beside {other:?}");
+        }
+    }
+
+    #[test]
+    fn the_store_makes_up_for_a_shorter_replica_only_if_it_is_used() {
+        let partition = partition((2, 10, LeftState::Intact), (2, 15, LeftState::Intact));
+        let records = |loss: Option<Loss>| loss.and_then(|loss| loss.records);
+
+        assert_eq!(of_replicas(&partition, 1, Some(&stored(15))), None);
+        assert_eq!(records(of_replicas(&partition, 1, Some(&stored(12)))), Some(3));
+        assert_eq!(records(of_store(&partition, 1, &stored(12))), Some(2));
+        assert_eq!(of_store(&partition, 2, &stored(12)), None);
+    }
+
+    #[test]
+    fn what_a_shorter_log_of_the_metadata_loses_is_named() {
+        let node = |node, index: Option<u64>| MetadataNode { node, votes: true, term: index.and(Some(2)), index };
+        let change = MetadataChange { index: 9, at_ms: 0, what: "topic late created".to_owned(), missing_on: vec![1] };
+        let nodes = vec![node(1, Some(8)), node(2, None), node(3, Some(9))];
+        let metadata = MetadataReport { leader: None, refused: None, nodes, changes: vec![change] };
+        assert_eq!(of_metadata(&metadata, 3), []);
+
+        let details: Vec<_> = of_metadata(&metadata, 1).into_iter().map(|loss| loss.detail).collect();
+        let longer = "the log of node 3 is ahead of node 1; keep that one to lose less";
+        assert_eq!(details, [longer, "node 1 lacks a change: topic late created"]);
+    }
+}
