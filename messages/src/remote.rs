@@ -3,6 +3,11 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::loss::{Consent, LossKind, Losses};
+
+/// The member id of a restore's OffsetCommit. It has no special meaning in a client's request.
+pub const RESTORING_MEMBER: &str = "thalweg-restore";
+
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StoreRequest {
@@ -91,6 +96,16 @@ pub struct Source {
     /// A cut fits although the store lacks some of its objects.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_loss: bool,
+    /// The losses that a restore may have. They never make it prefer an incomplete cut to a whole one.
+    #[serde(default, skip_serializing_if = "Consent::is_empty")]
+    pub consent: Consent,
+}
+
+impl Source {
+    /// [`Self::consent`], with the records that [`Self::accepts_loss`] gives up.
+    pub fn full_consent(&self) -> Consent {
+        if self.accepts_loss { self.consent.clone().with(LossKind::RemovedRecords) } else { self.consent.clone() }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -238,6 +253,20 @@ pub struct Report {
     pub remarks: Vec<String>,
     /// The job has failed if there are any.
     pub faults: Vec<String>,
+    /// What a restore of the cut loses.
+    #[serde(default)]
+    pub losses: Losses,
+    /// All offsets that a restore could not give to their groups.
+    #[serde(default)]
+    pub unset_offsets: Vec<UnsetOffset>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct UnsetOffset {
+    pub group: String,
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

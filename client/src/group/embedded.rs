@@ -35,6 +35,11 @@ pub(super) fn decode_subscription(mut bytes: &[u8]) -> Option<Subscription> {
     Some(Subscription { topics, owned: partitions(bytes.get(user_data_bytes..)?)? })
 }
 
+/// The topics of a subscription. `None` if the bytes are damaged.
+pub fn decode_subscribed_topics(bytes: &[u8]) -> Option<Vec<String>> {
+    array(&mut bytes.get(size_of::<i16>()..)?, string)
+}
+
 /// `None` if the bytes are damaged. A member that the leader has left out receives no bytes.
 pub fn decode_assignment(bytes: &[u8]) -> Option<Partitions> {
     if bytes.is_empty() { Some(Partitions::new()) } else { partitions(bytes.get(size_of::<i16>()..)?) }

@@ -18,7 +18,7 @@ use std::thread;
 use std::time::Duration;
 
 pub use self::assignor::{Assignor, Partitions, Subscription};
-pub use self::embedded::decode_assignment;
+pub use self::embedded::{decode_assignment, decode_subscribed_topics};
 use self::membership::Membership;
 pub use self::participant::{Commit, Joined, Participant};
 use crate::consumer::Place;

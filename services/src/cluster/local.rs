@@ -1,5 +1,6 @@
 //! This cluster in `thalwegd`: the cores through jobs, and the rest as a Kafka client.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -8,6 +9,7 @@ use thalweg_client::driver::Client;
 use thalweg_client::offsets::Moment;
 use thalweg_client::{Brokers as _, To, check, text, topic_name};
 use thalweg_messages::link::{Cut, CutStep, LinkReply, LinkRequest, NodeRequest, Survey};
+use thalweg_messages::remote::RESTORING_MEMBER;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{ClusterImage, Command, Link};
 use thalweg_protocol::ErrorCode;
@@ -15,7 +17,7 @@ use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestParti
 use thalweg_protocol::messages::{self, OffsetCommitRequest, OffsetCommitResponse};
 use uuid::Uuid;
 
-use super::{Cluster, Error, Members, Placing, Result, TopicOffsets, kafka, shares};
+use super::{Cluster, Error, GroupUse, Members, Placing, Result, TopicOffsets, groups, kafka, shares};
 use crate::tasks::spawn_local;
 use crate::{Broker, Job};
 
@@ -36,6 +38,45 @@ impl LocalCluster {
     /// `service` is the client id.
     pub fn new(service: &'static str, broker: Broker) -> Self {
         Self { client: broker.own_client(service, TIMEOUT), nodes: broker.own_client(service, TIMEOUT), broker }
+    }
+
+    /// Returns false if the group refuses commits from outside.
+    async fn commit_as(&self, member: &str, group: &str, offsets: &TopicOffsets) -> Result<bool> {
+        let metadata_max_bytes = self.settings().offset_metadata_max_bytes;
+        let topics = offsets.iter().map(|(topic, offsets)| {
+            let partitions = offsets.iter().map(|(index, at)| {
+                // With an epoch, a consumer could stall until the leader's has passed it.
+                OffsetCommitRequestPartition::default()
+                    .with_partition_index(*index)
+                    .with_committed_offset(at.offset)
+                    .with_committed_leader_epoch(-1)
+                    .with_committed_metadata(Some(text(if at.metadata.len() > metadata_max_bytes {
+                        ""
+                    } else {
+                        &at.metadata
+                    })))
+            });
+            OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect())
+        });
+        let request = OffsetCommitRequest::default()
+            .with_group_id(messages::GroupId(text(group)))
+            .with_member_id(text(member))
+            .with_generation_id_or_member_epoch(-1)
+            .with_topics(topics.collect());
+        let mut client = self.client.clone();
+        let code_of = |response: &OffsetCommitResponse| {
+            let mut codes = response.topics.iter().flat_map(|it| &it.partitions).map(|it| it.error_code);
+            codes.find(|code| *code != 0).unwrap_or(0)
+        };
+        let coordinator = client.find_coordinator(Key::Group(group)).await?;
+        let code = code_of(&client.call_in(To::Node(coordinator.node), &request, COMMIT_VERSION).await?);
+        // The last is the answer for a share group of that name.
+        let refusals = [ErrorCode::UnknownMemberId, ErrorCode::IllegalGeneration, ErrorCode::GroupIdNotFound];
+        if refusals.iter().any(|refusal| refusal.code() == code) {
+            return Ok(false);
+        }
+        check(&format!("cannot commit the offsets of group `{group}`"), code)?;
+        Ok(true)
     }
 }
 
@@ -127,40 +168,15 @@ impl<T: AsRef<LocalCluster> + Clone + 'static> Cluster for T {
     }
 
     async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
-        let metadata_max_bytes = self.settings().offset_metadata_max_bytes;
-        let topics = offsets.iter().map(|(topic, offsets)| {
-            let partitions = offsets.iter().map(|(index, at)| {
-                // With an epoch, a consumer could stall until the leader's has passed it.
-                OffsetCommitRequestPartition::default()
-                    .with_partition_index(*index)
-                    .with_committed_offset(at.offset)
-                    .with_committed_leader_epoch(-1)
-                    .with_committed_metadata(Some(text(if at.metadata.len() > metadata_max_bytes {
-                        ""
-                    } else {
-                        &at.metadata
-                    })))
-            });
-            OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect())
-        });
-        let request = OffsetCommitRequest::default()
-            .with_group_id(messages::GroupId(text(group)))
-            .with_generation_id_or_member_epoch(-1)
-            .with_topics(topics.collect());
-        let mut client = self.as_ref().client.clone();
-        let code_of = |response: &OffsetCommitResponse| {
-            let mut codes = response.topics.iter().flat_map(|it| &it.partitions).map(|it| it.error_code);
-            codes.find(|code| *code != 0).unwrap_or(0)
-        };
-        let coordinator = client.find_coordinator(Key::Group(group)).await?;
-        let code = code_of(&client.call_in(To::Node(coordinator.node), &request, COMMIT_VERSION).await?);
-        // The last is the answer for a share group of that name.
-        let refusals = [ErrorCode::UnknownMemberId, ErrorCode::IllegalGeneration, ErrorCode::GroupIdNotFound];
-        if refusals.iter().any(|refusal| refusal.code() == code) {
-            return Ok(false);
-        }
-        check(&format!("cannot commit the offsets of group `{group}`"), code)?;
-        Ok(true)
+        self.as_ref().commit_as("", group, offsets).await
+    }
+
+    async fn restore_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
+        self.as_ref().commit_as(RESTORING_MEMBER, group, offsets).await
+    }
+
+    async fn groups_in_use(&self, is_wanted: impl Fn(&str) -> bool) -> Result<BTreeMap<String, GroupUse>> {
+        groups::in_use(self.as_ref().client.clone(), self.members().await.up, is_wanted).await
     }
 
     async fn share_groups(&self, node: i32) -> Result<Vec<String>> {

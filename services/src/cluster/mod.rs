@@ -3,6 +3,7 @@
 #![expect(async_fn_in_trait, reason = "a service's tasks run on one thread")]
 
 mod error;
+mod groups;
 pub mod kafka;
 mod local;
 mod shares;
@@ -17,6 +18,7 @@ use thalweg_model::metadata::{ClusterImage, Command, Link};
 use uuid::Uuid;
 
 pub use self::error::{Error, Result};
+pub use self::groups::GroupUse;
 pub use self::local::LocalCluster;
 
 /// One group's offsets, by topic and partition.
@@ -47,6 +49,16 @@ pub trait Cluster: Clone + 'static {
     async fn is_empty(&self, topic: &str) -> Result<bool>;
     /// Returns false if the group has members, which keep their own offsets.
     async fn commit(&self, group: &str, offsets: &TopicOffsets) -> Result<bool>;
+
+    /// Like [`Self::commit`]. From cluster level 7 on, members that read only other topics are no obstacle.
+    async fn restore_offsets(&self, group: &str, offsets: &TopicOffsets) -> Result<bool> {
+        self.commit(group, offsets).await
+    }
+
+    /// Those of the wanted groups that exist. A cluster whose coordinators answer no admin requests has none.
+    async fn groups_in_use(&self, _is_wanted: impl Fn(&str) -> bool) -> Result<BTreeMap<String, GroupUse>> {
+        Ok(BTreeMap::new())
+    }
 
     /// The share groups that a node coordinates. A cluster without coordinators for them has none.
     async fn share_groups(&self, _node: i32) -> Result<Vec<String>> {

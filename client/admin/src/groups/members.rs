@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::Serialize;
 use thalweg_client::coordinator::Key;
-use thalweg_client::group::decode_assignment;
+use thalweg_client::group::{decode_assignment, decode_subscribed_topics};
 use thalweg_client::{Brokers, check_with_message, text};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::{
@@ -39,6 +39,9 @@ pub struct Member {
     pub host: String,
     pub epoch: Option<i32>,
     pub assigned: Vec<Assigned>,
+    /// `None` if the topics are unknown, as for a regular expression, or in a classic group's rebalance.
+    #[serde(skip)]
+    pub subscribed: Option<Vec<String>>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -92,6 +95,7 @@ async fn classic(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describe
         host: member.client_host.to_string(),
         epoch: None,
         assigned: if consumers { read_assignment(&member.member_assignment) } else { Vec::new() },
+        subscribed: if consumers { decode_subscribed_topics(&member.member_metadata) } else { None },
     });
     Ok(Described {
         assignor: (!group.protocol_data.is_empty()).then(|| group.protocol_data.to_string()),
@@ -115,6 +119,10 @@ async fn consumer(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describ
         assigned: assigned(
             member.assignment.topic_partitions.iter().map(|topic| (topic.topic_name.0.as_str(), &topic.partitions)),
         ),
+        subscribed: match member.subscribed_topic_regex.as_deref() {
+            None | Some("") => Some(member.subscribed_topic_names.iter().map(|topic| topic.to_string()).collect()),
+            Some(_) => None,
+        },
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
     Ok(with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect()))
@@ -135,6 +143,7 @@ async fn share(brokers: &mut impl Brokers, listed: &Listed) -> Result<Described>
         assigned: assigned(
             member.assignment.topic_partitions.iter().map(|topic| (topic.topic_name.0.as_str(), &topic.partitions)),
         ),
+        subscribed: Some(member.subscribed_topic_names.iter().map(|topic| topic.to_string()).collect()),
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
     Ok(with_epochs(listed, &group.group_state, Some(&group.assignor_name), epochs, members.collect()))
@@ -148,6 +157,11 @@ async fn streams(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describe
     })
     .await?;
     let subtopologies = || group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+    let mut sources = Vec::new();
+    for part in subtopologies() {
+        sources.extend(part.source_topics.iter().map(|topic| topic.to_string()));
+        sources.extend(part.repartition_source_topics.iter().map(|topic| topic.name.to_string()));
+    }
     let members = group.members.iter().map(|member| Member {
         member: member.member_id.to_string(),
         instance_id: member.instance_id.as_ref().map(StrBytes::to_string),
@@ -161,6 +175,7 @@ async fn streams(brokers: &mut impl Brokers, listed: &Listed) -> Result<Describe
             })
             .map(|topic| (topic.as_str(), &tasks.partitions))
         })),
+        subscribed: (!sources.is_empty()).then(|| sources.clone()),
     });
     let epochs = (group.group_epoch, group.assignment_epoch);
     Ok(with_epochs(listed, &group.group_state, group.assignor_name.as_ref(), epochs, members.collect()))

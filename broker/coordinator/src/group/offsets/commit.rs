@@ -25,6 +25,12 @@ const GROUP_ID_NOT_FOUND_VERSION: i16 = 9;
 /// Versions 2 to 4 carry a retention time. This value selects the broker's default.
 const RETENTION_DEFAULT: i64 = -1;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Committer {
+    Client,
+    Restore,
+}
+
 impl GroupShard {
     /// Stores offsets and responds once they are durable. The handler has removed unknown topics. It has also filled in
     /// topic ids for older request versions, because Kafka stores them with the offset.
@@ -34,8 +40,28 @@ impl GroupShard {
         caller: &Caller<replies::OffsetCommit>,
         now: Now,
     ) -> Vec<Effect> {
+        self.commit_as(Committer::Client, request, caller, now)
+    }
+
+    /// Like [`Self::commit`] from a tool, but the group may have members if none of them subscribes to these topics.
+    pub fn restore_offsets(
+        &mut self,
+        request: &OffsetCommitRequest,
+        caller: &Caller<replies::OffsetCommit>,
+        now: Now,
+    ) -> Vec<Effect> {
+        self.commit_as(Committer::Restore, request, caller, now)
+    }
+
+    fn commit_as(
+        &mut self,
+        committer: Committer,
+        request: &OffsetCommitRequest,
+        caller: &Caller<replies::OffsetCommit>,
+        now: Now,
+    ) -> Vec<Effect> {
         self.begin(now);
-        if let Err(error) = self.try_commit(request, caller) {
+        if let Err(error) = self.try_commit(committer, request, caller) {
             self.cx.reply(caller.token, wire::commit_error(request, error));
         }
         self.take_stock(&request.group_id);
@@ -44,6 +70,7 @@ impl GroupShard {
 
     fn try_commit(
         &mut self,
+        committer: Committer,
         request: &OffsetCommitRequest,
         caller: &Caller<replies::OffsetCommit>,
     ) -> Result<(), ErrorCode> {
@@ -55,9 +82,13 @@ impl GroupShard {
         self.group_for_commit(request, caller.version)?;
         let (group, cx) = self.group_and_context(&request.group_id);
         let group = group.ok_or(ErrorCode::UnknownMemberId)?;
-        group.check_commit(request, caller.version)?;
-        if matches!(group.state(), GroupState::Stable | GroupState::PreparingRebalance) {
-            group.keep_session(&request.member_id, cx);
+        match group.check_commit(request, caller.version) {
+            Ok(()) if matches!(group.state(), GroupState::Stable | GroupState::PreparingRebalance) => {
+                group.keep_session(&request.member_id, cx);
+            }
+            // No member has a position in these topics that it could commit over the restored one.
+            Err(ErrorCode::UnknownMemberId) if committer == Committer::Restore && !group.reads_any_of(request) => {}
+            checked => checked?,
         }
         group.commit(request, caller, cx);
         Ok(())
@@ -81,6 +112,10 @@ impl GroupShard {
 }
 
 impl Group {
+    fn reads_any_of(&self, request: &OffsetCommitRequest) -> bool {
+        request.topics.iter().any(|topic| self.is_subscribed_to(&topic.name))
+    }
+
     /// Kafka's `ClassicGroup.validateOffsetCommit`.
     fn check_commit(&self, request: &OffsetCommitRequest, version: i16) -> Result<(), ErrorCode> {
         if let Some(consumer) = self.modern.current() {

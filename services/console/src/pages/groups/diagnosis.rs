@@ -187,6 +187,7 @@ mod tests {
             host: String::new(),
             epoch: None,
             assigned: vec![Assigned { topic: "t".to_owned(), partitions: assigned.to_vec() }],
+            subscribed: None,
         };
         let group = Described {
             group: "g".to_owned(),
