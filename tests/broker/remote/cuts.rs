@@ -184,7 +184,10 @@ fn an_offline_partition_is_carried_forward_with_those_that_are_tied_to_it() {
     (1..=2).for_each(|node| cluster.get(node).await_metric(STALE_PARTITIONS, 3));
 
     let (_node, site) = one_with(in_dir(dir.path()));
-    let said = site.run("cluster restore");
+    old.refuses("backup verify", "is stale");
+    site.refuses("cluster restore --accept-loss", "`--accept missing-offsets,stale-partitions`");
+    assert!(!site.run("topic list").contains("orders"));
+    let said = site.run("cluster restore --accept stale-partitions,missing-offsets");
     assert!(said.contains("debits-0 is stale") && said.contains("credits-0 is stale"), "{said}");
     assert_eq!(["debits", "credits", "orders"].map(|topic| site.read(topic, 0)), [["first"], ["first"], ["order"]]);
     assert_eq!(site.committed("app", "orders"), None);

@@ -51,22 +51,39 @@ fn a_deleted_topic_is_told_from_its_successor() {
 }
 
 #[test]
-fn the_offsets_of_a_group_with_members_are_printed() {
+fn a_group_with_members_gets_its_offsets_unless_it_reads_the_topic() {
     let dir = scratch_dir();
     let (_node, site) = one_with(in_dir(dir.path()).settings(&[NO_CUTS]));
-    site.run("topic create orders other");
+    site.run("topic create orders");
     site.write("orders", &numbers(0..3));
+    site.commit("audit", "orders", 1);
     site.commit("billing", "orders", 2);
     site.run("backup create last");
 
-    let member: BaseConsumer = site.config(&[("group.id", "billing")]).create().unwrap();
-    member.subscribe(&["other"]).unwrap();
-    becomes(1, || {
-        let _ = member.poll(Duration::from_millis(100));
-        member.assignment().unwrap().count()
-    });
-    let said = site.run("topic restore orders --as again");
-    assert!(said.contains("group `billing` has members") && said.contains("again,0,2"), "{said}");
+    let join = |group, protocol, topics: &[&str]| {
+        let member: BaseConsumer = site.config(&[("group.id", group), ("group.protocol", protocol)]).create().unwrap();
+        member.subscribe(topics).unwrap();
+        becomes(1, || {
+            let _ = member.poll(Duration::from_millis(100));
+            member.assignment().unwrap().count()
+        });
+        member
+    };
+    let _members = [join("audit", "classic", &["orders"]), join("billing", "consumer", &["orders", "awaited"])];
+
+    site.run("topic restore orders --as again");
+    assert_eq!(["audit", "billing"].map(|group| site.committed(group, "again")), [Some(1), Some(2)]);
+
+    let plan = json(&site, "topic restore orders --as awaited --dry-run");
+    assert_eq!(plan["losses"].as_array().unwrap().len(), 1, "{plan}");
+    assert_eq!(plan["losses"][0]["subject"], "group billing");
+    for other_consent in ["", " --accept-loss", " --accept stale-partitions"] {
+        site.refuses(&format!("topic restore orders --as awaited{other_consent}"), "`--accept missing-offsets`");
+    }
+    assert!(!site.run("topic list").contains("awaited"));
+
+    let said = site.run("topic restore orders --as awaited --accept missing-offsets");
+    assert!(said.ends_with("\nbilling,awaited,0,2\n"), "{said}");
 }
 
 #[test]
@@ -90,9 +107,13 @@ fn a_lagging_replica_of_the_store_gives_its_newest_whole_cut_and_is_only_read() 
     let source_url = format!("file://{}", replica.path().display());
     let (mut node, site) = one_with(in_dir(own.path()).property("thalweg.remote.source.url", source_url));
     site.refuses("cluster restore --backup on-its-way", "orders-0, offsets 3 to 6: the store has no object");
-    site.says("cluster restore --accept-loss --dry-run", "lost: orders-0, offsets 3 to 6");
-    let said = site.run("cluster restore");
-    assert!(said.contains("the newest whole cut") && said.contains("the source is read-only"), "{said}");
+    for consent in ["--accept-loss", "--backup on-its-way --accept removed-records"] {
+        let plan = json(&site, &format!("cluster restore {consent} --dry-run"));
+        assert_eq!(plan["losses"][0]["subject"], "orders-0, offsets 3 to 6", "{plan}");
+    }
+    site.refuses("cluster restore", "`--accept removed-records`");
+    let said = site.run("cluster restore --accept removed-records");
+    assert!(said.contains("later cuts are passed over") && said.contains("the source is read-only"), "{said}");
 
     site.write("orders", &numbers(3..4));
     node.restart();
@@ -136,6 +157,8 @@ fn share_groups_and_inherited_retention_return() {
     }
     site.run("cluster restore");
     assert_eq!(first_task(&site).1, 4);
+    site.run("backup create here");
+    site.refuses("topic restore scratch --as empty", "`--accept stale-partitions`");
 
     // The records are from 1970.
     site.says("remote resume-retention --dry-run", "up to 0 offsets by age");
@@ -147,7 +170,7 @@ fn share_groups_and_inherited_retention_return() {
 }
 
 #[test]
-fn share_groups_that_are_switched_off_fail_no_backup_and_no_restore() {
+fn share_groups_that_are_switched_off_fail_no_backup_and_get_no_offsets() {
     let dir = scratch_dir();
     let options = || in_dir(dir.path()).settings(&[NO_CUTS, "share.coordinator.state.topic.num.partitions=2"]);
     let (_old_node, old) = one_with(options());
@@ -160,7 +183,8 @@ fn share_groups_that_are_switched_off_fail_no_backup_and_no_restore() {
     old.run("backup create last");
 
     let (_node, site) = one_with(options());
-    site.says("cluster restore --backup last", "share group `workers` refuses its offsets");
+    site.refuses("cluster restore --backup last", "share.version=0");
+    site.says("cluster restore --backup last --accept missing-offsets", "workers,tasks,0,0");
 }
 
 #[test]

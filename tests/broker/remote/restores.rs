@@ -109,8 +109,8 @@ fn settings_users_schemas_and_tables_return_while_the_old_cluster_goes_on() {
     let expected = table(&old);
 
     let (mut node, site) = one_with(options().property("log.local.retention.ms", 400_000_000));
-    let said = site.run("cluster restore");
-    assert!(said.contains("topic `odd`: ") && said.contains("is left out"), "{said}");
+    site.run("cluster restore");
+    site.says("config get topic odd", "300000000");
     for (line, text) in
         [("user list", "alice"), ("acl list", "alice"), ("quota list", "alice"), ("topic list", "scratch")]
     {

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use thalweg_messages::loss::Loss;
 use thalweg_messages::remote::{Report, Source};
 use thalweg_service::cluster::Cluster as _;
 
 use super::restore::inspect::{Depth, Inspector};
-use super::restore::omissions;
+use super::restore::{losses, omissions};
 use super::round::BACKUP_PATIENCE;
 use super::schedule::SCHEDULED;
 use super::{Lead, folders};
@@ -36,7 +37,7 @@ impl<S: Site> Lead<S> {
         let mut pauses = MENDING_PAUSES.into_iter();
         loop {
             let (file, point) = self.take_backup(&name).await?;
-            let mut faults = Inspector::new(self, Depth::Presence).faults_of(&point).await?;
+            let faults = Inspector::new(self, Depth::Presence).faults_of(&point).await?;
             if !faults.is_empty()
                 && let Some(pause) = pauses.next()
             {
@@ -47,9 +48,7 @@ impl<S: Site> Lead<S> {
                 continue;
             }
 
-            faults.extend(point.stale_remarks());
-            let remarks = omissions::of_records(&point, &self.shared.site.settings());
-            return Ok(Report { cut: Some(point.summary(Some(name))), remarks, faults, ..Report::default() });
+            return Ok(self.judge_cut(&point, Some(name), faults));
         }
     }
 
@@ -110,9 +109,15 @@ impl<S: Site> Lead<S> {
             self.shared.request_audits().await;
         }
 
-        let mut remarks = point.stale_remarks();
-        remarks.extend(omissions::of_records(&point, &self.shared.site.settings()));
         let backup = (file.kind == Kind::Backups).then_some(file.label);
-        Ok(Report { cut: Some(point.summary(backup)), remarks, faults, ..Report::default() })
+        Ok(self.judge_cut(&point, backup, faults))
+    }
+
+    /// Creation and verification share this verdict, so no verification passes a backup whose creation has failed.
+    fn judge_cut(&self, point: &Point, backup: Option<String>, unreadable: Vec<Loss>) -> Report {
+        let faults = unreadable.iter().map(ToString::to_string).chain(point.stale_remarks()).collect();
+        let losses = unreadable.into_iter().chain(losses::of_cut(point)).collect();
+        let remarks = omissions::of_records(point, &self.shared.site.settings());
+        Report { cut: Some(point.summary(backup)), remarks, faults, losses, ..Report::default() }
     }
 }

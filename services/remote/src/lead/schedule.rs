@@ -127,6 +127,6 @@ impl<S: Site> Lead<S> {
         if let Some(remark) = point.stale_remarks().into_iter().next() {
             return Ok(Some(remark));
         }
-        Ok(inspector.faults_of(&point).await?.into_iter().next())
+        Ok(inspector.faults_of(&point).await?.first().map(ToString::to_string))
     }
 }

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_model::internal_topics::OFFSETS_TOPIC;
 
 use super::Point;
 
 /// Further stale partitions are only counted.
 const REMARKS_MAX: usize = 20;
+const STALE_SHARE_GROUPS: &str = "some share groups were unavailable at the cut; they have earlier offsets, or none";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Stale {
@@ -75,21 +77,45 @@ impl Point {
     pub(crate) fn stale_remarks(&self) -> Vec<String> {
         let all = self.stale_partitions();
 
-        let mut remarks = Vec::new();
-        for StalePartition { topic, index, stale } in all.iter().take(REMARKS_MAX) {
-            let extent = match stale.as_of_ms {
-                Some(as_of_ms) => format!("by {} s", self.taken_ms.abs_diff(as_of_ms).div_ceil(1000)),
-                None => "and empty".to_owned(),
-            };
-            remarks.push(format!("{topic}-{index} is stale {extent}: {}", stale.reason));
-        }
+        let mut remarks: Vec<_> = all.iter().take(REMARKS_MAX).map(|partition| self.describe(partition)).collect();
         if all.len() > REMARKS_MAX {
             remarks.push(format!("{} further partitions are stale", all.len() - REMARKS_MAX));
         }
-        if self.surroundings.as_ref().is_some_and(|surroundings| surroundings.has_stale_share_groups) {
-            remarks
-                .push("some share groups were unavailable at the cut; they have earlier offsets, or none".to_owned());
+        if self.has_stale_share_groups() {
+            remarks.push(STALE_SHARE_GROUPS.to_owned());
         }
         remarks
+    }
+
+    /// The same as losses, with one for each topic.
+    pub(crate) fn stale_losses(&self) -> Losses {
+        let mut losses = Losses::default();
+        for of_topic in self.stale_partitions().chunk_by(|one, other| one.topic == other.topic) {
+            let Some((first, others)) = of_topic.split_first() else { continue };
+            let detail = match others.len() {
+                0 => self.describe(first),
+                count => format!("{}; further stale partitions: {count}", self.describe(first)),
+            };
+            losses.push(match first.topic {
+                OFFSETS_TOPIC => Loss::new(LossKind::MissingOffsets, "some groups", detail),
+                topic => Loss::new(LossKind::StalePartitions, format!("topic {topic}"), detail),
+            });
+        }
+        if self.has_stale_share_groups() {
+            losses.push(Loss::new(LossKind::MissingOffsets, "share groups", STALE_SHARE_GROUPS));
+        }
+        losses
+    }
+
+    fn has_stale_share_groups(&self) -> bool {
+        self.surroundings.as_ref().is_some_and(|surroundings| surroundings.has_stale_share_groups)
+    }
+
+    fn describe(&self, StalePartition { topic, index, stale }: &StalePartition<'_>) -> String {
+        let extent = match stale.as_of_ms {
+            Some(as_of_ms) => format!("by {} s", self.taken_ms.abs_diff(as_of_ms).div_ceil(1000)),
+            None => "and empty".to_owned(),
+        };
+        format!("{topic}-{index} is stale {extent}: {}", stale.reason)
     }
 }

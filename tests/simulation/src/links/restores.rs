@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use thalweg_messages::loss::LossKind;
 use thalweg_messages::remote::{Job, Report, Source, StoreReply, StoreRequest};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::{BatchHeader, batches};
@@ -83,6 +84,7 @@ impl Sites {
                 async move { Ok(node.ok_or(unanswered().to_string())?.answer(request).await) }
             })
         };
+        let is_restore = matches!(job, Job::RestoreTopic { .. });
         let mut last = String::new();
         for attempt in 0..20 {
             let mut reply = ask(self, StoreRequest::Start(job.clone()))?;
@@ -102,7 +104,7 @@ impl Sites {
                 self.calm(30)?;
             }
             match reply {
-                Ok(StoreReply::Report(report)) => return Ok(Some(report)),
+                Ok(StoreReply::Report(report)) if report.faults.is_empty() || !is_restore => return Ok(Some(report)),
                 _ if has_happened(self) => return Ok(None),
                 other => last = format!("{other:?}"),
             }
@@ -185,7 +187,10 @@ impl Sites {
 
         let source = Source { cluster: None, backup: Some(BACKUP.to_owned()), ..Source::default() };
         let report = self.run_job(site, &Job::Verify { source, reads_records: true }, |_| false)?.unwrap();
-        report.faults.first().map_or(Ok(()), |fault| Err(format!("the backup has a fault: {fault}")))?;
+        // A storm may have made a partition stale.
+        if let Some(loss) = report.losses.iter().find(|loss| loss.kind == LossKind::RemovedRecords) {
+            return Err(format!("the backup has a fault: {loss}"));
+        }
 
         let topics = report.cut.unwrap().topics;
         let ends = TOPICS.map(|name| topics.iter().find(|topic| topic.name == name).unwrap().partitions[0].1);
@@ -211,8 +216,9 @@ impl Sites {
         topic: &str,
         name: &str,
     ) -> Result<Option<Report>, String> {
-        let job =
-            Job::RestoreTopic { source: source.clone(), topic: topic.to_owned(), name: name.to_owned(), is_dry: false };
+        // The checks compare the restored records with the cut that was taken, whichever that is.
+        let source = Source { consent: LossKind::ALL.into_iter().collect(), ..source.clone() };
+        let job = Job::RestoreTopic { source, topic: topic.to_owned(), name: name.to_owned(), is_dry: false };
         self.run_job(site, &job, |sites| {
             let image = sites.runs[site].model.image();
             image.topic(name).is_some() && image.remote.restoring.is_none()

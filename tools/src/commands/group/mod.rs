@@ -7,7 +7,7 @@ pub(super) mod find;
 mod lag;
 mod list;
 mod reset;
-mod reset_file;
+pub(super) mod reset_file;
 
 use clap::Subcommand;
 

@@ -15,6 +15,7 @@ use thalweg_messages::remote::{Job, Report, StoreReply, StoreRequest, StoreStatu
 use thalweg_protocol::ErrorCode;
 use thalweg_text::escape::printable;
 use thalweg_text::time::format_ms;
+use thalweg_tools_base::consent::render;
 
 use super::link::{connect, lines, unexpected};
 use crate::cli::Global;
@@ -95,12 +96,16 @@ pub(crate) fn status_of(cluster: &mut Cluster, topic: Option<&str>) -> Result<St
 
 /// Waits for the job's end, and prints its report after `text`.
 fn run_job(global: &Global, job: Job, text: impl FnOnce(&Report) -> String) -> Result<(), Failure> {
+    emit(global, &await_job(global, job)?, text)
+}
+
+fn await_job(global: &Global, job: Job) -> Result<Report, Failure> {
     let mut cluster = connect(global)?;
     let StoreReply::Started(job) = ask(&mut cluster, StoreRequest::Start(job))? else { return Err(unexpected()) };
     loop {
         match ask(&mut cluster, StoreRequest::Poll { job }).map_err(explain_failed_poll)? {
             StoreReply::Running(doing) => progress::show(printable(&doing)),
-            StoreReply::Report(report) => return emit(global, &report, text),
+            StoreReply::Report(report) => return Ok(report),
             _ => return Err(unexpected()),
         }
         thread::sleep(POLL_INTERVAL);
@@ -116,7 +121,9 @@ fn explain_failed_poll(failure: Failure) -> Failure {
 }
 
 fn emit(global: &Global, report: &Report, text: impl FnOnce(&Report) -> String) -> Result<(), Failure> {
-    global.output().emit(report, |it| [text(it), lines("", &it.remarks), lines("! ", &it.faults)].concat())?;
+    // The losses of a backup include its faults.
+    let problems = if report.losses.is_empty() { lines("! ", &report.faults) } else { render(&report.losses) };
+    global.output().emit(report, |it| [text(it), lines("", &it.remarks), problems].concat())?;
     match report.faults.first() {
         Some(fault) => Err(Failure::new(format!("the store cannot be relied on: {}", printable(fault)))),
         None => Ok(()),

@@ -1,16 +1,22 @@
 //! `thalweg cluster restore` and `thalweg topic restore`
 
 use clap::Args;
-use thalweg_messages::remote::{Job, Report, Source};
+use thalweg_messages::remote::{Job, Report, Source, UnsetOffset};
 use thalweg_protocol::parse_uuid;
 use thalweg_text::time;
+use thalweg_tools_base::consent::{self, Accept};
 use uuid::Uuid;
 
 use super::backup::about;
-use super::{jobs, run_job};
+use super::{await_job, jobs};
 use crate::cli::Global;
+use crate::commands::group::reset_file::{self, Row};
+use crate::commands::link::lines;
 use crate::failure::Failure;
 use crate::output::{Table, bytes};
+
+const SETTING_OFFSETS: &str = "stop the groups' members, save the printed offsets in a file, and run \
+    `thalweg group reset-offsets GROUP… --from-file FILE --execute`";
 
 #[derive(Debug, Args)]
 pub(crate) struct From {
@@ -23,9 +29,11 @@ pub(crate) struct From {
     /// The id or the folder of the cluster that has written it
     #[arg(long, allow_hyphen_values = true)]
     cluster: Option<String>,
-    /// Take a cut although the store lacks some of its records
+    /// Take the newest cut although the store lacks some of its records
     #[arg(long)]
     accept_loss: bool,
+    #[command(flatten)]
+    accept: Accept,
     /// Show what would be restored, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -67,7 +75,17 @@ impl From {
             at_ms: self.at,
             topic_id,
             accepts_loss: self.accept_loss,
+            consent: self.accept.consent(),
         })
+    }
+
+    fn run(&self, global: &Global, job: Job) -> Result<(), Failure> {
+        let report = await_job(global, job)?;
+        global.output().emit(&report, |report| self.text(report))?;
+
+        let Some(fault) = report.faults.first() else { return Ok(()) };
+        let failure = Failure::new(format!("the restore is incomplete: {fault}"));
+        if report.unset_offsets.is_empty() { Err(failure) } else { Err(failure.hint(SETTING_OFFSETS)) }
     }
 
     fn text(&self, report: &Report) -> String {
@@ -83,20 +101,36 @@ impl From {
         }
         let paused =
             "no restored record expires until `thalweg remote resume-retention`; its --dry-run shows which would\n";
-        let (verb, paused) = if self.dry_run { ("would restore", "") } else { ("restored", paused) };
-        [&table.render(), "\n", &about(report, verb), paused].concat()
+        let verb = if report.faults.is_empty() { "restored" } else { "restored, WITH FAULTS," };
+        let (verb, paused) = if self.dry_run { ("would restore", "") } else { (verb, paused) };
+
+        let mut text = [&table.render(), "\n", &about(report, verb), paused].concat();
+        text += &lines("", &report.remarks);
+        text += &consent::render(&report.losses);
+        text += &lines("! ", &report.faults);
+        text + &offsets_text(&report.unset_offsets)
     }
 }
 
+fn offsets_text(offsets: &[UnsetOffset]) -> String {
+    if offsets.is_empty() {
+        return String::new();
+    }
+    let row = |unset: &UnsetOffset| Row {
+        group: Some(unset.group.clone()),
+        topic: unset.topic.clone(),
+        partition: unset.partition,
+        offset: unset.offset,
+    };
+    let rows: Vec<_> = offsets.iter().map(row).collect();
+    format!("\nthese offsets are not set; {SETTING_OFFSETS}\n{}", reset_file::render(&rows))
+}
+
 pub(crate) fn cluster(global: &Global, from: &From) -> Result<(), Failure> {
-    run_job(global, Job::RestoreCluster { source: from.source(global, None)?, is_dry: from.dry_run }, |it| {
-        from.text(it)
-    })
+    from.run(global, Job::RestoreCluster { source: from.source(global, None)?, is_dry: from.dry_run })
 }
 
 pub(crate) fn topic(global: &Global, Topic { topic, id, name, from }: &Topic) -> Result<(), Failure> {
     let (name, topic) = (name.as_ref().unwrap_or(topic).clone(), topic.clone());
-    run_job(global, Job::RestoreTopic { source: from.source(global, *id)?, topic, name, is_dry: from.dry_run }, |it| {
-        from.text(it)
-    })
+    from.run(global, Job::RestoreTopic { source: from.source(global, *id)?, topic, name, is_dry: from.dry_run })
 }

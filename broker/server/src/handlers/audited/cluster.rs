@@ -97,12 +97,15 @@ fn store_entry(request: &StoreRequest) -> Option<Entry> {
         _ => return None,
     };
     let from = |entry: Entry, source: &Source| {
+        let kinds = thalweg_messages::loss::LossKind::ALL.into_iter();
+        let accepted: Vec<_> = kinds.filter(|kind| source.consent.accepts(*kind)).map(|kind| kind.name()).collect();
         let named = [
             ("cluster", source.cluster.clone()),
             ("backup", source.backup.clone()),
             ("at_ms", source.at_ms.map(|at_ms| at_ms.to_string())),
             ("topic_id", source.topic_id.map(|id| thalweg_protocol::uuid_text(id.as_bytes()))),
             ("accepts_loss", source.accepts_loss.then(|| true.to_string())),
+            ("accept", (!accepted.is_empty()).then(|| accepted.join(","))),
         ];
         named
             .into_iter()

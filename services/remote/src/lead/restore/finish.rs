@@ -1,10 +1,10 @@
 //! Carries out a restore whose seed the metadata names. Every step can be repeated.
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use thalweg_messages::remote::Report;
 use thalweg_model::metadata::{ClusterImage, Command, ImageRecord, Origin, RemoteCommand};
 use thalweg_service::cluster::{self, Cluster as _, Placing, TopicOffsets};
 
+use super::outcome::LeftOut;
 use crate::bucket::{File, Kind};
 use crate::lead::Lead;
 use crate::limits::{CONCURRENCY, POLL_INTERVAL};
@@ -12,15 +12,25 @@ use crate::point::{Point, SavedTopic};
 use crate::{Error, Result, Site};
 
 pub(super) const SCHEMAS_TOPIC: &str = "_schemas";
-const ADVISED_OFFSETS_MAX: usize = 200;
 const COMMANDS_PER_SUBMISSION_MAX: usize = 256;
 
 impl<S: Site> Lead<S> {
-    /// The report has a fault for each topic that is left out, and a remark for each such group.
-    pub(in crate::lead) async fn finish_restore(&self, seed: u64) -> Result<Report> {
+    /// Finishes a restore whose job is gone. Only the log then names what is left out.
+    pub(in crate::lead) async fn finish_restore(&self, seed: u64) -> Result<()> {
+        self.apply_seed(seed).await?;
+        self.end_restore(seed).await
+    }
+
+    pub(super) async fn end_restore(&self, seed: u64) -> Result<()> {
+        Ok(self.shared.site.submit(vec![RemoteCommand::EndRestore { seed }.into()]).await?)
+    }
+
+    /// Creates the topics, and gives the groups their offsets.
+    pub(super) async fn apply_seed(&self, seed: u64) -> Result<LeftOut> {
         let site = &self.shared.site;
         if site.image().remote.restoring != Some(seed) {
-            return Ok(Report::default());
+            let problem = "another node has finished the restore; its log names whatever was left out";
+            return Err(Error::Invalid(problem.to_owned()));
         }
 
         self.show("creating the topics");
@@ -28,20 +38,17 @@ impl<S: Site> Lead<S> {
         let mut commands = vec![Command::SetFeatures { levels: std::mem::take(&mut point.features) }];
         commands.extend(std::mem::take(&mut point.records).into_iter().filter_map(command_of));
         self.submit_all(commands).await?;
-        let faults = self.create_topics(seed, &point).await?;
+        let mut left_out = LeftOut::of_topics(self.create_topics(seed, &point).await?);
 
         self.show("committing the groups' offsets");
         let image = site.image();
         point.topics.retain(|topic| is_restored(&image, &topic.name, seed));
         point.groups.values_mut().for_each(|topics| topics.retain(|name, _| is_restored(&image, name, seed)));
-        let mut remarks = self.restore_groups(&point).await?;
-        remarks.extend(self.restore_share_groups(&point).await?);
+        self.restore_groups(&point, &mut left_out).await?;
+        self.restore_share_groups(&point, &mut left_out).await?;
 
-        site.submit(vec![RemoteCommand::EndRestore { seed }.into()]).await?;
-        for remark in faults.iter().chain(&remarks) {
-            tracing::warn!(remark, "a restore has left something out");
-        }
-        Ok(Report { remarks, faults, ..Report::default() })
+        left_out.log();
+        Ok(left_out)
     }
 
     async fn create_topics(&self, seed: u64, point: &Point) -> Result<Vec<String>> {
@@ -75,18 +82,20 @@ impl<S: Site> Lead<S> {
         Ok(faults)
     }
 
-    async fn restore_groups(&self, point: &Point) -> Result<Vec<String>> {
+    async fn restore_groups(&self, point: &Point, left_out: &mut LeftOut) -> Result<()> {
         let groups = point.groups.iter().filter(|(_, topics)| !topics.is_empty());
         let commits = stream::iter(groups).map(async |(group, topics)| {
-            let is_done = self.shared.site.commit(group, topics).await?;
-            Ok::<_, Error>((!is_done).then(|| format!("group `{group}` has members, {}", advice_for(topics))))
+            let is_done = self.shared.site.restore_offsets(group, topics).await?;
+            Ok::<_, Error>((!is_done).then_some((group, topics)))
         });
-        let remarks: Vec<_> = commits.buffer_unordered(CONCURRENCY).try_collect().await?;
-        Ok(remarks.into_iter().flatten().collect())
+        let refused: Vec<_> = commits.buffer_unordered(CONCURRENCY).try_collect().await?;
+        for (group, topics) in refused.into_iter().flatten() {
+            left_out.add_group(group, topics.clone(), "it has members");
+        }
+        Ok(())
     }
 
-    async fn restore_share_groups(&self, point: &Point) -> Result<Vec<String>> {
-        let mut remarks = Vec::new();
+    async fn restore_share_groups(&self, point: &Point, left_out: &mut LeftOut) -> Result<()> {
         for (group, topics) in point.surroundings.iter().flat_map(|surroundings| &surroundings.share_groups) {
             let mut offsets = TopicOffsets::new();
             for topic in &point.topics {
@@ -96,14 +105,11 @@ impl<S: Site> Lead<S> {
             }
 
             match self.shared.site.set_share_offsets(group, &offsets).await {
-                Err(cluster::Error::Invalid(why)) => {
-                    remarks
-                        .push(format!("share group `{group}` refuses its offsets ({why}), {}", advice_for(&offsets)));
-                }
+                Err(cluster::Error::Invalid(why)) => left_out.add_group(group, offsets, &why),
                 outcome => outcome?,
             }
         }
-        Ok(remarks)
+        Ok(())
     }
 
     async fn submit_all(&self, commands: Vec<Command>) -> Result<()> {
@@ -133,19 +139,6 @@ impl<S: Site> Lead<S> {
             site.sleep(5 * POLL_INTERVAL).await;
         }
     }
-}
-
-/// Gives a group's offsets to the operator, because no other command shows those of a cut.
-fn advice_for(topics: &TopicOffsets) -> String {
-    let mut rows = Vec::new();
-    for (topic, offsets) in topics {
-        rows.extend(offsets.iter().map(|(partition, committed)| format!("{topic},{partition},{}", committed.offset)));
-    }
-
-    let further = if rows.len() > ADVISED_OFFSETS_MAX { " and more" } else { "" };
-    rows.truncate(ADVISED_OFFSETS_MAX);
-    let step = "stop them, and give `thalweg group reset-offsets --from-file` a file with a line for each of these";
-    format!("so it may skip or repeat the restored records; {step}: {}{further}", rows.join(" "))
 }
 
 /// The restored partitions that must serve. An offline one from an earlier restore does not hold this one up.

@@ -1,6 +1,6 @@
 //! Keeps the settings that topics inherited from the old cluster's nodes. Sans-IO.
 
-use thalweg_model::config::Overrides;
+use thalweg_model::config::{BrokerLayers, Overrides, alter};
 
 /// These decide which records a topic accepts and keeps. The others depend on the nodes' number and drives.
 const KEPT: [&str; 12] = [
@@ -17,6 +17,37 @@ const KEPT: [&str; 12] = [
     "retention.bytes",
     "retention.ms",
 ];
+
+/// The limits of a tiered topic's drives, with values that agree with every retention.
+const LOCAL_LIMITS: [(&str, &str); 4] = [
+    ("remote.copy.lag.bytes", "-1"),
+    ("remote.copy.lag.ms", "0"),
+    ("local.retention.bytes", "-2"),
+    ("local.retention.ms", "-2"),
+];
+
+/// Keeps this cluster's local limits from contradicting a topic's retention. Returns the keys that it has set.
+pub(super) fn shield_retention(configs: &mut Overrides) -> Vec<&'static str> {
+    let mut added = Vec::new();
+    for (key, value) in LOCAL_LIMITS {
+        if !configs.contains_key(key) {
+            configs.insert(key.to_owned(), value.to_owned());
+            added.push(key);
+        }
+    }
+    added
+}
+
+/// Removes those of the keys without which the settings are valid too, so that the topic follows this cluster's default.
+pub(super) fn drop_needless(configs: &mut Overrides, keys: &[&str], layers: &BrokerLayers) {
+    for key in keys {
+        let others = configs.iter().filter(|(name, _)| name.as_str() != *key);
+        let others: Vec<_> = others.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
+        if alter::new_topic(&others, layers).is_ok() {
+            configs.remove(*key);
+        }
+    }
+}
 
 /// Sets a former default on its topics if the present one differs. Returns a remark for each difference.
 pub(super) fn keep_defaults(topics: &mut [&mut Overrides], former: &Overrides, present: &Overrides) -> Vec<String> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, stream};
+use thalweg_messages::loss::{Loss, LossKind};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::records::batches;
 use thalweg_raft_types::Limit;
@@ -50,7 +51,7 @@ struct Inspection<'a> {
     seen_count: u64,
     /// The segments that are still to be read.
     queued: Vec<(PartitionName<'a>, RemoteSegment)>,
-    faults: Vec<String>,
+    faults: Vec<Loss>,
 }
 
 impl Inspection<'_> {
@@ -60,11 +61,8 @@ impl Inspection<'_> {
             return Err(error);
         }
         let PartitionName { topic, index } = name;
-        self.faults.push(format!(
-            "{topic}-{index}, offsets {} to {}: {error}",
-            extent.base_offset(),
-            extent.next_offset()
-        ));
+        let subject = format!("{topic}-{index}, offsets {} to {}", extent.base_offset(), extent.next_offset());
+        self.faults.push(Loss::new(LossKind::RemovedRecords, subject, error.to_string()));
         Ok(())
     }
 }
@@ -75,7 +73,7 @@ impl<'a, S: Site> Inspector<'a, S> {
     }
 
     /// The offsets that the store cannot give back. A whole cut has none.
-    pub(in crate::lead) async fn faults_of(&mut self, point: &Point) -> Result<Vec<String>> {
+    pub(in crate::lead) async fn faults_of(&mut self, point: &Point) -> Result<Vec<Loss>> {
         let partitions = point.topics.iter().flat_map(|topic| &topic.partitions);
         let segment_count = partitions.map(|saved| saved.segments.segment_count()).sum();
         let mut inspection = Inspection { segment_count, ..Inspection::default() };
@@ -89,7 +87,8 @@ impl<'a, S: Site> Inspector<'a, S> {
         let mut faults = inspection.faults;
         if faults.len() >= FAULTS_MAX {
             faults.truncate(FAULTS_MAX);
-            faults.push(format!("the check has stopped at {FAULTS_MAX} faults, so there may be more"));
+            let detail = format!("the check has stopped at {FAULTS_MAX} faults, so there may be more");
+            faults.push(Loss::new(LossKind::RemovedRecords, "further offsets", detail));
         }
         Ok(faults)
     }
@@ -103,7 +102,9 @@ impl<'a, S: Site> Inspector<'a, S> {
         let lead = self.lead;
         let start = KafkaOffset(saved.start);
         if !saved.segments.covers(start, KafkaOffset(saved.end)) {
-            inspection.faults.push(format!("{}-{}: the cut names no object for some offsets", name.topic, name.index));
+            let subject = format!("{}-{}", name.topic, name.index);
+            let detail = "the cut names no object for some offsets";
+            inspection.faults.push(Loss::new(LossKind::RemovedRecords, subject, detail));
         }
 
         let mut walk = saved.segments.walk();

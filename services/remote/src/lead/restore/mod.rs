@@ -5,16 +5,23 @@
 //! |---|---|
 //! | `wanted`, `search`, `inspect` | find the newest cut that fits the request, and whose objects are there |
 //! | `prepare`, `inherit`, `omissions` | adapt it to this cluster, and name what it lacks |
+//! | `losses` | finds the losses that need the operator's consent |
 //! | `finish` | creates the topics and groups; each partition's leader then takes its list from the seed |
+//! | `outcome` | reports what `finish` had to leave out |
 
 mod finish;
 mod inherit;
 pub(super) mod inspect;
+pub(super) mod losses;
 pub(super) mod omissions;
+mod outcome;
 mod prepare;
 mod search;
 mod wanted;
 
+use std::collections::BTreeSet;
+
+use thalweg_messages::loss::Losses;
 use thalweg_messages::remote::Report;
 use thalweg_model::metadata::{OWN_PRODUCER_IDS, RemoteCommand};
 use thalweg_protocol::TimestampMs;
@@ -48,6 +55,7 @@ impl<S: Site> Lead<S> {
 
         self.show("waiting for its turn");
         let exclusive = self.take_turn().await?;
+        let consent = wanted.source.full_consent();
         let mut found_before = Some(found);
         let attempt = async || {
             let turn = self.begin().await?;
@@ -56,6 +64,7 @@ impl<S: Site> Lead<S> {
                 None => search.newest_whole().await?,
             };
             let mut report = self.plan_restore(&mut found, &wanted).await?;
+            report.losses.check(&consent).map_err(|unaccepted| Error::Invalid(unaccepted.to_string()))?;
             if !self.hold(turn, &found.point).await? {
                 report.remarks.push(READ_ONLY_SOURCE.to_owned());
             }
@@ -65,19 +74,16 @@ impl<S: Site> Lead<S> {
         };
         let (seed, mut report) = self.patiently(attempt).await?;
 
-        let finished = self.patiently(async || self.finish_restore(seed).await).await?;
-        report.remarks.extend(finished.remarks);
-        if !finished.faults.is_empty() {
-            let hint = "use `thalweg topic restore` with `--as NAME`";
-            return Err(Error::Invalid(format!(
-                "the restore is incomplete; {hint}: {:.2000}",
-                finished.faults.join(" ")
-            )));
-        }
+        let left_out = self.patiently(async || self.apply_seed(seed).await).await?;
+        self.patiently(async || self.end_restore(seed).await).await?;
+        left_out.add_to(&mut report, &consent);
 
         // The seed has the objects by now, and the census counts an unseeded partition as unknown.
         drop(exclusive);
-        self.patiently(async || self.await_serving(seed).await).await?;
+        // An error would hide the offsets that the operator must set.
+        if let Err(error) = self.patiently(async || self.await_serving(seed).await).await {
+            report.faults.push(error.to_string());
+        }
         Ok(report)
     }
 
@@ -85,12 +91,31 @@ impl<S: Site> Lead<S> {
     async fn plan_restore(&self, found: &mut Found, wanted: &Wanted) -> Result<Report> {
         let site = &self.shared.site;
         let mut remarks = found.remarks.clone();
-        remarks.extend(prepare::adapt(&mut found.point, &site.image(), &site.settings()));
+        let mut losses = found.losses.clone();
+        remarks.extend(prepare::adapt(&mut found.point, &site.image(), &site.settings(), &mut losses));
         remarks.extend(omissions::of(&found.point, wanted.is_cluster(), &site.settings()));
         self.check_room(&found.point, wanted.is_cluster()).await?;
 
+        losses.extend(losses::of_cut(&found.point));
+        if !wanted.is_cluster() {
+            losses.extend(losses::of_named_topic(&found.point));
+        }
+        losses.extend(self.losses_of_groups(&found.point).await?);
+
         let backup = (found.file.kind == Kind::Backups).then(|| found.file.label.clone());
-        Ok(Report { cut: Some(found.point.summary(backup)), remarks, ..Report::default() })
+        Ok(Report { cut: Some(found.point.summary(backup)), remarks, losses, ..Report::default() })
+    }
+
+    async fn losses_of_groups(&self, point: &Point) -> Result<Losses> {
+        let site = &self.shared.site;
+        let share_groups = point.surroundings.iter().flat_map(|surroundings| surroundings.share_groups.keys());
+        let names: BTreeSet<&str> = point.groups.keys().chain(share_groups).map(String::as_str).collect();
+        if names.is_empty() {
+            return Ok(Losses::default());
+        }
+
+        let existing = site.groups_in_use(|group| names.contains(group)).await?;
+        Ok(losses::of_groups(point, &existing, &site.image()))
     }
 
     async fn check_room(&self, point: &Point, is_cluster: bool) -> Result<()> {

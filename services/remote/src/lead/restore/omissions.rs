@@ -1,4 +1,4 @@
-//! Names what a restore does not bring back. Sans-IO.
+//! Names what no restore brings back, or what a setting has kept out of the cut. Neither needs consent. Sans-IO.
 
 use thalweg_model::config::Config;
 
@@ -8,12 +8,7 @@ use crate::point::{Point, SavedTopic};
 const NAMES_MAX: usize = 20;
 
 pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String> {
-    let mut remarks = point.stale_remarks();
-    if point.has_rival {
-        let problem = "two copies of the cluster wrote cuts at that time, and this one may be from the wrong copy";
-        remarks.push(format!("{problem}; compare its offsets with those of earlier cuts, with --dry-run and --at"));
-    }
-    remarks.extend(of_records(point, config));
+    let mut remarks = of_records(point, config);
     if point.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| !partition.open.is_empty()) {
         remarks.push("the transactions that were open at the cut are aborted".to_owned());
     }
@@ -22,9 +17,6 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
         remarks.push(format!("left out: {never_saved}"));
     }
 
-    let groups = point.groups.iter().filter(|(_, topics)| !topics.is_empty()).map(|(group, _)| group).collect();
-    remarks.extend(naming("groups that get their offsets back only if they have no members", groups));
-
     let Some(surroundings) = &point.surroundings else {
         let unknown =
             "share groups' offsets, and the settings that topics inherited from their nodes, such as retention";
@@ -32,7 +24,7 @@ pub(super) fn of(point: &Point, is_cluster: bool, config: &Config) -> Vec<String
         return remarks;
     };
     let groups = surroundings.share_groups.keys().collect();
-    remarks.extend(naming("share groups that begin at their start offsets again, if they have no members", groups));
+    remarks.extend(naming("share groups that begin at their start offsets again", groups));
     if is_cluster {
         remarks.extend(naming("links that must be created again", surroundings.links.iter().collect()));
         for (name, nodes) in &surroundings.passwords {

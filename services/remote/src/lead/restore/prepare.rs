@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use thalweg_messages::link::GroupOffset;
+use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_model::config::alter::{self, BrokerTarget};
 use thalweg_model::config::{BrokerLayers, Config, Overrides, TopicConfig};
 use thalweg_model::metadata::{ClusterImage, ImageRecord, SecurityChange};
@@ -14,15 +15,15 @@ use thalweg_protocol::{KafkaOffset, LeaderEpoch, PartitionIndex, ProducerEpoch, 
 use thalweg_storage::log::AbortedTransaction;
 use thalweg_storage::object::{ObjectWriter, Part};
 
-use super::inherit::keep_defaults;
+use super::inherit::{drop_needless, keep_defaults, shield_retention};
 use super::omissions::naming;
 use crate::point::{Point, SavedPartition, SavedTopic};
 use crate::surroundings::topic_defaults;
 
 const PAUSED: &str = "thalweg.retention.paused";
 
-/// Drops what this cluster would refuse, and says so. A topic's records matter more than one of its settings.
-pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config) -> Vec<String> {
+/// Drops the settings that this cluster would refuse, and adds them to `losses`. Returns remarks on the other changes.
+pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config, losses: &mut Losses) -> Vec<String> {
     let mut remarks: Vec<_> = drop_unreadable(&mut point.records, &config.secret_keys).collect();
 
     // The layers as they are after the restore.
@@ -34,7 +35,8 @@ pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config) ->
                     .map(drop)
                     .map_err(|it| it.to_string())
             };
-            remarks.extend(keep_valid(configs, check).map(|it| format!("brokers' defaults: {it}")));
+            let dropped = keep_valid(configs, check);
+            losses.extend(dropped.map(|detail| Loss::new(LossKind::UnknownSettings, "brokers' defaults", detail)));
             Arc::make_mut(&mut layers.dynamic_default).extend(configs.clone());
         }
     }
@@ -42,8 +44,11 @@ pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config) ->
     if let Some(surroundings) = &point.surroundings {
         let mut configs: Vec<_> = point.topics.iter_mut().map(|topic| &mut topic.configs).collect();
         remarks.extend(keep_defaults(&mut configs, &surroundings.topic_defaults, &topic_defaults(&layers)));
+    } else {
+        losses.extend(point.topics.iter().filter_map(|topic| unknown_policy(topic, &layers)));
     }
     for topic in &mut point.topics {
+        losses.extend(fit_settings(topic, &layers));
         let changes = adapt_topic(topic, image.brokers.len(), &layers);
         remarks.extend(changes.iter().map(|change| format!("topic `{}`: {change}", topic.name)));
     }
@@ -51,12 +56,28 @@ pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config) ->
     remarks
 }
 
-fn adapt_topic(topic: &mut SavedTopic, node_count: usize, layers: &BrokerLayers) -> Vec<String> {
+/// A cut of 0.3.0 lacks the defaults of its cluster. The pause of retention does not stop compaction.
+fn unknown_policy(topic: &SavedTopic, layers: &BrokerLayers) -> Option<Loss> {
+    let is_inherited = !topic.configs.contains_key("cleanup.policy");
+    let compacts = TopicConfig::resolve_leniently(&topic.configs, layers).cleanup_policy.compact;
+    let detail = "the cut lacks its cleanup.policy, and this cluster's default would compact it";
+    (is_inherited && compacts).then(|| Loss::new(LossKind::UnknownSettings, format!("topic {}", topic.name), detail))
+}
+
+/// Returns a loss for each setting that is left out.
+fn fit_settings(topic: &mut SavedTopic, layers: &BrokerLayers) -> Vec<Loss> {
     // Throttles name the old cluster's nodes.
     topic.configs.retain(|key, _| !key.ends_with(".throttled.replicas"));
     let check = |entries: &[_]| alter::new_topic(entries, layers).map(drop).map_err(|error| error.to_string());
-    let mut changes: Vec<_> = keep_valid(&mut topic.configs, check).collect();
 
+    let added = shield_retention(&mut topic.configs);
+    let dropped = keep_valid(&mut topic.configs, check);
+    drop_needless(&mut topic.configs, &added, layers);
+    dropped.map(|detail| Loss::new(LossKind::UnknownSettings, format!("topic {}", topic.name), detail)).collect()
+}
+
+fn adapt_topic(topic: &mut SavedTopic, node_count: usize, layers: &BrokerLayers) -> Vec<String> {
+    let mut changes = Vec::new();
     let has_records = topic.partitions.iter().any(|partition| partition.start < partition.end);
     if has_records && TopicConfig::resolve_leniently(&topic.configs, layers).cleanup_policy.delete {
         topic.configs.insert(PAUSED.to_owned(), "true".to_owned());
@@ -174,6 +195,18 @@ pub(super) fn abort_open(saved: &mut SavedPartition, index: usize, writer: &mut 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refused_setting_is_a_loss_and_the_others_stay_as_they_are() {
+        let configs = [("retention.ms", "5"), ("of.a.later.release", "1")];
+        let configs = configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let mut topic = SavedTopic { configs, ..SavedTopic::default() };
+
+        let losses = fit_settings(&mut topic, &BrokerLayers::default());
+
+        assert_eq!(losses.iter().map(|loss| loss.kind).collect::<Vec<_>>(), [LossKind::UnknownSettings]);
+        assert_eq!(topic.configs.keys().collect::<Vec<_>>(), ["retention.ms"]);
+    }
 
     /// Situation 19.
     #[test]

@@ -1,5 +1,6 @@
 //! Searches the store for the newest whole cut that fits a restore. It only reads.
 
+use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_messages::remote::ListedCut;
 use thalweg_storage::io::PlantedBug;
 use thalweg_text::time::format_ms;
@@ -26,6 +27,8 @@ pub(super) struct Found {
     /// The wanted part of the cut.
     pub(super) point: Point,
     pub(super) remarks: Vec<String>,
+    /// The records that the store lacks, in this cut or in later ones.
+    pub(super) losses: Losses,
 }
 
 impl<'a, S: Site> Search<'a, S> {
@@ -51,16 +54,19 @@ impl<'a, S: Site> Search<'a, S> {
         Ok(())
     }
 
+    /// If no cut is whole, consent to the loss of records takes the newest.
     pub(super) async fn newest_whole(&mut self) -> Result<Found> {
         let lead = self.lead;
         let mut wanted = self.wanted.clone();
         // One for each cut that is passed over.
         let mut flaws = Vec::new();
+        let mut newest_incomplete = None;
         for file in self.candidates().await? {
             let point = match lead.patiently(async || lead.shared.read_point_unless_lost(&file).await).await? {
                 Ok(point) => point,
                 // Cuts are thinned out during the search.
                 Err(Lost(Error::Missing(_))) if lead.check_kept(&file).await.is_err() => return Err(Error::Moved),
+                Err(Lost(_)) if wanted.ends_before(file.round.cast_signed()) => continue,
                 Err(Lost(error)) => {
                     flaws.push(error.to_string());
                     continue;
@@ -78,15 +84,22 @@ impl<'a, S: Site> Search<'a, S> {
             if PlantedBug::UncheckedRestores.is_planted() {
                 faults.clear();
             }
-            match faults.first() {
+            let flaw = match faults.first() {
                 Some(fault) if !wanted.source.accepts_loss => {
-                    lead.check_kept(&file).await?;
-                    flaws.push(format!("the cut of {} lacks {fault}", format_ms(point.taken_ms)));
+                    format!("the cut of {} lacks {fault}", format_ms(point.taken_ms))
                 }
-                _ => return Ok(Found { remarks: self.remarks(&file, &flaws, &faults), file, point }),
+                _ => return Ok(self.found(file, point, &flaws, faults)),
+            };
+            lead.check_kept(&file).await?;
+            if newest_incomplete.is_none() && wanted.source.consent.accepts(LossKind::RemovedRecords) {
+                newest_incomplete = Some(self.found(file, point, &flaws, faults));
             }
+            flaws.push(flaw);
         }
 
+        if let Some(found) = newest_incomplete {
+            return Ok(found);
+        }
         let newest_flaw = flaws.into_iter().next();
         Err(newest_flaw.map_or_else(|| wanted.nothing_fits(), |flaw| Refusal::NothingWhole { flaw }).into())
     }
@@ -105,22 +118,26 @@ impl<'a, S: Site> Search<'a, S> {
         Ok(())
     }
 
-    fn remarks(&self, file: &File, flaws: &[String], accepted_faults: &[String]) -> Vec<String> {
+    /// `flaws` are those of the later cuts, and `faults` the cut's own.
+    fn found(&self, file: File, point: Point, flaws: &[String], faults: Vec<Loss>) -> Found {
         let mut remarks = Vec::from_iter(self.namesakes_remark.clone());
-        if let Some(flaw) = flaws.first() {
-            remarks.push(format!("this is the newest whole cut; later ones are passed over ({}): {flaw}", flaws.len()));
-        }
         if !self.wanted.is_cluster() && self.wanted.source.backup.is_none() && file.kind == Kind::Backups {
             let bound = if self.wanted.source.at_ms.is_some() { " up to that time" } else { "" };
             remarks.push(format!("the newest copy of the topic{bound} is in the backup `{}`", file.label));
         }
-        if !accepted_faults.is_empty() {
-            remarks.extend(accepted_faults.iter().map(|fault| format!("lost: {fault}")));
+        if !faults.is_empty() {
             remarks.push(
                 "a fetch of lost offsets fails; move consumers past them, or use `thalweg topic trim`".to_owned(),
             );
         }
-        remarks
+
+        let mut losses = Losses::from_iter(faults);
+        if let Some(flaw) = flaws.first() {
+            let subject = format!("all after {}", format_ms(point.taken_ms));
+            let detail = format!("later cuts are passed over ({}), because they are not whole: {flaw}", flaws.len());
+            losses.push(Loss::new(LossKind::RemovedRecords, subject, detail));
+        }
+        Found { file, point, remarks, losses }
     }
 }
 

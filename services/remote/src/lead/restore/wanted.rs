@@ -33,7 +33,10 @@ pub(super) enum Refusal {
     NothingFits { condition: String },
     #[error("several topics have had the name `{name}`; choose one with --id or --at: {choices}")]
     Namesakes { name: String, choices: String },
-    #[error("nothing whole is there to restore: {flaw}; wait for the objects, or take the rest with --accept-loss")]
+    #[error(
+        "nothing whole is there to restore: {flaw}; wait for the objects, or take the rest with \
+         `--accept removed-records`"
+    )]
     NothingWhole { flaw: String },
     #[error("the cut needs the key {0:08x}, which thalweg.remote.key.file lacks")]
     LacksKey(u32),
@@ -78,9 +81,14 @@ impl Wanted {
         }
     }
 
+    /// Whether the request wants nothing from this time.
+    pub(super) fn ends_before(&self, time_ms: i64) -> bool {
+        self.source.at_ms.is_some_and(|at_ms| at_ms < time_ms)
+    }
+
     /// The wanted part of a cut, with this cluster's names. `None` if the cut does not fit.
     pub(super) fn part_of(&self, mut point: Point) -> Option<Point> {
-        if self.source.at_ms.is_some_and(|at_ms| point.taken_ms > at_ms) {
+        if self.ends_before(point.taken_ms) {
             return None;
         }
         let Scope::Topic { saved_name, restored_name } = &self.scope else { return Some(point) };
