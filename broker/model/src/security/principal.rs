@@ -9,8 +9,16 @@ pub struct Principal {
     /// `User` for every authenticated client. ACLs may name other types.
     pub kind: String,
     pub name: String,
-    /// For a user with groups: those in order, and then the user alone.
-    identities: Option<Arc<[Principal]>>,
+    /// For a user with groups.
+    membership: Option<Arc<Membership>>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+struct Membership {
+    /// The groups in order, and then the user alone.
+    identities: Vec<Principal>,
+    /// The groups' other spellings, in order.
+    aliases: Vec<Principal>,
 }
 
 impl Principal {
@@ -19,7 +27,7 @@ impl Principal {
     const SERVICE: &'static str = "Service";
 
     pub fn new(kind: &str, name: impl Into<String>) -> Self {
-        Self { kind: kind.to_owned(), name: name.into(), identities: None }
+        Self { kind: kind.to_owned(), name: name.into(), membership: None }
     }
 
     pub fn user(name: impl Into<String>) -> Self {
@@ -32,13 +40,23 @@ impl Principal {
         let mut identities: Vec<_> = names.iter().map(|name| Self::new(Self::GROUP, name)).collect();
         identities.sort();
         identities.dedup();
+
+        let mut aliases: Vec<_> = names.iter().flat_map(|name| other_spellings(name)).collect();
+        aliases.sort();
+        aliases.dedup();
+
         identities.push(self.without_groups().clone());
-        Self { identities: (!names.is_empty()).then(|| identities.into()), ..self }
+        Self { membership: (!names.is_empty()).then(|| Arc::new(Membership { identities, aliases })), ..self }
     }
 
     /// All principals whose rules apply. None of them has groups.
     pub fn identities(&self) -> &[Self] {
-        self.identities.as_deref().unwrap_or(std::slice::from_ref(self))
+        self.membership.as_ref().map_or(std::slice::from_ref(self), |membership| &membership.identities)
+    }
+
+    /// Other spellings of the user's groups, in order. Their denials apply, and their grants do not.
+    pub fn aliases(&self) -> &[Self] {
+        self.membership.as_ref().map_or(&[], |membership| &membership.aliases)
     }
 
     pub fn without_groups(&self) -> &Self {
@@ -86,6 +104,15 @@ impl Principal {
         let (kind, name) = text.split_once(':')?;
         (!kind.is_empty()).then(|| Self::new(kind, name))
     }
+}
+
+/// Keycloak sends a group as `/staff/interns` or as `interns`, depending on one switch. A denial must survive both.
+fn other_spellings(group: &str) -> Vec<Principal> {
+    let Some(path) = group.strip_prefix('/') else {
+        return vec![Principal::new(Principal::GROUP, format!("/{group}"))];
+    };
+    let last_part = path.rsplit_once('/').map(|(_, last)| last);
+    last_part.into_iter().chain([path]).map(|name| Principal::new(Principal::GROUP, name)).collect()
 }
 
 impl fmt::Display for Principal {

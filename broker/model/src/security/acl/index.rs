@@ -138,7 +138,7 @@ impl AclIndex {
         name: &str,
     ) -> Option<&'a Principal> {
         let of_type = self.types.get(&(resource as i8))?;
-        subject.principal.groups().iter().find(|group| {
+        subject.principal.groups().iter().chain(subject.principal.aliases()).find(|group| {
             let patterns = of_type.literally(name).chain(of_type.prefixes(name));
             let mut entries =
                 patterns.filter_map(|pattern| pattern.single.get(*group)).flat_map(|entries| entries.iter());
@@ -234,7 +234,19 @@ impl OfPattern {
     fn for_subject<'a>(&'a self, subject: Subject<'a>) -> impl Iterator<Item = &'a Entry> {
         let own = self.candidates(subject.principal).filter_map(|principal| self.single.get(principal));
         let all = self.everybody.iter().chain(own.flat_map(|entries| entries.iter()));
-        all.filter(move |entry| entry.applies_from(subject.address))
+        all.chain(self.denials_of_aliases(subject.principal)).filter(move |entry| entry.applies_from(subject.address))
+    }
+
+    /// The shorter list is walked, as in [`Self::candidates`].
+    fn denials_of_aliases<'a>(&'a self, user: &'a Principal) -> impl Iterator<Item = &'a Entry> {
+        let aliases = user.aliases();
+        let candidates = if aliases.len() <= self.single.len() {
+            Either::Left(aliases.iter())
+        } else {
+            Either::Right(self.single.keys().filter(|principal| aliases.binary_search(principal).is_ok()))
+        };
+        let entries = candidates.filter_map(|alias| self.single.get(alias)).flat_map(|entries| entries.iter());
+        entries.filter(|entry| entry.permission == permission::DENY)
     }
 
     /// A user may have hundreds of groups, and a pattern thousands of principals. The shorter list is walked.

@@ -47,6 +47,31 @@ fn judge(index: &AclIndex, who: &str, host: &str, operation: Operation, topic: &
 }
 
 #[test]
+fn only_a_denial_holds_for_other_spellings_of_a_group() {
+    let verdict = |named: &str, permission: &str, sent: &str| {
+        let mut index = AclIndex::default();
+        let of_group = rule(&format!("topic literal t - * read {permission}"));
+        index.insert(&Acl { principal: format!("Group:{named}"), ..of_group });
+        if permission == "deny" {
+            index.insert(&rule("topic literal t * * read allow"));
+        }
+        let principal = Principal::user("ann").with_groups(&[sent.to_owned()]);
+        let subject = Subject { principal: &principal, address: [10, 0, 0, 1].into() };
+        let is_allowed = index.judge(subject, Operation::Read, ResourceType::Topic, "t") == Some(true);
+        assert_eq!(index.allows_some(subject, Operation::Read, ResourceType::Topic), is_allowed);
+        is_allowed
+    };
+    for (named, sent) in [("interns", "/interns"), ("interns", "/staff/interns"), ("/interns", "interns")] {
+        assert!(!verdict(named, "deny", sent), "{named} {sent}");
+        assert!(!verdict(named, "allow", sent), "{named} {sent}");
+    }
+    for (named, sent) in [("interns", "/former-interns"), ("/interns", "/staff/interns"), ("/a/interns", "/b/interns")]
+    {
+        assert!(verdict(named, "deny", sent), "{named} {sent}");
+    }
+}
+
+#[test]
 fn rules_are_found_by_name_prefix_and_wildcard() {
     let index = index(&[
         "topic literal orders alice * read allow",

@@ -114,7 +114,11 @@ async fn answer(visit: &Visit, user: &str) -> Result<Html> {
         _ => "It is in `super.users`, so no rule applies to it.".to_owned(),
     });
     let is_super = super_user.is_some();
-    let is_own = |principal: Principal| principal.is_everybody() || question.principal.answers_to(&principal);
+    let is_own = |principal: Principal| {
+        principal.is_everybody()
+            || question.principal.answers_to(&principal)
+            || question.principal.aliases().contains(&principal)
+    };
     let own = || existing.iter().filter(|rule| Principal::parse(&rule.principal).is_some_and(is_own));
     let deciding = own().filter(|rule| !is_super && (rule.permission == Permission::Allow) == is_allowed);
     let deciding: Vec<_> = deciding.filter(|rule| question.is_decided_by(rule)).collect();
