@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::pattern::NamePattern;
+
 /// The internal topic that receives the events if `thalweg.audit.topic.enable` is set.
 pub const TOPIC: &str = "__thalweg_audit";
 
@@ -114,11 +116,6 @@ impl Event {
     }
 }
 
-/// Whether a name matches a pattern, which is a full name or a prefix followed by `*`.
-pub fn matches_pattern(pattern: &str, name: &str) -> bool {
-    pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix))
-}
-
 /// Whether `wanted` is the action, its category or its verb.
 pub fn matches_action(wanted: &str, action: &str) -> bool {
     action == wanted || action.split('.').any(|part| part == wanted)
@@ -128,8 +125,8 @@ pub fn matches_action(wanted: &str, action: &str) -> bool {
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Filter {
-    pub topic: Option<String>,
-    pub group: Option<String>,
+    pub topic: Option<NamePattern>,
+    pub group: Option<NamePattern>,
     pub user: Option<String>,
     /// An action, its category or its verb.
     pub action: Option<String>,
@@ -144,8 +141,8 @@ impl Filter {
     }
 
     pub fn matches(&self, event: &Event) -> bool {
-        let names = |pattern: &Option<String>, name: Option<&str>| {
-            pattern.as_ref().is_none_or(|pattern| name.is_some_and(|name| matches_pattern(pattern, name)))
+        let names = |pattern: &Option<NamePattern>, name: Option<&str>| {
+            pattern.as_ref().is_none_or(|pattern| name.is_some_and(|name| pattern.matches(name)))
         };
         self.covers_time(event.time_ms)
             && names(&self.topic, event.topic())

@@ -7,5 +7,6 @@ pub mod audit;
 pub mod diagnostics;
 pub mod link;
 pub mod loss;
+pub mod pattern;
 pub mod relay;
 pub mod remote;

@@ -13,7 +13,8 @@ use std::process::ExitCode;
 
 use thalweg_text::{escape, rate, time};
 use thalweg_tools_base::{
-    client, cluster, diagnostics, encoding, failure, files, metrics, near, output, profiles, progress, registry,
+    client, cluster, consent, diagnostics, encoding, expression, failure, files, metrics, near, output, profiles,
+    progress, registry,
 };
 
 /// Runs the command of the process's arguments. `commit` is for `--version`.

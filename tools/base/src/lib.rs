@@ -9,6 +9,7 @@ pub mod commands;
 pub mod consent;
 pub mod diagnostics;
 pub mod encoding;
+pub mod expression;
 pub mod failure;
 pub mod files;
 pub mod global;

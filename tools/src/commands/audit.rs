@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::audit::{ACTIONS, Cursor, Event, Filter, Page, Query, matches_action};
+use thalweg_messages::pattern::{Alphabet, NamePattern};
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -23,11 +24,11 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Only events of this topic; a trailing * matches a prefix
-    #[arg(long)]
-    topic: Option<String>,
+    #[arg(long, value_parser = |text: &str| NamePattern::parse_prefix(text, Alphabet::Topics))]
+    topic: Option<NamePattern>,
     /// Only events of this group; a trailing * matches a prefix
-    #[arg(long)]
-    group: Option<String>,
+    #[arg(long, value_parser = |text: &str| NamePattern::parse_prefix(text, Alphabet::Any))]
+    group: Option<NamePattern>,
     /// Only this user's actions and logins
     #[arg(long)]
     user: Option<String>,

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use thalweg_messages::audit::{Event, matches_pattern};
+use thalweg_messages::audit::Event;
+use thalweg_messages::pattern::{Alphabet, NamePattern};
 
 use super::{BrokerTable, Overrides, ReplicationFactor, scope, tables};
 
@@ -12,7 +13,7 @@ use super::{BrokerTable, Overrides, ReplicationFactor, scope, tables};
 pub struct AuditSettings {
     pub categories: Vec<String>,
     pub exclude_principals: BTreeSet<String>,
-    pub exclude_topics: Vec<String>,
+    pub exclude_topics: Vec<NamePattern>,
     pub file_enable: bool,
     pub file_dir: Option<PathBuf>,
     pub file_bytes: u64,
@@ -24,6 +25,11 @@ pub struct AuditSettings {
 }
 
 impl AuditSettings {
+    /// An entry that is no pattern excludes nothing, so its topics' events are recorded.
+    pub(super) fn excluded_topics(entries: &[String]) -> Vec<NamePattern> {
+        entries.iter().filter_map(|entry| NamePattern::parse_prefix(entry, Alphabet::Topics).ok()).collect()
+    }
+
     pub fn is_enabled(&self) -> bool {
         self.file_enable || self.topic_enable
     }
@@ -33,7 +39,7 @@ impl AuditSettings {
         if event.resource_type == "broker" {
             return true;
         }
-        let is_excluded = |topic| self.exclude_topics.iter().any(|pattern| matches_pattern(pattern, topic));
+        let is_excluded = |topic| self.exclude_topics.iter().any(|pattern| pattern.matches(topic));
         self.categories.iter().any(|category| category == event.category())
             && !event.client.as_ref().is_some_and(|client| self.exclude_principals.contains(&client.principal))
             && !event.topic().is_some_and(is_excluded)

@@ -252,7 +252,7 @@ impl Reader<'_> {
         Ok(AuditSettings {
             categories: self.list("thalweg.audit.categories")?,
             exclude_principals: excluded.iter().map(Principal::to_string).collect(),
-            exclude_topics: self.list("thalweg.audit.exclude.topics")?,
+            exclude_topics: AuditSettings::excluded_topics(&self.list("thalweg.audit.exclude.topics")?),
             file_enable: self.boolean("thalweg.audit.file.enable")?,
             file_dir: self.optional_file("thalweg.audit.file.dir")?,
             file_bytes: self.size("thalweg.audit.file.bytes")? as u64,

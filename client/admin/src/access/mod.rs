@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_client::{Brokers, To};
 
+use self::rules::MisleadingRule;
 use crate::Result;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -24,6 +25,12 @@ pub fn principal(text: &str) -> Result<String, &'static str> {
         "" => Err("a user has a name"),
         name => Ok(format!("User:{name}")),
     }
+}
+
+/// Refuses a principal such as `User:svc-*`, which no client has. A certificate's subject, with its `=`, may have a star.
+fn check_principal(principal: &str) -> Result<(), MisleadingRule> {
+    let is_pattern = principal != "User:*" && principal.contains('*') && !principal.contains('=');
+    if is_pattern { Err(MisleadingRule::Principal(principal.to_owned())) } else { Ok(()) }
 }
 
 /// Waits until every running node shows a change. The change itself is done, so this gives up quietly on a node that

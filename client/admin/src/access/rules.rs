@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Serialize, Serializer};
 use thalweg_client::{Brokers, To, check_with_message, text};
+use thalweg_messages::pattern::{Alphabet, InvalidPattern, NamePattern};
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use thalweg_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
@@ -95,11 +96,15 @@ impl Resource {
         }
     }
 
+    /// The inverse of [`Self::parse`].
+    pub fn short_name(&self) -> String {
+        format!("{}{}", self.name, if self.pattern == Pattern::Prefixed { "*" } else { "" })
+    }
+
     pub fn text(&self) -> String {
-        let star = if self.pattern == Pattern::Prefixed { "*" } else { "" };
         match self.kind {
             ResourceType::Cluster => "cluster".to_owned(),
-            kind => format!("{} {}{star}", kind.name(), self.name),
+            kind => format!("{} {}", kind.name(), self.short_name()),
         }
     }
 
@@ -121,7 +126,32 @@ pub struct Rule {
 
 pub type Rules = BTreeSet<Rule>;
 
+/// Brokers would store the rule, but it would not apply to the names that it seems to select.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MisleadingRule {
+    #[error("{resource}: {why}")]
+    Resource { resource: String, why: InvalidPattern },
+    #[error("`{0}` is no pattern: a rule names one user, one group, or `*` for every user")]
+    Principal(String),
+}
+
 impl Rule {
+    /// For a rule that a person has written.
+    pub fn check_names(&self) -> Result<(), MisleadingRule> {
+        super::check_principal(&self.principal)?;
+
+        let alphabet = match self.resource.kind {
+            ResourceType::Topic => Alphabet::TopicsAndSubjects,
+            // A certificate's subject can have a star anywhere.
+            ResourceType::TokenOwner => return Ok(()),
+            _ => Alphabet::Any,
+        };
+        match NamePattern::parse_prefix(&self.resource.short_name(), alphabet) {
+            Ok(_) => Ok(()),
+            Err(why) => Err(MisleadingRule::Resource { resource: self.resource.text(), why }),
+        }
+    }
+
     pub fn of(&self, principal: &str) -> Self {
         Self { principal: principal.to_owned(), ..self.clone() }
     }

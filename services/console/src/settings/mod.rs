@@ -4,7 +4,7 @@ mod table;
 
 use std::time::Duration;
 
-use thalweg_messages::audit::matches_pattern;
+use thalweg_messages::pattern::{Alphabet, NamePattern};
 use thalweg_model::config::tables::Area;
 use thalweg_model::config::{Config, InvalidValue, PublicUrl, Reader, ServiceSettings, invalid};
 use thalweg_model::security::sasl::Secret;
@@ -56,7 +56,7 @@ pub(crate) struct ConnectCluster {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Mask {
     /// A name, or a prefix followed by `*`.
-    pub(crate) topics: String,
+    pub(crate) topics: NamePattern,
     pub(crate) fields: Vec<String>,
 }
 
@@ -77,13 +77,14 @@ impl ConsoleSettings {
 
     /// The list with the topic's own name, or else with its longest prefix. Empty if there is none.
     pub(crate) fn allowed_fields(&self, topic: &str) -> Vec<String> {
-        let closest = matching(&self.allowed, topic).max_by_key(|list| (list.topics == topic, list.topics.len()));
+        let closest = matching(&self.allowed, topic)
+            .max_by_key(|list| (list.topics.as_str() == topic, list.topics.as_str().len()));
         closest.map(|list| list.fields.clone()).unwrap_or_default()
     }
 }
 
 fn matching<'a>(masks: &'a [Mask], topic: &str) -> impl Iterator<Item = &'a Mask> {
-    masks.iter().filter(|mask| matches_pattern(&mask.topics, topic))
+    masks.iter().filter(|mask| mask.topics.matches(topic))
 }
 
 impl Color {
@@ -218,17 +219,19 @@ fn connect_clusters(text: &str) -> Result<Vec<ConnectCluster>, InvalidValue> {
 
 /// A mistake here would show secrets, so whatever could be one is refused.
 fn masks(key: &'static str, text: &str) -> Result<Vec<Mask>, InvalidValue> {
+    let malformed = || invalid(key, text, "must be like payments:card,cvv;users.*:email".to_owned());
     let mask = |entry: &str| {
-        let (topics, fields) = entry.split_once(':')?;
-        let (topics, fields) = (topics.trim(), fields.split(',').map(str::trim));
-        let is_topic = |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it));
-        let is_valid = !topics.is_empty()
-            && is_topic(topics.strip_suffix('*').unwrap_or(topics))
-            && fields.clone().all(|field| !field.is_empty() && !field.contains([':', '*', '"']));
-        is_valid.then(|| Mask { topics: topics.to_owned(), fields: fields.map(str::to_lowercase).collect() })
+        let (topics, fields) = entry.split_once(':').ok_or_else(malformed)?;
+        let topics = NamePattern::parse_prefix(topics.trim(), Alphabet::Topics)
+            .map_err(|why| invalid(key, text, format!("`{}`: {why}", topics.trim())))?;
+
+        let fields = fields.split(',').map(str::trim);
+        if fields.clone().any(|field| field.is_empty() || field.contains([':', '*', '"'])) {
+            return Err(malformed());
+        }
+        Ok(Mask { topics, fields: fields.map(str::to_lowercase).collect() })
     };
-    let masks = text.split(';').filter(|entry| !entry.trim().is_empty()).map(mask).collect::<Option<_>>();
-    masks.ok_or_else(|| invalid(key, text, "must be like payments:card,cvv;users.*:email".to_owned()))
+    text.split(';').filter(|entry| !entry.trim().is_empty()).map(mask).collect()
 }
 
 #[cfg(test)]
@@ -283,7 +286,7 @@ pub(crate) mod tests {
         let settings = masks("pay: Card ,cvv; p*:email;").expect("valid masks");
         assert_eq!(settings.masked_fields("pay"), ["card", "cvv", "email"]);
         assert!(settings.masked_fields("orders").is_empty());
-        for text in ["pay", "pay:", ":card", "a:card,b:email", "a,b:card", "*s:card", "pay:card*"] {
+        for text in ["pay", "pay:", ":card", "a:card,b:email", "a,b:card", "*s:card", "pay-.*:card", "pay:card*"] {
             assert!(masks(text).is_err(), "{text}");
         }
     }

@@ -126,7 +126,7 @@ pub(crate) fn fits(resource: &Resource, operation: &Operation) -> bool {
 }
 
 impl Grant<'_> {
-    /// Fails if an operation fits no resource or a resource gets no operation, because either is a mistake.
+    /// Fails if an operation fits no resource or a resource gets no operation, or if a name misleads. Each is a mistake.
     pub(crate) fn checked_rules(&self) -> Result<Rules, Failure> {
         let Self { operations, resources, .. } = self;
         if let Some(idle) = resources.iter().find(|it| !operations.iter().any(|operation| fits(it, operation))) {
@@ -141,6 +141,7 @@ impl Grant<'_> {
 
         let mut rules = self.all_rules();
         rules.retain(|rule| fits(&rule.resource, &rule.operation));
+        rules.iter().try_for_each(Rule::check_names).map_err(|why| Failure::usage(why.to_string()))?;
         Ok(rules)
     }
 

@@ -25,10 +25,10 @@ pub(crate) struct Create {
     #[arg(long, value_name = "HOST:PORT")]
     from: String,
     /// The source's topics: a regular expression for whole names, such as '.*'; commas separate alternatives
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse)]
     topics: String,
     /// The groups whose offsets are followed
-    #[arg(long, value_name = "EXPRESSION", default_value = ".*")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse, default_value = ".*")]
     groups: String,
     /// Goes before the name of each mirror, for links in both directions
     #[arg(long, default_value = "", hide_default_value = true)]
@@ -51,10 +51,10 @@ pub(crate) struct Alter {
     #[arg(long, value_name = "HOST:PORT")]
     from: Option<String>,
     /// Another expression for topics; existing mirrors stay
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse)]
     topics: Option<String>,
     /// Another expression for groups
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse)]
     groups: Option<String>,
     #[command(flatten)]
     options: Options,
@@ -86,7 +86,7 @@ pub(crate) struct Follow {
     #[arg(long, value_name = "FILE")]
     from_config: Option<PathBuf>,
     /// Only these topics of this cluster
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse)]
     topics: Option<String>,
     /// Set records aside that producers have written to this cluster
     #[arg(long)]

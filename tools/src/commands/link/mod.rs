@@ -58,7 +58,7 @@ pub(crate) struct Named {
 #[derive(Debug, Args)]
 pub(crate) struct Topics {
     /// A regular expression for whole topic names; commas separate alternatives
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse)]
     topics: String,
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct Promote {
     /// The link's name
     name: String,
     /// Promote only these mirrors; the link goes on with the others
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse)]
     topics: Option<String>,
     /// The source counts as quiet after this time without a record
     #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = duration_of)]
@@ -45,7 +45,7 @@ pub(crate) struct Failover {
     /// The link's name
     name: String,
     /// Fail over only these mirrors; the link goes on with the others
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse)]
     topics: Option<String>,
     /// Refuse if a topic's cut is older than this
     #[arg(long, value_name = "DURATION", value_parser = duration_of)]

@@ -26,7 +26,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     running_longer_than: Option<i64>,
     /// Only ids that fully match this regular expression
-    #[arg(long, value_name = "PATTERN")]
+    #[arg(long, value_name = "PATTERN", value_parser = crate::expression::parse)]
     pattern: Option<String>,
 }
 

@@ -7,6 +7,7 @@ use thalweg_admin::nodes;
 use thalweg_client::{Brokers as _, To};
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::audit::{self, Cursor, Event, Filter, Query};
+use thalweg_messages::pattern::{Alphabet, NamePattern};
 use thalweg_model::security::acl::Operation;
 
 use super::{page, user_of};
@@ -42,7 +43,9 @@ async fn events(visit: &Visit) -> Result<Html> {
         .query
         .with(&[("since", visit.query.get("since").unwrap_or(PERIOD_DEFAULT))])
         .time_ms("since", crate::now_ms())?;
-    let (topic, user, action, failed) = (text("topic"), text("user"), text("action"), text("failed").is_some());
+    let topic = visit.query.get("topic").map(|topic| NamePattern::parse_prefix(topic, Alphabet::Topics));
+    let topic = topic.transpose().map_err(|why| Problem::invalid(format!("The topic: {why}.")))?;
+    let (user, action, failed) = (text("user"), text("action"), text("failed").is_some());
     let filter = Filter { topic, user, action, failed, since_ms: Some(since_ms), ..Filter::default() };
     let (_, nodes) = nodes::all(&mut visit.client()).await?;
     let read = nodes.iter().map(async |node| {

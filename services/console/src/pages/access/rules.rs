@@ -123,7 +123,9 @@ pub(super) fn entered(form: &Params, principal: String, permission: Permission) 
     let (operation, resource) = access(form)?;
     let host =
         rules::host(form.get("host").unwrap_or("*")).map_err(|why| Problem::invalid(format!("The address: {why}.")))?;
-    Ok(Rule { principal, resource, permission, operation, host })
+    let rule = Rule { principal, resource, permission, operation, host };
+    rule.check_names().map_err(|why| Problem::invalid(format!("{why}.")))?;
+    Ok(rule)
 }
 
 pub(super) fn with_options(command: Command, rule: &Rule) -> Command {

@@ -65,8 +65,9 @@ pub struct Arguments {
     schemas: decode::Options,
 }
 
-fn whole_name(expression: &str) -> Result<Regex, regex::Error> {
-    Regex::new(expression).and_then(|_| Regex::new(&format!("^(?:{expression})$")))
+fn whole_name(expression: &str) -> Result<Regex, Box<dyn std::error::Error + Send + Sync>> {
+    crate::expression::parse(expression)?;
+    Ok(Regex::new(expression).and_then(|_| Regex::new(&format!("^(?:{expression})$")))?)
 }
 
 pub fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {

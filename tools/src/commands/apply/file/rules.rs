@@ -107,9 +107,6 @@ fn read_resources(fields: &Fields<'_>, pattern: Option<Pattern>) -> Result<Vec<R
 fn resource(kind: ResourceType, text: &str) -> Result<Resource, &'static str> {
     match kind {
         ResourceType::TokenOwner => Ok(Resource::parse(kind, &token_owner(text)?)),
-        _ if text.strip_suffix('*').unwrap_or(text).contains('*') || text != text.trim() => {
-            Err("a name has no spaces around it, and `*` only at its end")
-        }
         _ => Ok(Resource::parse(kind, text)),
     }
 }
@@ -144,7 +141,7 @@ fn write_entry(rules: &[&Rule]) -> Option<Map> {
     entry.put(rule.permission.name(), rules.iter().map(|rule| rule.operation.name()).collect::<Vec<_>>());
     match RESOURCE_KEYS.iter().find(|(_, kind)| *kind == rule.resource.kind) {
         Some((key, _)) if is_exact => entry.put(key, [rule.resource.name.as_str()]),
-        Some((key, _)) => entry.put(key, [short_name(&rule.resource)]),
+        Some((key, _)) => entry.put(key, [rule.resource.short_name()]),
         None => entry.put("cluster", true),
     }
     if rule.host != "*" {
@@ -161,13 +158,10 @@ fn has_short_form(rule: &Rule) -> bool {
     let Resource { kind, pattern, .. } = rule.resource;
     fits(&rule.resource, &rule.operation)
         && (roles::is_record(rule) || user_or_group(&rule.principal).as_ref() == Ok(&rule.principal))
+        && rule.check_names().is_ok()
         && host(&rule.host).as_ref() == Ok(&rule.host)
-        && resource(kind, &short_name(&rule.resource)).as_ref() == Ok(&rule.resource)
+        && resource(kind, &rule.resource.short_name()).as_ref() == Ok(&rule.resource)
         && (kind != ResourceType::Cluster || pattern == Pattern::Literal)
-}
-
-fn short_name(resource: &Resource) -> String {
-    format!("{}{}", resource.name, if resource.pattern == Pattern::Prefixed { "*" } else { "" })
 }
 
 fn short_principal(principal: &str) -> &str {
