@@ -8,6 +8,7 @@
 
 pub mod access;
 mod error;
+pub mod expiry;
 pub mod groups;
 pub mod health;
 pub mod metrics;

@@ -109,6 +109,11 @@ def test_a_topic_is_created_changed_trimmed_and_deleted(page):
     apply(page, "retention.ms is changed.", confirming="life")
     assert "3600000" in thalweg("config get topic life retention.ms")
     write("life", [{"value": "v", "partition": n % 3} for n in range(30)])
+    page.goto("/topics/life/alter")
+    review(page, key="retention.ms", value=1)
+    says(page, "records older than retention.ms=1 will be deleted")
+    assert column(page, "Losses", 3) == ["30"]
+    page.goto("/topics/life/settings")
     follow(page, "Partitions")
     follow(page, "Trim")
     review(page, before="offset", at=4, partitions="0, 2")

@@ -7,8 +7,9 @@ use std::time::Duration;
 use askama::Template;
 use futures::future::LocalBoxFuture;
 use hyper::StatusCode;
+use thalweg_messages::loss::Losses;
 
-use super::{Command, Html, Link, Notice, Page, clipped, prose};
+use super::{Command, Html, Link, Notice, Page, clipped, losses, prose};
 use crate::http::Reply;
 use crate::http::cookies::Cookie;
 use crate::params::Params;
@@ -115,6 +116,8 @@ pub(crate) struct Plan<'a> {
     details: Vec<Html>,
     /// Shown, but no part of what is confirmed.
     forecast: Option<Html>,
+    /// Each of their kinds has a checkbox.
+    losses: Losses,
     command: Command,
     /// The name that the visitor must type.
     confirms: Option<String>,
@@ -145,6 +148,7 @@ impl<'a> Plan<'a> {
             effects: Vec::new(),
             details: Vec::new(),
             forecast: None,
+            losses: Losses::default(),
             command,
             confirms: None,
             secrets: Vec::new(),
@@ -169,6 +173,11 @@ impl<'a> Plan<'a> {
     /// For details that can differ each time they are worked out.
     pub(crate) fn forecast(self, forecast: Option<Html>) -> Self {
         Self { forecast, ..self }
+    }
+
+    /// Losses beyond the change's own purpose, which the visitor must accept.
+    pub(crate) fn losses(self, losses: Losses) -> Self {
+        Self { losses, ..self }
     }
 
     /// Marks it as destructive. A name that cannot be typed is asked for as it is shown.
@@ -200,6 +209,8 @@ struct Reviewing<'a> {
     reviewed: String,
     hidden: Vec<(&'static str, &'a str)>,
     secrets: Vec<Html>,
+    losses: Option<Html>,
+    checkboxes: Vec<Html>,
 }
 
 impl Form {
@@ -249,7 +260,10 @@ impl Form {
             Some(name) if visit.form.get("confirm").unwrap_or_default() != name => {
                 Err(Problem::invalid(format!("Type `{name}` to confirm. Nothing was changed.")))
             }
-            _ => plan.apply.as_mut().await,
+            _ => match losses::check(&visit.form, &plan.losses) {
+                Ok(()) => plan.apply.as_mut().await,
+                Err(unaccepted) => Err(unaccepted),
+            },
         };
         Ok(match applied {
             Ok(Done { message, next }) => {
@@ -276,6 +290,8 @@ impl Form {
             reviewed: visit.review.field(),
             hidden: self.fields.iter().filter_map(|field| Some((field.name, visit.form.raw(field.name)?))).collect(),
             secrets: plan.secrets.iter().map(Html::of).collect(),
+            losses: losses::table(visit, &plan.losses),
+            checkboxes: losses::checkboxes(&plan.losses).map(|checkbox| Html::of(&checkbox)).collect(),
         };
         self.page(visit, problem, Html::of(&view))
     }

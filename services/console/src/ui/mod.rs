@@ -6,6 +6,7 @@ mod code;
 mod command;
 mod form;
 pub(crate) mod format;
+pub(crate) mod losses;
 mod notice;
 mod page;
 mod review;

@@ -12,19 +12,25 @@ use std::str::FromStr;
 
 use clap::Subcommand;
 use serde::Serialize;
+pub(crate) use thalweg_admin::expiry::Change;
+use thalweg_admin::expiry::{self, Nodes};
 use thalweg_client::text;
+use thalweg_messages::loss::Losses;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use thalweg_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use thalweg_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
 
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait};
 use crate::commands::group::find;
 use crate::failure::Failure;
+use crate::{consent, time};
 
 const VERSION_WITH_DOCUMENTATION: i16 = 3;
+/// Of ListConfigResources (KIP-1142).
+const VERSION_WITH_GROUPS: i16 = 1;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -144,6 +150,10 @@ impl Entry {
         self.source == "DYNAMIC_TOPIC_CONFIG"
     }
 
+    pub(crate) fn is_set_on_group(&self) -> bool {
+        self.source == "GROUP_CONFIG"
+    }
+
     pub(crate) fn is_set_on_broker(&self) -> bool {
         self.source == "DYNAMIC_BROKER_CONFIG"
     }
@@ -237,6 +247,21 @@ pub(crate) fn describe_topics(
     described.collect()
 }
 
+/// The groups that have settings of their own. A broker before Kafka 4.1 cannot list them, and yields none.
+pub(crate) fn configured_groups(cluster: &mut Cluster) -> Result<Vec<String>, Failure> {
+    let connection = cluster.any()?;
+    if !connection.version::<ListConfigResourcesRequest>().is_ok_and(|version| version >= VERSION_WITH_GROUPS) {
+        return Ok(Vec::new());
+    }
+    let kind = Resource::Group(String::new()).kafka_type();
+    let response = connection.call(&ListConfigResourcesRequest::default().with_resource_types(vec![kind]))?;
+    Failure::check("cannot list the groups that have settings", response.error_code, None)?;
+
+    let mut names: Vec<_> = response.config_resources.iter().map(|group| group.resource_name.to_string()).collect();
+    names.sort();
+    Ok(names)
+}
+
 fn to_describe(resource: &Resource, keys: &[String]) -> DescribeConfigsResource {
     DescribeConfigsResource::default()
         .with_resource_type(resource.kafka_type())
@@ -244,35 +269,19 @@ fn to_describe(resource: &Resource, keys: &[String]) -> DescribeConfigsResource 
         .with_configuration_keys((!keys.is_empty()).then(|| keys.iter().map(|key| text(key)).collect()))
 }
 
-/// A change of one setting. Without a value, it returns to its default.
-#[derive(Debug, Clone, Serialize)]
-pub(crate) struct Change {
-    key: String,
-    value: Option<String>,
-}
-
-impl Change {
-    pub(crate) fn set(key: &str, value: &str) -> Self {
-        Self { key: key.to_owned(), value: Some(value.to_owned()) }
-    }
-
-    pub(crate) fn unset(key: &str) -> Self {
-        Self { key: key.to_owned(), value: None }
-    }
-
-    /// `AlterConfigOp.OpType`: 0 sets, 1 deletes.
-    fn to_request(&self) -> AlterableConfig {
-        AlterableConfig::default()
-            .with_name(text(&self.key))
-            .with_config_operation(i8::from(self.value.is_none()))
-            .with_value(self.value.as_deref().map(text))
-    }
+/// `AlterConfigOp.OpType`: 0 sets, 1 deletes.
+fn to_alter(change: &Change) -> AlterableConfig {
+    AlterableConfig::default()
+        .with_name(text(&change.key))
+        .with_config_operation(i8::from(change.value.is_none()))
+        .with_value(change.value.as_deref().map(text))
 }
 
 #[derive(Serialize)]
 struct Altered<'a> {
     resource: AlteredResource<'a>,
     changes: &'a [Change],
+    losses: Losses,
     validate_only: bool,
 }
 
@@ -283,7 +292,7 @@ struct AlteredResource<'a> {
     name: String,
 }
 
-/// Changes the named settings (KIP-339), and prints the changes.
+/// Changes the named settings (KIP-339), and prints the changes with the records that they expire.
 pub(crate) fn alter_and_say(
     cluster: &mut Cluster,
     global: &Global,
@@ -296,6 +305,7 @@ pub(crate) fn alter_and_say(
     {
         find::note_if_unknown(&groups, name, "the settings apply once it exists");
     }
+    let losses = forecast(cluster, resource, changes)?;
     alter(cluster, resource, changes, validate_only)?;
     let kind = match resource {
         Resource::Topic(_) => "topic",
@@ -303,14 +313,29 @@ pub(crate) fn alter_and_say(
         Resource::ClientMetrics(_) => "client-metrics",
         Resource::Broker(_) | Resource::Brokers => "broker",
     };
-    let altered = Altered { resource: AlteredResource { kind, name: resource.kafka_name() }, changes, validate_only };
+    let altered =
+        Altered { resource: AlteredResource { kind, name: resource.kafka_name() }, changes, losses, validate_only };
     global.output().emit(&altered, |altered| {
         let would = if validate_only { "could be " } else { "" };
         let line = |change: &Change| match &change.value {
             Some(value) => format!("{resource}: {would}set {}={value}\n", change.key),
             None => format!("{resource}: {would}unset {}\n", change.key),
         };
-        altered.changes.iter().map(line).collect()
+        altered.changes.iter().map(line).collect::<String>() + &consent::render(&altered.losses)
+    })
+}
+
+/// The stored records that the changes would expire.
+pub(crate) fn forecast(cluster: &mut Cluster, resource: &Resource, changes: &[Change]) -> Result<Losses, Failure> {
+    let brokers = cluster.brokers();
+    let now_ms = time::now_ms();
+    wait(async {
+        Ok::<_, Failure>(match resource {
+            Resource::Topic(name) => expiry::of_topic(brokers, name, changes, now_ms).await,
+            Resource::Broker(node) => expiry::of_defaults(brokers, Nodes::One(*node), changes, now_ms).await,
+            Resource::Brokers => expiry::of_defaults(brokers, Nodes::All, changes, now_ms).await,
+            Resource::Group(_) | Resource::ClientMetrics(_) => Losses::default(),
+        })
     })
 }
 
@@ -326,7 +351,7 @@ pub(crate) fn alter(
     let wanted = AlterConfigsResource::default()
         .with_resource_type(resource.kafka_type())
         .with_resource_name(text(&resource.kafka_name()))
-        .with_configs(changes.iter().map(Change::to_request).collect());
+        .with_configs(changes.iter().map(to_alter).collect());
     let request =
         IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]).with_validate_only(validate_only);
     let answer = match resource.node() {

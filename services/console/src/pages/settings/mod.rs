@@ -3,7 +3,9 @@
 mod node;
 mod topic;
 
+use thalweg_admin::expiry::{self, Nodes};
 use thalweg_client::{Brokers as _, To, check_with_message, text};
+use thalweg_messages::loss::Losses;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as Setting;
@@ -142,6 +144,8 @@ impl<'a> Change<'a> {
             "thalweg.retention.paused" | "remote.storage.enable" => before == Some("true") && self.value != before,
             "cleanup.policy" => true,
             "retention.bytes"
+            | "delete.retention.ms"
+            | "cleaner.delete.retention.ms"
             | "retention.ms"
             | "min.compaction.lag.ms"
             | "cleaner.min.compaction.lag.ms"
@@ -150,6 +154,18 @@ impl<'a> Change<'a> {
             }
             _ => false,
         }
+    }
+}
+
+/// The stored records that the change would expire.
+async fn forecast(visit: &Visit, owner: Owner<'_>, Change { key, value }: Change<'_>) -> Losses {
+    let changes = [expiry::Change { key: key.to_owned(), value: value.map(str::to_owned) }];
+    let mut client = visit.client();
+    let now_ms = crate::now_ms();
+    match owner {
+        Owner::Topic(name) => expiry::of_topic(&mut client, name, &changes, now_ms).await,
+        Owner::Node(id) => expiry::of_defaults(&mut client, Nodes::One(id), &changes, now_ms).await,
+        Owner::AllNodes => expiry::of_defaults(&mut client, Nodes::All, &changes, now_ms).await,
     }
 }
 

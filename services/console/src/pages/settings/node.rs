@@ -2,7 +2,7 @@
 
 use thalweg_model::security::acl::Operation;
 
-use super::{Change, Owner, describe, send, table};
+use super::{Change, Owner, describe, forecast, send, table};
 use crate::http::Reply;
 use crate::problem::{Problem, Result};
 use crate::ui::{Command, Done, Field, Form, Link, Page, Plan};
@@ -69,6 +69,8 @@ async fn plan(visit: &Visit, id: i32) -> Result<Plan<'_>> {
             change.words(before.as_deref(), "no value")
         ))
         .effect("A value for one node goes before that for all nodes, and both go before the node's file.");
+    // The form names none of the topics that a default reaches.
+    let plan = plan.losses(forecast(visit, owner, change).await);
     Ok(if change.may_delete_records(before.as_deref()) {
         plan.effect("Records and restore points that are then no longer kept are deleted for good.").confirms(key)
     } else {

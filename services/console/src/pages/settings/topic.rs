@@ -4,11 +4,11 @@ use thalweg_model::config::tables::topic_keys;
 use thalweg_model::security::acl::Operation;
 use thalweg_text::near::suggestion;
 
-use super::{Change, Owner, describe, send, table};
+use super::{Change, Owner, describe, forecast, send, table};
 use crate::http::Reply;
 use crate::pages::topics::{page, path};
 use crate::problem::{Problem, Result};
-use crate::ui::{Command, Done, Form, Link, Plan};
+use crate::ui::{Command, Done, Form, Link, Plan, losses};
 use crate::visit::{On, Visit};
 
 pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
@@ -44,6 +44,7 @@ pub(crate) async fn alter(visit: &Visit) -> Result<Reply> {
             "`{key}` of `{name}` changes {}.",
             change.words(before.as_deref(), "the cluster's default")
         ));
+        let plan = plan.forecast(losses::table(visit, &forecast(visit, owner, change).await));
         Ok(if change.may_delete_records(before.as_deref()) {
             plan.effect("Records that the topic then no longer keeps are deleted for good.").confirms(name)
         } else {
