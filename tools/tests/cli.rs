@@ -44,6 +44,8 @@ mod recover;
 mod recover_metadata;
 #[path = "cli/schema/commands.rs"]
 mod schema_commands;
+#[path = "cli/schema/histories.rs"]
+mod schema_histories;
 #[path = "cli/schema/records.rs"]
 mod schema_records;
 #[path = "cli/schema/transfer.rs"]

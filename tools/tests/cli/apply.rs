@@ -177,3 +177,98 @@ fn a_member_beyond_the_file_gets_a_roles_denials_but_no_further_right() {
     let narrowed = "roles: {staff: {rules: [{deny: [read], topics: [pii]}]}}\nkeep: {users: ['User:bob']}";
     assert!(apply(&site, narrowed, " --prune").contains(&"create rule User:bob".to_owned()));
 }
+
+#[test]
+fn keep_with_a_regular_expression_deletes_nothing() {
+    let site = Site::start();
+    site.run("topic create connect-offsets").ok();
+    for (entry, expected) in [("connect-.*", "write `connect-*`"), ("connect.*", "`connect-offsets` would go")] {
+        let file = json!({"topics": {}, "keep": {"topics": [entry]}});
+        assert_says(site.pipe(file.to_string(), "apply - --prune").failed(), &[expected]);
+    }
+    assert!(apply(&site, "{topics: {}, keep: {topics: ['connect-*']}}", " --prune").is_empty());
+    assert_says(&site.run("topic list").ok(), &["connect-offsets"]);
+}
+
+#[test]
+fn each_command_refuses_a_pattern_in_the_other_spelling() {
+    let operator = Operator::new(Some("127.0.0.1:1"));
+    for (line, meant) in [
+        ("acl deny bob --topic secret-.* --operation all", "secret-*"),
+        ("acl deny bob --group ^app-.+ --operation all", "app-*"),
+        ("audit --topic secret-.*", "secret-*"),
+        ("link create east --from 127.0.0.1:1 --topics orders-*", "orders-.*"),
+        ("link failover east --topics orders*", "orders.*"),
+        ("consume --regex orders-*", "orders-.*"),
+        ("txn list --pattern shop-*", "shop-.*"),
+    ] {
+        assert_says(operator.run(line).refused(), &[&format!("write `{meant}`")]);
+    }
+}
+
+#[test]
+fn a_setting_that_expires_stored_records_needs_consent() {
+    let site = Site::start();
+    site.run("topic create orders empty -c retention.ms=-1").ok();
+    site.run("produce orders --timestamp 2020-01-01T00:00:00Z a b c").ok();
+    site.run("produce orders fresh").ok();
+    let before = site.run("export").ok();
+
+    for (config, records) in [
+        ("{retention.ms: 86400000}", json!(3)),
+        ("{}", json!(3)),
+        ("{retention.ms: -1, retention.bytes: 1}", json!(4)),
+        ("{retention.ms: -1, cleanup.policy: compact}", Value::Null),
+    ] {
+        let file = format!("topics: {{new: {{}}, orders: {{config: {config}}}, empty: {{config: {config}}}}}");
+        assert_says(site.pipe(&file, "apply - --prune").failed(), &["topic orders", "--accept expired-records"]);
+
+        let preview = site.pipe(&file, "apply - --prune --dry-run --json");
+        let losses = &serde_json::from_str::<Value>(&preview.text()).unwrap()["losses"];
+        assert_eq!(preview.code, Some(3), "{preview}");
+        assert_eq!((losses.as_array().unwrap().len(), &losses[0]["records"]), (1, &records), "{preview}");
+    }
+    assert_eq!(site.run("export").ok(), before);
+
+    let century = "topics: {orders: {config: {retention.ms: 3155760000000, retention.bytes: 1000000}}}";
+    assert_eq!(apply(&site, century, "").len(), 2);
+    let day = "topics: {orders: {config: {retention.ms: 86400000}}}";
+    site.pipe(day, "apply - --accept removed-records").failed();
+    assert_eq!(apply(&site, day, " --accept expired-records"), ["alter topic orders"]);
+}
+
+#[test]
+fn a_changed_setting_says_how_many_records_will_go() {
+    let site = Site::start();
+    site.run("topic create orders").ok();
+    site.run("topic create ledger -c retention.ms=-1").ok();
+    site.run("produce orders a b").ok();
+    site.run("produce ledger a b c").ok();
+
+    for (line, subject, records) in [
+        ("config set broker default log.retention.ms=1000 --validate-only", "topic orders", 2),
+        ("topic alter ledger --set retention.ms=1000", "topic ledger", 3),
+    ] {
+        let losses = site.run(&format!("{line} --json")).json()["losses"].clone();
+        assert_eq!(losses.as_array().unwrap().len(), 1, "{losses}");
+        assert_eq!((&losses[0]["subject"], &losses[0]["records"]), (&json!(subject), &json!(records)));
+    }
+    assert_says(&site.run("config set topic orders retention.ms=1000").ok(), &["expired-records", "topic orders"]);
+}
+
+#[test]
+fn the_settings_of_groups_are_exported_applied_and_pruned() {
+    let site = Site::start();
+    site.run("config set group billing share.auto.offset.reset=earliest share.isolation.level=read_committed").ok();
+    site.run("config set group old share.auto.offset.reset=earliest").ok();
+    site.run("config set group app-1 share.auto.offset.reset=earliest").ok();
+    let exported = site.run("export --only groups").ok();
+
+    let file = "{groups: {billing: {config: {share.auto.offset.reset: earliest}}}, keep: {groups: ['app-*']}}";
+    assert!(apply(&site, file, "").is_empty());
+    assert_eq!(apply(&site, file, " --prune"), ["delete group old", "delete setting billing"]);
+
+    assert_eq!(apply(&site, &exported, ""), ["alter group billing", "alter group old"]);
+    assert_eq!(site.run("export --only groups").ok(), exported);
+    assert_says(site.pipe("groups: {g: {config: {nonsense: 1}}}", "apply -").failed(), &["stdin:1: ", "nonsense"]);
+}

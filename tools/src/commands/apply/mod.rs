@@ -1,4 +1,4 @@
-//! `thalweg apply` and `thalweg export`: topics, users, rules, quotas and schemas as a file (docs/cli/apply.md).
+//! `thalweg apply` and `thalweg export`: topics, groups, users, rules, quotas and schemas as a file (docs/cli/apply.md).
 //!
 //! `file/` reads and writes the format. `plan/` compares it with a cluster, and changes nothing until all is checked.
 
@@ -6,18 +6,22 @@ pub(crate) mod export;
 mod file;
 mod plan;
 mod site;
+mod versions;
 
 use std::path::PathBuf;
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_messages::loss::Losses;
 
 use self::file::File;
 use self::plan::{Difference, Plan, Pruning};
 use self::site::Site;
 use crate::cli::Global;
+use crate::consent::{self, Accept};
 use crate::failure::Failure;
 use crate::output::{Table, count};
+use crate::progress;
 use crate::registry::Address;
 
 type Result<T, E = Failure> = std::result::Result<T, E>;
@@ -39,6 +43,8 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with_all = ["dry_run", "prune"])]
     check: bool,
     #[command(flatten)]
+    accept: Accept,
+    #[command(flatten)]
     address: Address,
 }
 
@@ -47,6 +53,7 @@ struct Report {
     changes: Vec<Difference>,
     /// The deletions that need `--prune`.
     extra: Vec<Difference>,
+    losses: Losses,
     dry_run: bool,
 }
 
@@ -59,7 +66,12 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<()> {
     let mut site = Site::connect(global, &arguments.address)?;
     let pruning = if arguments.prune { Pruning::On } else { Pruning::Off };
     let plan = Plan::make(&file, &mut site, pruning).map_err(|failure| failure.also("nothing was changed"))?;
-    let mut report = Report { changes: Vec::new(), extra: plan.extra.clone(), dry_run: arguments.dry_run };
+    let losses = plan.losses(&mut site)?;
+    match losses.check(&arguments.accept.consent()) {
+        Err(unaccepted) if arguments.dry_run => progress::note(format!("the run needs `{}`", unaccepted.option())),
+        checked => checked?,
+    }
+    let mut report = Report { changes: Vec::new(), extra: plan.extra.clone(), losses, dry_run: arguments.dry_run };
 
     let outcome = if arguments.dry_run {
         report.changes = plan.changes();
@@ -85,6 +97,7 @@ impl Report {
         }
 
         let mut text = if self.changes.is_empty() && self.extra.is_empty() { String::new() } else { table.render() };
+        text += &consent::render(&self.losses);
         text += &match self.changes.len() as u64 {
             0 => "nothing to change".to_owned(),
             number if self.dry_run => format!("{} to make: run without --dry-run", count(number, "change")),

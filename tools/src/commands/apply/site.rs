@@ -15,7 +15,7 @@ use super::Result;
 use crate::cli::Global;
 use crate::client::Overrides;
 use crate::cluster::{Cluster, wait};
-use crate::commands::config::{self, Entry};
+use crate::commands::config::{self, Entry, Resource};
 use crate::failure::Failure;
 use crate::files;
 use crate::registry::{self, Address, Registry};
@@ -86,6 +86,16 @@ impl Site {
         Ok(all)
     }
 
+    pub(super) fn configured_groups(&mut self) -> Result<Vec<String>> {
+        config::configured_groups(&mut self.cluster)
+    }
+
+    pub(super) fn own_settings_of_group(&mut self, name: &str) -> Result<Vec<Entry>> {
+        let mut entries = config::describe(&mut self.cluster, &Resource::Group(name.to_owned()), &[])?;
+        entries.retain(Entry::is_set_on_group);
+        Ok(entries)
+    }
+
     /// `None` without an authorizer.
     pub(super) fn rules(&mut self) -> Result<Option<Rules>> {
         match wait(rules::list(self.cluster.brokers(), To::Any)) {
@@ -118,6 +128,8 @@ pub(super) struct Linked {
     pub(super) mirrors: BTreeSet<String>,
     /// The prefix and the topics of each link that copies further topics.
     selections: Vec<(String, Regex)>,
+    /// The groups of each link that copies their settings.
+    groups: Vec<Regex>,
     pub(super) has_rules: bool,
     pub(super) has_quotas: bool,
     pub(super) has_schemas: bool,
@@ -132,8 +144,10 @@ impl Linked {
         }
         self.mirrors.extend(mirrors.iter().map(|mirror| mirror.name.clone()));
         if link.spec.follows.topics {
-            let topics = Regex::new(&format!("^(?:{})$", alternatives(&link.spec.topics)));
-            self.selections.extend(topics.map(|topics| (link.spec.prefix.clone(), topics)));
+            self.selections.extend(selection(&link.spec.topics).map(|topics| (link.spec.prefix.clone(), topics)));
+        }
+        if link.spec.follows.offsets {
+            self.groups.extend(selection(&link.spec.groups));
         }
         self.has_rules |= link.spec.follows.rules;
         self.has_quotas |= link.spec.follows.quotas;
@@ -147,6 +161,10 @@ impl Linked {
             .any(|(prefix, topics)| name.strip_prefix(prefix).is_some_and(|source| topics.is_match(source)))
     }
 
+    pub(super) fn copies_group(&self, name: &str) -> bool {
+        self.groups.iter().any(|groups| groups.is_match(name))
+    }
+
     /// Whether a broker, a service or a link has made the topic. Such a topic is neither exported nor pruned.
     pub(super) fn is_reserved(&self, topic: &Topic) -> bool {
         topic.internal
@@ -154,6 +172,11 @@ impl Linked {
             || topic.name.contains(SET_ASIDE_SUFFIX)
             || self.mirrors.contains(&topic.name)
     }
+}
+
+/// The text as a link reads it: regular expressions for whole names, separated by commas.
+pub(super) fn selection(text: &str) -> Option<Regex> {
+    Regex::new(&format!("^(?:{})$", alternatives(text))).ok()
 }
 
 pub(super) fn is_throttle(key: &str) -> bool {

@@ -1,5 +1,6 @@
 //! The section `schemas`.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
@@ -7,13 +8,16 @@ use serde_json::Value;
 use thalweg_schema::Format;
 
 use super::node::{Member, Node};
-use super::{Map, Place, Result, Tree};
+use super::{Map, Place, Result, Tree, by_name};
 use crate::commands::schema::LEVELS;
 use crate::commands::schema::file::{self, Kind};
-use crate::registry::{Definition, Reference, context_of};
+use crate::registry::{self, Definition, context_of, qualified};
 
 /// In the place of a subject: the whole registry.
 pub(crate) const REGISTRY: &str = "*";
+
+/// The numbers that labelled versions have in a registry, by subject and label.
+pub(crate) type Numbers = BTreeMap<(String, String), i32>;
 
 pub(crate) struct Subject {
     pub(crate) place: Place,
@@ -24,6 +28,10 @@ pub(crate) struct Subject {
 
 pub(crate) struct Version {
     pub(crate) place: Place,
+    /// The name by which the file's other versions refer to this one.
+    pub(crate) label: Option<String>,
+    /// False for a version that is registered although the subject's checks refuse it.
+    pub(crate) is_checked: bool,
     text: SchemaText,
     kind: Option<Kind>,
     references: Vec<Reference>,
@@ -36,7 +44,49 @@ enum SchemaText {
     File(PathBuf),
 }
 
-pub(super) fn read(Member { key: name, place, node }: &Member, folder: &Path) -> Result<Subject> {
+struct Reference {
+    name: String,
+    subject: String,
+    target: Target,
+}
+
+enum Target {
+    Number(i32),
+    Label(String),
+}
+
+/// A version to write.
+pub(crate) struct Exported<'a> {
+    pub(crate) definition: Definition,
+    pub(crate) label: Option<&'a str>,
+    /// One for each reference. A version that the file lacks has none.
+    pub(crate) labels_of_references: Vec<Option<&'a str>>,
+    pub(crate) is_checked: bool,
+}
+
+pub(super) fn read(node: &Node, folder: &Path) -> Result<BTreeMap<String, Subject>> {
+    let subjects = by_name(node, |subject| read_subject(subject, folder))?;
+    let count = |subject: &str, label: &str| {
+        let versions = subjects.get(subject).into_iter().flat_map(|subject| &subject.versions);
+        versions.filter(|version| version.label.as_deref() == Some(label)).count()
+    };
+    for (name, subject) in &subjects {
+        for version in &subject.versions {
+            for Reference { subject, target, .. } in &version.references {
+                if let Target::Label(label) = target
+                    && count(&qualified(subject, name), label) != 1
+                {
+                    let problem =
+                        format!("exactly one version of `{subject}` in this file must have the label `{label}`");
+                    return Err(version.place.fail(problem));
+                }
+            }
+        }
+    }
+    Ok(subjects)
+}
+
+fn read_subject(Member { key: name, place, node }: &Member, folder: &Path) -> Result<Subject> {
     if context_of(name) == ":.:" {
         return Err(place.fail("write a subject of the default context without `:.:`"));
     }
@@ -50,7 +100,7 @@ pub(super) fn read(Member { key: name, place, node }: &Member, folder: &Path) ->
 }
 
 fn read_version(node: &Node, folder: &Path) -> Result<Version> {
-    let fields = node.fields(&["file", "schema", "type", "references", "metadata", "rule_set"])?;
+    let fields = node.fields(&["file", "schema", "type", "references", "metadata", "rule_set", "label", "checked"])?;
     let text = match (fields.get("file"), fields.get("schema")) {
         (Some(path), None) => SchemaText::File(folder.join(path.name()?)),
         (None, Some(text)) => {
@@ -61,6 +111,8 @@ fn read_version(node: &Node, folder: &Path) -> Result<Version> {
     let kind = |node: &Node| node.one_of(Kind::value_variants(), |kind| Format::from(kind).name());
     Ok(Version {
         place: node.place.clone(),
+        label: fields.optional("label", Node::name)?,
+        is_checked: fields.optional("checked", |node| node.parse(str::parse))?.unwrap_or(true),
         text,
         kind: fields.optional("type", kind)?,
         references: fields.each("references", read_reference)?,
@@ -70,17 +122,28 @@ fn read_version(node: &Node, folder: &Path) -> Result<Version> {
 }
 
 fn read_reference(node: &Node) -> Result<Reference> {
-    let fields = node.fields(&["name", "subject", "version"])?;
-    Ok(Reference {
-        name: fields.required("name")?.name()?,
-        subject: fields.required("subject")?.name()?,
-        version: fields.required("version")?.count()?,
-    })
+    let fields = node.fields(&["name", "subject", "version", "label"])?;
+    let target = match (fields.get("version"), fields.get("label")) {
+        (Some(number), None) => Target::Number(number.count()?),
+        (None, Some(label)) => Target::Label(label.name()?),
+        _ => return Err(node.place.fail("a reference has either `version` or `label`")),
+    };
+    Ok(Reference { name: fields.required("name")?.name()?, subject: fields.required("subject")?.name()?, target })
 }
 
 impl Version {
-    /// Reads the schema's file, if it has one.
-    pub(crate) fn definition(&self) -> Result<Definition> {
+    /// Reads the schema's file, if it has one. Returns `None` while `numbers` lacks the label of a reference.
+    pub(crate) fn definition(&self, own_subject: &str, numbers: &Numbers) -> Result<Option<Definition>> {
+        let mut references = Vec::new();
+        for Reference { name, subject, target } in &self.references {
+            let number = match target {
+                Target::Number(number) => Some(number),
+                Target::Label(label) => numbers.get(&(qualified(subject, own_subject), label.clone())),
+            };
+            let Some(&version) = number else { return Ok(None) };
+            references.push(registry::Reference { name: name.clone(), subject: subject.clone(), version });
+        }
+
         let mut definition = match &self.text {
             SchemaText::File(path) => file::read(path, self.kind).map_err(self.place.blame())?,
             SchemaText::Inline(text) => {
@@ -88,30 +151,39 @@ impl Version {
                 Definition { kind, schema: text.clone(), ..Definition::default() }
             }
         };
-        definition.references.extend_from_slice(&self.references);
+        definition.references.extend(references);
         definition.metadata = self.metadata.clone().or(definition.metadata);
         definition.rule_set = self.rule_set.clone().or(definition.rule_set);
-        Ok(definition)
+        Ok(Some(definition))
     }
 }
 
-pub(crate) fn write(level: Option<&str>, versions: &[&Definition]) -> Tree {
+pub(crate) fn write(level: Option<&str>, versions: &[Exported<'_>]) -> Tree {
     let mut fields = Map::default();
     if let Some(level) = level {
         fields.put("compatibility", level.to_ascii_lowercase());
     }
     if !versions.is_empty() {
-        fields.nest("versions", Tree::List(versions.iter().copied().map(write_version).collect()));
+        fields.nest("versions", Tree::List(versions.iter().map(write_version).collect()));
     }
     Tree::Map(fields)
 }
 
-fn write_version(definition: &Definition) -> Map {
+fn write_version(version: &Exported<'_>) -> Map {
+    let definition = &version.definition;
     let mut fields = Map::default();
+    if let Some(label) = version.label {
+        fields.put("label", label);
+    }
+    if !version.is_checked {
+        fields.put("checked", false);
+    }
     fields.put("type", definition.kind.to_ascii_lowercase());
     fields.put("schema", definition.schema.as_str());
     if !definition.references.is_empty() {
-        fields.nest("references", Tree::List(definition.references.iter().map(write_reference).collect()));
+        let references = definition.references.iter().zip(&version.labels_of_references);
+        let written = references.map(|(reference, label)| write_reference(reference, *label));
+        fields.nest("references", Tree::List(written.collect()));
     }
     for (key, json) in [("metadata", &definition.metadata), ("rule_set", &definition.rule_set)] {
         if let Some(json) = json {
@@ -121,10 +193,13 @@ fn write_version(definition: &Definition) -> Map {
     fields
 }
 
-fn write_reference(reference: &Reference) -> Map {
+fn write_reference(reference: &registry::Reference, label: Option<&str>) -> Map {
     let mut fields = Map::default();
     fields.put("name", reference.name.as_str());
     fields.put("subject", reference.subject.as_str());
-    fields.put("version", reference.version);
+    match label {
+        Some(label) => fields.put("label", label),
+        None => fields.put("version", reference.version),
+    }
     fields
 }

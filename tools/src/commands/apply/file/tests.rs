@@ -26,6 +26,15 @@ fn a_mistake_is_told_with_its_line() {
         ("quotas:\n- {user: a, produce: 1}\n- {user: a, consume: 1}", "3: the same clients have a quota at f.yaml:2"),
         ("quotas:\n- {user: a, connections: 1}", "2: `connections` needs `ip`"),
         ("schemas:\n  a:\n    versions: [{type: avro}]", "3: a version has either"),
+        ("keep:\n  topics: ['connect-.*']", "2: `connect-.*`: this is no regular expression"),
+        ("keep:\n  topics: ['ledger-a, ledger-b']", "2: `ledger-a, ledger-b`: no topic has `,`"),
+        ("keep:\n  users: ['^svc-.+']", "2: `^svc-.+`: this is no regular expression"),
+        ("rules:\n- {principal: a, deny: [read], topics: ['secret-.*']}", "2: topic secret-.*: this is no regular"),
+        ("rules:\n- {principal: 'svc-*', deny: [read], topics: [t]}", "2: `User:svc-*` is no pattern"),
+        (
+            "schemas:\n  a:\n    versions: [{schema: x, references: [{name: n, subject: b, label: l}]}]",
+            "3: exactly one",
+        ),
         (&"[".repeat(40), "1: "),
     ] {
         let message = parse(text).err().unwrap().to_string();
@@ -80,18 +89,21 @@ fn odd_rules_of_kafkas_tools_come_back_exactly() {
       - {principal: a, allow: [read, write], topics: ["t*", "*"], groups: [g], hosts: ["::1", 10.0.0.1]}
       - {principal: "User:Group:a", deny: [all], cluster: true, token_owners: [b]}
       - {principal: a, allow: [read], topics: ["star*"], pattern: literal}
+      - {principal: a, deny: [read], topics: ["secret-."], pattern: prefixed}
       - {principal: "Team:x", allow: [write], groups: [g], hosts: [laptop], pattern: prefixed}"#;
     let read = |text: &str| parse(text).unwrap().rules.unwrap().value;
 
     let mut written = Map::default();
     written.nest("rules", rules::write(read(text).iter()));
-    assert_eq!(read(text).len(), 14);
+    assert_eq!(read(text).len(), 15);
     assert_eq!(read(&written.yaml()), read(text));
 }
 
 #[test]
-fn a_star_in_keep_stands_for_any_text() {
-    let kept = Patterns(["*-changelog", "a*b*b", "exact"].map(str::to_owned).to_vec());
-    assert!(["x-changelog", "abb", "a-b-b", "exact"].iter().all(|name| kept.have(name)));
-    assert!(!["x-changelog2", "ab", "exactly"].iter().any(|name| kept.have(name)));
+fn an_entry_of_keep_that_is_meant_as_an_expression_is_refused() {
+    let kept = parse("keep: {topics: ['connect.*']}").unwrap().keep.topics;
+    let failure = kept.check_meaning(&["connect-offsets"], &["connect-offsets"]).unwrap_err();
+    assert!(failure.to_string().contains("`connect-offsets` would go"), "{failure}");
+    assert!(kept.check_meaning(&["connect.offsets", "connector"], &["connector"]).is_ok());
+    assert!(kept.check_meaning(&["orders"], &["orders"]).is_ok());
 }

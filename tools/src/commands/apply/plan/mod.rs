@@ -2,9 +2,11 @@
 //!
 //! Deletions run only after the cluster shows everything that the file has, so a failed run has deleted nothing early.
 
+mod groups;
 mod quotas;
 mod rules;
 mod schemas;
+mod settings;
 mod topic_requests;
 mod topics;
 mod users;
@@ -13,10 +15,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::{Serialize, Serializer};
+use thalweg_messages::loss::Losses;
 
 use super::Result;
+use super::file::keep::Patterns;
 use super::file::{File, Placed};
 use super::site::{Linked, Site, unless_denied};
+use crate::commands::config::{self, Change, Resource};
 use crate::escape::printable;
 use crate::failure::Failure;
 use crate::progress;
@@ -63,6 +68,8 @@ pub(super) struct Plan<'a> {
     own_password: Option<Step<'a>>,
     /// The deletions that need `--prune`.
     pub(super) extra: Vec<Difference>,
+    /// The changes of existing topics' settings, by topic.
+    topic_changes: Vec<(&'a str, Vec<Change>)>,
     warnings: Vec<String>,
 }
 
@@ -117,6 +124,7 @@ impl<'a> Plan<'a> {
             deletions: Vec::new(),
             own_password: None,
             extra: Vec::new(),
+            topic_changes: Vec::new(),
             warnings: Vec::new(),
         };
         // A user's denials and quotas precede the user, and a topic's schemas the topic. Deletions run the other way.
@@ -124,6 +132,7 @@ impl<'a> Plan<'a> {
         quotas::plan(&mut plan, site)?;
         schemas::plan(&mut plan, site)?;
         topics::plan(&mut plan, site, &topics)?;
+        groups::plan(&mut plan, site)?;
         users::plan(&mut plan, site)?;
         Ok(plan)
     }
@@ -147,6 +156,23 @@ impl<'a> Plan<'a> {
     /// Whether a user stays with its rules and quotas, although the file lacks them.
     fn keeps_user(&self, name: &str) -> bool {
         self.own_user.as_deref() == Some(name) || self.file.keep.users.have(name)
+    }
+
+    /// Refuses to prune a name that an entry of `keep` seems to be meant for.
+    fn check_kept(&self, keep: &Patterns, existing: &[&str], pruned: &[&str]) -> Result<()> {
+        match self.pruning {
+            Pruning::On => keep.check_meaning(existing, pruned),
+            Pruning::Off => Ok(()),
+        }
+    }
+
+    /// The stored records that changed settings would expire. The deletions of `--prune` are its purpose, and no loss.
+    pub(super) fn losses(&self, site: &mut Site) -> Result<Losses> {
+        let mut losses = Losses::default();
+        for (topic, changes) in &self.topic_changes {
+            losses.extend(config::forecast(&mut site.cluster, &Resource::Topic((*topic).to_owned()), changes)?);
+        }
+        Ok(losses)
     }
 
     pub(super) fn changes(&self) -> Vec<Difference> {

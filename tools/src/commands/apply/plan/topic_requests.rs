@@ -118,9 +118,6 @@ pub(super) fn add_partitions(site: &mut Site, named: Named<'_>, total: i32, mode
 }
 
 pub(super) fn alter(site: &mut Site, named: Named<'_>, changes: &[Change], mode: Mode) -> Result<()> {
-    if changes.is_empty() {
-        return Ok(());
-    }
     let resource = Resource::Topic(named.name.to_owned());
     named.judge(config::alter(&mut site.cluster, &resource, changes, mode == Mode::Validate), mode)
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
 
+use super::settings::{self, Owner};
 use super::topic_requests::{self as requests, Mode, Named};
-use super::{Action, Plan, Pruning, Result, Site};
-use crate::commands::apply::file::Placed;
+use super::{Action, Plan, Result, Site};
 use crate::commands::config::{Change, Entry};
 use crate::output::count;
 
@@ -47,14 +47,16 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
         plan.add(differences, move |site| requests::create(site, &batch, Mode::Execute));
     }
 
+    let mut pruned = Vec::new();
     for (name, topic) in existing {
         if !wanted.contains_key(name) && !plan.linked.is_reserved(topic) && !plan.file.keep.topics.have(name) {
+            pruned.push(name.as_str());
             let detail = format!("{}, with all records", count(topic.partitions.len() as u64, "partition"));
             let topic = topic.clone();
             plan.prune(vec![Action::Delete.of("topic", name, detail)], move |site| requests::delete(site, &topic));
         }
     }
-    Ok(())
+    plan.check_kept(&plan.file.keep.topics, &existing.keys().map(String::as_str).collect::<Vec<_>>(), &pruned)
 }
 
 fn summary(Named { topic, .. }: Named<'_>) -> String {
@@ -90,53 +92,10 @@ fn plan_replicas<'a>(plan: &mut Plan<'a>, site: &mut Site, named: Named<'a>, has
     Ok(())
 }
 
-/// A setting that the file lacks needs `--prune`: the default retention or cleanup can delete records.
 fn plan_settings<'a>(plan: &mut Plan<'a>, site: &mut Site, named: Named<'a>, has: &[Entry]) -> Result<()> {
     let Some(wanted) = &named.topic.config else { return Ok(()) };
-    let shown = |entry: &Entry| entry.value.clone().unwrap_or_default();
-
-    let mut differences = Vec::new();
-    let mut changes = Vec::new();
-    for (key, Placed { value, .. }) in wanted {
-        let before = match has.iter().find(|entry| entry.key == *key) {
-            Some(entry) if is_same(entry.kind, &shown(entry), value) => continue,
-            Some(entry) => shown(entry),
-            None => "(default)".to_owned(),
-        };
-        differences.push(Action::Alter.of("topic", named.name, format!("{key}: {before} -> {value}")));
-        changes.push(Change::set(key, value));
-    }
-
-    let extra = || has.iter().filter(|entry| !wanted.contains_key(&entry.key));
-    let resets: Vec<_> = extra().map(|entry| Change::unset(&entry.key)).collect();
-    let deleted =
-        extra().map(|entry| Action::Delete.of("setting", named.name, format!("{}: {}", entry.key, shown(entry))));
-    let is_resetting = plan.pruning == Pruning::On && !resets.is_empty();
-    if is_resetting {
-        // In one request: a mixture of both versions could delete records that each of them keeps.
-        changes.extend(resets);
-        differences.extend(deleted);
-    } else {
-        plan.extra.extend(deleted);
-    }
-
-    requests::alter(site, named, &changes, Mode::Validate)?;
-    let alter = move |site: &mut Site| requests::alter(site, named, &changes, Mode::Execute);
-    if is_resetting {
-        plan.prune(differences, alter);
-    } else {
-        plan.add(differences, alter);
-    }
+    let send = move |site: &mut Site, changes: &[Change], mode: Mode| requests::alter(site, named, changes, mode);
+    let changes = settings::plan(plan, site, Owner { kind: "topic", name: named.name, has, wanted }, send)?;
+    plan.topic_changes.push((named.name, changes));
     Ok(())
-}
-
-/// A broker describes a value in its own spelling. `kind` is Kafka's name of the type.
-fn is_same(kind: &str, described: &str, written: &str) -> bool {
-    match kind {
-        "BOOLEAN" => described.eq_ignore_ascii_case(written),
-        "SHORT" | "INT" | "LONG" => written.parse::<i64>().is_ok_and(|number| described.parse() == Ok(number)),
-        "DOUBLE" => written.parse::<f64>().is_ok_and(|number| described.parse() == Ok(number)),
-        "LIST" => described.split(',').map(str::trim).eq(written.split(',').map(str::trim)),
-        _ => described == written,
-    }
 }

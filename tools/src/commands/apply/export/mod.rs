@@ -1,22 +1,21 @@
 //! `thalweg export`
 
-use std::collections::BTreeMap;
+mod schemas;
 
 use clap::{Args, ValueEnum};
 use thalweg_admin::access::roles::{self, Roles};
 use thalweg_admin::access::{quotas, users};
 use thalweg_client::To;
+use thalweg_protocol::ErrorCode;
 
 use super::Result;
-use super::file::schemas::REGISTRY;
 use super::file::{self, Map, Tree};
 use super::site::{Site, unless_denied};
 use crate::cli::Global;
 use crate::cluster::wait;
 use crate::commands::config::{self, Resource};
-use crate::escape::printable;
 use crate::progress;
-use crate::registry::{Address, Config, EVERYTHING, Registry, Version, context_of};
+use crate::registry::Address;
 
 #[derive(Debug, Args)]
 #[command(after_help = "The file has no passwords, and no ids of schemas: `thalweg schema export` has those ids.")]
@@ -31,6 +30,7 @@ pub(crate) struct Arguments {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Section {
     Topics,
+    Groups,
     Users,
     Rules,
     Quotas,
@@ -45,11 +45,19 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<()> {
     for section in Section::value_variants().iter().filter(|section| is_whole || arguments.only.contains(section)) {
         let added = match section {
             Section::Topics => add_topics(site, &mut document),
+            Section::Groups => match add_groups(site, &mut document) {
+                // Without the section, the file leaves all groups alone.
+                Err(failure) if is_whole && failure.code().is_some_and(is_denial) => {
+                    progress::note(format!("warning: the file has no section `groups`: {failure}"));
+                    Ok(())
+                }
+                added => added,
+            },
             Section::Users => add_users(site, &mut document),
             Section::Rules => add_rules(site, &mut document),
             Section::Quotas => add_quotas(site, &mut document),
             Section::Schemas if is_whole && !has_registry(site)? => Ok(()),
-            Section::Schemas => site.require_own_registry().and_then(|()| add_schemas(&site.registry, &mut document)),
+            Section::Schemas => add_schemas(site, &mut document),
         };
         added.map_err(|failure| failure.and_hint("--only exports other sections alone"))?;
     }
@@ -70,6 +78,22 @@ fn add_topics(site: &mut Site, document: &mut Map) -> Result<()> {
     }
     document.nest("topics", Tree::Map(section));
     Ok(())
+}
+
+fn add_groups(site: &mut Site, document: &mut Map) -> Result<()> {
+    let mut section = Map::default();
+    for name in &site.configured_groups()? {
+        let own = site.own_settings_of_group(name)?;
+        if !own.is_empty() {
+            section.nest(name, file::groups::write(&own));
+        }
+    }
+    document.nest("groups", Tree::Map(section));
+    Ok(())
+}
+
+const fn is_denial(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::ClusterAuthorizationFailed | ErrorCode::GroupAuthorizationFailed)
 }
 
 fn add_users(site: &mut Site, document: &mut Map) -> Result<()> {
@@ -111,39 +135,8 @@ fn has_registry(site: &mut Site) -> Result<bool> {
     Ok(false)
 }
 
-fn add_schemas(registry: &Registry, document: &mut Map) -> Result<()> {
-    let all = registry.schemas(EVERYTHING, "deleted=false")?;
-    let mut scopes = BTreeMap::<&str, Vec<&Version>>::new();
-    scopes.entry("").or_default();
-    for version in &all {
-        scopes.entry(context_of(&version.subject)).or_default();
-        scopes.entry(&version.subject).or_default().push(version);
-    }
-    all.iter().for_each(|version| warn_of_renumbered_references(version, &scopes));
-
-    let mut section = Map::default();
-    for (scope, versions) in scopes {
-        let config = registry.config(scope)?;
-        let level = config.as_ref().and_then(Config::level);
-        let definitions: Vec<_> = versions.iter().map(|version| &version.definition).collect();
-        if level.is_some() || !definitions.is_empty() {
-            section.nest(if scope.is_empty() { REGISTRY } else { scope }, file::schemas::write(level, &definitions));
-        }
-    }
-    document.nest("schemas", Tree::Map(section));
+fn add_schemas(site: &mut Site, document: &mut Map) -> Result<()> {
+    site.require_own_registry()?;
+    document.nest("schemas", schemas::section(&site.registry)?);
     Ok(())
-}
-
-/// An empty registry numbers a subject's versions from 1, without the gaps of deleted ones.
-fn warn_of_renumbered_references(version: &Version, scopes: &BTreeMap<&str, Vec<&Version>>) {
-    for (subject, number) in version.needs() {
-        let versions = scopes.get(subject.as_str()).into_iter().flatten();
-        if !versions.zip(1..).any(|(other, position)| other.version == number && position == number) {
-            progress::note(printable(&format!(
-                "warning: {} refers to {subject}:{number}, which would get another number in an empty registry; \
-                 `thalweg schema export` keeps the numbers",
-                version.selector()
-            )));
-        }
-    }
 }
