@@ -128,10 +128,12 @@ secretMounts: []
 # Environment variables, as in a container.
 env: []
 
-# The file of `thalweg apply`: topics, users, rules, roles, quotas and schemas. A Job applies it after each installation and upgrade.
+# The file of `thalweg apply`: topics, groups, users, rules, roles, quotas and schemas. A Job applies it after each installation and upgrade.
 apply: {}
 # Deletes everything else in the sections that `apply` has, including topics with their records.
 applyPrune: false
+# The kinds of loss that the Job may cause, such as expired-records. Set it for one upgrade only.
+applyAccept: []
 # Like secretMounts and env, for that Job's passwords.
 applySecretMounts: []
 applyEnv: []

@@ -66,6 +66,7 @@ equal 'the sections of apply' "$(keys docs/formats/apply.schema.json properties)
 says 'retention.ms: 1209600000' quick --values "$here/apply.yaml"
 equal 'options of apply' '--timeout' "$(words '--prune|--timeout' --values "$here/apply.yaml")"
 says '- --prune$' quick --values "$here/apply.yaml" --set applyPrune=true
+says '- --accept=expired-records$' quick --values "$here/apply.yaml" --set 'applyAccept={expired-records}'
 says 'EXTERNAL://..POD_NAME..kafka.test:443$' full --set-json external.advertisedPort=443
 says 'thalweg.load.balancer.listeners=EXTERNAL$' full --set 'settings.thalweg\.load\.balancer\.addresses=10.0.0.0/8'
 

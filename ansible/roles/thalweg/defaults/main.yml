@@ -27,6 +27,7 @@ thalweg_client_properties: {}
 thalweg_apply: {}
 thalweg_apply_secrets: {}
 thalweg_apply_prune: false
+thalweg_apply_accept: []
 thalweg_tune: []
 thalweg_probe: default
 thalweg_ready_timeout: 600

@@ -18,6 +18,7 @@ ARGUMENTS = {
     "data": {"type": "dict", "required": True},
     "secrets": {"type": "dict", "default": {}, "no_log": True},
     "prune": {"type": "bool", "default": False},
+    "accept": {"type": "list", "elements": "str", "default": []},
     "registry": {"type": "str", "default": ""},
     "validate_only": {"type": "bool", "default": False},
 }
@@ -100,6 +101,8 @@ def main() -> None:
         options.append("--dry-run")
     if module.params["prune"]:
         options.append("--prune")
+    for kind in module.params["accept"]:
+        options += ["--accept", kind]
     if module.params["registry"]:
         options += ["--registry", module.params["registry"]]
 

@@ -103,7 +103,7 @@ argument_specs:
         description: What the command line on this host needs to reach a broker with TLS or SASL
       thalweg_apply:
         type: dict
-        description: Topics, users, rules, roles, quotas and schemas, in the format of `thalweg apply`
+        description: Topics, groups, users, rules, roles, quotas and schemas, in the format of `thalweg apply`
       thalweg_apply_secrets:
         type: dict
         no_log: true
@@ -111,6 +111,10 @@ argument_specs:
       thalweg_apply_prune:
         type: bool
         description: Whether to delete the items that the sections of thalweg_apply do not list
+      thalweg_apply_accept:
+        type: list
+        elements: str
+        description: The kinds of loss that `thalweg apply` may cause, such as expired-records
       thalweg_tune:
         type: list
         elements: str

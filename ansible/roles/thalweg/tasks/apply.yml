@@ -21,6 +21,7 @@
         data: "{{ thalweg_apply }}"
         secrets: "{{ thalweg_apply_secrets }}"
         prune: "{{ thalweg_apply_prune }}"
+        accept: "{{ thalweg_apply_accept }}"
         registry: "{{ __thalweg_apply_registry }}"
       register: __thalweg_applied
       failed_when: false

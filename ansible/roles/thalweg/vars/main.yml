@@ -150,7 +150,7 @@ __thalweg_inventory_hosts: "{{ __thalweg_hosts | map('extract', hostvars) }}"
 
 # The names in thalweg_apply. Parts of a wrong shape are skipped, because the command line explains those.
 __thalweg_apply_keys: >-
-  {{ thalweg_apply | dict2items | selectattr('key', 'in', ['topics', 'users', 'roles', 'schemas'])
+  {{ thalweg_apply | dict2items | selectattr('key', 'in', ['topics', 'groups', 'users', 'roles', 'schemas'])
      | map(attribute='value') | select('mapping') | map('list') }}
 __thalweg_apply_roles: "{{ thalweg_apply.roles.values() | select('mapping') if thalweg_apply.get('roles') is mapping else [] }}"
 __thalweg_apply_entries:

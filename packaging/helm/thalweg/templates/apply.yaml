@@ -1,7 +1,7 @@
 {{- if .Values.apply }}
 {{- $name := printf "%s-apply" (include "thalweg.name" .) }}
 {{- /* A waiting Job may see another revision's ConfigMap. It then finds no file, and prunes nothing. */}}
-{{- $dataFile := pick .Values "apply" "applyFiles" "applyPrune" | toJson | sha256sum | trunc 12 | printf "apply-%s.yaml" }}
+{{- $dataFile := pick .Values "apply" "applyFiles" "applyPrune" "applyAccept" | toJson | sha256sum | trunc 12 | printf "apply-%s.yaml" }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -9,7 +9,7 @@ metadata:
   labels: {{- include "thalweg.labels" . | nindent 4 }}
   annotations:
     # Argo CD starts no sync for a change in a hook alone.
-    thalweg/job: {{ pick .Values "applyPrune" "applySecretMounts" "applyEnv" | toJson | sha256sum | quote }}
+    thalweg/job: {{ pick .Values "applyPrune" "applyAccept" "applySecretMounts" "applyEnv" | toJson | sha256sum | quote }}
 data:
   {{ $dataFile }}: {{ printf "%s\n" (toYaml .Values.apply) | toJson }}
   {{- range $file, $text := .Values.applyFiles }}
@@ -54,6 +54,9 @@ spec:
             - --timeout=30
             {{- if .Values.applyPrune }}
             - --prune
+            {{- end }}
+            {{- range .Values.applyAccept }}
+            - --accept={{ . }}
             {{- end }}
           env:
             {{- include "thalweg.clientEnv" . | nindent 12 }}

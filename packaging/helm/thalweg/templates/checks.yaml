@@ -32,7 +32,7 @@
 
 {{- /* Helm turns the key 2024_01 into "202401", and pruning would delete the real topic. Only a list shows whether a name had quotes. */}}
 {{- if $values.applyPrune }}
-{{- range $section := list "topics" "users" "schemas" }}
+{{- range $section := list "topics" "groups" "users" "schemas" }}
 {{- $kept := get ($apply.keep | default dict) $section | default list }}
 {{- range $name, $_ := get $apply $section | default dict }}
 {{- if and (regexMatch "^(true|false|-?[0-9]+([.][0-9]+)?(e[+-][0-9]+)?|-?[.]inf|[.]nan)$" $name) (not (has $name $kept)) }}
