@@ -3,6 +3,7 @@
 mod cut;
 mod offer;
 mod problem;
+pub mod set_aside;
 mod status;
 mod switch;
 mod ties;
@@ -17,6 +18,7 @@ pub use self::offer::{
     Digests, GroupPosition, History, LinkMark, LinkMarks, Mark, Marks, Offer, OfferRequest, OfferedTopic, Since, Tie,
 };
 pub use self::problem::Problem;
+pub use self::set_aside::SET_ASIDE_SUFFIX;
 pub use self::status::{
     CutHold, Drill, LinkState, LinkStatus, MirrorCut, MirrorStatus, PartitionStatus, Plan, PlannedTopic, Progress,
     Stage, Stop,
@@ -26,9 +28,6 @@ pub use self::switch::{
     SwitchKind, SwitchPlan, SwitchedTopic, TopicGeneration,
 };
 pub use self::ties::{LoggedTie, TieLog, TieStep, TiedSets};
-
-/// Ends the name of the topic that holds the records which a failover or failback has removed from another.
-pub const SET_ASIDE_SUFFIX: &str = ".set-aside";
 
 /// What an operator has asked of a link.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

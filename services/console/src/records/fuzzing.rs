@@ -62,7 +62,7 @@ fn shown(masks: Masks, bytes: &[u8]) -> String {
 /// Shows any bytes. Each of their lines also wraps a masked field in one way, and no wrapping may reveal it.
 pub fn masks(data: &[u8]) {
     shown(Masks::default(), data);
-    shown(Masks::new(&["card"], &["id"]), data);
+    shown(Masks::new(&["card"], Some(&["id"])), data);
 
     let mut text = format!(r#"{{"card":"{SECRET}"}}"#);
     for (choice, rest) in data.split(|byte| *byte == b'\n').filter_map(<[u8]>::split_first).take(WRAPPERS_MAX) {
@@ -76,7 +76,7 @@ pub fn masks(data: &[u8]) {
             _ => text.chars().take(text.len().saturating_sub(rest.len())).collect(),
         };
     }
-    for masks in [Masks::new(&["card"], &[]), Masks::new(&["card"], &["id", "h", "key"])] {
+    for masks in [Masks::new(&["card"], None), Masks::new(&["card"], Some(&["id", "h", "key"]))] {
         let shown = shown(masks, text.as_bytes());
         assert!(!shown.contains(SECRET), "{text} is shown as {shown}");
     }

@@ -340,7 +340,7 @@ mod tests {
     use crate::records::fuzzing::with_record;
 
     fn shown(masked: &[&str], side: Side, bytes: &[u8]) -> String {
-        with_record(Masks::new(masked, &[]), bytes, bytes, &[], |record| {
+        with_record(Masks::new(masked, None), bytes, bytes, &[], |record| {
             match if side == Side::Key { record.key() } else { record.value() } {
                 Part::Hidden => "hidden".to_owned(),
                 part => String::from_utf8_lossy(&part.text().unwrap_or_default()).into_owned(),

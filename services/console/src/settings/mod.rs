@@ -4,6 +4,7 @@ mod table;
 
 use std::time::Duration;
 
+use thalweg_messages::link::set_aside;
 use thalweg_messages::pattern::{Alphabet, NamePattern};
 use thalweg_model::config::tables::Area;
 use thalweg_model::config::{Config, InvalidValue, PublicUrl, Reader, ServiceSettings, invalid};
@@ -72,19 +73,41 @@ pub(crate) struct OidcSettings {
 
 impl ConsoleSettings {
     pub(crate) fn masked_fields(&self, topic: &str) -> Vec<String> {
-        matching(&self.masks, topic).flat_map(|mask| mask.fields.iter().cloned()).collect()
+        let masks = with_originals(&self.masks, topic).into_iter().flat_map(|name| matching(&self.masks, name));
+        masks.flat_map(|mask| mask.fields.iter().cloned()).collect()
     }
 
-    /// The list with the topic's own name, or else with its longest prefix. Empty if there is none.
-    pub(crate) fn allowed_fields(&self, topic: &str) -> Vec<String> {
-        let closest = matching(&self.allowed, topic)
-            .max_by_key(|list| (list.topics.as_str() == topic, list.topics.as_str().len()));
-        closest.map(|list| list.fields.clone()).unwrap_or_default()
+    /// `None` if all fields are allowed. A set-aside topic shows only those that its originals show too.
+    pub(crate) fn allowed_fields(&self, topic: &str) -> Option<Vec<String>> {
+        let mut lists = with_originals(&self.allowed, topic).into_iter().filter_map(|name| self.closest_list(name));
+        let mut fields = lists.next()?.fields.clone();
+        for list in lists {
+            fields.retain(|field| list.fields.contains(field));
+        }
+        Some(fields)
+    }
+
+    /// The list with the topic's own name, or else with its longest prefix.
+    fn closest_list(&self, topic: &str) -> Option<&Mask> {
+        matching(&self.allowed, topic).max_by_key(|list| (list.topics.as_str() == topic, list.topics.as_str().len()))
     }
 }
 
+/// The topic's name, and those that its originals may have if it holds records that a switch has set aside.
+fn with_originals<'a>(masks: &'a [Mask], topic: &'a str) -> Vec<&'a str> {
+    let mut names = vec![topic];
+    for original in set_aside::originals(topic) {
+        names.push(original.stem);
+        if original.may_be_shortened() {
+            let masked = masks.iter().map(|mask| mask.topics.as_str().trim_end_matches('*'));
+            names.extend(masked.filter(|name| name.starts_with(original.stem)));
+        }
+    }
+    names
+}
+
 fn matching<'a>(masks: &'a [Mask], topic: &str) -> impl Iterator<Item = &'a Mask> {
-    masks.iter().filter(|mask| mask.topics.matches(topic))
+    masks.iter().filter(move |mask| mask.topics.matches(topic))
 }
 
 impl Color {
@@ -238,7 +261,7 @@ fn masks(key: &'static str, text: &str) -> Result<Vec<Mask>, InvalidValue> {
 pub(crate) mod tests {
     use thalweg_model::config::{BrokerTable, Config, Environment, ServiceTable};
 
-    use super::ConsoleSettings;
+    use super::{ALLOWED, ConsoleSettings, MASKS, set_aside};
 
     const TABLE: BrokerTable = BrokerTable::with(&[ServiceTable::of::<ConsoleSettings>()]);
     const SASL: &str = "listeners=SASL_PLAINTEXT://127.0.0.1:1\nsasl.enabled.mechanisms=SCRAM-SHA-512\n";
@@ -288,6 +311,18 @@ pub(crate) mod tests {
         assert!(settings.masked_fields("orders").is_empty());
         for text in ["pay", "pay:", ":card", "a:card,b:email", "a,b:card", "*s:card", "pay-.*:card", "pay:card*"] {
             assert!(masks(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_set_aside_topic_keeps_the_masks_of_its_original() {
+        for original in ["pay".to_owned(), "p".repeat(245)] {
+            let topic = set_aside::name_for(&original);
+            let masked = load("localhost:1", &format!("{MASKS}={original}:card")).expect("a valid mask");
+            assert_eq!(masked.masked_fields(&topic), ["card"]);
+
+            let listed = load("localhost:1", &format!("{ALLOWED}=*:card;{original}:id")).expect("valid lists");
+            assert_eq!(listed.allowed_fields(&topic), Some(Vec::new()));
         }
     }
 }

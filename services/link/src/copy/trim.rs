@@ -1,7 +1,7 @@
 //! Cuts a partition back, for a failover or a failback. The records that this costs go to a topic of their own first.
 
 use bytes::Bytes;
-use thalweg_messages::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage};
+use thalweg_messages::link::{CutStep, End, SET_ASIDE_SUFFIX, Stage, set_aside};
 use thalweg_model::metadata::Command;
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::TOPIC_NAME_LENGTH_MAX;
@@ -16,6 +16,8 @@ use super::scan::Scan;
 use crate::{Error, Result, Site};
 
 const BATCH_BYTES: usize = 512 << 10;
+
+const _: () = assert!(set_aside::STEM_BYTES_MAX + SET_ASIDE_SUFFIX.len() == TOPIC_NAME_LENGTH_MAX);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Goal {
@@ -129,7 +131,7 @@ fn copies(read: &[Bytes], scan: &Scan, partition: i32) -> Result<Vec<Bytes>, Rec
 
 /// Creates the topic if it is missing.
 async fn set_aside_topic(site: &impl Site, mirror: &str) -> Result<String> {
-    let name = format!("{mirror:.*}{SET_ASIDE_SUFFIX}", TOPIC_NAME_LENGTH_MAX - SET_ASIDE_SUFFIX.len());
+    let name = set_aside::name_for(mirror);
     let image = site.image();
     if image.topic(&name).is_some() {
         return Ok(name);

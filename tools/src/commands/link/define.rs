@@ -4,9 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use thalweg_client::security::{Properties, Security};
-use thalweg_messages::link::{
-    self, Alteration, Follows, LinkReply, LinkRequest, LinkSpec, Login, Plan, SET_ASIDE_SUFFIX,
-};
+use thalweg_messages::link::{self, Alteration, Follows, LinkReply, LinkRequest, LinkSpec, Login, Plan, set_aside};
 use thalweg_text::escape::printable;
 use thalweg_text::rate;
 
@@ -252,12 +250,13 @@ fn text_of(plan: &Plan, follower: &str) -> String {
             [topic.partitions as i64, topic.replication_factor as i64, topic.offsets].map(|it| it.to_string());
         table.row([topic.name.clone()].into_iter().chain(numbers).chain([settings.join(" ")]));
         let name = &topic.name;
+        let set_aside = set_aside::name_for(name);
         if !topic.dropped_settings.is_empty() {
             remarks.push(format!("`{name}`: this cluster does not take {}", topic.dropped_settings.join(", ")));
         }
         remarks.extend(topic.beyond.iter().map(|(partition, from, end)| {
             let offsets = count((end - from).unsigned_abs(), "offset");
-            format!("{name}-{partition}: only {follower} has {offsets} from {from} on; their records go to `{name}{SET_ASIDE_SUFFIX}` there")
+            format!("{name}-{partition}: only {follower} has {offsets} from {from} on; their records go to `{set_aside}` there")
         }));
     }
     remarks.extend(plan.skipped.iter().map(|(topic, reason)| format!("`{topic}` is not mirrored: {reason}")));

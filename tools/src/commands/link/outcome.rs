@@ -1,12 +1,12 @@
 //! The plan and the result of a promotion or a failover.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
 use thalweg_client::offsets::Moment;
 use thalweg_messages::link::{
-    CutKind, LeftBehind, LinkStatus, MirrorCut, Problem, SET_ASIDE_SUFFIX, Stage, SwitchKind, SwitchPlan, SwitchedTopic,
+    CutKind, LeftBehind, LinkStatus, MirrorCut, Problem, Stage, SwitchKind, SwitchPlan, SwitchedTopic, set_aside,
 };
 
 use super::{lines, status, time};
@@ -76,7 +76,7 @@ impl Switched {
             was_finished: !before.mirrors.is_empty() && is_promoted(before),
             partitions: partitions.collect(),
             cuts,
-            set_aside: set_aside(cluster, after)?,
+            set_aside: count_set_aside(cluster, after)?,
             left_behind,
             notes: plan.notes,
             problems: after.problems.iter().filter(|problem| is_about_result(problem)).cloned().collect(),
@@ -191,11 +191,11 @@ pub(super) fn is_promoted(status: &LinkStatus) -> bool {
     status.partitions().all(|(mirror, it)| mirror.stage == Stage::Promoted && it.finished == Some(mirror.stage))
 }
 
-fn set_aside(cluster: &mut Cluster, status: &LinkStatus) -> Result<BTreeMap<String, i64>, Failure> {
+fn count_set_aside(cluster: &mut Cluster, status: &LinkStatus) -> Result<BTreeMap<String, i64>, Failure> {
     let mut counts = BTreeMap::new();
+    let names: BTreeSet<String> = status.mirrors.iter().map(|mirror| set_aside::name_for(&mirror.name)).collect();
     for topic in cluster.topics()? {
-        let mirror = topic.name.strip_suffix(SET_ASIDE_SUFFIX);
-        if status.mirrors.iter().any(|it| Some(it.name.as_str()) == mirror) {
+        if names.contains(&topic.name) {
             let ends = cluster.offsets(&topic, Moment::Latest { read_committed: false })?;
             counts.insert(topic.name, ends.get(0).unwrap_or_default());
         }

@@ -6,7 +6,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use either::Either;
-use imbl::{HashMap, OrdMap};
+use imbl::{HashMap, OrdMap, OrdSet};
+use thalweg_messages::link::{SET_ASIDE_SUFFIX, set_aside};
 
 use super::Acl;
 use super::names::{Operation, ResourceType, pattern, permission};
@@ -35,6 +36,8 @@ struct OfType {
     prefix_lengths: OrdMap<usize, usize>,
     /// The patterns with ACLs for each principal, which avoids scanning those of other principals.
     patterns_of: HashMap<Principal, SmallMap<Pattern, ()>>,
+    /// The names of the patterns that do not fit into the name of a set-aside topic.
+    long_names: OrdSet<Arc<str>>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -76,6 +79,9 @@ impl AclIndex {
     pub fn insert(&mut self, acl: &Acl) {
         let (principal, pattern) = (principal(acl), Pattern::of(acl));
         let of_type = self.types.entry(acl.resource_type).or_default();
+        if pattern.name.len() > set_aside::STEM_BYTES_MAX {
+            of_type.long_names.insert(Arc::clone(&pattern.name));
+        }
         let patterns = if pattern.is_prefixed {
             if !of_type.prefixed.contains_key(&pattern.name) {
                 *of_type.prefix_lengths.entry(pattern.name.len()).or_default() += 1;
@@ -101,6 +107,9 @@ impl AclIndex {
             if pattern.is_prefixed {
                 of_type.forget_length(pattern.name.len());
             }
+            if !of_type.literal.contains_key(&pattern.name) && !of_type.prefixed.contains_key(&pattern.name) {
+                of_type.long_names.remove(&pattern.name);
+            }
         }
         if !has_more {
             of_type.forget_pattern(&principal, &pattern);
@@ -116,17 +125,17 @@ impl AclIndex {
         name: &str,
     ) -> Option<bool> {
         let of_type = self.types.get(&(resource as i8))?;
-        let (mut is_spoken_of, mut is_allowed) = (false, false);
-        for pattern in of_type.literally(name).chain(of_type.prefixes(name)) {
-            is_spoken_of = true;
-            for entry in pattern.for_subject(subject) {
-                if entry.denies(operation) {
-                    return Some(false);
-                }
-                is_allowed |= entry.allows(operation);
-            }
+        let verdict = if is_set_aside(resource, name) {
+            of_type.judge_set_aside(subject, operation, name)
+        } else {
+            Verdict::of(of_type.matching(name), subject, operation)
+        };
+
+        match verdict {
+            Verdict::Denied | Verdict::NotAllowed => Some(false),
+            Verdict::Unmatched => None,
+            Verdict::Allowed => Some(true),
         }
-        is_spoken_of.then_some(is_allowed)
     }
 
     /// One of the subject's groups that has a rule against the operation.
@@ -139,7 +148,8 @@ impl AclIndex {
     ) -> Option<&'a Principal> {
         let of_type = self.types.get(&(resource as i8))?;
         subject.principal.groups().iter().chain(subject.principal.aliases()).find(|group| {
-            let patterns = of_type.literally(name).chain(of_type.prefixes(name));
+            let originals = of_type.originals(name).filter(|_| resource == ResourceType::Topic);
+            let patterns = [name].into_iter().chain(originals).flat_map(|name| of_type.matching(name));
             let mut entries =
                 patterns.filter_map(|pattern| pattern.single.get(*group)).flat_map(|entries| entries.iter());
             entries.any(|entry| entry.applies_from(subject.address) && entry.denies(operation))
@@ -174,7 +184,73 @@ impl AclIndex {
     }
 }
 
+fn is_set_aside(resource: ResourceType, name: &str) -> bool {
+    resource == ResourceType::Topic && name.contains(SET_ASIDE_SUFFIX)
+}
+
+/// The word of some ACLs on an operation. The strictest comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Verdict {
+    Denied,
+    NotAllowed,
+    /// No ACL matches the resource.
+    Unmatched,
+    Allowed,
+}
+
+impl Verdict {
+    fn of<'a>(patterns: impl Iterator<Item = &'a OfPattern>, subject: Subject<'_>, operation: Operation) -> Self {
+        let mut verdict = Self::Unmatched;
+        for pattern in patterns {
+            if verdict == Self::Unmatched {
+                verdict = Self::NotAllowed;
+            }
+            for entry in pattern.for_subject(subject) {
+                if entry.denies(operation) {
+                    return Self::Denied;
+                }
+                if entry.allows(operation) {
+                    verdict = Self::Allowed;
+                }
+            }
+        }
+        verdict
+    }
+}
+
 impl OfType {
+    /// Records that a switch has set aside are open to nobody who lacks the right to their original. A grant that
+    /// names the set-aside topic itself makes an exception, unless the original is denied.
+    fn judge_set_aside(&self, subject: Subject<'_>, operation: Operation, name: &str) -> Verdict {
+        let judge = |name: &str| Verdict::of(self.matching(name), subject, operation);
+        let own = judge(name);
+        let inherited = self.originals(name).map(judge).min().unwrap_or(own);
+
+        let is_granted_by_name = Verdict::of(self.naming_set_aside(name), subject, operation) == Verdict::Allowed;
+        if is_granted_by_name && inherited != Verdict::Denied { own } else { own.min(inherited) }
+    }
+
+    /// The names that the originals of a set-aside topic may have, as far as the ACLs tell them apart.
+    fn originals<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        set_aside::originals(name).flat_map(move |original| {
+            let stem = original.stem;
+            let later = original.may_be_shortened().then(|| self.long_names.range(Arc::<str>::from(stem)..));
+            let longer = later.into_iter().flatten().map(|name| &**name).take_while(move |name| name.starts_with(stem));
+            [stem].into_iter().chain(longer)
+        })
+    }
+
+    /// The patterns that match this name, and only set-aside topics.
+    fn naming_set_aside<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a OfPattern> {
+        let prefixes = self.prefix_lengths.range(..=name.len()).filter_map(|(length, _)| name.get(..*length));
+        let prefixes = prefixes.filter(|prefix| prefix.contains(SET_ASIDE_SUFFIX));
+        self.literal.get(name).into_iter().chain(prefixes.filter_map(|prefix| self.prefixed.get(prefix)))
+    }
+
+    fn matching<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a OfPattern> {
+        self.literally(name).chain(self.prefixes(name))
+    }
+
     fn forget_length(&mut self, length: usize) {
         if let Some(count) = self.prefix_lengths.get_mut(&length) {
             *count -= 1;

@@ -281,3 +281,45 @@ fn filters_find_what_kafkas_find() {
         assert!(!other.matches(&acl), "{other:?}");
     }
 }
+
+#[test]
+fn a_set_aside_topic_is_no_more_open_than_its_original() {
+    let everything = "topic literal * ann * all allow";
+    let denial = "topic literal pay ann * read deny";
+    let by_name = "topic literal pay.set-aside ann * read allow";
+    let for_another = "topic literal pay bob * read allow";
+
+    let table: [(&[&str], Option<bool>); 8] = [
+        (&[everything], Some(true)),
+        (&[everything, denial], Some(false)),
+        (&[for_another], Some(false)),
+        (&["topic literal pay ann * read allow"], None),
+        (&["topic prefixed pay. ann * read allow"], None),
+        (&[for_another, by_name], Some(true)),
+        (&[for_another, "topic prefixed pay.set-aside ann * read allow"], Some(true)),
+        (&[denial, by_name], Some(false)),
+    ];
+    for (rules, verdict) in table {
+        assert_eq!(judge(&index(rules), "ann", "10.0.0.1", Operation::Read, "pay.set-aside"), verdict, "{rules:?}");
+    }
+    for copy in ["pay.set-aside-restored", "pay.set-aside.set-aside"] {
+        assert_eq!(judge(&index(&[everything, denial]), "ann", "10.0.0.1", Operation::Read, copy), Some(false));
+    }
+}
+
+#[test]
+fn a_shortened_name_keeps_the_denials_of_its_original() {
+    let original = "x".repeat(245);
+    let set_aside = thalweg_messages::link::set_aside::name_for(&original);
+    let open = index(&["topic literal * ann * all allow"]);
+
+    for pattern in ["literal", "prefixed"] {
+        let denial = rule(&format!("topic {pattern} {original} ann * read deny"));
+        let mut index = open.clone();
+        index.insert(&denial);
+        assert_eq!(judge(&index, "ann", "10.0.0.1", Operation::Read, &set_aside), Some(false));
+
+        index.remove(&denial);
+        assert_eq!(index, open);
+    }
+}

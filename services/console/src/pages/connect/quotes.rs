@@ -14,7 +14,7 @@ pub(super) fn may_quote_masked_fields(
     if console.masks.is_empty() && console.allowed.is_empty() {
         return false;
     }
-    let is_masked = |topic| !console.masked_fields(topic).is_empty() || !console.allowed_fields(topic).is_empty();
+    let is_masked = |topic| !console.masked_fields(topic).is_empty() || console.allowed_fields(topic).is_some();
     match listed_topics(settings) {
         Some(topics) if is_sink => topics.into_iter().any(is_masked),
         // A source chooses its topics as it runs.

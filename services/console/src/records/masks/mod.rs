@@ -31,8 +31,8 @@ const NAMING_MEMBERS: [&str; 6] = ["name", "key", "field", "column", "attribute"
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Masks {
     hidden: Vec<String>,
-    /// Empty if all other fields are shown.
-    allowed: Vec<String>,
+    /// `None` if all other fields are shown.
+    allowed: Option<Vec<String>>,
 }
 
 /// `card_number`, `cardNumber` and `Card-Number` are one name.
@@ -42,20 +42,23 @@ fn letters(name: &str) -> String {
 
 impl Masks {
     pub(super) fn of(settings: &ConsoleSettings, topic: &str) -> Self {
-        Self::new(&settings.masked_fields(topic), &settings.allowed_fields(topic))
+        Self::new(&settings.masked_fields(topic), settings.allowed_fields(topic).as_deref())
     }
 
-    pub(super) fn new<S: AsRef<str>>(hidden: &[S], allowed: &[S]) -> Self {
+    pub(super) fn new<S: AsRef<str>>(hidden: &[S], allowed: Option<&[S]>) -> Self {
         // A path hides its last name everywhere.
         let hidden = hidden.iter().map(S::as_ref).flat_map(|path| [path, path.rsplit('.').next().unwrap_or(path)]);
         let mut hidden: Vec<_> = hidden.map(letters).collect();
         hidden.dedup();
-        let allowed = allowed.iter().map(S::as_ref);
-        Self { hidden, allowed: allowed.flat_map(|path| path.split('.').chain([path])).map(letters).collect() }
+        let allowed = allowed.map(|paths| {
+            let names = paths.iter().map(S::as_ref).flat_map(|path| path.split('.').chain([path]));
+            names.map(letters).collect()
+        });
+        Self { hidden, allowed }
     }
 
     pub(super) const fn is_empty(&self) -> bool {
-        self.hidden.is_empty() && self.allowed.is_empty()
+        self.hidden.is_empty() && self.allowed.is_none()
     }
 
     /// `name` stands for a value that is in no field.
@@ -90,7 +93,7 @@ impl Masks {
     }
 
     fn is_allowed(&self, name: &str) -> bool {
-        self.allowed.is_empty() || self.allowed.contains(&letters(name))
+        self.allowed.as_ref().is_none_or(|allowed| allowed.contains(&letters(name)))
     }
 
     fn hides(&self, member: &str) -> bool {
@@ -157,7 +160,7 @@ impl Masks {
     }
 
     fn may_hold_field(&self, text: &str) -> bool {
-        let has_unknown_fields = !self.allowed.is_empty() && text.contains("\":");
+        let has_unknown_fields = self.allowed.is_some() && text.contains("\":");
         has_unknown_fields
             || (self.is_named_in(text) && !self.is_just_a_name(text))
             || self.is_encoded_in(text, ENCODING_LAYERS)
@@ -228,7 +231,7 @@ mod tests {
 
     #[test]
     fn text_that_names_a_masked_field_is_hidden() {
-        let masks = Masks::new(&["card", "user.e_mail"], &[]);
+        let masks = Masks::new(&["card", "user.e_mail"], None);
         for text in [
             r#"{"card": 4111, "amou"#,
             r#"{"card": 4111, "amount": NaN}"#,
@@ -266,12 +269,12 @@ mod tests {
     #[test]
     fn other_text_stays() {
         let text = r#"{"discard":1,"cardinality":"Ricardo, 100%","method":"card","in":"{\"a\":1}","path":"C:\\new"}"#;
-        assert_eq!(shown(&Masks::new(&["card"], &[]), text), text);
+        assert_eq!(shown(&Masks::new(&["card"], None), text), text);
     }
 
     #[test]
     fn a_list_of_allowed_fields_hides_all_others() {
-        let masks = Masks::new(&["card"], &["user.id", "in", "card"]);
+        let masks = Masks::new(&["card"], Some(&["user.id", "in", "card"]));
         assert_eq!(
             shown(&masks, r#"{"id":[1],"sum":2,"user":{"ID":3,"name":"Ann"},"in":"{\"id\":4,\"a\":5}","card":6}"#),
             r##"{"id":[1],"sum":"#","user":{"ID":3,"name":"#"},"in":"{\"id\":4,\"a\":\"#\"}","card":"#"}"##
@@ -291,6 +294,6 @@ mod tests {
             let escaped = text.replace('\\', "\\u005c").replace('"', "\\u0022");
             text = format!("{}\"{escaped}\"{}", "[".repeat(150), "]".repeat(150));
         }
-        assert!(!shown(&Masks::new(&["card"], &[]), &text).contains("4111"));
+        assert!(!shown(&Masks::new(&["card"], None), &text).contains("4111"));
     }
 }
