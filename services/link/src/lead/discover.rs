@@ -14,7 +14,7 @@ use super::plan::{self, Skip};
 use crate::life::is_other_topic;
 use crate::limits::{DISCOVERY_INTERVAL, SETTINGS_INTERVAL};
 use crate::remote::{self, FenceOrder, LATEST};
-use crate::{Error, Resource, Result, Site, SourceCluster as _, level};
+use crate::{Error, Resource, Result, SettingsError, Site, SourceCluster as _, level};
 
 /// A mirror that is being copied, with its source.
 type Copied<'a> = (&'a Topic, &'a metadata::Topic);
@@ -178,10 +178,16 @@ async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>]) -> Resu
     let mut failure = None;
     for (local, topic) in copied {
         let settings = match all.get(&topic.name) {
-            Some(Ok(settings)) => plan::settings(&lead.link, &config, settings).0,
+            Some(Ok(settings)) => plan::settings(&lead.link, &config, &topic.name, settings).0,
             Some(Err(error)) => {
                 failure.get_or_insert_with(|| Error::Unavailable(format!("`{}`: {error}", topic.name)));
-                continue;
+                // A topic that has returned has settings which somebody has chosen for it.
+                match (error, local.mirror.as_deref()) {
+                    (SettingsError::Refused(_), Some(mirror)) if !mirror.has_returned => {
+                        plan::undescribed_settings(local, mirror)
+                    }
+                    _ => continue,
+                }
             }
             None => continue,
         };

@@ -22,7 +22,7 @@ pub(crate) struct Missing {
     pub(crate) skipped: BTreeMap<String, Skip>,
     /// The mirrors whose sources are tiered.
     tiered: Vec<String>,
-    /// The mirrors that get this cluster's defaults.
+    /// The mirrors that keep everything, because their sources' settings are unknown.
     undescribed: Vec<String>,
 }
 
@@ -118,7 +118,7 @@ impl Missing {
                 Some(settings) if plan::is_tiered(settings) => self.tiered.push(name.clone()),
                 Some(_) => {}
             }
-            let (configs, dropped_settings) = plan::settings(link, &config, &settings.unwrap_or_default());
+            let (configs, dropped_settings) = plan::settings(link, &config, &topic.name, &settings.unwrap_or_default());
             let planned = PlannedTopic {
                 name: name.clone(),
                 partitions: ends.len(),
@@ -184,8 +184,8 @@ impl Missing {
         }
         if !self.undescribed.is_empty() {
             notes.push(format!(
-                "The link's user may not read the settings of `{:.300}`. Their mirrors get this cluster's defaults, so \
-                 set their cleanup.policy and retention before a promotion.",
+                "The link's user may not read the settings of `{:.300}`. Their mirrors keep all records, also \
+                 after a switch, until you set their cleanup.policy and retention.",
                 self.undescribed.join("`, `")
             ));
         }

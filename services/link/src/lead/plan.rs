@@ -6,7 +6,7 @@ use thalweg_client::metadata;
 use thalweg_messages::link::LeftBehind;
 use thalweg_model::config::{Config, alter};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
-use thalweg_model::metadata::{ClusterImage, Link, Topic, is_local_setting, is_mirrorable};
+use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic, is_local_setting, is_mirrorable};
 use thalweg_model::selection::Selection;
 
 use crate::Settings;
@@ -26,6 +26,11 @@ const VITAL: [&str; 9] = [
     "message.timestamp.type",
     "compression.type",
 ];
+
+const CLEANUP_POLICY: &str = "cleanup.policy";
+/// A mirror gets each of these whose value at the source is unknown. They delete nothing.
+const KEEP_EVERYTHING: [(&str, &str); 3] =
+    [(CLEANUP_POLICY, "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
 
 /// The expression for all topics of a link.
 pub(crate) fn expression(link: &Link) -> String {
@@ -121,7 +126,12 @@ pub(crate) fn is_loop(link: &Link, own_cluster: &str, settings: &Settings) -> bo
 }
 
 /// A mirror's settings, and the names of those that this cluster does not take.
-pub(crate) fn settings(link: &Link, config: &Config, source: &Settings) -> (BTreeMap<String, String>, Vec<String>) {
+pub(crate) fn settings(
+    link: &Link,
+    config: &Config,
+    topic: &str,
+    source: &Settings,
+) -> (BTreeMap<String, String>, Vec<String>) {
     let mut taken = BTreeMap::new();
     let mut dropped = Vec::new();
     for (key, setting) in source {
@@ -140,10 +150,36 @@ pub(crate) fn settings(link: &Link, config: &Config, source: &Settings) -> (BTre
         }
     }
 
+    for (key, value) in keeping_everything(topic) {
+        if !source.contains_key(&key) || dropped.contains(&key) {
+            taken.insert(key, value);
+        }
+    }
+
     if !link.spec.prefix.is_empty() {
         taken.insert(ORIGIN.to_owned(), link.source_cluster.clone());
     }
     (taken, dropped)
+}
+
+/// The settings of a mirror whose source no longer describes them, or never has. An operator's own values stay.
+pub(crate) fn undescribed_settings(topic: &Topic, mirror: &Mirror) -> BTreeMap<String, String> {
+    let mut settings = mirror.settings.as_ref().unwrap_or(&topic.configs).clone();
+    for (key, value) in keeping_everything(&topic.name) {
+        let written = settings.get(&key);
+        let is_operators = topic.configs.get(&key) != written;
+        let is_known_policy = key == CLEANUP_POLICY && written.is_some();
+        if !is_operators && !is_known_policy {
+            settings.insert(key, value);
+        }
+    }
+    settings
+}
+
+/// The registry's topic is compacted at every site.
+fn keeping_everything(topic: &str) -> impl Iterator<Item = (String, String)> + use<> {
+    let settings: &[(&str, &str)] = if topic == SCHEMAS_TOPIC { &[] } else { &KEEP_EVERYTHING };
+    settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
 }
 
 pub(crate) fn replication_factor(link: &Link, config: &Config, image: &ClusterImage, topic: &metadata::Topic) -> usize {

@@ -162,9 +162,20 @@ impl SourceCluster for SimSource {
         names: &[&str],
     ) -> Result<BTreeMap<String, Result<Settings, SettingsError>>> {
         let image = self.image().await?;
+        let usual = self.asker.settings().topic_config_default();
+        let defaults = [
+            ("cleanup.policy", "delete".to_owned()),
+            ("retention.bytes", usual.retention_bytes.to_string()),
+            ("retention.ms", usual.retention_ms.to_string()),
+        ];
+        let defaults = defaults.map(|(key, value)| (key.to_owned(), Setting { value, is_own: false }));
+
         let own = |(key, value): (&String, &String)| (key.clone(), Setting { value: value.clone(), is_own: true });
+        let describe = |configs: &BTreeMap<String, String>| -> Settings {
+            defaults.clone().into_iter().chain(configs.iter().map(own)).collect()
+        };
         let topics = names.iter().filter(|_| resource == Resource::Topic).filter_map(|name| image.topic(name));
-        Ok(topics.map(|topic| (topic.name.to_string(), Ok(topic.configs.iter().map(own).collect()))).collect())
+        Ok(topics.map(|topic| (topic.name.to_string(), Ok(describe(&topic.configs)))).collect())
     }
 
     async fn brokers(&self) -> Result<Vec<i32>> {
