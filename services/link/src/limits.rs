@@ -29,6 +29,9 @@ pub(crate) const SOURCE_LEADERS_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const SETTINGS_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const OFFSETS_INTERVAL: Duration = Duration::from_secs(1);
+/// A cut takes the positions within another second.
+pub(crate) const SHARES_INTERVAL: Duration = Duration::from_secs(4);
+pub(crate) const FIRST_SHARES_PATIENCE: Duration = Duration::from_secs(2);
 /// The offsets in this cluster are read again, because they may have expired or been changed.
 pub(crate) const OFFSETS_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// A link with a prefix commits unchanged offsets again, so that they do not expire. Each leader begins a full interval.

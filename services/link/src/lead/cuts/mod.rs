@@ -5,12 +5,14 @@ mod arrival;
 mod merge;
 mod pending;
 mod readers;
+mod shares;
 #[cfg(test)]
 mod tests;
 
 use std::rc::Rc;
 use std::time::Instant;
 
+use futures::future::join;
 use thalweg_messages::link::{Cut, CutKind, GroupOffsets, Offer, OfferRequest, Problem, Since, Stage};
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{Command, LinkChange};
@@ -21,14 +23,14 @@ use thalweg_service::tasks::unless;
 use self::merge::Discovery;
 pub(crate) use self::merge::{Cuts, Hold};
 use self::pending::Pending;
+use self::shares::ShareReader;
 use super::{Lead, Standby, plan, positions};
 use crate::digests::KnownGroups;
 use crate::limits::{
-    CUT_RETRY, LAST_TIES_PATIENCE, LAST_TIES_RETRIES, OFFSETS_INTERVAL, SETTINGS_INTERVAL, SETTLE_INTERVAL,
-    SUPERVISION_INTERVAL,
+    CUT_RETRY, LAST_TIES_PATIENCE, LAST_TIES_RETRIES, OFFSETS_INTERVAL, SETTLE_INTERVAL, SUPERVISION_INTERVAL,
 };
 use crate::status::View;
-use crate::{Error, GroupKind, Record, Result, Site, SourceCluster as _, remote};
+use crate::{Error, Record, Result, Site, SourceCluster as _, remote};
 
 /// The state of the task that asks.
 #[derive(Default)]
@@ -36,7 +38,6 @@ struct Asker {
     groups: KnownGroups,
     /// Begins with those of the stored cut.
     shares: Option<Rc<GroupOffsets>>,
-    shares_due: Option<Instant>,
     settle_due: Option<Instant>,
     offers: u64,
 }
@@ -45,10 +46,15 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
     if !lead.link.has_cuts {
         return;
     }
+    let shares = ShareReader::default();
+    join(shares.run(lead), follow(lead, &shares)).await;
+}
+
+async fn follow<S: Site>(lead: &Lead<S>, shares: &ShareReader) {
     let mut asker = Asker::default();
     loop {
         let began = lead.site.now();
-        let outcome = asker.round(lead).await;
+        let outcome = asker.round(lead, shares).await;
         let interval = if outcome.is_ok() { OFFSETS_INTERVAL } else { CUT_RETRY };
 
         lead.note(Problem::Cut, outcome);
@@ -57,7 +63,7 @@ pub(super) async fn run<S: Site>(lead: &Lead<S>) {
 }
 
 impl Asker {
-    async fn round<S: Site>(&mut self, lead: &Lead<S>) -> Result<()> {
+    async fn round<S: Site>(&mut self, lead: &Lead<S>, shares: &ShareReader) -> Result<()> {
         let since = loaded(lead, &mut lead.standby.lock().await.cuts).await?.since(lead.site.date_ms());
         if !lead.has_mirror(|stage| stage.is_copying() || stage == Stage::Returning) {
             return Ok(());
@@ -65,6 +71,9 @@ impl Asker {
 
         if self.shares.is_none() {
             self.shares = lead.notes.borrow().cut.as_ref().map(|cut| Rc::new(cut.shares.clone()));
+        }
+        if let Some(read) = shares.take(&lead.site).await {
+            self.note_shares(read);
         }
         let asked = self.ask(lead, since).await;
         // The cut's last records are still on their way.
@@ -88,8 +97,6 @@ impl Asker {
 
     async fn ask<S: Site>(&mut self, lead: &Lead<S>, since: Since) -> Result<Pending> {
         let spec = &lead.link.spec;
-        self.read_shares(lead).await;
-
         let image = lead.site.image();
         let mirrors = image.mirrors(lead.name()).filter(|(_, mirror)| mirror.stage != Stage::Promoted);
         let copies =
@@ -132,25 +139,10 @@ impl Asker {
         shares.extend(kept.map(|(group, topics)| (group.clone(), topics.clone())));
     }
 
-    /// They are read before a cut, so that it has the results of the records before them.
-    async fn read_shares<S: Site>(&mut self, lead: &Lead<S>) {
-        let now = lead.site.now();
-        if !lead.link.spec.follows.offsets || self.shares_due.is_some_and(|due| now < due) {
-            return;
-        }
-
-        // A broker that does not answer must not delay the cut for long.
-        let reading = positions::read(&lead.control, &lead.link, &[GroupKind::Share]);
-        let read = unless(lead.site.sleep(OFFSETS_INTERVAL * 2), reading).await;
-        let Some(Ok(read)) = read else {
-            self.shares_due = Some(lead.site.now() + CUT_RETRY);
-            return;
-        };
-        lead.tell(Problem::SharePositions, read.problem());
-
+    /// They were read before the cut, so that it has the results of the records before them.
+    fn note_shares(&mut self, read: positions::Read) {
         // A group that cannot be read keeps its last position.
         if read.is_whole() {
-            self.shares_due = Some(lead.site.now() + SETTINGS_INTERVAL);
             self.shares = Some(Rc::new(read.shares));
         } else {
             Rc::make_mut(self.shares.get_or_insert_default()).extend(read.shares);
