@@ -19,6 +19,7 @@ pub enum Problem {
     GroupSettings,
     ShareSettings,
     Rules,
+    HeldGrants,
     Quotas,
     FailoverWaits,
     FailbackWaits,
@@ -30,7 +31,7 @@ impl Problem {
     /// Settings that the mirrors or the groups lack.
     pub const SETTINGS: [Self; 3] = [Self::TopicSettings, Self::GroupSettings, Self::ShareSettings];
     /// Positions, rules and quotas that this cluster lacks.
-    pub const STATE: [Self; 10] = [
+    pub const STATE: [Self; 11] = [
         Self::HeldGroups,
         Self::CutOffsets,
         Self::SourceGroups,
@@ -40,6 +41,7 @@ impl Problem {
         Self::ActiveShareGroups,
         Self::RewoundGroups,
         Self::Rules,
+        Self::HeldGrants,
         Self::Quotas,
     ];
     pub const WAITS: [Self; 3] = [Self::FailoverWaits, Self::FailbackWaits, Self::PromotionWaits];
@@ -63,6 +65,7 @@ impl Problem {
             Self::GroupSettings => "the groups' settings",
             Self::ShareSettings => "the share groups' settings",
             Self::Rules => "access rules",
+            Self::HeldGrants => "grants are held back",
             Self::Quotas => "quotas",
             Self::FailoverWaits => "the failover waits",
             Self::FailbackWaits => "the failback waits",

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_admin::access::quotas::{self, Entity};
-use thalweg_admin::access::rules::{self, Change, Operation, Pattern, Permission, Resource, ResourceType, Rule};
+use thalweg_admin::access::rules::{self, Change};
 use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To, check_with_message, text};
 use thalweg_protocol::ErrorCode;
@@ -11,26 +11,19 @@ use thalweg_protocol::messages::IncrementalAlterConfigsRequest;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
 use super::source::resource_type;
+use crate::lead::entries::rules::{entry_of, rule_of};
 use crate::{Edit, Entries, Error, Result, Subject, remote};
 
 /// `AlterConfigOp.OpType`.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-/// A rule's key has its resource as one text, which a literal name that ends in `*` shares with a prefix.
 pub(super) async fn rules(client: &mut Client) -> Result<Option<Entries>> {
     let listed = match rules::list(client, To::Any).await.map_err(Error::from) {
         Err(error) if remote::code_of(&error) == Some(ErrorCode::SecurityDisabled) => return Ok(None),
         other => other?,
     };
-    let entry = |rule: &Rule| {
-        let Resource { kind, name, pattern } = &rule.resource;
-        (
-            serde_json::json!(rule.cells()).to_string(),
-            serde_json::json!([kind.name(), name, pattern.name()]).to_string(),
-        )
-    };
-    Ok(Some(listed.iter().map(entry).collect()))
+    Ok(Some(listed.iter().map(entry_of).collect()))
 }
 
 pub(super) async fn quotas(client: &mut Client) -> Result<Entries> {
@@ -51,7 +44,7 @@ pub(super) async fn edit(client: &mut Client, subject: Subject, edits: &[Edit]) 
             let mut change = Change::default();
             for edit in edits {
                 let list = if edit.is_removal { &mut change.deleted } else { &mut change.created };
-                list.push(rule_of(edit).ok_or_else(|| unreadable(edit))?);
+                list.push(rule_of(&edit.key, &edit.value).ok_or_else(|| unreadable(edit))?);
             }
             Ok(change.apply(client).await?)
         }
@@ -77,20 +70,6 @@ pub(super) async fn edit(client: &mut Client, subject: Subject, edits: &[Edit]) 
             alter_groups(client, by_group).await
         }
     }
-}
-
-fn rule_of(edit: &Edit) -> Option<Rule> {
-    let [principal, permission, operation, _, host]: [String; 5] = serde_json::from_str(&edit.key).ok()?;
-    let [kind, name, pattern]: [String; 3] = serde_json::from_str(&edit.value).ok()?;
-
-    let resource = Resource { kind: ResourceType::named(&kind)?, name, pattern: Pattern::named(&pattern)? };
-    Some(Rule {
-        principal,
-        resource,
-        permission: Permission::named(&permission)?,
-        operation: Operation::named(&operation)?,
-        host,
-    })
 }
 
 async fn alter_groups(client: &mut Client, by_group: BTreeMap<String, Vec<AlterableConfig>>) -> Result<()> {

@@ -1,6 +1,7 @@
 //! Follows the source's access rules, quotas and groups' settings. A link writes an entry only when the source changes it.
 
 mod baseline;
+pub(crate) mod rules;
 
 use std::collections::BTreeSet;
 
@@ -10,6 +11,7 @@ use uuid::Uuid;
 
 pub(crate) use self::baseline::Baseline;
 use self::baseline::{Sighted, group_key};
+use self::rules::{RoleDenial, rule_of};
 use super::Lead;
 use crate::limits::SETTINGS_INTERVAL;
 use crate::{
@@ -77,7 +79,10 @@ async fn follow_subject<S: Site>(lead: &Lead<S>, known: &mut Option<Baseline>, s
         None => known.insert(load(site, lead.link.id).await?),
     };
     let Some(sighted) = read_source(lead, subject, baseline).await? else { return Ok(()) };
-    let changed = baseline.changed(subject, &sighted);
+    let mut changed = baseline.changed(subject, &sighted);
+    if subject == Subject::Rules {
+        hold_back_grants(lead, &sighted.entries, &mut changed).await?;
+    }
     if changed.is_empty() {
         return Ok(());
     }
@@ -101,11 +106,42 @@ async fn follow_subject<S: Site>(lead: &Lead<S>, known: &mut Option<Baseline>, s
     failed.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
 }
 
+/// The source's denials that would apply to nobody in this cluster.
+pub(crate) async fn unenforced_denials(site: &impl Site, source: &Entries) -> Result<Vec<RoleDenial>> {
+    let mut denials = RoleDenial::all(source);
+    denials.retain(|denial| !denial.is_enforced_by(source));
+    if !denials.is_empty() {
+        let own = read_own(site, Subject::Rules).await?;
+        denials.retain(|denial| !denial.is_enforced_by(&own));
+    }
+    Ok(denials)
+}
+
+/// A grant is copied only with the denials that restrict it.
+async fn hold_back_grants<S: Site>(lead: &Lead<S>, source: &Entries, changed: &mut Vec<String>) -> Result<()> {
+    let denials = unenforced_denials(&lead.site, source).await?;
+    lead.tell(Problem::HeldGrants, denials.first().map(RoleDenial::reason));
+    if denials.is_empty() {
+        return Ok(());
+    }
+
+    changed.retain(|key| {
+        let added = source.get(key).and_then(|value| rule_of(key, value));
+        added.is_none_or(|rule| !denials.iter().any(|denial| denial.restricts(&rule)))
+    });
+    Ok(())
+}
+
 /// `None` if the source has no such entries.
 async fn read_source<S: Site>(lead: &Lead<S>, subject: Subject, baseline: &Baseline) -> Result<Option<Sighted>> {
     let whole = |entries| Sighted { entries, groups: None };
     match subject {
-        Subject::Rules => return Ok(lead.control.rules().await?.map(whole)),
+        Subject::Rules => {
+            let Some(mut rules) = lead.control.rules().await? else { return Ok(None) };
+            let denials = RoleDenial::all(&rules);
+            rules.extend(denials.iter().map(RoleDenial::entry_of_own_role));
+            return Ok(Some(whole(rules)));
+        }
         Subject::Quotas => return Ok(Some(whole(lead.control.quotas().await?))),
         Subject::GroupSettings => {}
     }
