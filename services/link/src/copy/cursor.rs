@@ -9,6 +9,7 @@ use thalweg_protocol::records::{BatchHeader, RecordError, batches, is_filler};
 use crate::fork::may_stand_for;
 use crate::{Error, Result};
 
+#[derive(Clone, Copy)]
 pub(super) struct Cursor {
     /// The end of the batches that were taken.
     end: i64,

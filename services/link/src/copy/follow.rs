@@ -3,24 +3,26 @@
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_client::fetch::FetchedTopic;
 use thalweg_client::offsets::Moment;
 use thalweg_client::{error_name, topic_name};
-use thalweg_messages::link::Stage;
+use thalweg_messages::link::{Stage, Stop};
 use thalweg_model::metadata::{Mirror, MirrorPartition};
 use thalweg_protocol::{ErrorCode, KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::Rewind;
-use thalweg_replica::orders::mirror::{Append, Done, Order};
+use thalweg_replica::orders::mirror::{Append, Done, Order, Position};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+use super::backlog::Backlog;
 use super::cursor::Cursor;
 use super::gaps;
 use super::lag::Gain;
 use super::{Copier, Replica};
+use crate::status::age_ms;
 use crate::{Error, Fetched, Result, Site, SourceCluster as _, Wanted};
 
 /// Where a partition is fetched. The source refuses a fetch in another epoch, after which the logs are compared again.
@@ -38,17 +40,26 @@ pub(super) struct Skipping {
     before: i64,
     /// Only before its first record. The mirror would otherwise keep a hole.
     is_only_at_start: bool,
+    /// The records before this offset were there when the mirror was created.
+    first_copy_end: i64,
+    /// An operator has accepted the gaps before this offset.
+    accepted_end: i64,
 }
 
 /// Kafka Streams deletes the records of such topics as soon as it has read them.
 const PURGED_SUFFIXES: [&str; 3] = ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
 
+pub(crate) fn is_purged(topic: &str) -> bool {
+    PURGED_SUFFIXES.iter().any(|suffix| topic.ends_with(suffix))
+}
+
 impl Skipping {
     pub(super) fn of(topic: &str, mirror: &Mirror, known: &MirrorPartition) -> Self {
-        let is_purged = mirror.follows_start && PURGED_SUFFIXES.iter().any(|suffix| topic.ends_with(suffix));
         Self {
-            before: if is_purged { i64::MAX } else { known.may_skip_to },
+            before: if mirror.follows_start && is_purged(topic) { i64::MAX } else { known.may_skip_to },
             is_only_at_start: !mirror.follows_start && !known.is_resumed,
+            first_copy_end: if mirror.has_returned { 0 } else { known.may_skip_to },
+            accepted_end: if known.is_resumed { known.may_skip_to } else { 0 },
         }
     }
 
@@ -70,7 +81,9 @@ pub(super) struct Stream {
     queue: RefCell<Vec<Bytes>>,
     gain: RefCell<Gain>,
     source_start: Cell<i64>,
-    is_compacted: bool,
+    skipping: Skipping,
+    /// The source's `delete.retention.ms`. `None` unless the topic is compacted.
+    tombstone_retention: Option<Duration>,
     /// An earlier leader may have copied records from which compaction had removed some.
     has_unknown_past: Cell<bool>,
     state: RefCell<State>,
@@ -81,6 +94,8 @@ pub(super) struct Stream {
 enum State {
     Fetching,
     OutOfRange,
+    /// Compaction may have removed tombstones or markers between the copy's end and this offset.
+    Compacted(i64),
     Failed(Error),
     Ended,
 }
@@ -120,10 +135,17 @@ impl Stream {
         if !self.is_fetching() {
             return;
         }
-        let Some(fetched) = fetched else { return self.replica.lag.borrow_mut().note_source(None, now) };
+        let Some(fetched) = fetched else {
+            let mut lag = self.replica.lag.borrow_mut();
+            lag.note_source(None, now);
+            if let Some(source_end) = lag.source_end() {
+                self.note_backlog(self.cursor.borrow().end(), source_end, now);
+            }
+            return;
+        };
         let state = match ErrorCode::from_code(fetched.error_code) {
             Some(ErrorCode::None) if self.lacks_last_batch(fetched) => State::OutOfRange,
-            Some(ErrorCode::None) => self.take(asked, fetched, now).map_or_else(State::Failed, |()| State::Fetching),
+            Some(ErrorCode::None) => self.take(asked, fetched, now).unwrap_or_else(State::Failed),
             Some(ErrorCode::OffsetOutOfRange) => State::OutOfRange,
             Some(ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch | ErrorCode::NotLeaderOrFollower) => {
                 State::Failed(Error::Moved)
@@ -143,19 +165,27 @@ impl Stream {
         !cursor.is_confirmed() && fetched.records.is_empty() && fetched.high_watermark < cursor.end()
     }
 
-    fn take(&self, asked: i64, fetched: &Fetched, now: Instant) -> Result<()> {
+    fn take(&self, asked: i64, fetched: &Fetched, now: Instant) -> Result<State> {
         let mut cursor = self.cursor.borrow_mut();
+        let unmoved = *cursor;
         let mut lag = self.replica.lag.borrow_mut();
         let before = cursor.position();
         let end_before = cursor.end();
 
         let batches = cursor.take(asked, &fetched.records)?;
+        self.source_start.set(self.source_start.get().max(fetched.log_start));
+        if !batches.is_empty() && self.may_lack_tombstones(&batches, before.max(end_before)..cursor.end(), now) {
+            let gap_end = cursor.end();
+            *cursor = unmoved;
+            return Ok(State::Compacted(gap_end));
+        }
+        self.note_backlog(cursor.end(), fetched.high_watermark, now);
+
         if !batches.is_empty() {
             lag.note_size(batches.iter().map(Bytes::len).sum(), cursor.end() - before);
             self.gain.borrow_mut().note(before..cursor.end(), fetched.high_watermark);
         }
         lag.note_source(Some(fetched.high_watermark), now);
-        self.source_start.set(self.source_start.get().max(fetched.log_start));
 
         let mut status = self.replica.status.borrow_mut();
         status.problem = None;
@@ -163,13 +193,27 @@ impl Stream {
             status.confirmed_epoch = self.epoch;
         }
         // A removed record's successor may lie anywhere before the source's end.
-        let lacks_records = self.is_compacted && gaps::lack_records(&batches, end_before..cursor.end());
+        let lacks_records =
+            self.tombstone_retention.is_some() && gaps::lack_records(&batches, end_before..cursor.end());
         let is_raised = self.has_unknown_past.replace(false) || lacks_records;
         status.whole_from =
             if is_raised { fetched.high_watermark } else { status.whole_from.min(fetched.high_watermark) };
 
         self.queue.borrow_mut().extend(batches);
-        Ok(())
+        Ok(State::Fetching)
+    }
+
+    fn may_lack_tombstones(&self, batches: &[Bytes], offsets: Range<i64>, now: Instant) -> bool {
+        let Some((retention, backlog)) = self.tombstone_retention.zip(self.replica.backlog.get()) else { return false };
+        offsets.start >= self.skipping.accepted_end
+            && backlog.has_outlasted(retention, now)
+            && gaps::lack_records(batches, offsets)
+    }
+
+    fn note_backlog(&self, end: i64, source_end: i64, now: Instant) {
+        let Some((retention, mut backlog)) = self.tombstone_retention.zip(self.replica.backlog.get()) else { return };
+        backlog.note(end, source_end, retention, now);
+        self.replica.backlog.set(Some(backlog));
     }
 
     pub(super) fn fail(&self, reason: &str) {
@@ -185,6 +229,11 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     let (site, link) = (&copier.run.site, &copier.run.link);
     let position = replica.look(site, Order::Follow { source_epoch: route.epoch.unwrap_or(0) }).await?;
     let is_first = replica.status.borrow().confirmed_epoch.is_none();
+    let is_compacted = position.compacted_end.is_some();
+    if is_compacted && (replica.backlog.get().is_none() || position.end.offset == 0) {
+        replica.backlog.set(Some(estimate_backlog(site, &position, route.skipping)));
+    }
+
     let open = Open(Rc::new(Stream {
         replica: Rc::clone(replica),
         topic: FetchedTopic { name: topic_name(link.source_name(&replica.topic)), id: route.topic_id },
@@ -193,8 +242,9 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
         queue: RefCell::default(),
         gain: RefCell::default(),
         source_start: Cell::default(),
-        is_compacted: position.compacted_end.is_some(),
-        has_unknown_past: Cell::new(position.compacted_end.is_some() && position.end.offset > 0 && is_first),
+        skipping: route.skipping,
+        tombstone_retention: is_compacted.then(|| tombstone_retention(site, replica)),
+        has_unknown_past: Cell::new(is_compacted && position.end.offset > 0 && is_first),
         state: RefCell::new(State::Fetching),
         drained: Notify::new(),
     }));
@@ -231,9 +281,21 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
             replica.news.notified().await;
             continue;
         }
-        if let State::Failed(error) = stream.state.replace(State::Ended) {
-            copier.outdated.notify_one();
-            return Err(error);
+        match stream.state.replace(State::Ended) {
+            State::Failed(error) => {
+                copier.outdated.notify_one();
+                return Err(error);
+            }
+            State::Compacted(gap_end) => {
+                // An archive has records that a new copy would lack. And that copy must be able to begin.
+                if !link.spec.follows.log_start || stream.source_start.get() > route.skipping.limit(0) {
+                    return Err(Stop::Overtaken { end: end.offset, source_start: gap_end }.into());
+                }
+                let (link, topic, partition) = (copier.run.name(), &*replica.topic, replica.index);
+                tracing::warn!(link, topic, partition, "a link copies a partition again, which may lack tombstones");
+                return start_over(site, replica, end.offset).await;
+            }
+            State::Fetching | State::OutOfRange | State::Ended => {}
         }
         let (source_start, source_end) = source_bounds(copier, replica, route).await?;
         if stream.cursor.borrow_mut().relocate(source_start, source_end, route.skipping.limit(end.offset))? {
@@ -264,6 +326,26 @@ pub(super) async fn follow<S: Site>(copier: &Rc<Copier<S>>, replica: &Rc<Replica
     }
 }
 
+fn tombstone_retention(site: &impl Site, replica: &Replica) -> Duration {
+    let image = site.image();
+    let settings = image.topic_by_id(replica.topic_id).map(|topic| {
+        let of_source = topic.mirror.as_ref().and_then(|mirror| mirror.settings.as_ref());
+        of_source.unwrap_or(&topic.configs).clone()
+    });
+    let retention_ms = site.settings().topic_config(&settings.unwrap_or_default()).delete_retention_ms;
+    Duration::from_millis(retention_ms.unsigned_abs())
+}
+
+/// A new leader knows only that the missing records were written after the last one that it has.
+fn estimate_backlog(site: &impl Site, position: &Position, skipping: Skipping) -> Backlog {
+    if position.end.offset == 0 || position.end.offset < skipping.first_copy_end {
+        return Backlog::of_first_copy(site.now());
+    }
+    let written_ms = position.last.map(|last| last.max_timestamp.0).filter(|written_ms| *written_ms > 0);
+    let age_ms = written_ms.map_or(0, |written_ms| age_ms(written_ms, site.date_ms()));
+    Backlog::of_age(Duration::from_millis(age_ms), site.now())
+}
+
 async fn source_bounds<S: Site>(copier: &Copier<S>, replica: &Replica, route: &Route) -> Result<(i64, i64)> {
     let topics = [replica.source_of(copier, route)?];
     let find = async |moment| {
@@ -284,7 +366,11 @@ async fn end_transactions(site: &impl Site, replica: &Replica, skipping: Skippin
         }
         end = after.offset;
     }
+    start_over(site, replica, end).await
+}
 
+/// Empties the mirror, which ends this leader's epoch.
+async fn start_over(site: &impl Site, replica: &Replica, end: i64) -> Result<()> {
     let rewind = Rewind { offset: KafkaOffset::ZERO, may_be_compacted: false, open: Vec::new() };
     replica.order(site, Order::Rewind { stage: Stage::Following, end, rewind }).await?;
     Err(Error::Moved)

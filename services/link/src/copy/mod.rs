@@ -1,6 +1,7 @@
 //! A link's work on the partitions that this node leads and this thread copies. Each has one task, which is replaced
 //! when its job changes.
 
+mod backlog;
 mod cursor;
 mod follow;
 mod gaps;
@@ -26,6 +27,8 @@ use thalweg_service::tasks::{Task, unless};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+use self::backlog::Backlog;
+pub(crate) use self::follow::is_purged;
 use self::lag::Lag;
 use self::lane::{Budget, Lanes};
 pub(crate) use self::scan::{Scan, marker_of};
@@ -61,6 +64,8 @@ struct Replica {
     index: i32,
     status: RefCell<PartitionStatus>,
     lag: RefCell<Lag>,
+    /// `None` until the partition is copied as a compacted one.
+    backlog: Cell<Option<Backlog>>,
     /// The log start in the metadata, if cuts decide it.
     settled_start: Cell<i64>,
     /// Raised when the task may have something to append.
@@ -328,6 +333,7 @@ impl Replica {
             index,
             status: RefCell::new(PartitionStatus { partition: index, ..PartitionStatus::default() }),
             lag: RefCell::new(Lag::new(now)),
+            backlog: Cell::default(),
             settled_start: Cell::default(),
             news: Notify::new(),
         }
