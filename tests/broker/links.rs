@@ -5,6 +5,7 @@ mod active;
 mod failover;
 mod follow;
 mod kafka;
+mod losses;
 pub mod pace;
 mod promote;
 pub mod site;

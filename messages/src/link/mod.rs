@@ -28,6 +28,7 @@ pub use self::switch::{
     SwitchKind, SwitchPlan, SwitchedTopic, TopicGeneration,
 };
 pub use self::ties::{LoggedTie, TieLog, TieStep, TiedSets};
+use crate::loss::Consent;
 
 /// What an operator has asked of a link.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -178,6 +179,8 @@ pub enum LinkRequest {
         name: String,
         from: String,
         login: Login,
+        #[serde(default, skip_serializing_if = "Consent::is_empty")]
+        accept: Consent,
         is_dry: bool,
     },
     /// Restarts the stopped partitions of the matching mirrors, after the records that the source has deleted.
@@ -246,6 +249,8 @@ pub enum RemoteRequest {
         /// The rules, quotas and groups' settings that the sender has from the receiver.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         shared_entries: BTreeSet<String>,
+        #[serde(default, skip_serializing_if = "Consent::is_empty")]
+        accept: Consent,
         is_dry: bool,
     },
 }

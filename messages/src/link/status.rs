@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{CutKind, End, LeftBehind, LinkSpec};
+use crate::loss::Losses;
 
 /// A mirror's place on its way to a topic of this cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -242,6 +243,8 @@ pub struct Plan {
     pub topics: Vec<PlannedTopic>,
     /// The matching topics that get no mirror, each with the reason.
     pub skipped: BTreeMap<String, String>,
+    #[serde(default)]
+    pub losses: Losses,
     pub notes: Vec<String>,
 }
 
@@ -271,5 +274,8 @@ pub struct Drill {
     pub lost: u64,
     /// The real link's longest lag, or the age of its oldest cut.
     pub link_behind_ms: u64,
+    /// Those of a failover of the real link now.
+    #[serde(default)]
+    pub losses: Losses,
     pub problems: Vec<String>,
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{End, Login, MirrorCut};
+use crate::loss::{Consent, Losses};
 
 /// The number of switches in a topic's history. A mirror has its source's, and a promotion or failover adds one.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -52,6 +53,9 @@ pub struct Switch {
     pub topics: Option<String>,
     /// A promotion may leave topics behind, and a failover does without cuts.
     pub is_forced: bool,
+    /// Release 0.4.0 refuses a request that has any.
+    #[serde(default, skip_serializing_if = "Consent::is_empty")]
+    pub accept: Consent,
     pub is_dry: bool,
 }
 
@@ -69,6 +73,8 @@ pub struct SwitchPlan {
     pub topics: Vec<SwitchedTopic>,
     /// The source's matching topics without a mirror.
     pub left_behind: BTreeMap<String, LeftBehind>,
+    #[serde(default)]
+    pub losses: Losses,
     pub notes: Vec<String>,
     /// In a dry run: the reason why the request itself would fail.
     pub refusal: Option<String>,
@@ -87,7 +93,7 @@ pub struct SwitchedTopic {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LeftBehind {
     pub reason: String,
-    /// The link's settings or its user's rights exclude the topic. Any other fails a promotion.
+    /// The link's settings or its user's rights exclude the topic.
     pub is_intended: bool,
 }
 
@@ -103,6 +109,9 @@ pub struct Follow {
     pub topics: Option<String>,
     /// Records that producers have written to this cluster may be set aside.
     pub is_forced: bool,
+    /// Release 0.4.0 refuses a request that has any.
+    #[serde(default, skip_serializing_if = "Consent::is_empty")]
+    pub accept: Consent,
     pub is_dry: bool,
 }
 

@@ -60,6 +60,10 @@ pub(crate) const TROUBLE_PATIENCE: Duration = Duration::from_secs(3);
 pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(30);
 /// A switch waits this long for a group or a leader, and then goes on without it.
 pub(crate) const SWITCH_PATIENCE: Duration = Duration::from_secs(10);
+/// A failover loses the source's last seconds. A mirror that was further behind by then needs consent.
+pub(crate) const STALE_AGE_MIN: Duration = Duration::from_secs(60);
+/// A switch does without the groups that this cluster has not described by then.
+pub(crate) const OWN_GROUPS_PATIENCE: Duration = Duration::from_secs(2);
 /// Above the default session timeout of 45 s.
 pub(crate) const DEAD_MEMBERS_PATIENCE: Duration = Duration::from_secs(60);
 /// With time for the coordinators to store the removals.

@@ -205,7 +205,8 @@ fn a_share_groups_refused_settings_are_named_and_cost_nothing_else() {
     west.mirror(&east);
     west.says("link status", "the source does not describe those of `queue`");
     west.await_equal(&east, "orders", 0);
-    west.says("link promote east --dry-run", "the source does not describe those of `queue`");
+    west.refuses("link promote east", "the source does not describe those of `queue`");
+    west.run("link promote east --quiet 0s --accept unknown-settings");
 }
 
 #[test]

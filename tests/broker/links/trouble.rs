@@ -51,7 +51,7 @@ fn a_stopped_partition_costs_a_healthy_topic_no_transaction() {
     assert_eq!(set_aside[1], Some(0), "{plan}");
     west.refuses("link failover east --max-age 1s", "more than --max-age");
 
-    west.says("link failover east --topics tied --dry-run", "`broken` may share transactions");
+    west.refuses("link failover east --topics tied --force", "topic `broken`: it may share transactions");
     west.run("link failover east --topics free");
     west.write("free", &numbers(20..21));
     assert_eq!(west.read("free", 0), numbers(0..21));
@@ -61,16 +61,17 @@ fn a_stopped_partition_costs_a_healthy_topic_no_transaction() {
 }
 
 #[test]
-fn the_plan_of_a_failover_names_a_mirror_without_a_leader() {
+fn a_failover_needs_consent_for_a_mirror_without_a_leader() {
     let ((_east, east), (mut cluster, west)) = (one(), three_with(|_| Vec::new()));
     east.run("topic create orders -p 3");
     west.run(&format!("link create east --from {} --topics orders -r 1", east.bootstrap));
     await_cut_of(&west, "orders");
 
-    let note = "the cut of `orders` was not checked";
-    becomes(Ok(false), || west.try_run("link failover east --dry-run").map(|plan| plan.contains(note)));
+    eventually(|| west.try_run("link failover east --dry-run"));
     cluster.node(3).kill9();
-    west.says("link failover east --dry-run", note);
+    let is_refused = |said: Result<String, String>| said.is_err_and(|said| said.contains("--accept stale-partitions"));
+    becomes(true, || is_refused(west.try_run("link failover east --dry-run")));
+    west.says("link failover east --dry-run --force", "may lack records of its cut");
 }
 
 #[test]

@@ -196,6 +196,7 @@ impl Missing {
             topics: self.mirrors.iter().map(|(_, planned)| planned.clone()).collect(),
             skipped: skipped.map(|(topic, skip)| (topic.clone(), skip.to_string())).collect(),
             notes,
+            ..Plan::default()
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use thalweg_messages::link::{LinkReply, LinkSpec, LinkState, Login, Plan, RemoteRequest, Roles, SharedTopic, Stage};
+use thalweg_messages::loss::Consent;
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Topic, is_mirrorable};
 use thalweg_model::selection::Selection;
 
@@ -22,6 +23,7 @@ pub(super) struct Return {
     pub(super) cluster: String,
     pub(super) topics: Vec<SharedTopic>,
     pub(super) shared_entries: BTreeSet<String>,
+    pub(super) accept: Consent,
     pub(super) is_dry: bool,
 }
 
@@ -31,6 +33,7 @@ pub(super) async fn fail_back(
     name: &str,
     from: String,
     login: Login,
+    accept: Consent,
     is_dry: bool,
 ) -> Result<LinkReply> {
     let image = site.image();
@@ -52,7 +55,8 @@ pub(super) async fn fail_back(
 
     let spec = LinkSpec { from, ..link.spec.clone() };
     let shared_entries = entries::load(site, link.id).await?.keys();
-    let request = RemoteRequest::Return { spec, login, cluster: site.cluster_id(), topics, shared_entries, is_dry };
+    let request =
+        RemoteRequest::Return { spec, login, cluster: site.cluster_id(), topics, shared_entries, accept, is_dry };
     let reply = remote::ask(&source, request).await.map_err(of_old_site)?;
     if !is_dry {
         site.submit(vec![LinkChange::SetState { link: name.to_owned(), state: LinkState::Turned }.into()]).await?;
@@ -88,7 +92,7 @@ fn shared_topics(image: &ClusterImage, link: &Link) -> Result<Vec<SharedTopic>, 
 
 /// At the old site. A repeated request finds its link, and adds only the mirrors that are missing.
 pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Plan> {
-    let Return { spec, login, cluster, topics, shared_entries, is_dry } = request;
+    let Return { spec, login, cluster, topics, shared_entries, accept, is_dry } = request;
     let image = site.image();
     let there = image.links.get(spec.name.as_str()).cloned();
     let earlier = there.as_ref().filter(|link| link.source_cluster == cluster && link.state == LinkState::Active);
@@ -122,7 +126,7 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
             known_settings: shared.settings.clone(),
         });
     }
-    let Returns { mirrors, failed, notes } = returning::prepare(site, &source, &link, candidates).await?;
+    let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
 
     let mut missing =
@@ -137,11 +141,13 @@ pub(super) async fn turn_around(site: &impl Site, request: Return) -> Result<Pla
         let reason = "the old site has another topic of that name, which still takes writes; save and delete it there";
         plan.skipped.insert(topic.clone(), reason.to_owned());
     }
+    plan.losses = losses;
     plan.notes.extend(notes);
     plan.notes.extend(unshared(&image, &link, &listing)?);
     if is_dry {
         return Ok(plan);
     }
+    plan.losses.check(&accept).map_err(Refusal::Losses)?;
 
     let returning = missing.mirrors.iter_mut().map(|(mirror, _)| mirror).filter(|mirror| mirror.is_returning);
     announce(&image, &source, &link, listing.roles.as_ref(), returning.collect()).await?;

@@ -1,19 +1,60 @@
 //! Begins a failover. It needs no source, and checks each mirror's cut against what the mirror has now.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use thalweg_messages::link::{Cut, LinkState, MirrorCut, Stage, SwitchPlan, SwitchedTopic};
+use thalweg_messages::link::{
+    Cut, CutKind, LeftBehind, LinkState, MirrorCut, Stage, Switch, SwitchPlan, SwitchedTopic,
+};
+use thalweg_messages::loss::{Loss, LossKind};
+use thalweg_model::metadata::{Link, is_mirrorable};
+use thalweg_model::selection::Selection;
 use thalweg_service::cut::{Cover, Covers};
 
+use super::losses::groups::{self, Rewinds};
+use super::losses::retention::{self, Described};
+use super::losses::{Findings, cuts};
 use super::preview::Preview;
 use super::{Move, Refusal, Switching};
+use crate::lead::plan::SCHEMAS_TOPIC;
 use crate::life::KEEP_ALL;
-use crate::status::{Seen, age_ms};
-use crate::ties::{Components, Part};
+use crate::limits::{SUPERVISION_INTERVAL, SWITCH_PATIENCE};
+use crate::status::{Seen, View, age_ms};
 use crate::{Error, Record, Result, Site};
 
 /// An abandoned mirror waits for its cut, which a forced repetition can do without.
 const UNDECIDED: [Stage; 4] = [Stage::Following, Stage::Draining, Stage::Sealed, Stage::Abandoned];
+
+/// Its failover has not begun.
+fn is_unswitched(seen: &Seen<'_>) -> bool {
+    seen.mirror.stage.is_copying() || seen.mirror.stage == Stage::Sealed
+}
+
+/// Waits for elections, so that only a partition which stays without a leader needs consent.
+pub(super) async fn observe(
+    site: &impl Site,
+    link: &Arc<Link>,
+    request: &Switch,
+    selection: Option<&Selection>,
+) -> View {
+    let is_accepted = request.is_forced || request.accept.accepts(LossKind::StalePartitions);
+    let waits = link.has_cuts && !is_accepted && !request.is_dry;
+    let is_silent = |seen: Seen<'_>| {
+        is_unswitched(&seen)
+            && selection.is_none_or(|selection| selection.has(&seen.status.name))
+            && seen.status.partitions.iter().any(|partition| partition.end.is_none())
+    };
+
+    let deadline = site.now() + SWITCH_PATIENCE;
+    loop {
+        let view = View::observe(site, link).await;
+        if !waits || site.now() >= deadline || !view.mirrors().any(&is_silent) {
+            return view;
+        }
+        site.sleep(SUPERVISION_INTERVAL).await;
+    }
+}
 
 pub(super) async fn fail_over(
     site: &impl Site,
@@ -28,46 +69,52 @@ pub(super) async fn fail_over(
     let stored = if link.has_cuts && is_needed { Record::Cut.load::<Cut>(site, link.id).await } else { Ok(None) };
     if let Err(error) = &stored
         && !request.is_forced
+        && !request.accept.accepts(LossKind::SplitTransactions)
     {
         return Err(Error::Unavailable(format!("the link's cut cannot be read: {error}; --force does without it")));
     }
-    let covers = stored.as_ref().ok().and_then(Option::as_ref).map(|cut| Covers::new(cut, link));
+    let cut = stored.as_ref().ok().and_then(Option::as_ref);
+    let covers = cut.map(|cut| Covers::new(cut, link));
+    let cut_age_ms = cut.map(|cut| age_ms(cut.taken_ms, site.date_ms()));
+    let silent_ms = view.status.silent_ms.into_iter().chain(cut_age_ms).min();
 
-    let mut plan = SwitchPlan::default();
-    let mut uncut = Vec::new();
-    let mut unconfirmed = Vec::new();
+    let mut plan = SwitchPlan { left_behind: left_behind(view, cut), ..SwitchPlan::default() };
+    let mut findings = Findings::default();
+    let mut covered = Vec::new();
     let mut too_old = None;
     let mut preview = Preview::new(site);
     for seen in selected {
         let mut topic =
             SwitchedTopic { name: seen.status.name.clone(), cut: seen.status.cut.clone(), ..SwitchedTopic::default() };
+        let cover = covers.as_ref().and_then(|covers| covers.of(seen.topic)).filter(|cover| !seen.lacks(cover));
         if is_undecided(seen) {
-            let cover = covers.as_ref().and_then(|covers| covers.of(seen.topic)).filter(|cover| !seen.lacks(cover));
             topic.cut = link.has_cuts.then(|| cut_of(seen, cover, site.date_ms()));
-            if link.has_cuts && cover.is_none() && seen.mirror.stage != Stage::Abandoned {
-                uncut.push(topic.name.clone());
-            }
-            if cover.is_some_and(|cover| seen.may_lack(&cover)) {
-                unconfirmed.push(topic.name.clone());
-            }
             too_old = too_old.or_else(|| check_age(seen, topic.cut.as_ref(), max_age_ms?));
             if request.is_dry {
                 (topic.offsets_after_cut, topic.set_aside) = preview.of(seen, cover).await;
             }
         }
+
+        if is_unswitched(seen) {
+            if link.has_cuts {
+                findings.forcible.extend(cuts::of_doubtful_cut(seen, cover));
+            }
+            if let (None, Some(silent_ms)) = (max_age_ms, silent_ms) {
+                findings.others.extend(cuts::of_age(seen, topic.cut.as_ref(), silent_ms));
+            }
+            findings.others.extend(retention::of_mirror(site, seen, &Described::new()).await);
+            covered.extend(cover.map(|cover| (*seen, cover)));
+        }
         plan.topics.push(topic);
     }
 
-    let no_cut = uncut
-        .first()
-        .filter(|_| !request.is_forced)
-        .map(|topic| Refusal::NoCut { topic: topic.clone(), others: uncut.len() - 1 });
-    plan.left_behind = view.status.left_behind.clone();
-    plan.notes.extend(silence_note(&unconfirmed));
-    if let Ok(Some(cut)) = &stored {
-        plan.notes.extend(split_note(switching, cut));
+    findings.others.extend(skipping_groups(site, &covered).await);
+    if let Some((selection, cut)) = selection.as_ref().zip(cut)
+        && selected.iter().any(is_unswitched)
+    {
+        findings.others.extend(cuts::of_selection(view, selection, cut));
     }
-    if !switching.decide(&mut plan, no_cut.or(too_old))? {
+    if !switching.decide(&mut plan, &findings, too_old)? {
         return Ok(plan);
     }
 
@@ -83,27 +130,45 @@ pub(super) async fn fail_over(
     Ok(plan)
 }
 
-fn silence_note(mirrors: &[String]) -> Option<String> {
-    let names = mirrors.join("`, `");
-    (!names.is_empty())
-        .then(|| format!("the cut of `{names:.300}` was not checked beforehand: a partition's leader did not answer"))
+/// The link's leader knows the reasons. If it is silent or new, the stored cut still has the names.
+fn left_behind(view: &View, cut: Option<&Cut>) -> BTreeMap<String, LeftBehind> {
+    let mut topics = view.status.left_behind.clone();
+    // Under a prefix, the cut also names the source's copies of this cluster's topics.
+    let Some(cut) = cut.filter(|_| view.link.spec.prefix.is_empty()) else { return topics };
+
+    for name in cut.uncovered.iter().filter(|name| is_mirrorable(name) && *name != SCHEMAS_TOPIC) {
+        let mirror = view.image.topic(name).and_then(|topic| topic.mirror.as_ref());
+        if mirror.is_none_or(|mirror| mirror.link != view.link.spec.name) {
+            let left = LeftBehind { reason: "it had no mirror at the last cut".to_owned(), is_intended: false };
+            topics.entry(name.clone()).or_insert(left);
+        }
+    }
+    topics
 }
 
-/// Names the mirrors that stay, although commits have tied them to one that fails over.
-fn split_note(switching: &Switching<'_>, cut: &Cut) -> Option<String> {
-    let selection = switching.selection.as_ref()?;
-    let log = cut.tie_log.as_ref()?;
-    let link = &switching.view.link;
-    let is_selected = |part: &Part| matches!(part, Part::Topic(name) if selection.has(&link.mirror_name(name)));
+/// The groups with members here that have read records which the failover removes.
+async fn skipping_groups(site: &impl Site, covered: &[(Seen<'_>, Cover<'_>)]) -> Vec<Loss> {
+    let mut rewinds = Rewinds::new();
+    for (seen, cover) in covered.iter().filter(|(_, cover)| cover.kind == CutKind::Exact) {
+        for (index, status) in seen.status.partitions.iter().enumerate() {
+            let cut_end = cover.bounds(index).end.offset;
+            if status.end.is_some_and(|end| end.offset > cut_end) {
+                rewinds.entry(seen.status.name.clone()).or_default().insert(status.partition, cut_end);
+            }
+        }
+    }
+    let overruns = groups::overruns(site, &rewinds).await;
 
-    let ties = Components::of_log(log).ties_with(&is_selected);
-    let staying =
-        switching.view.mirrors().filter(|seen| seen.mirror.stage.is_copying() && !selection.has(&seen.status.name));
-    let tied = staying.filter(|seen| ties.iter().any(|tie| tie.topics.contains(seen.source_name)));
-
-    let names = tied.map(|seen| seen.status.name.as_str()).collect::<Vec<_>>().join("`, `");
-    (!names.is_empty())
-        .then(|| format!("`{names:.300}` may share transactions with these topics, and will get later ones in part"))
+    // A partition without a commit after the cut keeps all its records.
+    let mut preview = Preview::new(site);
+    let mut losses = Vec::new();
+    for (seen, cover) in covered {
+        let of_topic: Vec<_> = overruns.iter().filter(|overrun| overrun.topic == seen.status.name).collect();
+        if !of_topic.is_empty() && preview.of(seen, Some(*cover)).await.1 != Some(0) {
+            losses.extend(of_topic.into_iter().map(groups::Overrun::loss));
+        }
+    }
+    losses
 }
 
 /// The link's leader knows a later date than the stored one, if nothing else has changed.

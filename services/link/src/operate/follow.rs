@@ -7,11 +7,14 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
 use thalweg_messages::link::{End, Follow, LinkSpec, LinkState, MetadataVersion, Mirrored, Plan, Role, Stage, Stop};
+use thalweg_messages::loss::{LossKind, Losses};
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, Mirror, Topic};
 use thalweg_model::selection::Selection;
 
 use super::announce::announce;
 use super::define::{forget, probe};
+use super::losses::groups::{self, Rewinds};
+use super::losses::{Findings, of_topic};
 use super::returning::{self, Candidate, Returns};
 use super::{Refusal, find};
 use crate::lead::entries;
@@ -39,7 +42,7 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let keeps_promoted = before.state == LinkState::Active && request.topics.is_none();
     let search = Search { image: &image, link: &link, is_same_source, own_cluster: site.cluster_id(), keeps_promoted };
     let candidates = search.candidates(&listing, request.topics.as_deref())?;
-    let Returns { mirrors, failed, notes } = returning::prepare(site, &source, &link, candidates).await?;
+    let Returns { mirrors, failed, losses, notes } = returning::prepare(site, &source, &link, candidates).await?;
     let names: Vec<String> = mirrors.iter().map(|(mirror, _)| mirror.name.clone()).collect();
     if names.is_empty() {
         Returns::check_complete(&failed)?;
@@ -69,20 +72,18 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let writable = names.iter().filter_map(|name| image.topic(name));
     let writable: Vec<_> = writable.filter(|topic| topic.active_mirror().is_none() && topic.fence.is_none()).collect();
     plan.notes.extend(writable.iter().map(|topic| format!("`{}` stops taking writes here.", topic.name)));
+
+    let findings = find_losses(site, &image, &plan, losses).await;
+    plan.losses = findings.all();
     if request.is_dry {
         return Ok(plan);
     }
 
-    if !request.is_forced {
-        let has_taken_writes = |name: &str| image.topic(name).is_some_and(|topic| topic.active_mirror().is_none());
-        if let Some(planned) =
-            plan.topics.iter().find(|topic| !topic.beyond.is_empty() && has_taken_writes(&topic.name))
-        {
-            return Err(Refusal::OwnRecords(planned.name.clone()).into());
-        }
-        if let Some(topic) = writable.iter().find(|topic| is_promoted(topic)) {
-            return Err(Refusal::Promoted(topic.name.to_string()).into());
-        }
+    findings.check(&request.accept, request.is_forced)?;
+    if !request.is_forced
+        && let Some(topic) = writable.iter().find(|topic| is_promoted(topic))
+    {
+        return Err(Refusal::Promoted(topic.name.to_string()).into());
     }
 
     let mut mirrors: Vec<_> = mirrors.into_iter().map(|(mirror, _)| mirror).collect();
@@ -116,6 +117,25 @@ pub(super) async fn follow(site: &impl Site, request: Follow) -> Result<Plan> {
     let _ = site.abort_transactions(&names, &[]).await;
     missing.create(site, &link).await?;
     Returns::check_complete(&failed).map(|()| plan)
+}
+
+/// Adds the losses of the plan's rewinds to the `known` ones.
+async fn find_losses(site: &impl Site, image: &ClusterImage, plan: &Plan, known: Losses) -> Findings {
+    let mut findings = Findings { others: known, ..Findings::default() };
+    let mut rewinds = Rewinds::new();
+    for planned in plan.topics.iter().filter(|planned| !planned.beyond.is_empty()) {
+        rewinds.insert(planned.name.clone(), planned.beyond.iter().map(|(index, fork, _)| (*index, *fork)).collect());
+
+        // To remove a mirror's records that its source has lost is the command's purpose.
+        if image.topic(&planned.name).is_some_and(|topic| topic.active_mirror().is_none()) {
+            let offsets = planned.beyond.iter().map(|(_, fork, end)| end.abs_diff(*fork)).sum();
+            let detail = "it takes writes here, and has records that the source lacks; --force sets them aside";
+            findings.forcible.push(of_topic(LossKind::RemovedRecords, &planned.name, detail).of_records(offsets));
+        }
+    }
+
+    findings.others.extend(groups::overruns(site, &rewinds).await.iter().map(groups::Overrun::loss));
+    findings
 }
 
 /// By a promotion, as opposed to a failover.

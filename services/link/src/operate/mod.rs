@@ -6,6 +6,7 @@ mod differences;
 mod failback;
 mod failover;
 mod follow;
+mod losses;
 mod parting;
 mod preview;
 mod promotion;
@@ -24,6 +25,7 @@ use thalweg_model::metadata::{ClusterImage, Command, Link, LinkChange, Topic};
 use thalweg_model::selection::Selection;
 
 pub(crate) use self::define::{check_free, put};
+use self::losses::Findings;
 use self::refusal::Refusal;
 use crate::lead::entries;
 use crate::level::TooOld;
@@ -89,8 +91,8 @@ async fn answer_operator(site: &impl Site, request: LinkRequest) -> Result<LinkR
         LinkRequest::Cancel { name } => LinkReply::Topics(promotion::cancel(site, &name).await?),
 
         LinkRequest::Follow(request) => LinkReply::Plan(follow::follow(site, request).await?),
-        LinkRequest::Failback { name, from, login, is_dry } => {
-            failback::fail_back(site, &name, from, login, is_dry).await?
+        LinkRequest::Failback { name, from, login, accept, is_dry } => {
+            failback::fail_back(site, &name, from, login, accept, is_dry).await?
         }
         LinkRequest::Unfence { topics } => {
             let selection = Selection::parse(&topics)?;
@@ -118,8 +120,8 @@ async fn answer_link(site: &impl Site, request: RemoteRequest) -> Result<LinkRep
         }
         RemoteRequest::Cut { topics } if topics == PROBED_TOPICS => LinkReply::Cut(Cut::default()),
         RemoteRequest::Cut { .. } | RemoteRequest::Fence { is_on: true, .. } => return Err(TooOld::Follower.into()),
-        RemoteRequest::Return { spec, login, cluster, topics, shared_entries, is_dry } => {
-            let request = failback::Return { spec, login, cluster, topics, shared_entries, is_dry };
+        RemoteRequest::Return { spec, login, cluster, topics, shared_entries, accept, is_dry } => {
+            let request = failback::Return { spec, login, cluster, topics, shared_entries, accept, is_dry };
             LinkReply::Plan(failback::turn_around(site, request).await?)
         }
     })
@@ -137,7 +139,11 @@ async fn copied_entries(site: &impl Site, cluster: &str) -> Result<BTreeSet<Stri
 
 async fn switch(site: &impl Site, request: &Switch) -> Result<SwitchPlan> {
     let selection = request.topics.as_deref().map(Selection::parse).transpose()?;
-    let view = View::observe(site, &find(&site.image(), &request.name)?).await;
+    let link = find(&site.image(), &request.name)?;
+    let view = match request.kind {
+        SwitchKind::Promotion { .. } => View::observe(site, &link).await,
+        SwitchKind::Failover { .. } => failover::observe(site, &link, request, selection.as_ref()).await,
+    };
 
     let selected: Vec<Seen<'_>> =
         view.mirrors().filter(|seen| selection.as_ref().is_none_or(|it| it.has(&seen.topic.name))).collect();
@@ -186,7 +192,9 @@ struct Switching<'a> {
 
 impl Switching<'_> {
     /// A dry run reports the refusal in its plan. Returns whether the switch takes place.
-    fn decide(&self, plan: &mut SwitchPlan, refusal: Option<Refusal>) -> Result<bool> {
+    fn decide(&self, plan: &mut SwitchPlan, findings: &Findings, refusal: Option<Refusal>) -> Result<bool> {
+        plan.losses = findings.all();
+        let refusal = refusal.or_else(|| findings.check(&self.request.accept, self.request.is_forced).err());
         if self.request.is_dry {
             let problems = self.view.status.problems.iter();
             plan.notes.extend(problems.filter(|line| Problem::is_among(line, &Problem::SETTINGS)).cloned());

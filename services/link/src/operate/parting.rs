@@ -32,6 +32,12 @@ impl Parting {
         self.starts_over = self.lacks_start() && positions.any(|position| lacking.contains(&position));
     }
 
+    /// The shared offsets that only the source has deleted.
+    pub(super) fn deleted_at_source(&self) -> Range<i64> {
+        let source_start = self.source.as_ref().map_or(0, |source| source.start);
+        self.own.start..source_start.min(self.fork.offset)
+    }
+
     pub(super) fn offsets_to_copy(&self) -> i64 {
         let Some(source) = &self.source else { return 0 };
         let is_whole = self.starts_over || self.own.start > self.fork.offset;
@@ -57,11 +63,6 @@ impl Parting {
             Some(format!(
                 "the source has deleted the offsets from {end} to before {}, which were not copied",
                 source.start
-            ))
-        } else if follows_start && source.start > start {
-            let start = source.start;
-            Some(format!(
-                "the cluster that follows deletes its offsets before {start}, as the source has; `--ignore log-start` keeps them"
             ))
         } else {
             None

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use thalweg_messages::link::{LeftBehind, LinkState, PartitionStatus, Stage, SwitchPlan, SwitchedTopic};
+use thalweg_messages::loss::{Loss, LossKind};
 
+use super::losses::{Findings, groups, of_topic, retention, rules};
 use super::{Move, Refusal, Switching, find};
 use crate::lead::inspect::inspect;
 use crate::lead::missing::{Listing, Missing};
@@ -22,6 +24,7 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
     let named = |name: &String| SwitchedTopic { name: name.clone(), ..SwitchedTopic::default() };
     let mut plan =
         SwitchPlan { topics: selected.iter().map(|seen| named(&seen.status.name)).collect(), ..SwitchPlan::default() };
+    let mut findings = Findings::default();
     let mut refusal = None;
 
     if !moving.is_empty() {
@@ -36,6 +39,14 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
         plan.notes.extend(
             deleted.map(|(name, _)| format!("the source has deleted `{name}`; its mirror is promoted as it is")),
         );
+
+        let names: Vec<&str> = moving.iter().map(|seen| seen.source_name).collect();
+        let described = retention::describe(site, &source, link, &names).await?;
+        for seen in &moving {
+            findings.others.extend(retention::of_mirror(site, seen, &described).await);
+        }
+        findings.others.extend(groups::unreadable(&source, view).await);
+        findings.others.extend(rules::unenforced(site, &source, link).await);
     }
 
     // The link's last look for topics may be a moment old.
@@ -48,15 +59,8 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
         plan.left_behind = left_behind(switching, &missing);
     }
 
-    let mut unintended = plan.left_behind.iter().filter(|(_, left)| !left.is_intended && !request.is_forced);
-    if let Some((topic, left)) = unintended.next() {
-        refusal.get_or_insert(Refusal::LeftBehind {
-            topic: topic.clone(),
-            others: unintended.count(),
-            reason: left.reason.clone(),
-        });
-    }
-    if !switching.decide(&mut plan, refusal)? {
+    findings.forcible.extend(plan.left_behind.iter().filter_map(|(topic, left)| loss_of(topic, left)));
+    if !switching.decide(&mut plan, &findings, refusal)? {
         return Ok(plan);
     }
 
@@ -64,6 +68,16 @@ pub(super) async fn promote(site: &impl Site, switching: &Switching<'_>, quiet_m
     let drain = Move { from: &[Stage::Following, Stage::Draining], to: Stage::Draining, quiet_ms, end: None };
     drain.submit(site, link, closes.then_some(LinkState::Promoted), selection.as_ref()).await?;
     Ok(plan)
+}
+
+/// Only the link's own settings leave a topic behind on purpose. A missing right may be an oversight.
+fn loss_of(topic: &str, left: &LeftBehind) -> Option<Loss> {
+    if Skip::Ignored.left_behind().as_ref() == Some(left) {
+        return None;
+    }
+    let detail =
+        format!("the source's `{topic}` would stay behind: {}; --force promotes the other topics", left.reason);
+    Some(of_topic(LossKind::RemovedRecords, topic, detail))
 }
 
 fn lag_note(seen: &Seen<'_>) -> Option<String> {

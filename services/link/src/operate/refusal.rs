@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use thalweg_messages::link::{Stop, TopicGeneration};
+use thalweg_messages::loss::Unaccepted;
 
 use crate::Error;
 use crate::life::Obstacle;
@@ -59,16 +60,10 @@ pub(crate) enum Refusal {
     FailedOver(String),
     #[error(transparent)]
     Obstacle(#[from] Obstacle),
-    #[error("the source's `{topic}` would stay behind{}: {reason}; --force promotes the other topics", and_others(*others))]
-    LeftBehind { topic: String, others: usize, reason: String },
+    #[error(transparent)]
+    Losses(#[from] Unaccepted),
     #[error("no promotion of link `{0}` is waiting")]
     NotDraining(String),
-    #[error(
-        "`{topic}` has no cut{}: its copy has not finished, so transactions may be incomplete; --topics leaves it out, and \
-         --force fails over anyway",
-        and_others(*others)
-    )]
-    NoCut { topic: String, others: usize },
     #[error("`{topic}` is {} behind its source, which is more than --max-age", age.map_or("an unknown time".to_owned(), |age| format!("{age:.1?}")))]
     TooOld { topic: String, age: Option<Duration> },
 
@@ -107,10 +102,6 @@ pub(crate) enum Refusal {
     NotThePromoted(String),
     #[error("no such topic of this cluster has a history in common with that source")]
     NothingToFollow,
-    #[error(
-        "`{0}` takes writes here, and has records that the source lacks; --dry-run lists them, and --force sets them aside"
-    )]
-    OwnRecords(String),
     #[error("`{0}` was promoted, and takes writes here; --force gives them back to the source")]
     Promoted(String),
     #[error("`{0}` is being promoted; cancel that first")]
@@ -124,10 +115,6 @@ fn known_links(names: &[String]) -> String {
         [] => "this cluster has none, and links belong to the cluster that receives".to_owned(),
         names => format!("this cluster has {}", names.join(", ")),
     }
-}
-
-fn and_others(count: usize) -> String {
-    if count == 0 { String::new() } else { format!(", like {count} more") }
 }
 
 impl From<Refusal> for Error {

@@ -6,9 +6,11 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use thalweg_client::metadata;
 use thalweg_messages::link::{End, PlannedTopic, TopicGeneration};
+use thalweg_messages::loss::Losses;
 use thalweg_model::metadata::{Link, MirrorPartition, NewMirror, Topic};
 use thalweg_protocol::KafkaOffset;
 
+use super::losses::retention;
 use super::parting::{self, Parting};
 use crate::fork::{self, Side};
 use crate::lead::positions;
@@ -35,6 +37,7 @@ pub(super) struct Returns {
     pub(super) mirrors: Vec<(NewMirror, PlannedTopic)>,
     /// The topics whose forks are unknown, with the reasons.
     pub(super) failed: BTreeMap<String, Error>,
+    pub(super) losses: Losses,
     pub(super) notes: Vec<String>,
 }
 
@@ -78,6 +81,8 @@ pub(super) async fn prepare<S: Site>(
                 (Ok(mut found), Some((topic, _))) => {
                     note_readers(&topic.name, &mut found, readers.as_ref());
                     returns.notes.extend(parting::notes(&candidate.local.name, &found, link.spec.follows.log_start));
+                    let deleted: Vec<_> = found.iter().map(Parting::deleted_at_source).collect();
+                    returns.losses.extend(retention::of_follower(site, source, link, candidate.local, &deleted).await);
                     returns.mirrors.push(mirror_of(&candidate, topic, &found));
                 }
                 (found, _) => {

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use thalweg_client::{Brokers as _, check_with_message, topic_name};
 use thalweg_messages::link::{
-    Drill, Follows, LinkRequest, LinkSpec, LinkState, LinkStatus, MirrorCut, Stage, Switch, SwitchKind,
+    Drill, Follows, LinkReply, LinkRequest, LinkSpec, LinkState, LinkStatus, MirrorCut, Stage, Switch, SwitchKind,
 };
+use thalweg_messages::loss::{Consent, Losses};
 use thalweg_model::metadata::{Command, Link};
 use thalweg_protocol::TimestampMs;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
@@ -40,7 +41,23 @@ pub(super) async fn run(site: &Local, link: &str) -> Result<Drill> {
     let status = View::observe(site, &real).await.status;
     let link_behind_ms = behind_ms(&status)?;
     let recovery_point_ms = drill.recovery_point_ms.max(link_behind_ms);
-    Ok(Drill { recovery_point_ms, link_behind_ms, problems: status.all_problems(), ..drill })
+
+    let preview = Switch { is_dry: true, ..failover_of(link) };
+    let LinkReply::Switch(plan) = operate::answer(site, LinkRequest::Switch(preview)).await? else {
+        return Err(Error::unexpected_reply());
+    };
+    Ok(Drill { recovery_point_ms, link_behind_ms, losses: plan.losses, problems: status.all_problems(), ..drill })
+}
+
+fn failover_of(link: &str) -> Switch {
+    Switch {
+        name: link.to_owned(),
+        kind: SwitchKind::Failover { max_age_ms: None },
+        topics: None,
+        is_forced: false,
+        accept: Consent::default(),
+        is_dry: false,
+    }
 }
 
 /// The time of records that a failover of the real link would lose now. Fails if that is unknown.
@@ -128,9 +145,7 @@ async fn measure(site: &Local, source: &Kafka, link: &Arc<Link>) -> Result<Drill
     unless(write, flow).await;
     // The source counts as lost from here on.
     let (lost_at, end) = (Instant::now(), arrived().await);
-    let kind = SwitchKind::Failover { max_age_ms: None };
-    let failover = Switch { name: name.to_owned(), kind, topics: None, is_forced: false, is_dry: false };
-    operate::answer(site, LinkRequest::Switch(failover)).await?;
+    operate::answer(site, LinkRequest::Switch(failover_of(name))).await?;
     while site.append(name, record(TimestampMs(site.date_ms()))?).await.is_err() {
         site.sleep(POLL_INTERVAL).await;
     }
@@ -142,6 +157,7 @@ async fn measure(site: &Local, source: &Kafka, link: &Arc<Link>) -> Result<Drill
         written: written.len() as u64,
         lost: lost.len() as u64,
         link_behind_ms: 0,
+        losses: Losses::default(),
         problems: Vec::new(),
     })
 }

@@ -25,6 +25,7 @@ use thalweg_coordinator::group::OFFSETS_TOPIC;
 use thalweg_messages::link::{
     Follow, Follows, LinkRequest, LinkSpec, LinkState, Login, SET_ASIDE_SUFFIX, Stage, Stop, Switch, SwitchKind,
 };
+use thalweg_messages::loss::{Consent, LossKind};
 use thalweg_model::metadata::{ClusterImage, Command, Topic};
 use thalweg_protocol::ErrorCode;
 use thalweg_service::cut::Covers;
@@ -80,17 +81,36 @@ fn creation(source: usize, topics: &str) -> LinkRequest {
     LinkRequest::Create { spec, login: Login::default(), is_dry: false }
 }
 
+/// The storms cause losses of every kind. Transactions must stay whole, unless a failover is forced.
+fn consent() -> Consent {
+    LossKind::ALL.into_iter().filter(|kind| *kind != LossKind::SplitTransactions).collect()
+}
+
 fn switch(kind: SwitchKind) -> Switch {
-    Switch { name: LINK.to_owned(), kind, topics: None, is_forced: false, is_dry: false }
+    Switch { name: LINK.to_owned(), kind, topics: None, is_forced: false, accept: consent(), is_dry: false }
 }
 
 /// The request for the promoted `site`.
 fn failback(site: usize) -> LinkRequest {
-    LinkRequest::Failback { name: LINK.to_owned(), from: site.to_string(), login: Login::default(), is_dry: false }
+    LinkRequest::Failback {
+        name: LINK.to_owned(),
+        from: site.to_string(),
+        login: Login::default(),
+        accept: consent(),
+        is_dry: false,
+    }
 }
 
 fn following() -> Follow {
-    Follow { name: LINK.to_owned(), from: None, login: None, topics: None, is_forced: false, is_dry: false }
+    Follow {
+        name: LINK.to_owned(),
+        from: None,
+        login: None,
+        topics: None,
+        is_forced: false,
+        accept: consent(),
+        is_dry: false,
+    }
 }
 
 impl Sites {

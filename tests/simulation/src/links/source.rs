@@ -218,7 +218,7 @@ impl SourceCluster for SimSource {
         let consumers = self.committed_offsets().await?.into_keys().map(|group| (GroupKind::Consumer, group));
         let sharers = (0..SITES_MAX).filter(|site| (*site == self.site) != self.is_own());
         let shares = sharers.map(|site| (GroupKind::Share, sharer::group_of(site)));
-        Ok(Groups { listed: consumers.chain(shares).collect(), gap: None })
+        Ok(Groups { listed: consumers.chain(shares).collect(), ..Groups::default() })
     }
 
     async fn positions(&self, kind: GroupKind, group: &str) -> Result<TopicOffsets> {

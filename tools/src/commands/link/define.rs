@@ -7,6 +7,7 @@ use thalweg_client::security::{Properties, Security};
 use thalweg_messages::link::{self, Alteration, Follows, LinkReply, LinkRequest, LinkSpec, Login, Plan, set_aside};
 use thalweg_text::escape::printable;
 use thalweg_text::rate;
+use thalweg_tools_base::consent::{Accept, render};
 
 use super::{ask, connect, lines, status, unexpected};
 use crate::cli::Global;
@@ -68,6 +69,8 @@ pub(crate) struct Failback {
     /// The TLS and SASL settings with which the old site logs in to this cluster
     #[arg(long, value_name = "FILE")]
     from_config: Option<PathBuf>,
+    #[command(flatten)]
+    accept: Accept,
     /// Show the plan, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -89,6 +92,8 @@ pub(crate) struct Follow {
     /// Set records aside that producers have written to this cluster
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    accept: Accept,
     /// Show the plan, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -198,13 +203,18 @@ pub(super) fn alter(global: &Global, Alter { name, from, topics, groups, options
 
 pub(super) fn fail_back(
     global: &Global,
-    Failback { name, from, from_config, dry_run }: &Failback,
+    Failback { name, from, from_config, accept, dry_run }: &Failback,
 ) -> Result<(), Failure> {
     let mut cluster = connect(global)?;
     let old_site = status::of(&mut cluster, name)?.spec.from;
     let (from, login) = (from.clone().unwrap_or_else(|| global.bootstrap.clone()), login(from_config.as_deref())?);
-    let request =
-        LinkRequest::Failback { name: name.clone(), from, login: login.unwrap_or_default(), is_dry: *dry_run };
+    let request = LinkRequest::Failback {
+        name: name.clone(),
+        from,
+        login: login.unwrap_or_default(),
+        accept: accept.consent(),
+        is_dry: *dry_run,
+    };
     let done = format!(
         "the old site now mirrors this cluster; to move the clients back: thalweg -b {} link promote {name}",
         printable(&old_site)
@@ -213,13 +223,14 @@ pub(super) fn fail_back(
 }
 
 pub(super) fn follow(global: &Global, arguments: &Follow) -> Result<(), Failure> {
-    let Follow { name, from, from_config, topics, force, dry_run } = arguments;
+    let Follow { name, from, from_config, topics, force, accept, dry_run } = arguments;
     let request = LinkRequest::Follow(link::Follow {
         name: name.clone(),
         from: from.clone(),
         login: login(from_config.as_deref())?,
         topics: topics.clone(),
         is_forced: *force,
+        accept: accept.consent(),
         is_dry: *dry_run,
     });
     let done = format!("this cluster follows its source; `thalweg link status {name}` shows the progress");
@@ -261,5 +272,5 @@ fn text_of(plan: &Plan, follower: &str) -> String {
     }
     remarks.extend(plan.skipped.iter().map(|(topic, reason)| format!("`{topic}` is not mirrored: {reason}")));
     let table = if plan.topics.is_empty() { String::new() } else { table.render() + "\n" };
-    table + &lines("", remarks.iter().chain(&plan.notes))
+    table + &lines("", remarks.iter().chain(&plan.notes)) + &render(&plan.losses)
 }

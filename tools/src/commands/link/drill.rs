@@ -1,6 +1,7 @@
 //! `thalweg link drill`
 
 use thalweg_messages::link::{Drill, LinkReply, LinkRequest};
+use thalweg_tools_base::consent::render;
 
 use super::{ask, connect, lines, time, unexpected};
 use crate::cli::Global;
@@ -25,6 +26,7 @@ fn text_of(drill: &Drill) -> String {
         format!("recovery point: {}; {records}\n", time(drill.recovery_point_ms)),
         format!("the link itself is {behind} behind its source\n"),
         lines("! ", &drill.problems),
+        render(&drill.losses),
         "the drill's link and topic are deleted\n".to_owned(),
     ]
     .concat()

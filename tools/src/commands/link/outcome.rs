@@ -8,6 +8,8 @@ use thalweg_client::offsets::Moment;
 use thalweg_messages::link::{
     CutKind, LeftBehind, LinkStatus, MirrorCut, Problem, Stage, SwitchKind, SwitchPlan, SwitchedTopic, set_aside,
 };
+use thalweg_messages::loss::Losses;
+use thalweg_tools_base::consent::render;
 
 use super::{lines, status, time};
 use crate::cluster::Cluster;
@@ -29,6 +31,8 @@ pub(super) struct Switched {
     /// The number of records in each topic that holds what a failover has removed.
     set_aside: BTreeMap<String, i64>,
     left_behind: BTreeMap<String, LeftBehind>,
+    /// Those that the operator has accepted.
+    losses: Losses,
     notes: Vec<String>,
     problems: Vec<String>,
 }
@@ -78,6 +82,7 @@ impl Switched {
             cuts,
             set_aside: count_set_aside(cluster, after)?,
             left_behind,
+            losses: plan.losses,
             notes: plan.notes,
             problems: after.problems.iter().filter(|problem| is_about_result(problem)).cloned().collect(),
         })
@@ -109,7 +114,7 @@ impl Switched {
         let partitions = count(self.partitions.len() as u64, "partition");
         let last = format!("{verb} {partitions} in {}; producers can write here\n", time(self.took_ms));
         let warnings = left_behind_text(&self.left_behind) + &lines("! ", &self.problems);
-        [table.render(), "\n".to_owned(), lines("", &remarks), warnings, last].concat()
+        [table.render(), "\n".to_owned(), lines("", &remarks), warnings, render(&self.losses), last].concat()
     }
 
     fn ages(&self) -> Vec<String> {
@@ -179,7 +184,8 @@ pub(super) fn plan_text(plan: &SwitchPlan, kind: SwitchKind) -> String {
     };
 
     let last = "this is only the plan: nothing was changed\n".to_owned();
-    [table.render(), "\n".to_owned(), lines("", &remarks), left_behind_text(&plan.left_behind), last].concat()
+    let warnings = left_behind_text(&plan.left_behind);
+    [table.render(), "\n".to_owned(), lines("", &remarks), warnings, render(&plan.losses), last].concat()
 }
 
 fn failover_row(topic: &SwitchedTopic) -> [String; 4] {

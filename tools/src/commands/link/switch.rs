@@ -7,8 +7,10 @@ use clap::Args;
 use thalweg_messages::link::{
     LinkReply, LinkRequest, LinkState, LinkStatus, Problem, Stage, Switch, SwitchKind, SwitchPlan,
 };
+use thalweg_messages::loss::LossKind;
 use thalweg_text::escape::printable;
 use thalweg_text::time::duration_of;
+use thalweg_tools_base::consent::Accept;
 
 use super::outcome::{self, Switched};
 use super::{ask, connect, status, topics_of, unexpected};
@@ -34,7 +36,7 @@ pub(crate) struct Promote {
     #[arg(long)]
     force: bool,
     /// End a promotion that still waits, and lift the source's fence
-    #[arg(long, conflicts_with_all = ["topics", "quiet", "force", "dry_run", "wait"])]
+    #[arg(long, conflicts_with_all = ["topics", "quiet", "force", "accepted_losses", "dry_run", "wait"])]
     cancel: bool,
     #[command(flatten)]
     manner: Manner,
@@ -47,7 +49,7 @@ pub(crate) struct Failover {
     /// Fail over only these mirrors; the link goes on with the others
     #[arg(long, value_name = "EXPRESSION", value_parser = crate::expression::parse)]
     topics: Option<String>,
-    /// Refuse if a topic's cut is older than this
+    /// Refuse if a topic's cut is older than this [default: a minute before the source's last answer]
     #[arg(long, value_name = "DURATION", value_parser = duration_of)]
     max_age: Option<i64>,
     /// Fail over although a mirror has no consistent cut yet
@@ -59,6 +61,8 @@ pub(crate) struct Failover {
 
 #[derive(Debug, Args)]
 struct Manner {
+    #[command(flatten)]
+    accept: Accept,
     /// Show the plan, and change nothing; fails if the command itself would be refused
     #[arg(long)]
     dry_run: bool,
@@ -76,16 +80,18 @@ pub(super) fn promote(global: &Global, arguments: &Promote) -> Result<(), Failur
     }
 
     let kind = SwitchKind::Promotion { quiet_ms: quiet.unsigned_abs() };
+    let accept = manner.accept.consent();
     let request =
-        Switch { name: name.clone(), kind, topics: topics.clone(), is_forced: *force, is_dry: manner.dry_run };
+        Switch { name: name.clone(), kind, topics: topics.clone(), is_forced: *force, accept, is_dry: manner.dry_run };
     run(global, &request, manner)
 }
 
 pub(super) fn fail_over(global: &Global, arguments: &Failover) -> Result<(), Failure> {
     let Failover { name, topics, max_age, force, manner } = arguments;
     let kind = SwitchKind::Failover { max_age_ms: max_age.map(i64::unsigned_abs) };
+    let accept = manner.accept.consent();
     let request =
-        Switch { name: name.clone(), kind, topics: topics.clone(), is_forced: *force, is_dry: manner.dry_run };
+        Switch { name: name.clone(), kind, topics: topics.clone(), is_forced: *force, accept, is_dry: manner.dry_run };
     run(global, &request, manner)
 }
 
@@ -106,8 +112,10 @@ fn run(global: &Global, request: &Switch, manner: &Manner) -> Result<(), Failure
     let switched = Switched::read(&mut cluster, plan, &before, &after, began.elapsed())?;
     global.output().emit(&switched, |switched| switched.text(request.kind))?;
 
-    let may_leave =
-        request.is_forced || request.topics.is_some() || matches!(request.kind, SwitchKind::Failover { .. });
+    let may_leave = request.is_forced
+        || request.accept.accepts(LossKind::RemovedRecords)
+        || request.topics.is_some()
+        || matches!(request.kind, SwitchKind::Failover { .. });
     match switched.unintended().filter(|_| !may_leave) {
         Some(topic) => {
             Err(Failure::new(format!("the mirrors are promoted, but the source's `{topic}` has stayed behind"))

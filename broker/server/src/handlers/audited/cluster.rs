@@ -3,6 +3,7 @@
 use thalweg_messages::admin::AdminRequest;
 use thalweg_messages::diagnostics::DiagnosticsRequest;
 use thalweg_messages::link::{LinkRequest, LinkSpec, RemoteRequest, SwitchKind};
+use thalweg_messages::loss::{Consent, LossKind};
 use thalweg_messages::remote::{Job, Source, StoreRequest};
 use thalweg_model::security::acl::ResourceType;
 use thalweg_protocol::error::ErrorCode;
@@ -47,6 +48,12 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
     })
 }
 
+fn with_consent(entry: Entry, consent: &Consent) -> Entry {
+    let accepted = LossKind::ALL.into_iter().filter(|kind| consent.accepts(*kind));
+    let names: Vec<&str> = accepted.map(LossKind::name).collect();
+    if names.is_empty() { entry } else { entry.with("accepted", names.join(",")) }
+}
+
 /// A login never enters the log.
 fn link_entry(request: &LinkRequest) -> Option<Entry> {
     let link = |action, name: &str| Entry::new(action, "link", name);
@@ -54,7 +61,9 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
         |action, spec: &LinkSpec| link(action, &spec.name).with("from", &spec.from).with("topics", &spec.topics);
     Some(match request {
         LinkRequest::Create { spec, is_dry: false, .. } => defined("link.create", spec),
-        LinkRequest::Remote(RemoteRequest::Return { spec, is_dry: false, .. }) => defined("link.failback", spec),
+        LinkRequest::Remote(RemoteRequest::Return { spec, accept, is_dry: false, .. }) => {
+            with_consent(defined("link.failback", spec), accept)
+        }
         LinkRequest::Alter { name, alteration } => {
             let changes = [("from", &alteration.from), ("topics", &alteration.topics), ("groups", &alteration.groups)];
             let changes = changes.into_iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
@@ -67,10 +76,13 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
                 SwitchKind::Failover { .. } => "link.failover",
             };
             let topics = switch.topics.as_deref().unwrap_or(".*");
-            link(action, &switch.name).with("topics", topics).with("forced", switch.is_forced)
+            with_consent(link(action, &switch.name), &switch.accept)
+                .with("topics", topics)
+                .with("forced", switch.is_forced)
         }
         LinkRequest::Follow(follow) if !follow.is_dry => {
-            let entry = link("link.follow", &follow.name).with("topics", follow.topics.as_deref().unwrap_or(".*"));
+            let entry = with_consent(link("link.follow", &follow.name), &follow.accept);
+            let entry = entry.with("topics", follow.topics.as_deref().unwrap_or(".*"));
             follow.from.iter().fold(entry.with("forced", follow.is_forced), |entry, from| entry.with("from", from))
         }
         LinkRequest::Remote(RemoteRequest::Claim(request)) => {
@@ -78,7 +90,7 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
             link(action, &request.name).with("count", request.topics.len())
         }
         LinkRequest::Cancel { name } => link("link.cancel", name),
-        LinkRequest::Failback { name, is_dry: false, .. } => link("link.failback", name),
+        LinkRequest::Failback { name, accept, is_dry: false, .. } => with_consent(link("link.failback", name), accept),
         LinkRequest::Resume { name, topics } => link("link.resume", name).with("topics", topics),
         LinkRequest::Drill { name } => link("link.drill", name),
         LinkRequest::Unfence { topics } => Entry::topic("link.unfence", topics),

@@ -45,9 +45,9 @@ pub(crate) struct Read {
     consumers: GroupOffsets,
     pub(super) shares: GroupOffsets,
     /// The groups that the link's user may list, but not describe.
-    forbidden: Vec<String>,
+    pub(crate) forbidden: Vec<String>,
     /// The first failure that may pass.
-    failure: Option<String>,
+    pub(crate) failure: Option<String>,
 }
 
 pub(super) struct Positions {

@@ -1,0 +1,100 @@
+//! The losses of a failover that follow from its cut. Sans-IO.
+
+use std::time::Duration;
+
+use thalweg_messages::link::{Cut, MirrorCut};
+use thalweg_messages::loss::{Loss, LossKind};
+use thalweg_model::selection::Selection;
+use thalweg_service::cut::Cover;
+
+use super::of_topic;
+use crate::limits::STALE_AGE_MIN;
+use crate::status::{Seen, View};
+use crate::ties::{Components, Part};
+
+const WAYS_OUT: &str = "--topics leaves it out, and --force fails over anyway";
+
+/// For a mirror of a link with cuts: it has none, or may lack some of its records.
+pub(in crate::operate) fn of_doubtful_cut(seen: &Seen<'_>, cover: Option<Cover<'_>>) -> Option<Loss> {
+    let loss = |kind, reason| Some(of_topic(kind, &seen.status.name, format!("{reason}; {WAYS_OUT}")));
+    let Some(cover) = cover else {
+        let reason = "it has no cut, because its copy has not finished, so transactions may be incomplete";
+        return loss(LossKind::SplitTransactions, reason);
+    };
+
+    let mut ignored = cover.partitions.iter().skip(seen.mirror.partitions.len());
+    if ignored.any(|bounds| bounds.end.offset > 0) {
+        let reason =
+            "it has no cut, because the link ignores partitions with records, so transactions may be incomplete";
+        return loss(LossKind::SplitTransactions, reason);
+    }
+    if seen.may_lack(&cover) {
+        let reason = "a partition has no leader that answers, so it may lack records of its cut";
+        return loss(LossKind::StalePartitions, reason);
+    }
+    None
+}
+
+/// The mirror was far behind already when the source was last heard, `silent_ms` ago.
+pub(in crate::operate) fn of_age(seen: &Seen<'_>, cut: Option<&MirrorCut>, silent_ms: u64) -> Option<Loss> {
+    let age_ms = match cut {
+        Some(cut) if cut.is_final() => return None,
+        Some(cut) => cut.age_ms?,
+        None => seen.status.partitions.iter().map(|partition| partition.lag_ms).max()?,
+    };
+    let behind = Duration::from_millis(age_ms.saturating_sub(silent_ms));
+    if behind < STALE_AGE_MIN {
+        return None;
+    }
+
+    let seconds = behind.as_secs();
+    let detail =
+        format!("it would lack the last {seconds} s before the source's last answer; --max-age sets the limit");
+    Some(of_topic(LossKind::StalePartitions, &seen.status.name, detail))
+}
+
+/// The mirrors that stay, although commits have tied them to one that fails over.
+pub(in crate::operate) fn of_selection(view: &View, selection: &Selection, cut: &Cut) -> Vec<Loss> {
+    let Some(log) = &cut.tie_log else { return Vec::new() };
+    let is_selected = |part: &Part| matches!(part, Part::Topic(name) if selection.has(&view.link.mirror_name(name)));
+    let ties = Components::of_log(log).ties_with(&is_selected);
+
+    let staying = view.mirrors().filter(|seen| seen.mirror.stage.is_copying() && !selection.has(&seen.status.name));
+    let tied = staying.filter(|seen| ties.iter().any(|tie| tie.topics.contains(seen.source_name)));
+    let detail = "it may share transactions with these topics, and would get later ones in part; add it to --topics";
+    tied.map(|seen| of_topic(LossKind::SplitTransactions, &seen.status.name, detail)).collect()
+}
+
+#[cfg(test)]
+#[expect(clippy::unwrap_used, reason = "tests")]
+mod tests {
+    use thalweg_messages::link::{Bounds, CutKind, End};
+
+    use super::*;
+    use crate::life::tests::Standby;
+
+    #[test]
+    fn a_dead_source_makes_no_mirror_stale() {
+        let view = Standby::new(&["orders"], 5).view();
+        let seen = view.mirrors().next().unwrap();
+        let kind = |age_ms, silent_ms| {
+            let cut = MirrorCut { age_ms: Some(age_ms), ..MirrorCut::default() };
+            of_age(&seen, Some(&cut), silent_ms).map(|loss| loss.kind)
+        };
+        assert_eq!(kind(3_601_000, 3_600_000), None);
+        assert_eq!(kind(3_601_000, 3_000_000), Some(LossKind::StalePartitions));
+    }
+
+    #[test]
+    fn only_ignored_partitions_with_records_make_a_loose_cut_a_loss() {
+        let view = Standby::new(&["orders"], 5).view();
+        let seen = view.mirrors().next().unwrap();
+        let kind = |ends: [i64; 2]| {
+            let partitions = ends.map(|offset| Bounds { start: 0, end: End { offset, stable: offset } });
+            let cover = Cover { partitions: &partitions, as_of_ms: 0, kind: CutKind::Loose };
+            of_doubtful_cut(&seen, Some(cover)).map(|loss| loss.kind)
+        };
+        assert_eq!(kind([5, 0]), None);
+        assert_eq!(kind([5, 1]), Some(LossKind::SplitTransactions));
+    }
+}

@@ -1,0 +1,178 @@
+//! A link loses and exposes nothing, unless the operator has accepted that kind of loss.
+
+use futures::executor::block_on;
+use rdkafka::producer::FutureRecord;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::create_acls_request::AclCreation;
+use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use thalweg_protocol::messages::{CreateAclsRequest, GroupId, JoinGroupRequest};
+use thalweg_protocol::records::BatchHeader;
+use thalweg_testkit::Options;
+
+use super::site::send;
+use super::{PATIENCE, Site, becomes, numbers, one, one_with, options};
+use crate::wire;
+
+fn with_rules() -> Options {
+    options()
+        .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .property("allow.everyone.if.no.acl.found", true)
+}
+
+fn deny(site: &Site, operation: &str, topic: &str) {
+    site.run(&format!("acl grant ANONYMOUS --topic {topic} --operation all"));
+    site.run(&format!("acl deny ANONYMOUS --topic {topic} --operation {operation}"));
+}
+
+/// Five records of `orders` have arrived, with a cut.
+fn mirrored(source: &Site, standby: &Site) {
+    source.run("topic create orders");
+    source.write("orders", &numbers(0..5));
+    standby.mirror(source);
+    standby.await_equal(source, "orders", 0);
+    standby.await_cut();
+}
+
+#[test]
+fn a_mirror_keeps_everything_while_its_sources_settings_are_unknown() {
+    let ((_east, east), (_west, west)) =
+        (one_with(with_rules()), one_with(options().settings(&["log.cleanup.policy=compact"])));
+    east.run("topic create ledger");
+    east.run("topic create later -c retention.ms=111111111");
+    deny(&east, "describe-configs", "ledger");
+
+    let plan = west.mirror(&east);
+    assert!(plan.contains("cleanup.policy=delete retention.bytes=-1 retention.ms=-1"), "{plan}");
+    west.says("topic describe later", "111111111");
+    deny(&east, "describe-configs", "later");
+    becomes(false, || west.run("topic describe later").contains("111111111"));
+
+    west.run("link promote east --quiet 0s");
+}
+
+#[test]
+fn a_standbys_shorter_retention_needs_consent() {
+    let ((mut source, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("topic alter orders --set retention.ms=1");
+
+    west.refuses("link promote east", "(5 records); `--accept expired-records`");
+    source.kill9();
+    west.refuses("link failover east --force", "--accept expired-records");
+    west.refuses("link failover east --accept removed-records", "--accept expired-records");
+    assert!(west.run("link failover east --accept expired-records").contains("retention.ms=1"));
+}
+
+#[test]
+fn a_failback_deletes_no_record_that_the_old_site_would_keep() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link failover east");
+    west.run("topic trim orders --before 3");
+
+    west.says("link failback east --dry-run", "removed-records");
+    west.refuses("link failback east", "(3 records); `--accept removed-records`");
+    east.refuses("link status east", "there is no link");
+    assert_eq!(east.read("orders", 0), numbers(0..5));
+
+    west.run("link failback east --accept removed-records");
+    becomes(Some((3, 5)), || east.bounds("orders", 0));
+}
+
+#[test]
+fn a_failover_needs_consent_for_ignored_partitions_with_records() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create orders");
+    west.run(&format!("link create east --from {} --topics .* --ignore partitions", east.bootstrap));
+    east.run("topic add-partitions orders --to 2");
+    send(&east.producer(&[]), "orders", 1, "ignored").unwrap();
+    west.await_cut();
+
+    west.refuses("link failover east", "the link ignores partitions with records");
+    west.run("link failover east --accept split-transactions");
+}
+
+#[test]
+fn a_promotion_needs_consent_for_a_topic_that_its_user_cannot_see() {
+    let ((_east, east), (_west, west)) = (one_with(with_rules()), one());
+    east.run("topic create orders salaries");
+    deny(&east, "all", "salaries");
+    west.mirror(&east);
+    west.says("link status", "the link's user cannot see it");
+
+    west.refuses("link promote east", "the source's `salaries` would stay behind");
+    west.run("link promote east --quiet 0s --accept removed-records");
+}
+
+#[test]
+fn a_rewind_needs_consent_for_a_group_whose_members_would_skip_records() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link failover east");
+    west.write("orders", &numbers(100..104));
+    west.commit("readers", "orders", 9);
+
+    let join = JoinGroupRequest::default()
+        .with_group_id(GroupId(StrBytes::from_static_str("readers")))
+        .with_session_timeout_ms(600_000)
+        .with_rebalance_timeout_ms(600_000)
+        .with_protocol_type(StrBytes::from_static_str("consumer"))
+        .with_protocols(vec![JoinGroupRequestProtocol::default().with_name(StrBytes::from_static_str("range"))]);
+    let mut member = wire::Client::connect(&west.bootstrap);
+    assert_eq!(member.ask(3, &join).error_code, 0);
+
+    west.refuses("link follow east --force", "group `readers`: it has members");
+    west.run("link follow east --force --accept missing-offsets");
+}
+
+#[test]
+fn a_grant_waits_for_the_members_of_a_redpanda_role_that_it_must_not_reach() {
+    let ((_east, east), (_west, west)) = (one_with(with_rules()), one_with(with_rules()));
+    east.run("topic create orders");
+    east.run("acl grant alice --topic salaries --operation read");
+    east.run("acl grant bob --topic other --operation read");
+    // Denies reading the topic of this literal name.
+    let denial = AclCreation::default()
+        .with_resource_type(2)
+        .with_resource_name(StrBytes::from_static_str("salaries"))
+        .with_resource_pattern_type(3)
+        .with_principal(StrBytes::from_static_str("RedpandaRole:interns"))
+        .with_host(StrBytes::from_static_str("*"))
+        .with_operation(3)
+        .with_permission_type(2);
+    let request = CreateAclsRequest::default().with_creations(vec![denial]);
+    assert_eq!(wire::Client::connect(&east.bootstrap).ask(2, &request).results[0].error_code, 0);
+
+    west.run(&format!("link create east --from {} --topics orders --follow rules", east.bootstrap));
+    west.says("role list", "interns");
+    assert!(!west.says("acl list", "bob").contains("alice"));
+    west.says("link status", "`thalweg role assign interns`");
+    west.refuses("link promote east", "--accept unknown-settings");
+
+    west.run("role assign interns carol");
+    west.says("acl list", "alice");
+    west.run("link promote east --quiet 0s");
+}
+
+#[test]
+fn a_compacted_mirror_that_has_missed_a_tombstone_is_copied_again() {
+    let ((_east, east), (mut node, west)) = (one_with(options().settings(&["log.cleaner.backoff.ms=100"])), one());
+    let eager = "-c delete.retention.ms=100 -c segment.ms=100 -c min.cleanable.dirty.ratio=0";
+    east.run(&format!("topic create table -c cleanup.policy=compact {eager}"));
+    east.write("table", &["erased", "kept"].map(String::from));
+    west.mirror(&east);
+    becomes(2, || west.read("table", 0).len());
+
+    node.stop();
+    let tombstone = FutureRecord::<str, str>::to("table").partition(0).key("erased");
+    block_on(east.producer(&[]).send(tombstone, PATIENCE)).unwrap();
+    becomes(false, || {
+        east.write("table", &["busy".to_owned()]);
+        let batches = east.batches("table", 0).unwrap_or_default();
+        let mut headers = batches.iter().map(|batch| BatchHeader::parse(batch).unwrap());
+        batches.is_empty() || headers.any(|header| header.base_offset.0 == 2 && header.records_count > 0)
+    });
+
+    node.restart();
+    becomes(Some("kept".to_owned()), || west.read("table", 0).first().cloned());
+}
