@@ -3,7 +3,11 @@
 use std::collections::HashMap;
 
 use crate::error::misfit;
+use crate::origin::unqualified;
 use crate::{Notation, Origin, Parsed, Result, Schema};
+
+/// Stands for the one type of a JSON Schema that has no name for it.
+const UNTITLED: &str = "a document without a title";
 
 /// For each type of the target's schema, the type that its values had. Namespaces and packages do not count.
 #[derive(Default)]
@@ -20,22 +24,19 @@ impl Conversions {
                 let path = protobuf.path_of(message.or(origin.message_in(target))).ok();
                 path.and_then(|path| protobuf.message_name(path.into_iter()).ok())
             }
-            Parsed::Json(_) => None,
+            Parsed::Json(schema) => Some(schema.title().unwrap_or(UNTITLED).to_owned()),
         };
-        let Some((before, after)) = origin.type_name().map(unqualified).zip(after) else { return Ok(None) };
+        let Some((before, after)) = origin.kind().zip(after) else { return Ok(None) };
 
         match self.0.get(&after) {
             Some(earlier) if earlier == before => Ok(None),
             Some(earlier) => Err(misfit!("both {earlier} and {before} would become {after}")),
             None => {
-                let remark = (before != unqualified(&after)).then(|| format!("the type {before} becomes {after}"));
+                let is_renamed = ![after.as_str(), unqualified(&after)].contains(&before) && after != UNTITLED;
+                let remark = is_renamed.then(|| format!("the type {before} becomes {after}"));
                 self.0.insert(after, before.to_owned());
                 Ok(remark)
             }
         }
     }
-}
-
-fn unqualified(name: &str) -> &str {
-    name.rsplit('.').next().unwrap_or(name)
 }

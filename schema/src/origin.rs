@@ -26,6 +26,8 @@ pub struct Origin {
     record: Option<String>,
     /// A Protobuf message other than the first.
     message: Option<String>,
+    /// A JSON Schema's title. Unlike a name, it has no namespace.
+    title: Option<String>,
     branches: Branches,
     /// What follows the id, if encoding would give other bytes: for unknown fields, another order, or spaces in JSON.
     body: Option<Vec<u8>>,
@@ -36,7 +38,16 @@ pub struct Origin {
 impl Origin {
     /// Names only the schema.
     pub fn of(key: SchemaKey) -> Self {
-        Self { key, checksum: None, record: None, message: None, branches: Branches::new(), body: None, is_null: false }
+        Self {
+            key,
+            checksum: None,
+            record: None,
+            message: None,
+            title: None,
+            branches: Branches::new(),
+            body: None,
+            is_null: false,
+        }
     }
 
     pub const fn is_null(&self) -> bool {
@@ -49,6 +60,11 @@ impl Origin {
 
     pub(crate) fn type_name(&self) -> Option<&str> {
         self.message.as_ref().or(self.record.as_ref()).or(self.branches.get("")).map(String::as_str)
+    }
+
+    /// The name of the value's type without its namespace or package.
+    pub(crate) fn kind(&self) -> Option<&str> {
+        self.title.as_deref().or_else(|| self.type_name().map(unqualified))
     }
 
     /// The Protobuf message that the value becomes in this schema. `None` for the first.
@@ -73,6 +89,9 @@ impl Origin {
         if let Some(message) = given("message") {
             origin.message = Some(message.as_str()?.to_owned());
         }
+        if let Some(title) = given("title") {
+            origin.title = Some(title.as_str()?.to_owned());
+        }
         if let Some(branches) = given("branches") {
             for (place, name) in branches.as_object()? {
                 origin.branches.insert(place.clone(), name.as_str()?.to_owned());
@@ -86,6 +105,10 @@ impl Origin {
     }
 }
 
+pub(crate) fn unqualified(name: &str) -> &str {
+    name.rsplit('.').next().unwrap_or(name)
+}
+
 /// As JSON.
 impl fmt::Display for Origin {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -96,6 +119,7 @@ impl fmt::Display for Origin {
         members.extend(self.checksum.map(|checksum| ("checksum", i64::from(checksum).into())));
         members.extend(self.record.as_deref().map(|record| ("record", record.into())));
         members.extend(self.message.as_deref().map(|message| ("message", message.into())));
+        members.extend(self.title.as_deref().map(|title| ("title", title.into())));
         if !self.branches.is_empty() {
             let branches = self.branches.iter().map(|(place, name)| (place.as_str(), name.as_str().into()));
             members.push(("branches", Json::object(branches)));
@@ -172,7 +196,7 @@ impl Schema {
                 let name = if path == MessagePath::FIRST { &mut origin.record } else { &mut origin.message };
                 *name = Some(protobuf.message_name(path.indexes())?);
             }
-            Parsed::Json(_) => {}
+            Parsed::Json(schema) => origin.title = schema.title().map(str::to_owned),
         }
         Ok(origin)
     }

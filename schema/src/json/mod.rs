@@ -105,6 +105,24 @@ impl Json {
         value.to_string()
     }
 
+    /// Like [`Self::identity`], and numbers must be equal in all their digits.
+    pub(crate) fn exact_identity(&self) -> String {
+        let mut value = self.clone();
+        value.sort();
+        value.respell(Number::canonical);
+        value.to_string()
+    }
+
+    /// Whether the test holds for a number anywhere in it.
+    pub(crate) fn has_number(&self, test: fn(&Number) -> bool) -> bool {
+        match self {
+            Self::Number(number) => test(number),
+            Self::Array(items) => items.iter().any(|item| item.has_number(test)),
+            Self::Object(members) => members.values().any(|member| member.has_number(test)),
+            _ => false,
+        }
+    }
+
     /// Like `==`, and numbers must be equal in all their digits.
     pub(crate) fn is_exactly(&self, other: &Self) -> bool {
         match (self, other) {

@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use num_bigint::BigUint;
+
 use super::Json;
 
 /// A number's text, in JSON's syntax.
@@ -52,17 +54,56 @@ impl Number {
         if let (Ok(one), Ok(other)) = (self.0.parse::<i64>(), other.0.parse::<i64>()) {
             return one.cmp(&other);
         }
+        // Rounding keeps the order of the numbers that it keeps apart.
+        if let Some(order @ (Ordering::Less | Ordering::Greater)) = self.as_f64().partial_cmp(&other.as_f64()) {
+            return order;
+        }
         let Some((one, other)) = self.digits().zip(other.digits()) else { return self.compare(other) };
         let by_size = one.magnitude().cmp(&other.magnitude());
         other.negative.cmp(&one.negative).then(if one.negative { by_size.reverse() } else { by_size })
     }
 
+    /// Exact for any number of digits. No number is a multiple of zero.
     pub(crate) fn is_multiple_of(&self, divisor: &Self) -> bool {
-        let exact = self.digits().zip(divisor.digits()).and_then(|(dividend, divisor)| {
-            let scale = dividend.scale.max(divisor.scale);
-            dividend.at_scale(scale)?.checked_rem(divisor.at_scale(scale)?)
-        });
-        exact.map_or_else(|| (self.as_f64() / divisor.as_f64()).fract() == 0.0, |remainder| remainder == 0)
+        let Some((dividend, divisor)) = self.reduced().zip(divisor.reduced()) else { return false };
+        if dividend.digits == "0" || divisor.digits == "0" {
+            return divisor.digits != "0";
+        }
+        // The dividend's last digit is no zero, so it must not lie beyond the divisor's.
+        let Ok(zeros) = u64::try_from(divisor.scale - dividend.scale) else { return false };
+        let modulus = divisor.unscaled();
+        let shift = BigUint::from(10_u8).modpow(&zeros.into(), &modulus);
+        dividend.unscaled() * shift % modulus == BigUint::ZERO
+    }
+
+    /// Whether its value has no fraction, however it is written.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.is_written_whole() || self.reduced().is_some_and(|number| number.scale <= 0)
+    }
+
+    /// The value of a whole number, however it is written.
+    pub(crate) fn to_i128(&self) -> Option<i128> {
+        let number = self.reduced()?;
+        let factor = 10_i128.checked_pow(u32::try_from(-number.scale).ok()?)?;
+        format!("{}{}", number.sign(), number.digits).parse::<i128>().ok()?.checked_mul(factor)
+    }
+
+    /// A spelling that is the same for equal numbers, and for no others.
+    pub(crate) fn canonical(&self) -> Json {
+        let Some(number) = self.reduced() else { return Json::Number(self.clone()) };
+        Json::Number(Self(format!("{}{}e{}", number.sign(), number.digits, -number.scale)))
+    }
+
+    /// The digits without trailing zeros.
+    fn reduced(&self) -> Option<Digits> {
+        let mut number = self.digits()?;
+        let length = number.digits.trim_end_matches('0').len();
+        if length == 0 {
+            return Some(Digits { scale: 0, ..number });
+        }
+        number.scale -= (number.digits.len() - length) as i64;
+        number.digits.truncate(length);
+        Some(number)
     }
 
     /// As Jackson prints it after reading fractions as `double`, which Avro does.
@@ -128,9 +169,8 @@ impl Digits {
         (self.digits != "0").then(|| (self.digits.len() as i64 - self.scale, self.digits.trim_end_matches('0')))
     }
 
-    fn at_scale(&self, scale: i64) -> Option<u128> {
-        let factor = 10_u128.checked_pow(u32::try_from(scale - self.scale).ok()?)?;
-        self.digits.parse::<u128>().ok()?.checked_mul(factor)
+    fn unscaled(&self) -> BigUint {
+        self.digits.parse().expect("they are decimal digits")
     }
 
     /// Without an exponent. The caller bounds the scale.

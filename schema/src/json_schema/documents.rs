@@ -25,17 +25,23 @@ pub(super) enum Draft {
 pub(super) struct MetaSchema {
     pub(super) url: &'static str,
     pub(super) draft: Draft,
+    /// `$schema` names an unknown meta-schema, for which this one stands in.
+    pub(super) is_assumed: bool,
 }
 
 impl MetaSchema {
-    const DEFAULT: Self = Self { url: "http://json-schema.org/draft-07/schema", draft: Draft::Seven };
+    const DEFAULT: Self = Self::new("http://json-schema.org/draft-07/schema", Draft::Seven);
     const ALL: [Self; 5] = [
-        Self { url: "http://json-schema.org/draft-04/schema", draft: Draft::Four },
-        Self { url: "http://json-schema.org/draft-06/schema", draft: Draft::Six },
+        Self::new("http://json-schema.org/draft-04/schema", Draft::Four),
+        Self::new("http://json-schema.org/draft-06/schema", Draft::Six),
         Self::DEFAULT,
-        Self { url: "https://json-schema.org/draft/2019-09/schema", draft: Draft::Modern },
-        Self { url: "https://json-schema.org/draft/2020-12/schema", draft: Draft::Modern },
+        Self::new("https://json-schema.org/draft/2019-09/schema", Draft::Modern),
+        Self::new("https://json-schema.org/draft/2020-12/schema", Draft::Modern),
     ];
+
+    const fn new(url: &'static str, draft: Draft) -> Self {
+        Self { url, draft, is_assumed: false }
+    }
 
     /// With any scheme.
     pub(super) fn named(url: &str) -> Option<Self> {
@@ -43,8 +49,9 @@ impl MetaSchema {
         Self::ALL.into_iter().find(|meta| meta.url.split_once("://").is_some_and(|(_, rest)| rest == wanted))
     }
 
-    fn of(schema: &Json) -> Option<Self> {
-        Self::named(schema.get("$schema")?.as_str()?)
+    fn of(schema: &Json, inherited: Self) -> Self {
+        let Some(url) = schema.get("$schema").and_then(Json::as_str) else { return inherited };
+        Self::named(url).unwrap_or(Self { is_assumed: true, ..inherited })
     }
 }
 
@@ -65,7 +72,7 @@ pub(super) struct Located<'a> {
 
 impl<'a> Located<'a> {
     fn document(json: &'a Json, url: &str, fallback: MetaSchema) -> Self {
-        let meta = MetaSchema::of(json).unwrap_or(fallback);
+        let meta = MetaSchema::of(json, fallback);
         let outside = Self { json, draft: meta.draft, meta, base: url.into(), resource: json, outer_base: None };
         Self { outer_base: None, ..outside.at(json) }
     }
@@ -80,7 +87,7 @@ impl<'a> Located<'a> {
         if let Some(id) = inner.id() {
             inner.base = self.url_of(id.split('#').next().unwrap_or_default()).into();
             inner.resource = if inner.base == self.base { self.resource } else { json };
-            inner.meta = MetaSchema::of(json).unwrap_or(self.meta);
+            inner.meta = MetaSchema::of(json, self.meta);
             inner.outer_base = (self.draft < Draft::Modern).then(|| Rc::clone(&self.base));
         }
         inner

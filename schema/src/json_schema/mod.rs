@@ -7,7 +7,9 @@ mod compatibility;
 mod containers;
 mod dialect;
 mod documents;
+mod instance;
 mod load;
+mod numbers;
 mod pattern;
 mod sample;
 mod standard;
@@ -191,7 +193,6 @@ impl JsonSchema {
     pub(crate) fn check(&self, payload: &[u8]) -> Result<()> {
         let validator = self.validator.get_or_init(|| Validator::compile(&self.document, &self.imports));
         let validator = validator.as_ref().map_err(Error::clone)?;
-        // The parser of `serde_json` stops at 128 levels, and gives one name of a member a meaning of its own.
-        validator.check(&standard::into_value(crate::json_payload(payload)?))
+        validator.check(&crate::json_payload(payload)?)
     }
 }

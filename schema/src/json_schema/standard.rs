@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::dialect::Dialect;
 use super::documents::{Documents, Draft, DynamicScope, Located, MetaSchema};
+use super::{instance, numbers};
 use crate::Result;
 use crate::error::invalid;
 use crate::json::{Json, Members};
@@ -76,26 +77,29 @@ pub(super) fn standardize(root: &Json, imports: &[(String, Json)], dialect: Dial
     Ok(standard)
 }
 
-/// Integers of up to 64 bits stay exact, and other numbers become doubles.
-pub(super) fn into_value(json: Json) -> Value {
+/// Numbers lose their digits beyond 64 bits, so the rules that compare them go to [`numbers`].
+pub(super) fn value_of(json: &Json) -> Value {
     match json {
         Json::Null => Value::Null,
-        Json::Bool(flag) => Value::Bool(flag),
-        Json::Number(number) => {
-            number.as_str().parse().unwrap_or_else(|_| number.as_f64().clamp(f64::MIN, f64::MAX).into())
-        }
-        Json::String(text) => Value::String(text),
-        Json::Array(items) => items.into_iter().map(into_value).collect(),
-        Json::Object(members) => {
-            let mut converted = Map::new();
-            converted.extend(members.into_iter().map(|(name, member)| (name, into_value(member))));
-            Value::Object(converted)
-        }
+        Json::Bool(flag) => Value::Bool(*flag),
+        Json::Number(number) => Value::Number(instance::nearest(number)),
+        Json::String(text) => Value::String(text.clone()),
+        Json::Array(items) => items.iter().map(value_of).collect(),
+        Json::Object(members) => members.iter().map(|(name, member)| (name.clone(), value_of(member))).collect(),
     }
 }
 
-fn value_of(json: &Json) -> Value {
-    into_value(json.clone())
+/// A meta-schema of the user's own may build on any draft. A rule must not be ignored because of our guess.
+fn check_draft_is_known(members: &Members, meta: MetaSchema) -> Result<()> {
+    if !meta.is_assumed || meta.draft == Draft::Modern {
+        return Ok(());
+    }
+    let has_reference = members.contains_key("$ref");
+    let is_ignored = |keyword: &str| shape_of(keyword, meta.draft).is_none() || has_reference && keyword != "$ref";
+    match members.keys().find(|keyword| shape_of(keyword, Draft::Modern).is_some() && is_ignored(keyword)) {
+        Some(keyword) => Err(invalid!("`{keyword}` depends on the draft: name one of the standard drafts in $schema")),
+        None => Ok(()),
+    }
 }
 
 fn without_repeats(items: &[Json]) -> Value {
@@ -128,12 +132,14 @@ impl<'a> Rewriter<'a> {
     fn schema(&mut self, place: &Located<'a>, scope: &DynamicScope) -> Result<Value> {
         let Json::Object(members) = place.json else { return Ok(value_of(place.json)) };
         self.walk.spend(members.len())?;
+        check_draft_is_known(members, place.meta)?;
         let draft = place.meta.draft;
         let scope = &self.documents.enter(scope, place);
         // Before 2019-09, the keywords beside `$ref` mean nothing.
         let is_just_a_reference = draft < Draft::Modern && members.contains_key("$ref");
 
         let mut rules = Map::new();
+        let mut of_numbers = Members::new();
         let mut further = Vec::new();
         for (keyword, value) in members.iter().filter(|(keyword, _)| !is_just_a_reference || *keyword == "$ref") {
             let mut keep = |rule| drop(rules.insert(keyword.clone(), rule));
@@ -147,8 +153,14 @@ impl<'a> Rewriter<'a> {
                 (Some(Shape::Reference), Json::String(text)) => {
                     further.push(self.reference(place, keyword, text, scope)?)
                 }
+                (Some(_), _) if numbers::takes(keyword, value, draft) => {
+                    of_numbers.insert(keyword.clone(), value.clone());
+                }
                 (Some(_), _) => keep(self.data(keyword, value)?),
             }
+        }
+        if !of_numbers.is_empty() {
+            rules.insert(numbers::KEYWORD.to_owned(), numbers::pack(of_numbers));
         }
         Ok(joined(rules, further))
     }
@@ -203,19 +215,25 @@ impl<'a> Rewriter<'a> {
     fn alternatives(&mut self, outer: &Located<'a>, branches: &'a [Json], scope: &DynamicScope) -> Result<Value> {
         let mut seen = HashSet::new();
         let mut strings = Vec::new();
-        let mut numbers = Vec::new();
+        let mut integers = Vec::new();
         let mut rewritten = Vec::new();
         for branch in branches {
             // A repeated constant stays a branch, so that it fails a `oneOf`.
             match constant_of(branch, outer.meta.draft).filter(|constant| seen.insert(constant.identity())) {
                 Some(text @ Json::String(_)) => strings.push(value_of(text)),
-                Some(number) => numbers.push(value_of(number)),
+                Some(number) => integers.push(number.clone()),
                 None => rewritten.push(self.inner(outer, branch, scope)?),
             }
         }
 
-        let lists = [strings, numbers].into_iter().filter(|constants| !constants.is_empty());
-        Ok(lists.map(|constants| json!({"enum": constants})).chain(rewritten).collect())
+        if !integers.is_empty() {
+            let rule = Members::from([("enum".to_owned(), Json::Array(integers))]);
+            rewritten.insert(0, Value::from_iter([(numbers::KEYWORD, numbers::pack(rule))]));
+        }
+        if !strings.is_empty() {
+            rewritten.insert(0, json!({"enum": strings}));
+        }
+        Ok(rewritten.into())
     }
 }
 

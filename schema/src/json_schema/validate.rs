@@ -9,6 +9,8 @@ use jsonschema::{PatternCache, PatternOptions, PatternSyntax, Registry, Validati
 use serde_json::Value;
 
 use super::dialect::Dialect;
+use super::instance::ExactJson;
+use super::numbers;
 use super::standard::{self, COMPLAINT, Standard};
 use crate::error::misfit;
 use crate::json::Json;
@@ -20,7 +22,7 @@ const PATTERN_CACHE_BYTES_MAX: usize = 256 << 10;
 /// This many schemas in a row share their compiled patterns. The library's cache drops none by itself.
 const SHARING_SCHEMAS_MAX: usize = 1024;
 
-pub(super) struct Validator(jsonschema::Validator);
+pub(super) struct Validator(jsonschema::Validator<ExactJson>);
 
 impl Validator {
     pub(super) fn compile(document: &Json, imports: &[(String, Json)]) -> Result<Self> {
@@ -44,9 +46,10 @@ impl Validator {
         let limits = PatternOptions::fancy_regex()
             .size_limit(PATTERN_COMPILED_BYTES_MAX)
             .dfa_size_limit(PATTERN_CACHE_BYTES_MAX);
-        jsonschema::options()
+        jsonschema::options_for::<ExactJson>()
             .offline()
             .with_registry(&registry)
+            .with_keyword(numbers::KEYWORD, numbers::compile)
             .should_validate_formats(false)
             .with_pattern_options(limits.syntax(syntax))
             .with_pattern_cache(shared_patterns())
@@ -55,7 +58,10 @@ impl Validator {
             .map_err(|error| unchecked(&error))
     }
 
-    pub(super) fn check(&self, document: &Value) -> Result<()> {
+    pub(super) fn check(&self, document: &Json) -> Result<()> {
+        if document.has_number(|number| number.as_str().contains(['e', 'E']) && number.digits().is_none()) {
+            return Err(misfit!("a number's exponent has more than 32 bits"));
+        }
         if self.0.is_valid(document) {
             return Ok(());
         }

@@ -4,6 +4,7 @@
 mod compatibility;
 mod descriptor;
 mod from_descriptor;
+mod integers;
 mod layout;
 mod names;
 mod normalize;

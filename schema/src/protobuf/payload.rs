@@ -10,8 +10,7 @@ use prost_reflect::{
 };
 use serde_json::ser::{CompactFormatter, Formatter};
 
-use super::strings;
-use super::unmapped;
+use super::{integers, strings, unmapped};
 use crate::error::misfit;
 use crate::json::{self, Json};
 use crate::limits::{DIGITS_MAX, PAYLOAD_DEPTH_MAX, Room, Steps, Walk};
@@ -116,6 +115,9 @@ fn from_json(descriptor: &MessageDescriptor, value: &Json) -> Result<DynamicMess
         let parts = [("value", unscaled.into()), ("precision", precision.into()), ("scale", scale.into())];
         Ok(Some(Json::Object(parts.into_iter().map(|(name, part)| (name.to_owned(), part)).collect())))
     })?;
+    if value.has_number(|number| number.as_str().parse::<i64>().is_err()) {
+        integers::spell_out(&Kind::Message(descriptor.clone()), &mut value)?;
+    }
     let text = value.to_string();
     DynamicMessage::deserialize(descriptor.clone(), &mut serde_json::Deserializer::from_str(&text)).map_err(broken)
 }

@@ -152,6 +152,18 @@ fn two_types_do_not_become_one() {
 }
 
 #[test]
+fn two_titles_do_not_become_one() {
+    let event = |title: &str| parse(Json, &format!(r#"{{"title":"{title}"}}"#)).unwrap();
+    for target in [event("order.created"), parse(Json, "{}").unwrap()] {
+        let mut conversions = Conversions::default();
+        let mut admit =
+            |title| conversions.admit(Notation::Decoded { origin: &consume(&event(title), b"{}").1 }, &target, None);
+        assert_eq!(admit("order.created"), Ok(None));
+        assert!(admit("refund.created").unwrap_err().to_string().contains("both order.created and refund.created"));
+    }
+}
+
+#[test]
 fn an_undecoded_part_gets_no_second_id() {
     let schema = parse(Avro, r#""string""#).unwrap();
     let encoder = Encoder { schema: &schema, side: Side::Key, key: KEY, message: None };

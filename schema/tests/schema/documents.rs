@@ -4,6 +4,7 @@ use thalweg_schema::wire::{Framed, SchemaKey};
 use thalweg_schema::{Error, Format, Import, Result, Rigor, Schema};
 
 const MODERN: &str = r#""$schema":"http://json-schema.org/draft/2020-12/schema#""#;
+const FOURTH: &str = r#""$schema":"http://json-schema.org/draft-04/schema#""#;
 const IMPORTS: [Import<'_>; 2] = [
     Import { name: "../types/count v1.json", text: r#"{"definitions":{"n":{"type":"integer"}}}"# },
     Import { name: "other", text: r#"{"$id":"https://example.com/text.json","type":"string"}"# },
@@ -45,6 +46,28 @@ fn valid_documents_pass_and_others_do_not() {
         (r#"{"dependencies":{"a":["b","b","b"]}}"#, r#"{"a":1,"b":1}"#, r#"{"a":1}"#),
         (r##"{"allOf":[{"$ref":"#"}],"type":"null"}"##, "null", "1"),
         (r#"{"maximum":9007199254740992}"#, "9007199254740992", "9007199254740993"),
+        (r#"{"maximum":100000000000000000000}"#, "1e20", "100000000000000000001"),
+        (r#"{"exclusiveMinimum":0.1}"#, "0.10000000000000000001", "0.100"),
+        (r#"{"maximum":9007199254740992}"#, "9007199254740992.0", "9007199254740993.0"),
+        (r#"{"minimum":0}"#, "1e-400", "-1e-400"),
+        (r#"{"minimum":0}"#, r#""text""#, "-1e-9999999999"),
+        (&format!(r#"{{{FOURTH},"maximum":1e20,"exclusiveMaximum":true}}"#), "99999999999999999999", "1e20"),
+        (&format!(r#"{{{FOURTH},"type":"integer"}}"#), "100000000000000000001", "1.0"),
+        (r#"{"type":"integer"}"#, "1e400", "100000000000000000000.5"),
+        (r#"{"multipleOf":3}"#, "300000000000000000000003", "300000000000000000000001"),
+        (r#"{"multipleOf":0.25}"#, "1e2000000000", "1e-2000000000"),
+        (
+            r#"{"const":{"a":[18446744073709551617]}}"#,
+            r#"{"a":[18446744073709551617.0]}"#,
+            r#"{"a":[18446744073709551616]}"#,
+        ),
+        (r#"{"enum":["a",0,18446744073709551617]}"#, "-0.0", "18446744073709551618"),
+        (r#"{"anyOf":[{"const":9007199254740992},{"const":1}]}"#, "1.0", "9007199254740993.0"),
+        (
+            r#"{"uniqueItems":true}"#,
+            "[18446744073709551617,18446744073709551618]",
+            r#"[{"a":1,"b":2},{"b":2.0,"a":1}]"#,
+        ),
         (r#"{"multipleOf":0.01}"#, "19.99", "19.995"),
         (r#"{"type":"string","format":"date","contentEncoding":"base64"}"#, r#""?""#, "1"),
         (&format!("{{{operators}}}"), &tree("null"), &tree("1")),
@@ -90,5 +113,18 @@ fn a_rule_that_cannot_be_checked_is_reported() {
     for text in [r#"{"multipleOf":0}"#, r#"{"pattern":"\\p{NoSuchClass}"}"#, r#"{"not":{"pattern":"^(a|aa)+\\1b"}}"#] {
         let verdict = check(&crate::parse(Format::Json, text).unwrap(), &format!("\"{}\"", "a".repeat(60)));
         assert!(matches!(verdict, Err(Error::Unchecked(_))), "{text}: {verdict:?}");
+    }
+}
+
+#[test]
+fn no_rule_is_ignored_under_an_unknown_meta_schema() {
+    for (rules, keyword) in [
+        (r#""unevaluatedProperties":false"#, "`unevaluatedProperties`"),
+        (r#""properties":{"a":{"dependentRequired":{"b":["c"]}}}"#, "`dependentRequired`"),
+        (r##""$ref":"#/$defs/a","required":["b"],"$defs":{"a":{}}"##, "`required`"),
+    ] {
+        let schema = crate::parse(Format::Json, &format!(r#"{{"$schema":"https://example.com/meta",{rules}}}"#));
+        let verdict = check(&schema.unwrap(), "{}");
+        assert!(matches!(&verdict, Err(Error::Unchecked(why)) if why.contains(keyword)), "{rules}: {verdict:?}");
     }
 }

@@ -257,3 +257,35 @@ fn a_sample_has_the_fields_of_its_schema_and_fits() {
         encode(&schema, &sample.to_string()).unwrap();
     }
 }
+
+#[test]
+fn an_integer_of_protobuf_is_never_rounded() {
+    let text = proto(
+        r#"import "google/protobuf/wrappers.proto"; import "google/protobuf/any.proto";
+        message A { int64 n = 1; repeated fixed64 list = 2; map<string, sint64> map = 3;
+        google.protobuf.Int64Value wrapped = 4; google.protobuf.Any any = 5; double real = 6; }"#,
+    );
+    let schema = parse(Protobuf, &text).unwrap();
+    for place in [
+        r#"{"n":N}"#,
+        r#"{"list":[N]}"#,
+        r#"{"map":{"a":N}}"#,
+        r#"{"wrapped":N}"#,
+        r#"{"any":{"@type":"type.googleapis.com/river.A","n":N}}"#,
+    ] {
+        let encoded = |number| encode(&schema, &place.replace('N', number));
+        for spelling in ["9007199254740993.0", "9.007199254740993e15"] {
+            assert_eq!(encoded(spelling).unwrap(), encoded("9007199254740993").unwrap(), "{place}");
+        }
+        for unfit in ["9007199254740993.5", "1.00000000000000000001", "18446744073709551616", "-9223372036854775809"] {
+            assert!(encoded(unfit).is_err(), "{place}: {unfit}");
+        }
+    }
+    encode(&schema, r#"{"real":1e300}"#).unwrap();
+}
+
+#[test]
+fn a_pasted_file_may_have_its_byte_order_mark() {
+    let text = proto("message A {}");
+    assert_eq!(parse(Protobuf, &format!("\u{feff}{text}")).unwrap().text(), parse(Protobuf, &text).unwrap().text());
+}
