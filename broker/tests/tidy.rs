@@ -17,7 +17,7 @@ const CRATES: &[(&str, &str)] = &[
     ("reactor/resources", ""),
     ("reactor/host", "reactor resources"),
     ("storage", "protocol raft-types reactor"),
-    ("client/kerberos", ""),
+    ("client/kerberos", "protocol"),
     ("schema", "protocol"),
     ("client", "kerberos messages protocol"),
     ("client/admin", "client messages protocol"),

@@ -1,8 +1,11 @@
-//! Text as Java reads it: properties files (`java.util.Properties.load`), and quoted strings in `sasl.jaas.config`
+//! Text as Java reads it: properties files (`java.util.Properties.load`), and the strings and comments of JAAS
 //! (`java.io.StreamTokenizer`).
 
+use std::borrow::Cow;
 use std::iter::Peekable;
 use std::str::Chars;
+
+use crate::unicode::{self, TextError, has_undecodable};
 
 /// One `key=value`, unescaped.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -23,69 +26,38 @@ pub struct BadEscape {
     pub line: usize,
 }
 
-/// The byte order of UTF-16, which PowerShell's `>` and Notepad's "Unicode" write.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Utf16 {
-    /// Windows' order.
-    Little,
-    /// Java's order.
-    Big,
-}
-
-impl Utf16 {
-    /// The number of bytes that [`Utf16::detect`] looks at.
-    pub const HEAD_BYTES: usize = 8;
-
-    /// Recognises a byte-order mark, or else four ASCII characters. Also returns the size of the mark.
-    pub fn detect(bytes: &[u8]) -> Option<(Self, usize)> {
-        let head = bytes.get(..Self::HEAD_BYTES).unwrap_or(bytes);
-        let is_ascii = |unit: &u16| matches!(unit, 0x09 | 0x0a | 0x0d | 0x20..0x7f);
-        [Self::Little, Self::Big].into_iter().find_map(|order| match order.units(head).as_slice() {
-            [0xfeff, ..] => Some((order, 2)),
-            units @ [_, _, _, _] if units.iter().all(is_ascii) => Some((order, 0)),
-            _ => None,
-        })
-    }
-
-    /// Ignores an odd last byte.
-    pub fn units(self, bytes: &[u8]) -> Vec<u16> {
-        let unit = if self == Self::Little { u16::from_le_bytes } else { u16::from_be_bytes };
-        bytes.as_chunks().0.iter().copied().map(unit).collect()
-    }
-}
-
-/// Decodes a file's bytes: UTF-16, UTF-8, or else ISO 8859-1, which is what Java reads. A byte-order mark is dropped.
-pub fn decode(bytes: &[u8]) -> String {
-    if let Some((order, mark_bytes)) = Utf16::detect(bytes) {
-        return String::from_utf16_lossy(&order.units(bytes.get(mark_bytes..).unwrap_or_default()));
-    }
-    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-    std::str::from_utf8(bytes).map_or_else(|_| bytes.iter().map(|&byte| char::from(byte)).collect(), str::to_owned)
+/// The text of a properties file, whose comments may hold any bytes.
+pub fn decode_properties(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
+    unicode::decode_commented(bytes, |text| {
+        let mut undecodable = logical_lines(text).filter(|(_, logical)| has_undecodable(logical));
+        undecodable.next().map(|(line, _)| line)
+    })
 }
 
 /// All properties in the order of the file, repeated keys included.
 pub fn parse(text: &str) -> Result<Vec<Property>, BadEscape> {
     let mut properties = Vec::new();
-    let mut lines = text.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line)).enumerate();
-    while let Some((number, first)) = lines.next() {
-        let first = trim_start(first);
-        if first.is_empty() || first.starts_with(['#', '!']) {
-            continue;
-        }
-        let mut logical = first.to_owned();
-        while continues(&logical) {
-            logical.pop();
-            match lines.next() {
-                Some((_, next)) => logical.push_str(trim_start(next)),
-                None => break,
-            }
-        }
-        let line = number + 1;
+    for (line, logical) in logical_lines(text) {
         let (key, value) = split(&logical);
         let unescape = |text| unescape(text).ok_or(BadEscape { line });
         properties.push(Property { key: unescape(key)?, value: unescape(value)?, line });
     }
     Ok(properties)
+}
+
+/// Each property's text with its continuations, and the number of its first line.
+fn logical_lines(text: &str) -> impl Iterator<Item = (usize, String)> {
+    let mut lines = unicode::lines(text).map(|(number, line)| (number, trim_start(line)));
+    std::iter::from_fn(move || {
+        // After a lone backslash, Java still takes the next line for the first, which may be a comment.
+        let (number, first) = lines.find(|(_, line)| !matches!(*line, "" | "\\") && !line.starts_with(['#', '!']))?;
+        let mut logical = first.to_owned();
+        while continues(&logical) {
+            logical.pop();
+            logical.push_str(lines.next().map_or("", |(_, next)| next));
+        }
+        Some((number, logical))
+    })
 }
 
 fn is_space(c: char) -> bool {
@@ -153,6 +125,50 @@ fn hex4(chars: &mut std::str::Chars<'_>) -> Option<u16> {
     Some(unit)
 }
 
+/// The text of a file with Java's comments, which may hold any bytes: JAAS, Protobuf or an Avro schema.
+pub fn decode_source(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
+    unicode::decode_commented(bytes, |text| {
+        let mut offset = 0;
+        for piece in pieces(text) {
+            if !is_comment(piece) && has_undecodable(piece) {
+                return Some(unicode::line_at(text, offset));
+            }
+            offset += piece.len();
+        }
+        None
+    })
+}
+
+/// Splits a text into comments, quoted strings and single characters.
+pub fn pieces(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let end = match text.as_bytes() {
+            [] => return None,
+            [b'/', b'/', ..] => text.find(['\n', '\r']),
+            [b'/', b'*', ..] => text.find("*/").map(|at| at + 2),
+            [quote @ (b'"' | b'\''), inner @ ..] => closing_quote(inner, *quote).map(|at| at + 2),
+            _ => text.chars().next().map(char::len_utf8),
+        };
+        let (piece, rest) = text.split_at(end.unwrap_or(text.len()));
+        text = rest;
+        Some(piece)
+    })
+}
+
+/// Whether one of the [`pieces`] is a comment.
+pub fn is_comment(piece: &str) -> bool {
+    piece.starts_with("//") || piece.starts_with("/*")
+}
+
+fn closing_quote(text: &[u8], quote: u8) -> Option<usize> {
+    let mut is_escaped = false;
+    text.iter().position(|byte| {
+        let closes = *byte == quote && !is_escaped;
+        is_escaped = *byte == b'\\' && !is_escaped;
+        closes
+    })
+}
+
 /// The text up to the closing quote. As in Java, a line end also closes it. `None` if the text ends first.
 pub fn quoted(characters: &mut Peekable<Chars<'_>>, quote: char) -> Option<String> {
     let mut text = String::new();
@@ -194,7 +210,14 @@ fn octal(characters: &mut Peekable<Chars<'_>>, first: char) -> char {
 
 #[cfg(test)]
 mod tests {
-    use super::quoted;
+    use super::{TextError, decode_source, quoted};
+
+    #[test]
+    fn only_a_sources_comments_may_hold_any_bytes() {
+        assert!(decode_source(b"// \xfc's\n/* \xfc\n*/ a = \"\xc3\xbc\"; // \xfc").is_ok());
+        assert_eq!(decode_source(b"// \xfc\ra = \"http://\xfc\";"), Err(TextError::NotUtf8(2)));
+        assert_eq!(decode_source(b"/* \xfc */\r\n\r\nm\xfcller"), Err(TextError::NotUtf8(3)));
+    }
 
     #[test]
     fn quoted_text_is_read_as_java_reads_it() {

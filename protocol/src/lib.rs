@@ -29,6 +29,7 @@ pub mod throttle;
 mod topic_name;
 pub mod transaction;
 pub mod types;
+pub mod unicode;
 mod wire;
 
 pub use api::{announced_versions, known_versions};

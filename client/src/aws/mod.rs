@@ -5,7 +5,7 @@ mod profiles;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use thalweg_protocol::java_text;
+use thalweg_protocol::unicode::TextError;
 
 pub use self::profiles::{Profile, Profiles};
 
@@ -26,6 +26,14 @@ pub enum NoKey {
     /// The profile has this key of `INDIRECT`.
     Indirect(&'static str),
     Missing,
+}
+
+/// A shared file that is no text. Taking it for an empty one could choose another identity or endpoint.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read {}: {error}", path.display())]
+pub struct UndecodableFile {
+    path: PathBuf,
+    error: TextError,
 }
 
 /// A process's variables and files.
@@ -74,19 +82,19 @@ impl Environment<'_> {
     }
 
     /// A profile's values from both shared files. It is empty if they lack it.
-    pub fn profile(&self, name: &str) -> Profile {
-        let mut values = self.config().named(name).cloned().unwrap_or_default();
-        let credentials = self.shared_file(&self.credentials_path()).named(name).cloned().unwrap_or_default();
+    pub fn profile(&self, name: &str) -> Result<Profile, UndecodableFile> {
+        let mut values = self.config()?.named(name).cloned().unwrap_or_default();
+        let credentials = self.shared_file(&self.credentials_path())?.named(name).cloned().unwrap_or_default();
         if credentials.contains_key("aws_access_key_id") {
             // The parts of a key come from one file.
             values.retain(|key, _| !key.starts_with("aws_"));
         }
         values.extend(credentials);
-        values
+        Ok(values)
     }
 
     /// The shared file `config`.
-    pub fn config(&self) -> Profiles {
+    pub fn config(&self) -> Result<Profiles, UndecodableFile> {
         self.shared_file(&self.shared_path("AWS_CONFIG_FILE", "config"))
     }
 
@@ -95,8 +103,9 @@ impl Environment<'_> {
     }
 
     /// AWS's tools take a shared file that they cannot read for an empty one.
-    fn shared_file(&self, path: &Path) -> Profiles {
-        Profiles::parse(&java_text::decode(&(self.files)(path).unwrap_or_default()))
+    fn shared_file(&self, path: &Path) -> Result<Profiles, UndecodableFile> {
+        let bytes = (self.files)(path).unwrap_or_default();
+        Profiles::decode(&bytes).map_err(|error| UndecodableFile { path: path.to_owned(), error })
     }
 
     fn shared_path(&self, variable: &str, file: &str) -> PathBuf {

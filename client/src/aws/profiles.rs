@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_protocol::unicode::{self, TextError, has_undecodable};
+
 /// Values by their keys in lower case. A nested key follows its parent and a dot, as in `s3.endpoint_url`.
 pub type Profile = BTreeMap<String, String>;
 
@@ -9,8 +11,17 @@ pub type Profile = BTreeMap<String, String>;
 pub struct Profiles(BTreeMap<String, Profile>);
 
 impl Profiles {
+    /// The comments may hold any bytes.
+    pub fn decode(bytes: &[u8]) -> Result<Self, TextError> {
+        let text = unicode::decode_commented(bytes, |text| {
+            let undecodable = unicode::lines(text).find(|(_, line)| has_undecodable(without_comment(line)));
+            undecodable.map(|(number, _)| number)
+        })?;
+        Ok(Self::parse(&text))
+    }
+
     /// As in AWS's SDKs, repeated sections are merged, and a key's last value counts.
-    pub fn parse(text: &str) -> Self {
+    fn parse(text: &str) -> Self {
         let mut sections = BTreeMap::<String, Profile>::new();
         let mut section = String::new();
         // A key without a value, such as `s3 =`, owns the lines that are indented further.
@@ -66,6 +77,12 @@ fn without_comment(line: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_comments_may_hold_undecodable_bytes() {
+        assert!(Profiles::decode(b"# \xfc\n[a] ; \xfc\nkey = b").is_ok_and(|file| file.named("a").is_some()));
+        assert_eq!(Profiles::decode(b"# \xfc\n[m\xfcller]\nkey = b").err(), Some(TextError::NotUtf8(2)));
+    }
 
     #[test]
     fn the_default_profile_is_found_as_people_write_it() {

@@ -74,7 +74,7 @@ fn invalid(properties: &Properties, error: &Error) -> crate::Error {
 
 fn config_text(properties: &Properties) -> Result<String, Error> {
     match properties.sent(CONFIG) {
-        Some(bytes) => Ok(String::from_utf8_lossy(bytes).into_owned()),
+        Some(bytes) => Ok(thalweg_protocol::unicode::decode_lossy(bytes).into_owned()),
         None => Config::system_text(),
     }
 }

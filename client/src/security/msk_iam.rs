@@ -147,7 +147,8 @@ fn key_on_host(properties: &Properties, environment: Environment<'_>) -> Result<
     }
 
     let name = named.or_else(|| environment.profile_name()).ok_or_else(|| no_key(properties))?;
-    AccessKey::of_profile(&environment.profile(&name)).map_err(|reason| {
+    let profile = environment.profile(&name).map_err(|error| properties.invalid(&error.to_string()))?;
+    AccessKey::of_profile(&profile).map_err(|reason| {
         let problem = match reason {
             NoKey::Indirect(key) => format!("the AWS profile `{name}` has {key}, which is not supported"),
             NoKey::Missing => {

@@ -5,11 +5,12 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::Path;
 
 use thalweg_messages::link::Login;
 use thalweg_protocol::jaas::Entry;
-use thalweg_protocol::java_text;
+use thalweg_protocol::{java_text, unicode};
 
 use super::kerberos::Kerberos;
 use super::msk_iam::{self, AwsKeys};
@@ -39,10 +40,10 @@ pub struct Properties {
 impl Properties {
     pub fn load(path: &Path) -> Result<Self> {
         let file = path.display().to_string();
-        match std::fs::read(path) {
-            Ok(bytes) => Self::parse(file, &java_text::decode(&bytes)),
-            Err(error) => Err(Error::UnreadableFile { file, error: error.into() }),
-        }
+        let unreadable = |error: io::Error| Error::UnreadableFile { file: file.clone(), error: error.into() };
+        let bytes = std::fs::read(path).map_err(unreadable)?;
+        let text = java_text::decode_properties(&bytes).map_err(|error| unreadable(error.into()))?;
+        Self::parse(file, &text)
     }
 
     /// Parses Java's properties format. The last value of a repeated key wins.
@@ -225,7 +226,7 @@ impl Properties {
         }
         let read = std::fs::read(value).map_err(|error| self.invalid(&format!("{name}={value}: {error}")))?;
         // PEM may have been saved as UTF-16, or with a byte-order mark. PKCS12 must keep its bytes.
-        let pem = Some(java_text::decode(&read)).filter(|text| text.contains("-----BEGIN"));
+        let pem = Some(unicode::decode_lossy(&read).into_owned()).filter(|text| text.contains("-----BEGIN"));
         Ok(Some((name, pem.map_or(read, String::into_bytes))))
     }
 

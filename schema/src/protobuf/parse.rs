@@ -16,7 +16,9 @@ use crate::{Error, Result};
 pub(super) const NO_EDITIONS: &str = "editions are not supported: use syntax \"proto2\" or \"proto3\"";
 
 pub(super) fn parse(text: &str) -> Result<File> {
-    let mut parser = Parser { tokens: Tokens::new(text), is_proto3: false, depth: 0 };
+    // Scripts paste a whole file into a request, with its byte-order mark.
+    let text = thalweg_protocol::unicode::decode_lossy(text.as_bytes());
+    let mut parser = Parser { tokens: Tokens::new(&text), is_proto3: false, depth: 0 };
     let mut file = File { syntax: parser.syntax()?, ..File::default() };
     parser.is_proto3 = file.is_proto3();
     while parser.tokens.peek().is_some() {

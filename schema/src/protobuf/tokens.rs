@@ -18,7 +18,7 @@ pub(super) const fn is_in_word(character: char) -> bool {
 impl<'a> Tokens<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         let has_cr_lines = text.contains('\r') && !text.trim().contains('\n');
-        Self { text, rest: text.trim_start_matches('\u{feff}'), line_end: if has_cr_lines { '\r' } else { '\n' } }
+        Self { text, rest: text, line_end: if has_cr_lines { '\r' } else { '\n' } }
     }
 
     pub(super) fn error(&self, problem: impl std::fmt::Display) -> Error {

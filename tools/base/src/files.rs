@@ -1,5 +1,6 @@
 //! Small text files: reading them as people save them, and writing those with secrets.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read, Write};
@@ -8,6 +9,7 @@ use std::path::Path;
 
 use thalweg_client::io_reason;
 use thalweg_protocol::java_text;
+use thalweg_protocol::unicode::{self, TextError};
 
 use crate::failure::Failure;
 
@@ -17,8 +19,18 @@ const SIZE_MAX_BYTES: u64 = 256 << 20;
 /// The keys and values of a properties file, in its order.
 pub type Pairs = Vec<(String, String)>;
 
-/// Reads UTF-8, UTF-16 or Latin-1, and drops a byte-order mark. `-` is stdin.
+/// Reads a format without comments. `-` is stdin.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
+    read_as(path, unicode::decode)
+}
+
+/// Reads PEM or hexadecimal keys, whose parsers refuse an undecodable byte wherever it matters.
+pub fn read_lossy(path: &Path) -> Result<String, Failure> {
+    read_as(path, |bytes| Ok(unicode::decode_lossy(bytes)))
+}
+
+/// Reads a file with the decoder of its format, which knows its comments. `-` is stdin.
+pub fn read_as(path: &Path, decode: fn(&[u8]) -> Result<Cow<'_, str>, TextError>) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let mut read = |from: &mut dyn Read| from.take(SIZE_MAX_BYTES + 1).read_to_end(&mut bytes);
     let size = if path.as_os_str() == "-" {
@@ -29,11 +41,14 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
     if size.map_err(|error| unreadable(path, &error))? as u64 > SIZE_MAX_BYTES {
         return Err(Failure::new(format!("{} is larger than 256 MiB", path.display())).hint("is this the right file?"));
     }
-    Ok(java_text::decode(&bytes))
+    decode(&bytes).map(Cow::into_owned).map_err(|error| {
+        let name = if path.as_os_str() == "-" { Path::new("stdin") } else { path };
+        Failure::new(format!("{}: {error}", name.display())).hint("an editor's \"Save as\" offers the encodings")
+    })
 }
 
 pub fn read_properties(path: &Path) -> Result<Pairs, Failure> {
-    let properties = java_text::parse(&read_text(path)?).map_err(|error| {
+    let properties = java_text::parse(&read_as(path, java_text::decode_properties)?).map_err(|error| {
         Failure::new(format!("{}:{}: {error}", path.display(), error.line)).hint("write a backslash as \\\\")
     })?;
     Ok(properties.into_iter().map(|property| (property.key, property.value.trim().to_owned())).collect())

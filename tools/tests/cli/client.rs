@@ -37,7 +37,7 @@ fn binary_lines_on_stdin_are_written_as_they_are() {
     let operator = Operator::new(Some(broker.bootstrap()));
     operator.run(&format!("topic create {topic} -p 1")).ok();
     let inputs: [&[u8]; 5] =
-        [b"a\0b\0c\0d\0\n", b"\xff\xfe\x01\x02\n", b"\xff\xfe\0\0x\n", b"\x1f\x8b\x08x\n", b"PK\x03\x04\n"];
+        [b"a\0b\0c\0d\0\n", b"\xff\xfd\x01\x02\n", b"\xff\xfe\0\0x\n", b"\x1f\x8b\x08x\n", b"PK\x03\x04\n"];
     for input in inputs {
         operator.pipe(input, &format!("produce {topic} -X batch.size=0x1000")).ok();
     }

@@ -43,6 +43,7 @@ fn line_ends_marks_and_encodings_make_no_difference() {
         ),
         ("--csv", "id,n\n1, x\n", r#"NULL={"id":"1","n":" x"}[];"#),
         ("--csv --skip-lines 2", "Title\n\na;b\n1;2\n", r#"NULL={"a":"1","b":"2"}[];"#),
+        ("--csv", "a,b\n\"\"\"\" ,\"\"\n", r#"NULL={"a":"\"","b":""}[];"#),
         ("--csv", "sep=|\na|b\n1|2\n", r#"NULL={"a":"1","b":"2"}[];"#),
         ("--csv", "a\tb\n1\t2\n", r#"NULL={"a":"1","b":"2"}[];"#),
     ];
@@ -68,7 +69,7 @@ fn line_ends_marks_and_encodings_make_no_difference() {
 
 #[test]
 fn a_mistake_in_a_file_is_named_and_writes_nothing() {
-    let cases: [(_, &[u8], _); 15] = [
+    let cases: [(_, &[u8], _); 17] = [
         ("-K :", b"a:1\r\n\r\nb\r\n", "input: line 3: there is no key separator"),
         ("--json-lines", b"{\"value\":\"a\"}\n{\"vaule\":\"b\"}\n", "did you mean `value`"),
         ("--json-lines", b"{\n\"value\":\"a\"}\n{\"partition\":1}", "line 3: topic"),
@@ -82,6 +83,12 @@ fn a_mistake_in_a_file_is_named_and_writes_nothing() {
         ("--csv", b"Orders\n\na;b\n1;2\n", "--skip-lines 2"),
         ("--csv", b"Orders,,\na,b,c\n1,2,3\n", "looks like a title"),
         ("--csv", b"a\nM\xfcller\n", "CSV UTF-8"),
+        (
+            "--json-lines",
+            b"{\"key\":\"k\",\n\"value\":\"M\xfcller\"}",
+            "line 2 is not UTF-8 text: save the file as UTF-8",
+        ),
+        ("--csv", b"a\0,\0b\0\n\0", "save it as UTF-8"),
         ("--csv --key-field id", b"a,b\n1,2\n", "it has: a, b"),
         ("--csv", b"PK\x03\x04\x14\0\x06\0", "save it as CSV"),
     ];

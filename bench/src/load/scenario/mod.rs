@@ -12,6 +12,8 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
+use thalweg_protocol::unicode;
+use toml_parser::lexer::TokenKind;
 
 pub use self::produce::{Acks, Keys, Produce, Size, Spread};
 use crate::client::Access;
@@ -141,8 +143,9 @@ impl Scenario {
     /// Reads a file. Validation follows after the flags are applied.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-        let text = thalweg_protocol::java_text::decode(&bytes);
-        let mut scenario = Self::parse(&text).with_context(|| format!("{} is not a valid scenario", path.display()))?;
+        let invalid = || format!("{} is not a valid scenario", path.display());
+        let text = unicode::decode_commented(&bytes, undecodable_line).with_context(invalid)?;
+        let mut scenario = Self::parse(&text).with_context(invalid)?;
         if scenario.name.is_empty() {
             scenario.name = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
         }
@@ -165,4 +168,12 @@ impl Scenario {
         let Some(produce) = &self.produce else { return vec![None] };
         if produce.steps.is_empty() { vec![produce.rate] } else { produce.steps.iter().copied().map(Some).collect() }
     }
+}
+
+/// The line of the first key or value with an undecodable byte.
+fn undecodable_line(text: &str) -> Option<usize> {
+    let tokens = toml_parser::Source::new(text).lex().filter(|token| token.kind() != TokenKind::Comment);
+    let mut ranges = tokens.map(|token| token.span().start()..token.span().end());
+    let undecodable = ranges.find(|range| text.get(range.clone()).is_some_and(unicode::has_undecodable))?;
+    Some(unicode::line_at(text, undecodable.start))
 }

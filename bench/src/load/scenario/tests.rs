@@ -126,3 +126,14 @@ fn a_run_waits_for_its_start_time() {
     shared.begin();
     assert!(shared.unix_ns(0) / 1_000_000 >= start_at_ms);
 }
+
+#[test]
+fn only_comments_may_hold_undecodable_bytes() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let read = |bytes: &[u8]| {
+        std::fs::write(file.path(), bytes).unwrap();
+        Scenario::read(file.path()).map(|scenario| scenario.name).map_err(|error| format!("{error:#}"))
+    };
+    assert_eq!(read(b"name = '\xc3\xbc' # \xfc\n").unwrap(), "\u{fc}");
+    assert!(read(b"# \xfc\nname = '# \xfc'\n").unwrap_err().contains("line 2 is not UTF-8"));
+}

@@ -12,6 +12,7 @@ use thalweg_model::limits::PEER_ANSWER_TIME_MAX;
 use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::security::secrets::SecretKeys;
 use thalweg_protocol::NodeId;
+use thalweg_protocol::unicode;
 use thalweg_reactor::{join_all, sleep};
 use thalweg_transport::tls::read_file;
 
@@ -30,7 +31,10 @@ const STEP_MAX: usize = 256;
 /// If the file is unreadable or invalid.
 pub fn load_keys(config: &Config) -> Result<Arc<SecretKeys>, String> {
     let Some(file) = &config.secrets_key_file else { return Ok(Arc::default()) };
-    let keys = read_file(file, FILE_MAX_BYTES).and_then(|bytes| SecretKeys::parse(&String::from_utf8_lossy(&bytes)));
+    let keys = read_file(file, FILE_MAX_BYTES).and_then(|bytes| {
+        let text = unicode::decode(&bytes).map_err(|error| error.to_string())?;
+        SecretKeys::parse(&text)
+    });
     keys.map(Arc::new).map_err(|why| format!("{SETTING}: {}: {why}", file.display()))
 }
 

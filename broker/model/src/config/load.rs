@@ -11,10 +11,14 @@ mod settings;
 mod shell_syntax;
 mod volumes;
 
+use std::borrow::Cow;
 use std::fmt;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
+
+use thalweg_protocol::java_text;
+use thalweg_protocol::unicode::TextError;
 
 pub use self::environment::Environment;
 pub use self::ignored::{Ignored, ignored_dynamic};
@@ -70,6 +74,8 @@ pub enum ConfigError {
     Unreadable { file: String, source: std::io::Error },
     #[error("{file} is larger than {FILE_SIZE_MAX_BYTES} bytes: it is not a properties file")]
     TooLarge { file: String },
+    #[error("{file}: {error}")]
+    NotText { file: String, error: TextError },
     #[error("{}", lines(.0))]
     Invalid(Vec<Mistake>),
 }
@@ -187,7 +193,12 @@ fn in_order(mut mistakes: Vec<Mistake>) -> Vec<Mistake> {
     mistakes
 }
 
+/// The text of a properties file.
 fn read(path: &Path) -> Result<String, ConfigError> {
+    read_as(path, java_text::decode_properties)
+}
+
+fn read_as(path: &Path, decode: fn(&[u8]) -> Result<Cow<'_, str>, TextError>) -> Result<String, ConfigError> {
     let file = path.display().to_string();
     let unreadable = |source| ConfigError::Unreadable { file: file.clone(), source };
     let opened = std::fs::File::open(path).map_err(unreadable)?;
@@ -196,7 +207,7 @@ fn read(path: &Path) -> Result<String, ConfigError> {
     if bytes.len() as u64 > FILE_SIZE_MAX_BYTES {
         return Err(ConfigError::TooLarge { file });
     }
-    Ok(properties::decode(&bytes))
+    decode(&bytes).map(Cow::into_owned).map_err(|error| ConfigError::NotText { file, error })
 }
 
 /// Validates a setting. Returns a reason if it is accepted but has no effect.

@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "\
 # Configuration
 
 `thalwegd [server.properties] [--override key=value]...` reads a Kafka `server.properties` file, in Java's properties
-syntax. Overrides take precedence over the file. Kafka's keys keep their meaning; Thalweg's own begin with `thalweg.`.
+syntax and in [UTF-8](text-files.md). Overrides take precedence over the file. Kafka's keys keep their meaning; Thalweg's own begin with `thalweg.`.
 
 Without a file, a single node listens on 127.0.0.1:9092, stores its data in `./thalweg-data` and serves admin HTTP on
 127.0.0.1:9644. `group.initial.rebalance.delay.ms` is then 0, as in the file that Kafka ships.

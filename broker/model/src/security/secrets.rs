@@ -34,7 +34,7 @@ impl fmt::Debug for SecretKey {
 impl SecretKeys {
     /// Each line has 64 hexadecimal digits.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let lines = text.lines().map(|line| line.trim_matches(|it: char| it.is_whitespace() || it == '\u{feff}'));
+        let lines = text.lines().map(str::trim);
         let keys: Option<Vec<_>> = lines.filter(|line| !line.is_empty()).map(SecretKey::parse).collect();
         keys.filter(|keys| (1..=KEYS_MAX).contains(&keys.len())).map(Self).ok_or_else(|| {
             format!("it must have 1 to {KEYS_MAX} lines of 64 hexadecimal digits; make one with: openssl rand -hex 32")

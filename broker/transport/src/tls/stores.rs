@@ -62,7 +62,7 @@ pub fn read_file(path: &Path, size_max_bytes: u64) -> Result<Vec<u8>, String> {
 
 fn read_text(path: &Path) -> Result<String, String> {
     let bytes = read_file(path, STORE_MAX_BYTES)?;
-    let text = thalweg_protocol::java_text::decode(&bytes);
+    let text = thalweg_protocol::unicode::decode_lossy(&bytes).into_owned();
     let is_text = text.contains("-----BEGIN") || str::from_utf8(&bytes).is_ok();
     is_text.then_some(text).ok_or_else(|| "it is not PEM; is its type PKCS12?".to_owned())
 }

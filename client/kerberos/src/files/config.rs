@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{read_file, text, unreadable};
+use thalweg_protocol::unicode::{self, has_undecodable};
+
+use super::{read_file, unreadable};
 use crate::{Error, Result};
 
 const DEFAULT_PATH: &str = "/etc/krb5.conf";
@@ -26,12 +28,12 @@ impl Config {
 
     pub fn parse(text: &str) -> Self {
         let (mut values, mut path) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
-        for line in text.trim_start_matches('\u{feff}').lines().map(str::trim) {
+        for line in text.lines().map(str::trim) {
             if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
                 path = vec![section.to_owned()];
             } else if line.starts_with('}') && path.len() > 1 {
                 path.pop();
-            } else if let Some((key, value)) = line.split_once('=').filter(|_| !line.starts_with(['#', ';'])) {
+            } else if let Some((key, value)) = line.split_once('=').filter(|_| !is_comment(line)) {
                 let (key, value) = (key.trim().to_owned(), value.trim());
                 if value == "{" {
                     path.push(key);
@@ -82,13 +84,26 @@ impl Config {
     }
 }
 
+fn is_comment(line: &str) -> bool {
+    line.trim_start().starts_with(['#', ';'])
+}
+
+fn read_text(path: &Path) -> Result<String> {
+    let bytes = read_file(path)?;
+    let text = unicode::decode_commented(&bytes, |text| {
+        let undecodable = unicode::lines(text).find(|(_, line)| !is_comment(line) && has_undecodable(line));
+        undecodable.map(|(number, _)| number)
+    });
+    Ok(text.map_err(|error| unreadable(path, error.into()))?.into_owned())
+}
+
 /// A file's text, with the included files in the place of their directives.
 fn expand(path: &Path, depth: usize) -> Result<String> {
     if depth > INCLUDE_DEPTH_MAX {
         return Err(Error::Malformed("the chain of includes in krb5.conf"));
     }
     let (mut expanded, mut section) = (String::new(), String::new());
-    for line in text(&read_file(path)?).lines() {
+    for line in read_text(path)?.lines() {
         let included = match line.split_once(char::is_whitespace) {
             Some(("include", file)) => vec![file.trim().into()],
             Some(("includedir", folder)) => listing(Path::new(folder.trim()))?,

@@ -1,6 +1,6 @@
 //! The client's own certificate chain and key, from PEM or PKCS12.
 
-use thalweg_protocol::java_text;
+use thalweg_protocol::unicode;
 
 use super::{Properties, certificates, pkcs12};
 use crate::Result;
@@ -26,7 +26,7 @@ pub(super) fn read(properties: &Properties) -> Result<Option<Identity>> {
     let (name, pem) =
         properties.contents(keys)?.ok_or_else(|| properties.invalid("ssl.keystore.key must be there, too"))?;
     // As in OpenSSL, the first key counts.
-    let key = stores::private_keys(&java_text::decode(&pem), properties.get(&["ssl.key.password"]))
+    let key = stores::private_keys(&unicode::decode_lossy(&pem), properties.get(&["ssl.key.password"]))
         .and_then(|mut keys| keys.next().unwrap_or_else(|| Err(stores::NO_KEY.to_owned())));
     Ok(Some(Identity { chain, key: key.map_err(|problem| invalid(name, problem))? }))
 }

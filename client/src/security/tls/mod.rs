@@ -12,7 +12,7 @@ mod verifier;
 use std::sync::Arc;
 
 use rustls::ClientConfig;
-use thalweg_protocol::java_text;
+use thalweg_protocol::unicode;
 
 use self::verifier::Verifier;
 use super::Properties;
@@ -67,7 +67,7 @@ fn check_choices(properties: &Properties) -> Result<()> {
 /// The certificates in a property's text or file. In PKCS12, the trusted ones.
 fn certificates(properties: &Properties, name: &str, bytes: &[u8]) -> Result<Certificates> {
     let read = match Format::of(bytes) {
-        Format::Pem => stores::certificates(&java_text::decode(bytes)),
+        Format::Pem => stores::certificates(&unicode::decode_lossy(bytes)),
         Format::Pkcs12 => pkcs12(properties, "ssl.truststore.password", bytes).trusted(),
         Format::Jks => Err(stores::jks_advice(properties.peek(&[name]).unwrap_or(name))),
     };

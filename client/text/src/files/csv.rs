@@ -20,6 +20,12 @@ pub fn records(
     Ok(rows.map(move |(number, row)| (number, row.and_then(|cells| record(&head, cells, options)))))
 }
 
+/// The rows of a file that has commas and no headings.
+pub fn plain_rows(text: &str) -> impl Iterator<Item = Numbered<Vec<String>>> {
+    let rows = Rows::new(text.as_bytes(), Dialect { delimiter: b',', skips_spaces: false }, 0);
+    rows.map(|(number, row)| (number, row.and_then(cells)))
+}
+
 pub struct Head {
     pub headings: Vec<String>,
     delimiter: u8,
@@ -93,8 +99,8 @@ fn check_no_title(sample: &[u8], dialect: Dialect, skipped_lines: u64) -> Result
 fn cells(row: Cells) -> Result<Vec<String>, Flaw> {
     let cells = row.into_iter().map(String::from_utf8).collect::<Result<_, _>>();
     cells.map_err(|_| {
-        Flaw::new("the text is neither UTF-8 nor UTF-16")
-            .hint("save it as \"CSV UTF-8\", or convert it: iconv -f WINDOWS-1252 -t UTF-8 FILE")
+        Flaw::new("it is not UTF-8 text: save the file as UTF-8")
+            .hint("a spreadsheet calls that \"CSV UTF-8\"; or convert it: iconv -f WINDOWS-1252 -t UTF-8 FILE")
     })
 }
 

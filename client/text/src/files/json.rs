@@ -7,6 +7,7 @@ use std::io::BufRead;
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
+use thalweg_protocol::unicode::TextReader;
 use thalweg_schema::Origin;
 use thalweg_schema::wire::{Framed, VALUE_HEADER};
 
@@ -21,7 +22,7 @@ const OTHER_FIELDS: [&str; 5] = ["headers", "partition", "timestamp", "topic", "
 const DECODED_FIELDS: [&str; 4] = ["key_schema", "key_error", "value_schema", "value_error"];
 
 pub fn records(text: impl BufRead, options: &Options<'_>) -> impl Iterator<Item = Numbered> {
-    let mut objects = Objects { text, line: 1, place: Place::Outside };
+    let mut objects = Objects { text: TextReader::new(text), line: 1, place: Place::Outside };
     std::iter::from_fn(move || {
         let object = objects.next().transpose()?;
         let line = objects.line;

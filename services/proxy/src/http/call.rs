@@ -12,6 +12,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_e
 use serde::Deserialize;
 use thalweg_client::driver::Client;
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::unicode;
 use thalweg_service::{Caller, Denial};
 
 use super::Wire;
@@ -82,8 +83,10 @@ impl Call {
     }
 
     pub(crate) fn text(&self) -> Result<&str> {
-        let text = str::from_utf8(&self.body).map_err(|_| Code::BadRequest.because("The body is not UTF-8."))?;
-        Ok(text.trim_start_matches('\u{feff}'))
+        match unicode::decode(&self.body) {
+            Ok(Cow::Borrowed(text)) => Ok(text),
+            _ => Err(Code::BadRequest.because("The body is not UTF-8.")),
+        }
     }
 
     pub(crate) fn wire(&self) -> &Wire {

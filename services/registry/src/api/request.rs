@@ -5,6 +5,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
+use thalweg_protocol::unicode;
 
 use super::Class;
 use super::routes::{ROUTES, Route};
@@ -143,8 +144,10 @@ impl Request {
     }
 
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T> {
-        // Some shells and editors begin with a byte order mark.
-        let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body).trim_ascii();
+        let Ok(text) = unicode::decode(&self.body) else {
+            refuse!(BadRequest, "The request's body is not UTF-8.");
+        };
+        let body = text.as_bytes().trim_ascii();
         if body.is_empty() || body == b"null" {
             refuse!(NoBody, "The request needs a JSON object as its body.");
         }

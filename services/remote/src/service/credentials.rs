@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use thalweg_client::aws::{AccessKey, Environment, NoKey, Profile, Profiles};
+use thalweg_protocol::unicode::{self, TextError};
 
 use super::failure::SetupError;
 use crate::settings::{RemoteSettings, StoreUrl};
@@ -75,8 +76,18 @@ impl Sources<'_> {
     }
 
     fn read(&self, path: &Path, named_by: &'static str) -> Result<String, SetupError> {
+        self.read_as(path, named_by, |bytes| Ok(unicode::decode(bytes)?.into_owned()))
+    }
+
+    fn read_as<T>(
+        &self,
+        path: &Path,
+        named_by: &'static str,
+        decode: fn(&[u8]) -> Result<T, TextError>,
+    ) -> Result<T, SetupError> {
         let unreadable = |cause| SetupError::Unreadable { named_by, path: path.to_owned(), cause };
-        Ok(decode(&(self.environment.files)(path).map_err(unreadable)?))
+        let bytes = (self.environment.files)(path).map_err(unreadable)?;
+        decode(&bytes).map_err(|error| unreadable(error.into()))
     }
 
     fn leave_to_cloud<T>(&self, alternatives: &'static str) -> Result<Option<T>, SetupError> {
@@ -98,7 +109,7 @@ impl Sources<'_> {
         {
             return Err(SetupError::Malformed("access key"));
         }
-        Ok(Access::S3 { bucket, region, key, endpoint: self.s3_endpoint(&profile.values) })
+        Ok(Access::S3 { bucket, region, key, endpoint: self.s3_endpoint(&profile.values)? })
     }
 
     /// The settings come first, and then the order of AWS's tools.
@@ -134,33 +145,36 @@ impl Sources<'_> {
         }
 
         let Some(path) = settings.credentials_file.clone() else {
-            let values = self.environment.profile(&name);
+            let values = self.environment.profile(&name)?;
             return Ok(Chosen { name, path: self.environment.credentials_path(), values });
         };
 
-        let file = Profiles::parse(&self.read(&path, FILE_SETTING)?);
+        let file = self.read_as(&path, FILE_SETTING, Profiles::decode)?;
         let fallback = if wanted.is_none() { file.only() } else { None };
-        let mut values = self.environment.config().named(&name).cloned().unwrap_or_default();
+        let mut values = self.environment.config()?.named(&name).cloned().unwrap_or_default();
         values.retain(|key, _| PLACE_KEYS.contains(&key.as_str()));
         values.extend(file.named(&name).or(fallback).cloned().unwrap_or_default());
         Ok(Chosen { name, path, values })
     }
 
     /// The order of AWS's tools: variables precede the profile, and in each, S3's endpoint precedes the general one.
-    fn s3_endpoint(&self, profile: &Profile) -> Option<String> {
+    fn s3_endpoint(&self, profile: &Profile) -> Result<Option<String>, SetupError> {
         let ignores = self.environment.variable(&["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"]);
         let ignores = ignores.or_else(|| profile.get("ignore_configured_endpoint_urls").cloned());
         if ignores.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-            return None;
+            return Ok(None);
         }
 
-        let in_services = || {
-            let section = format!("services {}", profile.get("services")?);
-            self.environment.config().named(&section)?.get("s3.endpoint_url").cloned()
+        let in_services = match profile.get("services") {
+            Some(name) => {
+                let config = self.environment.config()?;
+                config.named(&format!("services {name}")).and_then(|section| section.get("s3.endpoint_url")).cloned()
+            }
+            None => None,
         };
         let in_profile = || profile.get("s3.endpoint_url").or(profile.get("endpoint_url")).cloned();
         let variable = self.environment.variable(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]);
-        variable.or_else(in_services).or_else(in_profile)
+        Ok(variable.or(in_services).or_else(in_profile))
     }
 
     /// Google's libraries take an emulator's address also without a scheme.
@@ -238,19 +252,6 @@ impl AzureAccount {
 fn check_name(name: &str, what: &'static str) -> Result<(), SetupError> {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     if is_plain { Ok(()) } else { Err(SetupError::Malformed(what)) }
-}
-
-/// Editors on Windows begin a file with a byte order mark, and PowerShell writes UTF-16.
-fn decode(bytes: &[u8]) -> String {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, _) = bytes.as_chunks();
-        String::from_utf16_lossy(&pairs.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).replace('\u{feff}', ""),
-    }
 }
 
 #[cfg(test)]

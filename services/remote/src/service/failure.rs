@@ -14,6 +14,8 @@ pub(super) enum SetupError {
     NoUrl,
     #[error("cannot read {named_by} {}: {cause}", path.display())]
     Unreadable { named_by: &'static str, path: PathBuf, cause: std::io::Error },
+    #[error(transparent)]
+    Undecodable(#[from] thalweg_client::aws::UndecodableFile),
     #[error("cannot use {} as the remote store: {cause}", path.display())]
     Directory { path: PathBuf, cause: std::io::Error },
     #[error("thalweg.remote.ca.file {} has no certificate", .0.display())]

@@ -38,7 +38,8 @@ struct State {
 
 pub(super) fn read_keys(settings: &RemoteSettings) -> Result<Keys, String> {
     let Some(path) = &settings.key_file else { return Ok(Keys::default()) };
-    let keys = std::fs::read_to_string(path).map_err(|error| error.to_string()).and_then(|text| Keys::parse(&text));
+    let bytes = std::fs::read(path).map_err(|error| error.to_string());
+    let keys = bytes.and_then(|bytes| Keys::parse(&thalweg_protocol::unicode::decode_lossy(&bytes)));
     keys.map_err(|why| format!("cannot use thalweg.remote.key.file {}: {why}", path.display()))
 }
 

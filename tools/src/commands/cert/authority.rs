@@ -39,7 +39,7 @@ impl Authority {
 
     pub(super) fn load(dir: &Path) -> Result<Self, Failure> {
         let hint = "--authority DIR names the directory from `thalweg cert authority` or `thalweg cluster init`";
-        let read = |name| files::read_text(&dir.join(name)).map_err(|failure| failure.hint(hint));
+        let read = |name| files::read_lossy(&dir.join(name)).map_err(|failure| failure.hint(hint));
         let pem = read(CERTIFICATE_FILE)?;
         let key = KeyPair::from_pem(&read(KEY_FILE)?).map_err(|error| failure(error).hint(hint))?;
         // The wrong key would sign certificates that nobody can verify.

@@ -31,7 +31,7 @@ struct Contents<'a> {
 }
 
 pub(super) fn run(global: &Global, file: &Path) -> Result<(), Failure> {
-    let certificates = parse(&files::read_text(file)?);
+    let certificates = parse(&files::read_lossy(file)?);
     if certificates.is_empty() {
         return Err(Failure::new(format!("{} has no certificate in PEM", file.display()))
             .hint("convert PKCS12 with `openssl pkcs12 -nokeys -in FILE`, and DER with `openssl x509 -in FILE`"));

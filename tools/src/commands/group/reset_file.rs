@@ -1,6 +1,8 @@
 //! The CSV format of `kafka-consumer-groups --export`: `topic,partition,offset` per line, or
 //! `group,topic,partition,offset` for several groups.
 
+use thalweg_text::files::csv;
+
 /// One line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Row {
@@ -13,40 +15,24 @@ pub(crate) struct Row {
 
 /// The rows of a file. Empty lines are skipped.
 pub(crate) fn parse(text: &str) -> Result<Vec<Row>, String> {
-    let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
-    lines.map(|(at, line)| row(line).ok_or_else(|| wrong(at + 1, line))).collect()
+    let mut rows = Vec::new();
+    for (number, fields) in csv::plain_rows(text) {
+        let fields = fields.map_err(|flaw| wrong(number, &flaw.problem))?;
+        rows.push(row(fields.clone()).ok_or_else(|| wrong(number, &fields.join(",")))?);
+    }
+    Ok(rows)
 }
 
-fn wrong(number: usize, line: &str) -> String {
+fn wrong(number: u64, line: &str) -> String {
     format!("line {number} is neither TOPIC,PARTITION,OFFSET nor GROUP,TOPIC,PARTITION,OFFSET: {line}")
 }
 
-fn row(line: &str) -> Option<Row> {
-    let mut fields = fields(line)?;
+fn row(mut fields: Vec<String>) -> Option<Row> {
     let offset = fields.pop()?.trim().parse().ok().filter(|offset| *offset >= 0)?;
     let partition = fields.pop()?.trim().parse().ok().filter(|partition| *partition >= 0)?;
     let topic = fields.pop().map(without_guard).filter(|topic| !topic.is_empty())?;
     let group = fields.pop().map(without_guard);
     fields.is_empty().then_some(Row { group, topic, partition, offset })
-}
-
-/// The fields of a line. A field with a separator is quoted, and quotes inside it are doubled.
-fn fields(line: &str) -> Option<Vec<String>> {
-    let mut fields = vec![String::new()];
-    let mut quoted = false;
-    let mut letters = line.chars().peekable();
-    while let Some(letter) = letters.next() {
-        let field = fields.last_mut()?;
-        match letter {
-            '"' if quoted && letters.next_if_eq(&'"').is_some() => field.push('"'),
-            '"' if quoted => quoted = false,
-            '"' if field.is_empty() => quoted = true,
-            '"' => return None,
-            ',' if !quoted => fields.push(String::new()),
-            _ => field.push(letter),
-        }
-    }
-    (!quoted).then_some(fields)
 }
 
 /// The lines of a file that `parse` reads back.
@@ -67,7 +53,11 @@ fn is_formula(field: &str) -> bool {
 
 fn quote(field: &str) -> String {
     let field = format!("{}{field}", if is_formula(field) { "'" } else { "" });
-    if field.contains([',', ';', '"', ' ', '\t']) { format!("\"{}\"", field.replace('"', "\"\"")) } else { field }
+    if field.contains([',', ';', '"', ' ', '\t', '\r', '\n']) {
+        format!("\"{}\"", field.replace('"', "\"\""))
+    } else {
+        field
+    }
 }
 
 fn without_guard(field: String) -> String {
@@ -89,7 +79,9 @@ mod tests {
         let text = "a,0,5\n\"g,\"\"x\"\" y\",b,12,0\n";
         assert_eq!(render(&rows), text);
         assert_eq!(parse(text).unwrap(), rows);
-        assert_eq!(parse("\n \"a\",0,5 \n").map_err(|_| ()), Err(()));
+        assert_eq!(parse("\n \"a\",0,5 \n").unwrap(), [row(None, "a", 0, 5)]);
+        let with_line_end = [row(Some("g\nh"), "a", 0, 5)];
+        assert_eq!(parse(&render(&with_line_end)).unwrap(), with_line_end);
         assert_eq!(parse("\n\"a\",0,5\n").unwrap(), [row(None, "a", 0, 5)]);
     }
 

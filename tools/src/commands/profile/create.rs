@@ -94,7 +94,7 @@ fn add_security(pairs: &mut Pairs, arguments: &Arguments) -> Result<(), Failure>
         set(pairs, &TRUST, &[("ssl.ca.location", "probe")]);
     }
     if let Some(file) = &arguments.tls_ca {
-        let pem = files::read_text(file)?;
+        let pem = files::read_lossy(file)?;
         set(pairs, &TRUST, &[("ssl.truststore.type", "PEM"), ("ssl.truststore.certificates", pem.trim())]);
     }
     if let Some(file) = &arguments.tls_identity {

@@ -39,7 +39,7 @@ impl From<Kind> for Format {
 
 /// The file may also hold a version as the API or `schema show --json` prints it.
 pub(crate) fn read(path: &Path, kind: Option<Kind>) -> Result<Definition, Failure> {
-    let text = files::read_text(path)?;
+    let text = files::read_as(path, thalweg_protocol::java_text::decode_source)?;
     let failure = |problem: &str| Failure::new(format!("{} {problem}", name_of(path)));
     if text.trim().is_empty() {
         return Err(failure("is empty").hint("is this the right file?"));

@@ -188,7 +188,11 @@ impl Reader<'_> {
 
     fn load_file(&mut self, name: &str, subject: String, path: &Path) -> Result<(), Failure> {
         let kind = Format::Protobuf.name().to_owned();
-        let definition = Definition { kind, schema: files::read_text(path)?, ..Definition::default() };
+        let definition = Definition {
+            kind,
+            schema: files::read_as(path, thalweg_protocol::java_text::decode_source)?,
+            ..Definition::default()
+        };
         let origin = file::name_of(path);
         let mut part = Part { origin, name: name.to_owned(), subject, definition, pending: Vec::new() };
         self.trail.push(name.to_owned());

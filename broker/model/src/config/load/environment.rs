@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use thalweg_protocol::unicode::has_undecodable;
+
 use super::properties::{self, Origin};
 use super::{Setting, Settings, kafka_images, unknown};
 use crate::config::{BrokerTable, scope, tables};
@@ -37,7 +39,7 @@ pub struct Environment {
 impl Environment {
     pub fn of_process() -> Self {
         let variables = std::env::vars_os()
-            .map(|(name, value)| (name.to_string_lossy().into_owned(), properties::decode(value.as_encoded_bytes())));
+            .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()));
         Self::new(variables, Path::new("/"))
     }
 
@@ -57,6 +59,7 @@ impl Environment {
     /// An unknown variable is only a warning, because platforms and shells have their own with this prefix.
     pub(super) fn add_to(&self, settings: &mut Settings) {
         let table = settings.table;
+        self.refuse_undecodable(settings);
         for setting in self.settings(table) {
             if !is_known(table, &setting.key) {
                 settings.warnings.push(setting.warn(format!("is ignored: {}", unknown(table, &setting.key))));
@@ -77,6 +80,16 @@ impl Environment {
                 settings.refuse(&setting, message);
             }
             settings.set(setting);
+        }
+    }
+
+    fn refuse_undecodable(&self, settings: &mut Settings) {
+        for name in self.variables.keys() {
+            if let Some(setting) = self.get(name).filter(|setting| has_undecodable(&setting.value))
+                && (is_known(settings.table, &setting.key) || kafka_images::reads(name))
+            {
+                settings.refuse(&setting, "the value is not UTF-8: save the file that sets it as UTF-8".to_owned());
+            }
         }
     }
 

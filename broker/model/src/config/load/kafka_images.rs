@@ -1,8 +1,10 @@
 //! The work of the start scripts in Kafka's images, beyond translating names.
 
+use thalweg_protocol::{java_text, unicode};
+
 use super::environment::BITNAMI_PREFIX;
 use super::settings::{ADVERTISED, LISTENERS};
-use super::{Environment, Setting, Settings, jaas_file, read};
+use super::{Environment, Setting, Settings, jaas_file, read_as};
 use crate::security::acl::Authorizer;
 
 const ZOOKEEPER_AUTHORIZERS: [&str; 2] =
@@ -68,7 +70,7 @@ fn add_tls(environment: &Environment, settings: &mut Settings) {
     }
     for (name, key) in PASSWORDS {
         let Some(file) = environment.get(name) else { continue };
-        match read(&secrets.join(&file.value)) {
+        match read_as(&secrets.join(&file.value), unicode::decode) {
             Ok(password) => settings.set_over_file(file.derive(key, password.trim_end())),
             Err(error) => settings.refuse(&file, error.to_string()),
         }
@@ -88,7 +90,7 @@ fn add_jaas_file(environment: &Environment, settings: &mut Settings) {
     if listeners.is_empty() {
         return;
     }
-    let text = match read(&path) {
+    let text = match read_as(&path, java_text::decode_source) {
         Ok(text) => text,
         Err(error) => return settings.refuse(&options, error.to_string()),
     };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-pub use thalweg_protocol::java_text::{Property, decode, parse};
+pub use thalweg_protocol::java_text::{Property, parse};
 
 /// The location of a setting. Errors and warnings begin with it.
 #[derive(Clone, PartialEq, Eq, Debug)]

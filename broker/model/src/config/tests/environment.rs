@@ -216,3 +216,9 @@ fn the_images_registry_gives_way_to_listeners_with_their_own_logins() {
     assert!(has_registry(""));
     assert!(!has_registry("listener.name.b.sasl.enabled.mechanisms=SCRAM-SHA-256"));
 }
+
+#[test]
+fn a_variable_that_is_not_utf_8_is_refused() {
+    let refusal = Container::with(&[]).start("KAFKA_BROKER_RACK=Z\u{fffd}rich", "").unwrap_err();
+    assert!(refusal.starts_with("KAFKA_BROKER_RACK: the value is not UTF-8"), "{refusal}");
+}

@@ -1,6 +1,9 @@
 //! Java's properties syntax, case by case.
 
-use crate::config::properties::{decode, parse};
+use thalweg_protocol::java_text::decode_properties;
+use thalweg_protocol::unicode::{self, TextError};
+
+use crate::config::properties::parse;
 
 /// Text, and the `(line, key, value)`s that `java.util.Properties` reads from it.
 type Case = (&'static str, &'static [(usize, &'static str, &'static str)]);
@@ -20,6 +23,10 @@ const CASES: &[Case] = &[
     ("a=1 ", &[(1, "a", "1 ")]),
     ("a=b#c", &[(1, "a", "b#c")]),
     ("a=1\r\nb=2\r\n", &[(1, "a", "1"), (2, "b", "2")]),
+    ("# c\ra=1\rb=2\\\r 3\r\r\nc=4", &[(2, "a", "1"), (3, "b", "23"), (6, "c", "4")]),
+    ("a=1\u{85}b=2\u{2028}c", &[(1, "a", "1\u{85}b=2\u{2028}c")]),
+    ("\\\n# c\n\\\n\na=1", &[(5, "a", "1")]),
+    ("a=1\\\n\nb=2", &[(1, "a", "1"), (3, "b", "2")]),
     ("a=1\nb=2\na=3", &[(1, "a", "1"), (2, "b", "2"), (3, "a", "3")]),
     ("a=1,\\\n   2,\\\n\t3\nb=4", &[(1, "a", "1,2,3"), (4, "b", "4")]),
     ("a=1\\\n# not a comment", &[(1, "a", "1# not a comment")]),
@@ -51,10 +58,13 @@ fn a_broken_escape_names_its_line() {
 }
 
 #[test]
-fn bytes_are_utf_8_or_latin_1() {
-    assert_eq!(decode("r\u{e9}gion".as_bytes()), "r\u{e9}gion");
-    assert_eq!(decode(b"r\xe9gion"), "r\u{e9}gion");
-    assert_eq!(decode("\u{feff}a=1".as_bytes()), "a=1");
+fn only_comments_may_hold_undecodable_bytes() {
+    let text = decode_properties(b"\xef\xbb\xbf# gepr\xfcft\na=r\xc3\xa9gion\n ! \xff").unwrap();
+    assert_eq!(parse(&text).unwrap()[0].value, "r\u{e9}gion");
+
+    for bytes in [&b"# \xfc\na=r\xe9gion"[..], b"\r\xe9=1", b"a=1,\\\n# \xe9", b"#\0\n\0a\0=\0"] {
+        assert_eq!(decode_properties(bytes), Err(TextError::NotUtf8(2)), "{}", bytes.escape_ascii());
+    }
 }
 
 #[test]
@@ -69,8 +79,8 @@ fn any_bytes_are_read_without_a_panic() {
                 alphabet[(state >> 33) as usize % alphabet.len()]
             })
             .collect();
-        let text = decode(&bytes);
-        let lines = text.split('\n').count();
+        let text = unicode::decode_lossy(&bytes);
+        let lines = text.split(['\n', '\r']).count();
         if let Ok(properties) = parse(&text) {
             assert!(properties.iter().all(|it| (1..=lines).contains(&it.line)));
         }

@@ -37,7 +37,7 @@ impl PartLine {
 
 pub(super) fn read_keys(path: Option<&Path>) -> Result<Keys, Failure> {
     let Some(path) = path else { return Ok(Keys::default()) };
-    let text = std::fs::read_to_string(path).map_err(|error| unreadable(path, &error))?;
+    let text = crate::files::read_lossy(path)?;
     Keys::parse(&text).map_err(|why| Failure::new(format!("cannot use {}: {why}", path.display())))
 }
 

@@ -1,6 +1,8 @@
 //! The file's format. `docs/formats/apply.schema.json` describes it for editors.
 
+mod document;
 pub(super) mod groups;
+mod json;
 pub(super) mod keep;
 mod node;
 pub(super) mod quotas;
@@ -24,8 +26,6 @@ pub(super) use self::node::Place;
 use self::node::{Member, Node};
 pub(super) use self::tree::{Map, Tree};
 use super::Result;
-use crate::commands::schema::file::name_of;
-use crate::files;
 
 /// A section that is `None` is not managed by this file.
 pub(super) struct File {
@@ -48,12 +48,12 @@ pub(crate) struct Placed<T> {
 
 impl File {
     pub(super) fn read(path: &Path) -> Result<Self> {
-        Self::parse(path, &files::read_text(path)?)
+        Self::parse(path, &document::read(path)?)
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self> {
         let folder = path.parent().unwrap_or(Path::new(""));
-        let document = yaml::parse(&name_of(path), text)?;
+        let document = document::parse(path, text)?;
         let sections = document.fields(&[
             "topics", "groups", "users", "rules", "roles", "quotas", "schemas", "keep", "cluster", "$schema",
         ])?;

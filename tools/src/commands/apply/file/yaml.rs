@@ -4,19 +4,20 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
+use thalweg_protocol::unicode;
 
 use super::Result;
+use super::document::{DEPTH_MAX, NODES_MAX};
 use super::node::{Member, Node, Place, Value};
 
-const DEPTH_MAX: usize = 32;
-/// With each alias written out.
-const NODES_MAX: usize = 5_000_000;
 const MERGE_KEY: &str = "<<";
 
 struct Builder<'a> {
     parser: Parser<'a, StrInput<'a>>,
     /// Of the latest event.
     place: Place,
+    /// Whether the latest event is `<<` without quotes.
+    is_merge_key: bool,
     anchors: HashMap<usize, Anchored>,
     nodes: usize,
 }
@@ -33,8 +34,13 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Node> {
         return Err(Place { line: index + 1, ..place }.fail("the file has a zero byte: save it as UTF-8 text"));
     }
 
-    let mut builder =
-        Builder { parser: Parser::new_from_str(text), place: place.clone(), anchors: HashMap::new(), nodes: 0 };
+    let mut builder = Builder {
+        parser: Parser::new_from_str(text),
+        place: place.clone(),
+        is_merge_key: false,
+        anchors: HashMap::new(),
+        nodes: 0,
+    };
     let mut document = None;
     while let Some(node) = builder.node(0)? {
         match (&*node.value, &document) {
@@ -44,6 +50,14 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Node> {
         }
     }
     document.ok_or_else(|| place.fail("the file is empty"))
+}
+
+/// The line of the first key or value with an undecodable byte. [`parse`] reports any other mistake.
+pub(super) fn undecodable_line(text: &str) -> Option<usize> {
+    Parser::new_from_str(text).map_while(Result::ok).find_map(|(event, span)| match event {
+        Event::Scalar(scalar, ..) if unicode::has_undecodable(&scalar) => Some(span.start.line()),
+        _ => None,
+    })
 }
 
 impl<'a> Builder<'a> {
@@ -56,6 +70,7 @@ impl<'a> Builder<'a> {
                     .hint("indent with spaces, and put quotes around a value that begins with `*` or has `: `")
             })?;
             self.place.line = span.start.line();
+            self.is_merge_key = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if text == MERGE_KEY);
             if !matches!(event, Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd) {
                 return Ok(event);
             }
@@ -110,6 +125,7 @@ impl<'a> Builder<'a> {
         let mut keys = HashSet::new();
         let mut merged = Vec::new();
         while let Some(key_node) = self.node(depth)? {
+            let is_merge_key = self.is_merge_key;
             let key = key_node.name()?;
             let place = key_node.place;
             let mut node = self.node(depth)?.ok_or_else(|| place.fail("the key has no value"))?;
@@ -120,7 +136,7 @@ impl<'a> Builder<'a> {
                 node.place = place.clone();
             }
 
-            if key == MERGE_KEY {
+            if is_merge_key {
                 merged = node.list().unwrap_or(std::slice::from_ref(&node)).to_vec();
             } else {
                 members.push(Member { key, place, node });

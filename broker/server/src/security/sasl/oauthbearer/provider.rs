@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_model::security::sasl::{KeySource, SaslSettings};
 use thalweg_protocol::redact::redact_urls;
+use thalweg_protocol::unicode;
 use thalweg_service::http_client;
 use thalweg_service::jwt::{Key, Token, parse_set};
 use thalweg_transport::tls::read_file;
@@ -114,11 +115,12 @@ impl Known {
 }
 
 fn fetch(url: &str) -> Result<Vec<Key>, String> {
-    let text = match url.strip_prefix("file:") {
+    let bytes = match url.strip_prefix("file:") {
         Some(path) => read_file(Path::new(path.strip_prefix("//").unwrap_or(path)), ANSWER_MAX_BYTES)?,
         None => get(url).map_err(|error| error.to_string())?,
     };
-    parse_set(&text)
+    let text = unicode::decode(&bytes).map_err(|error| error.to_string())?;
+    parse_set(text.as_bytes())
 }
 
 fn get(url: &str) -> Result<Vec<u8>, ureq::Error> {
