@@ -349,8 +349,8 @@ fn check_broker(target: BrokerTarget, overrides: &Overrides, config: &Config) ->
     let checked = after.and_then(|after| {
         super::relations::check(&after)?;
         // Logins that an older release has stored beside an open port do not block other changes.
-        if super::peer_port::check(config).is_ok() {
-            super::peer_port::check(&after)?;
+        if super::relations::peer_port::check(config).is_ok() {
+            super::relations::peer_port::check(&after)?;
         }
         Ok(())
     });

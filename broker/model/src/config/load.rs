@@ -284,7 +284,7 @@ fn build(settings: &Settings, machine: Machine) -> Result<Config, ConfigError> {
         }])
     };
     let config = Config::build(layers, machine).map_err(|invalid| mistake(&invalid.name, invalid.to_string()))?;
-    let checked = super::relations::check(&config).and_then(|()| super::peer_port::check(&config));
+    let checked = super::relations::check(&config).and_then(|()| super::relations::peer_port::check(&config));
     checked.map_err(|invalid| mistake(&invalid.name, invalid.to_string()))?;
     Ok(config)
 }

@@ -24,7 +24,6 @@ mod machine;
 pub mod manual;
 pub mod monitoring;
 mod nearest;
-mod peer_port;
 mod reader;
 pub mod reference;
 mod relations;

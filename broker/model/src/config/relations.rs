@@ -1,5 +1,7 @@
 //! Constraints between settings: those of Kafka's `KafkaConfig.validateValues`, and Thalweg's own.
 
+pub(super) mod peer_port;
+
 use std::collections::BTreeSet;
 
 use super::broker::Config;

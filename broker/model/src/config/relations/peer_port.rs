@@ -1,9 +1,9 @@
 //! The protection of the listener between nodes. Neither logins nor ACLs apply to it, so a node that has them must not
 //! leave it open.
 
-use super::broker::Config;
-use super::listeners::{HostPort, Listener, invalid};
-use super::value::InvalidValue;
+use crate::config::broker::Config;
+use crate::config::listeners::{HostPort, Listener, invalid};
+use crate::config::value::InvalidValue;
 
 impl Config {
     /// The listener between nodes, if other hosts can reach it and it has neither TLS nor a secret.
@@ -30,7 +30,7 @@ impl Config {
 }
 
 /// Refuses an open port beside ACLs, or beside a Kafka listener with logins.
-pub(super) fn check(config: &Config) -> Result<(), InvalidValue> {
+pub(in crate::config) fn check(config: &Config) -> Result<(), InvalidValue> {
     if config.authorizer.is_some() {
         return config.require_closed_peer_port("the ACLs");
     }
