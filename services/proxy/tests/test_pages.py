@@ -125,3 +125,19 @@ def test_the_retry_of_an_abandoned_change_of_subscription_takes_effect(nodes):
             instance.tell("subscription", topics=[after])
             node.api.fill(before, ["unwanted"])
             assert column(instance.take(1), "topic") == [after]
+
+
+def test_a_poll_ends_with_its_clients_stream_and_takes_no_records(nodes):
+    node = nodes[0]
+    topic = node.api.new_topic()
+    node.api.fill(topic, [0])
+    with node.api.instance(topic) as instance:
+        assert instance.values(1) == [0]
+        with socket.create_connection((node.host, 8082)) as connection:
+            connection.sendall(f"GET {instance.path}/records?timeout=20000 HTTP/1.1\r\nHost: a\r\n\r\n".encode())
+            time.sleep(0.2)
+            connection.shutdown(socket.SHUT_WR)
+            assert connection.recv(1) == b""
+
+        node.api.fill(topic, [1])
+        assert instance.values(1) == [1]
