@@ -10,3 +10,5 @@ pub mod loss;
 pub mod pattern;
 pub mod relay;
 pub mod remote;
+pub mod spared;
+pub mod topics;

@@ -10,6 +10,7 @@ pub mod java_pattern;
 pub mod lending;
 pub mod limits;
 pub mod metadata;
+pub mod own_topics;
 pub mod quota;
 pub mod security;
 pub mod selection;

@@ -2,6 +2,7 @@
 
 use thalweg_cluster::controller::ControllerError;
 use thalweg_model::metadata::Rejection;
+use thalweg_model::own_topics::Forbidden;
 use thalweg_protocol::ErrorCode;
 
 /// A Kafka error code and its message.
@@ -29,6 +30,12 @@ impl From<ErrorCode> for Refused {
             other => other.name(),
         };
         Self::new(code, message)
+    }
+}
+
+impl From<Forbidden> for Refused {
+    fn from(forbidden: Forbidden) -> Self {
+        Self::new(ErrorCode::PolicyViolation, forbidden.to_string())
     }
 }
 

@@ -363,8 +363,7 @@ impl<S: Site> Node<S> {
     async fn cluster_status(&self, topic: Option<&str>) -> StoreStatus {
         let (site, nodes) = (&self.shared.site, self.shared.statuses(topic).await);
         let (image, settings) = (site.image(), site.settings());
-        let is_paused = |configs| settings.topic_config(configs).retention_paused;
-        let paused = image.topics.values().filter(|topic| is_paused(&topic.configs));
+        let paused = image.topics.values().filter(|topic| topic.is_retention_paused());
         StoreStatus {
             url: settings.service::<RemoteSettings>().url.as_ref().map(ToString::to_string).unwrap_or_default(),
             is_enabled: settings.remote.is_enabled,

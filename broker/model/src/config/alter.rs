@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use thalweg_messages::topics::{MIRROR_ORIGIN, is_mark};
+
 use super::broker::Config;
 use super::layers::{BrokerLayers, Overrides};
 use super::relations::has_twice;
@@ -140,17 +142,26 @@ pub fn alter_topic(
     layers: &BrokerLayers,
 ) -> Result<Change, AlterError> {
     let after = apply(current, alterations, Of::Topic)?;
+    // Tools delete each described setting that their files lack.
+    if current.contains_key(MIRROR_ORIGIN) && !after.contains_key(MIRROR_ORIGIN) {
+        return Err(AlterError::config(format!(
+            "{MIRROR_ORIGIN} keeps links from copying in a circle, and cannot be deleted. After a promotion, an empty \
+             value clears it."
+        )));
+    }
     check_topic(current, &after, layers)?;
     Ok(difference(current, after, tables::topic_key))
 }
 
-/// AlterConfigs of a topic: `entries` replace all of its overrides.
+/// AlterConfigs of a topic: `entries` replace all of its overrides. A mark that they omit stays.
 pub fn replace_topic(
     current: &Overrides,
     entries: &[(String, Option<String>)],
     layers: &BrokerLayers,
 ) -> Result<Change, AlterError> {
-    let after = apply(&Overrides::new(), &as_alterations(entries), Of::Topic)?;
+    let mut marks = current.clone();
+    marks.retain(|key, _| is_mark(key));
+    let after = apply(&marks, &as_alterations(entries), Of::Topic)?;
     check_topic(current, &after, layers)?;
     Ok(difference(current, after, tables::topic_key))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::topics::{RETENTION_PAUSED, is_mark};
 use thalweg_protocol::redact::redact_urls;
 
 use super::broker::Config;
@@ -77,13 +78,15 @@ fn topic_entry(key: &'static ConfigKey, overrides: &Overrides, layers: &BrokerLa
         _ => own.cloned().or_else(inherited).map(|text| canonical(key, &text)),
     };
     let mut synonyms: Vec<DescribedSynonym> = Vec::new();
-    if own.is_some() {
+    // Tools would delete a pause that they saw as the topic's own setting. An origin must look like one, because a
+    // further link copies only those.
+    if own.is_some() && key.name != RETENTION_PAUSED {
         let name = key.name.to_owned();
         synonyms.push(DescribedSynonym { name, value: value.clone(), source: Source::DynamicTopic });
     }
     let names: Vec<&'static str> = chain.iter().map(|synonym| synonym.name).collect();
     synonyms.extend(layers.all(&names).into_iter().map(|place| synonym(key, place)));
-    entry(key, value, false, synonyms, wanted)
+    entry(key, value, own.is_some() && is_mark(key.name), synonyms, wanted)
 }
 
 /// The settings of a group with `overrides`, sorted by name.

@@ -128,7 +128,11 @@ impl ClusterImage {
                 self.change_partition(id, partition, |info| info.finish(assigned))
             }
             Command::SetTopicConfigs { id, set, unset } => {
-                self.change_topic(id, |topic| change_configs(&mut topic.configs, set, &unset))
+                self.release_topic_settings(id, &unset);
+                self.change_topic(id, |topic| {
+                    change_configs(&mut topic.configs, set, &unset);
+                    unset.iter().for_each(|key| topic.marks.unset(key));
+                })
             }
             Command::SetBrokerConfigs { node_id, set, unset } => {
                 let mut configs = self.broker_configs.get(&node_id).map(|old| (**old).clone()).unwrap_or_default();
@@ -141,7 +145,7 @@ impl ClusterImage {
                 Ok(Outcome::Done)
             }
             Command::RaiseLevel { level } => {
-                self.level = self.level.max(level);
+                self.raise_level(level);
                 Ok(Outcome::Done)
             }
             Command::SetClientMetrics { name, set, unset } => {
@@ -156,6 +160,7 @@ impl ClusterImage {
                 Ok(Outcome::Done)
             }
             Command::SetGroupConfigs { group, set, unset } => {
+                self.note_group_change(&group, &set, &unset);
                 let group: Arc<str> = group.into();
                 let mut configs = self.group_configs.get(&group).map(|old| (**old).clone()).unwrap_or_default();
                 change_configs(&mut configs, set, &unset);
@@ -166,11 +171,19 @@ impl ClusterImage {
                 }
                 Ok(Outcome::Done)
             }
-            Command::ChangeSecurity { change } => self.security.apply(change),
+            Command::ChangeSecurity { change } => {
+                self.note_security_change(&change);
+                self.security.apply(change)
+            }
             Command::ChangeLink { change } => self.change_link(change).map(|()| Outcome::Done),
             Command::ChangeRemote { change } => self.change_remote(change).map(|()| Outcome::Done),
             Command::SetSecretsKey { id } => {
                 self.secrets_key = Some(id);
+                Ok(Outcome::Done)
+            }
+            Command::SetSpared { spare, release } => {
+                self.spare(spare);
+                self.release(&release);
                 Ok(Outcome::Done)
             }
             Command::AllocateProducerIds { count, .. } => {
@@ -178,6 +191,18 @@ impl ClusterImage {
                 self.next_producer_id = first.saturating_add(count);
                 Ok(Outcome::ProducerIds(first))
             }
+        }
+    }
+
+    fn raise_level(&mut self, level: ClusterLevel) {
+        let reaches_safeguards = self.level < ClusterLevel::SAFEGUARDS && level >= ClusterLevel::SAFEGUARDS;
+        if reaches_safeguards {
+            // The old level derives them from the other metadata.
+            self.spared = self.spared();
+        }
+        self.level = self.level.max(level);
+        if reaches_safeguards {
+            self.take_all_marks();
         }
     }
 
@@ -278,13 +303,15 @@ impl ClusterImage {
                 is_factor_chosen: false,
                 partitions,
                 configs,
+                marks: super::Marks::default(),
                 mirror: None,
                 fence: None,
                 succession: super::Succession::default(),
                 origin: None,
             }),
         );
-        Ok(Outcome::Done)
+        // Takes the marks out of the settings.
+        self.change_topic(id, |_| {})
     }
 
     /// A node may have been unregistered after the replicas were chosen. Levels below [`ClusterLevel::SNAPSHOTS`] skip
@@ -412,6 +439,7 @@ impl ClusterImage {
 
     pub(super) fn delete_topic(&mut self, id: Uuid) -> Result<Outcome, Rejection> {
         let name = self.remove_name(id).ok_or(Rejection::UnknownTopic)?;
+        self.release_deleted_topic(&name);
         for info in self.topics.remove(&name).iter().flat_map(|topic| &topic.partitions) {
             self.groups.remove(&info.group);
         }
@@ -439,6 +467,7 @@ impl ClusterImage {
     pub(super) fn change_topic(&mut self, id: Uuid, change: impl FnOnce(&mut Topic)) -> Result<Outcome, Rejection> {
         let mut topic = Topic::clone(self.topic_by_id(id).ok_or(Rejection::UnknownTopic)?);
         change(&mut topic);
+        topic.take_marks(self.level);
         self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
         Ok(Outcome::Done)
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use thalweg_messages::admin::NodeState;
+use thalweg_messages::spared::SparedItem;
 use uuid::Uuid;
 
 use crate::metadata::{ClusterLevel, Generation, LinkChange, RemoteCommand, SecurityChange};
@@ -225,6 +226,11 @@ pub enum Command {
     /// Names the operator's key that encrypts later secrets. Requires cluster level 5.
     SetSecretsKey {
         id: String,
+    },
+    /// Adds to the items that `thalweg apply --prune` spares, and removes from them. Requires cluster level 7.
+    SetSpared {
+        spare: Vec<SparedItem>,
+        release: Vec<SparedItem>,
     },
     /// Allocates the next block of producer ids.
     AllocateProducerIds {

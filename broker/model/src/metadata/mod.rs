@@ -13,11 +13,13 @@ mod leadership;
 mod level;
 mod links;
 mod logouts;
+mod marks;
 mod partition;
 mod records;
 mod remote;
 mod secrets;
 mod security;
+mod spared;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +27,7 @@ use std::sync::Arc;
 pub use command::{Command, Endpoint, Outcome, Rejection};
 pub use generation::{Fork, Generation};
 use imbl::ordmap::DiffItem;
-use imbl::{HashMap, OrdMap};
+use imbl::{HashMap, OrdMap, OrdSet};
 pub use leadership::{Leader, Leadership};
 pub use level::{ClusterLevel, KnownLevels};
 pub use links::{
@@ -33,11 +35,14 @@ pub use links::{
     Succession, is_local_setting, is_mirrorable,
 };
 pub use logouts::{Logout, Logouts};
+pub use marks::Marks;
 pub use partition::{PartitionInfo, Recovery, Seat};
 pub use records::ImageRecord;
 pub use remote::{CutNote, Origin, RemoteCommand, RemoteImage, SignsOfLife};
 pub use security::{DelegationToken, ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
+pub use spared::SPARED_PER_COMMAND_MAX;
 use thalweg_messages::admin::NodeState;
+use thalweg_messages::spared::SparedItem;
 use thalweg_protocol::{NodeId, PartitionIndex};
 use thalweg_raft_types::GroupId;
 use uuid::Uuid;
@@ -77,6 +82,8 @@ pub struct ClusterImage {
     /// By name.
     pub links: OrdMap<Arc<str>, Arc<Link>>,
     pub remote: RemoteImage,
+    /// What `thalweg apply --prune` must leave alone.
+    spared: OrdSet<SparedItem>,
     /// The topic and the index of each partition's group. Ordered, so that a walk over the groups stays in the CPU's cache.
     pub groups: OrdMap<GroupId, (Arc<str>, PartitionIndex)>,
     /// The version at which a topic was last created, extended or deleted.
@@ -96,6 +103,7 @@ pub struct Topic {
     pub partitions: Vec<PartitionInfo>,
     /// The topic's overrides. Other settings follow the broker's defaults.
     pub configs: BTreeMap<String, String>,
+    pub marks: Marks,
     /// Present if a link copies this topic, or has promoted it.
     pub mirror: Option<Arc<Mirror>>,
     pub fence: Option<Arc<Fence>>,

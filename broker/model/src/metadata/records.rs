@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use thalweg_messages::admin::NodeState;
+use thalweg_messages::spared::SparedItem;
 use thalweg_protocol::PartitionIndex;
 use thalweg_raft_types::{GroupId, Incarnation, RaftIndex, Term};
 use uuid::Uuid;
 
 use super::{
-    Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Mirror, Origin, PartitionInfo,
+    Broker, ClusterImage, ClusterLevel, Endpoint, Fence, Fork, Generation, Link, Marks, Mirror, Origin, PartitionInfo,
     Recovery, RemoteImage, Seat, SecurityChange, Succession, Topic,
 };
 
@@ -64,6 +65,8 @@ pub enum ImageRecord {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_factor_chosen: bool,
         configs: Configs,
+        #[serde(default, skip_serializing_if = "Marks::is_empty")]
+        marks: Marks,
         partitions: Vec<PartitionRecord>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         mirror: Option<Mirror>,
@@ -97,6 +100,10 @@ pub enum ImageRecord {
     /// A change that recreates part of the security image. Absent below cluster level 3.
     Security {
         change: SecurityChange,
+    },
+    /// Absent below cluster level 7.
+    Spared {
+        items: Vec<SparedItem>,
     },
 }
 
@@ -165,6 +172,7 @@ impl ClusterImage {
             are_voters_chosen,
             links,
             remote,
+            spared,
             groups: _,
             topics_version,
             next_group,
@@ -201,13 +209,25 @@ impl ClusterImage {
             }
         });
         let topics = topics.values().map(|topic| {
-            let Topic { id, name, internal, is_factor_chosen, partitions, configs, mirror, fence, succession, origin } =
-                topic.as_ref();
+            let Topic {
+                id,
+                name,
+                internal,
+                is_factor_chosen,
+                partitions,
+                configs,
+                marks,
+                mirror,
+                fence,
+                succession,
+                origin,
+            } = topic.as_ref();
             let partitions = partitions.iter().map(PartitionRecord::of).collect();
             let (name, configs) = (name.to_string(), configs.clone());
             let (mirror, fence) = (mirror.as_deref().cloned(), fence.as_deref().cloned());
             let origin = origin.as_deref().cloned();
             let (id, internal, succession) = (*id, *internal, *succession);
+            let marks = marks.clone();
             let is_factor_chosen = *is_factor_chosen;
             ImageRecord::Topic {
                 name,
@@ -215,6 +235,7 @@ impl ClusterImage {
                 internal,
                 is_factor_chosen,
                 configs,
+                marks,
                 partitions,
                 mirror,
                 fence,
@@ -241,6 +262,7 @@ impl ClusterImage {
             .chain(security.records())
             .chain(links.values().map(|link| ImageRecord::Link { link: Link::clone(link) }))
             .chain(remote.owner.map(|_| ImageRecord::Remote { remote: remote.clone() }))
+            .chain(super::spared::records(spared))
     }
 
     /// Adds one snapshot record to an image being restored.
@@ -286,6 +308,7 @@ impl ClusterImage {
                 internal,
                 is_factor_chosen,
                 configs,
+                marks,
                 partitions,
                 mirror,
                 fence,
@@ -306,6 +329,7 @@ impl ClusterImage {
                     is_factor_chosen,
                     partitions,
                     configs,
+                    marks,
                     mirror,
                     fence,
                     succession,
@@ -313,6 +337,7 @@ impl ClusterImage {
                 };
                 self.topics.insert(Arc::clone(&topic.name), Arc::new(topic));
             }
+            ImageRecord::Spared { items } => self.spared.extend(items),
             ImageRecord::Remote { remote } => self.remote = remote,
             ImageRecord::Link { link } => {
                 self.links.insert(link.spec.name.as_str().into(), Arc::new(link));

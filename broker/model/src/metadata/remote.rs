@@ -167,6 +167,7 @@ impl ClusterImage {
             RemoteCommand::CreateTopic { name, id, assignments, configs, origin } => {
                 self.create_topic(name, id, false, assignments, configs)?;
                 self.change_topic(id, |topic| topic.origin = Some(Arc::new(origin)))?;
+                self.spare_topic(id);
             }
             RemoteCommand::EndRestore { seed } => remote.restoring = remote.restoring.filter(|it| *it != seed),
             RemoteCommand::NoteCut { token, cut } if token == remote.token => remote.cut = cut,

@@ -45,6 +45,7 @@ pub use thalweg_coordinator::Guard;
 use thalweg_coordinator::MonotonicMs;
 use thalweg_model::config::{Config, TopicConfig};
 use thalweg_model::metadata::{Fence, Leader, Leadership, Mirror, Origin, Topic};
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::BatchRules;
 use thalweg_protocol::{KafkaOffset, LeaderEpoch, NodeId, PartitionIndex};
@@ -187,8 +188,11 @@ impl Partition {
         if self.config.min_insync_replicas > info.min_in_sync_max() {
             Rc::make_mut(&mut self.config).min_insync_replicas = info.min_in_sync_max();
         }
-        if self.config.write_caching && topic.internal {
-            Rc::make_mut(&mut self.config).write_caching = false;
+        if topic.is_retention_paused() {
+            Rc::make_mut(&mut self.config).retention_paused = true;
+        }
+        if let Some(own) = OwnTopic::of(topic) {
+            own.enforce(Rc::make_mut(&mut self.config));
         }
         self.rules = self.config.batch_rules();
         if self.fence != topic.fence {

@@ -12,7 +12,7 @@ use thalweg_model::selection::Selection;
 use crate::Settings;
 
 pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
-const ORIGIN: &str = "thalweg.mirror.origin";
+const ORIGIN: &str = thalweg_messages::topics::MIRROR_ORIGIN;
 
 /// These decide which records are kept, so the source's defaults count too.
 const VITAL: [&str; 9] = [

@@ -175,7 +175,7 @@ impl SourceCluster for SimSource {
             defaults.clone().into_iter().chain(configs.iter().map(own)).collect()
         };
         let topics = names.iter().filter(|_| resource == Resource::Topic).filter_map(|name| image.topic(name));
-        Ok(topics.map(|topic| (topic.name.to_string(), Ok(describe(&topic.configs)))).collect())
+        Ok(topics.map(|topic| (topic.name.to_string(), Ok(describe(&topic.configs_with_marks())))).collect())
     }
 
     async fn brokers(&self) -> Result<Vec<i32>> {

@@ -196,10 +196,12 @@ topic_settings! {
         "Racks whose replicas should lead, the first one preferably. Others lead only while none of those is in sync."
         field leader_racks: Vec<String>;
     "thalweg.mirror.origin": String = Is(""), Any, Low, ClusterWide, Used;
-        "The id of the cluster whose topic this is a copy of, under a prefix. A link sets it, and uses it to avoid loops."
+        "The id of the cluster whose topic this is a copy of, under a prefix. A link sets it, and uses it to avoid loops. \
+         It is a mark in the topic's metadata, which AlterConfigs and `apply --prune` leave alone."
         field mirror_origin: String;
     "thalweg.retention.paused": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
-        "Whether `retention.ms` and `retention.bytes` delete nothing. A restore sets it, so that old records stay."
+        "Whether `retention.ms` and `retention.bytes` delete nothing. A restore sets it, so that old records stay. \
+         It is a mark in the topic's metadata, which only a request that names it changes."
         field retention_paused: bool;
     "thalweg.write.caching": Boolean = Is("false"), Any, Medium, ClusterWide, Used;
         "Whether a batch is acknowledged as soon as all replicas have it in memory. It is lost if most of them crash \

@@ -42,11 +42,19 @@ impl ClusterImage {
                 if as_of.is_some_and(|as_of| self.has_link_changed(&link, as_of)) {
                     return Ok(());
                 }
+                let mut has_promoted = false;
                 for (id, ends) in topics {
                     let mirror = self.topic_by_id(id).and_then(|topic| topic.mirror.as_ref());
                     if mirror.is_some_and(|mirror| mirror.link == link && from.contains(&mirror.stage)) {
                         self.advance_mirror(id, to, quiet_ms, &ends)?;
+                        if to == Stage::Promoted {
+                            self.spare_topic(id);
+                            has_promoted = true;
+                        }
                     }
+                }
+                if has_promoted && self.mirrors(&link).all(|(_, mirror)| mirror.stage == Stage::Promoted) {
+                    self.spare_entries_of(&link);
                 }
                 Ok(())
             }
@@ -120,7 +128,11 @@ impl ClusterImage {
         if state == LinkState::Turned && link.state == LinkState::Active && self.version_for_links().is_some() {
             return Ok(());
         }
+        let is_switch = link.state == LinkState::Active && state != LinkState::Active;
         let changed = Link { state, ..Link::clone(link) };
+        if is_switch {
+            self.spare_entries_of(&name);
+        }
         self.links.insert(name.into(), Arc::new(changed));
         Ok(())
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
-use thalweg_model::metadata::{ClusterImage, PartitionInfo};
+use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_raft_types::GroupId;
 use thalweg_storage::Stride;
 
@@ -53,7 +54,14 @@ impl UncleanTopics {
 
         let topics = self.names.iter().filter_map(|name| image.topic(name));
         let affected = topics.filter(|topic| topic.partitions.iter().any(|info| is_lost(&info)));
-        let allowed = affected.filter(|topic| host.settings().topic_config(&topic.configs).unclean_elections);
+        let is_allowed = |topic: &Topic| {
+            let mut config = host.settings().topic_config(&topic.configs);
+            if let Some(own) = OwnTopic::of(topic) {
+                own.enforce(&mut config);
+            }
+            config.unclean_elections
+        };
+        let allowed = affected.filter(|topic| is_allowed(topic));
         allowed.flat_map(|topic| &topic.partitions).filter(is_lost).map(|info| info.group).collect()
     }
 }

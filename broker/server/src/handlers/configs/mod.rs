@@ -11,11 +11,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use thalweg_cluster::controller::propose;
+use thalweg_messages::topics::MIRROR_ORIGIN;
 use thalweg_model::config::alter::{self, AlterError, Alteration, BrokerTarget, Change};
 use thalweg_model::config::describe::{self, Described, Wanted};
 use thalweg_model::config::loggers::{LevelChanges, alter_loggers, kafka_name};
-use thalweg_model::config::{BrokerLayers, Overrides, client_metrics, group};
+use thalweg_model::config::{Config, Overrides, client_metrics, group};
 use thalweg_model::metadata::{Command, Topic};
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
@@ -132,7 +134,7 @@ fn subscription(context: &Context, name: &str) -> Arc<Overrides> {
 pub fn describe(context: &Context, resource: &Resource, wanted: Wanted<'_>) -> Vec<Described> {
     let config = context.core.config();
     match resource {
-        Resource::Topic(topic) => describe::topic(&topic.configs, &config.layers, wanted),
+        Resource::Topic(topic) => describe::topic(&topic.configs_with_marks(), &config.layers, wanted),
         Resource::Broker(BrokerTarget::This) => {
             describe::broker_among(&config, context.core.image().staying_nodes().count(), wanted)
         }
@@ -150,7 +152,7 @@ pub fn describe(context: &Context, resource: &Resource, wanted: Wanted<'_>) -> V
 pub async fn change(context: &Context, resource: Resource, wish: Wish, validate_only: bool) -> Result<(), Refused> {
     let config = context.core.config();
     let change = match &resource {
-        Resource::Topic(topic) => topic_change(&topic.configs, wish, &config.layers)?,
+        Resource::Topic(topic) => topic_change(topic, wish, &config)?,
         Resource::Broker(target) => {
             let current = dynamic(context, *target);
             match wish {
@@ -217,11 +219,24 @@ fn command(resource: &Resource, node_id: i32, Change { set, unset, .. }: Change)
     }
 }
 
-fn topic_change(current: &Overrides, wish: Wish, layers: &BrokerLayers) -> Result<Change, AlterError> {
-    match wish {
-        Wish::Alter(alterations) => alter::alter_topic(current, &alterations, layers),
-        Wish::Replace(entries) => alter::replace_topic(current, &entries, layers),
+fn topic_change(topic: &Topic, wish: Wish, config: &Config) -> Result<Change, Refused> {
+    let current = topic.configs_with_marks();
+    let change = match wish {
+        Wish::Alter(alterations) => alter::alter_topic(&current, &alterations, &config.layers)?,
+        Wish::Replace(entries) => alter::replace_topic(&current, &entries, &config.layers)?,
+    };
+
+    if let Some(mirror) = topic.active_mirror().filter(|_| change.set.contains_key(MIRROR_ORIGIN)) {
+        let message = format!("The topic is a mirror of link `{}`, which sets {MIRROR_ORIGIN}.", mirror.link);
+        return Err(Refused::new(ErrorCode::PolicyViolation, message));
     }
+    if let Some(own) = OwnTopic::of(topic) {
+        let mut after = current.clone();
+        after.extend(change.set.clone());
+        after.retain(|key, _| !change.unset.contains(key));
+        own.check_settings(&config.topic_config(&current), &config.topic_config(&after))?;
+    }
+    Ok(change)
 }
 
 /// Like [`protect`], for any resource that has settings.

@@ -20,7 +20,7 @@ use super::omissions::naming;
 use crate::point::{Point, SavedPartition, SavedTopic};
 use crate::surroundings::topic_defaults;
 
-const PAUSED: &str = "thalweg.retention.paused";
+const PAUSED: &str = thalweg_messages::topics::RETENTION_PAUSED;
 
 /// Drops the settings that this cluster would refuse, and adds them to `losses`. Returns remarks on the other changes.
 pub(super) fn adapt(point: &mut Point, image: &ClusterImage, config: &Config, losses: &mut Losses) -> Vec<String> {

@@ -230,7 +230,7 @@ impl<'a> Carry<'a> {
             is_partial: coverage == Some(&Coverage::Uploaded),
             is_left_out: coverage.is_none(),
             is_restored: topic.origin.is_some(),
-            configs: topic.configs.clone(),
+            configs: topic.configs_with_marks(),
             replication_factor: topic.partitions.first().map_or(1, |info| info.replication_factor()),
             partitions: topic.partitions.iter().map(|info| partition(info.group)).collect(),
         }
@@ -292,6 +292,7 @@ fn metadata(image: &ClusterImage) -> Point {
             | ImageRecord::Broker { .. }
             | ImageRecord::Topic { .. }
             | ImageRecord::Link { .. }
+            | ImageRecord::Spared { .. }
             | ImageRecord::Remote { .. } => {}
         }
     }
