@@ -11,6 +11,7 @@ use crate::diagnostics::{DiagnosticsReply, DiagnosticsRequest};
 use crate::link::{LinkReply, LinkRequest};
 use crate::relay::{Relay, Relayed};
 use crate::remote::{StoreReply, StoreRequest};
+use crate::spared::{SparedItem, SparedRequest};
 
 pub const API_KEY: i16 = 20_000;
 pub const VERSION: i16 = 0;
@@ -101,6 +102,9 @@ pub enum AdminRequest {
     Store(Box<StoreRequest>),
     /// Only between the nodes' HTTP proxies.
     Relay(Box<Relay>),
+    Spared(SparedRequest),
+    /// Deletes `_schemas`, which DeleteTopics refuses.
+    DeleteSchemas,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -124,6 +128,7 @@ pub enum AdminReply {
     Link(Box<LinkReply>),
     Store(Box<StoreReply>),
     Relayed(Relayed),
+    Spared(Vec<SparedItem>),
     /// Kafka's error code, and the reason.
     Refused {
         code: i16,

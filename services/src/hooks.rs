@@ -8,6 +8,7 @@ use futures::future::LocalBoxFuture;
 use thalweg_messages::link::{LinkReply, LinkRequest};
 use thalweg_messages::relay::{Relay, Relayed};
 use thalweg_messages::remote::{StoreReply, StoreRequest};
+use thalweg_messages::spared::SparedItem;
 use thalweg_model::config::SchemaRules;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::records::ProduceRejection;
@@ -31,6 +32,8 @@ pub trait RegistryHook: Schemas {
     fn accepts(&self, topic: &str, rules: SchemaRules, records: &[u8]) -> bool;
     /// Decides on the registry's threads and decoders. `bytes_max` limits the decompressed batch.
     fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), ProduceRejection>>;
+    /// The live versions whose records lie before an offset of `_schemas`. `None` if the node cannot read the topic.
+    fn versions_before(&self, end_offset: i64) -> LocalBoxFuture<'static, Option<Vec<SparedItem>>>;
     fn figures(&self) -> RegistryFigures;
 }
 

@@ -8,6 +8,7 @@ use thalweg_cluster::leadership::leaders;
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::limits::FAULT_TOLERANT_COPIES;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Topic};
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::BrokerId;
@@ -185,6 +186,7 @@ pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTop
             (config.transactions.topic_num_partitions, config.transactions.topic_configs())
         }
         thalweg_coordinator::share::STATE_TOPIC => (config.share.topic_num_partitions, config.share.topic_configs()),
+        thalweg_messages::topics::SCHEMAS_TOPIC => (1, OwnTopic::Schemas.initial_configs()),
         _ => (config.num_partitions, BTreeMap::new()),
     };
     let factor = default_factor(core, placer, name);

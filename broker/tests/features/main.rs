@@ -16,6 +16,7 @@ mod large_requests;
 mod link;
 mod log_end;
 mod many_cores;
+mod own_topics;
 mod probe;
 mod quotas;
 mod registry;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use thalweg_decoder::Source;
+use thalweg_messages::spared::SparedItem;
 use thalweg_protocol::ErrorCode;
 use thalweg_service::figures::RegistryFigures;
 use thalweg_service::figures::{Figure, HttpRequests};
@@ -63,6 +64,20 @@ impl Service {
             self.broker.host().note_denial(crate::NAME, &asked.caller, denial);
         }
         answered
+    }
+
+    pub(crate) async fn versions_before(self: Arc<Self>, end_offset: i64) -> Option<Vec<SparedItem>> {
+        self.store.catch_up(Instant::now(), READ_TIMEOUT).await.ok()?;
+
+        let snapshot = self.store.snapshot();
+        let mut items = Vec::new();
+        for (subject, versions) in snapshot.state.subjects("") {
+            for version in versions.iter().filter(|version| !version.is_deleted && version.offset < end_offset) {
+                let topic = subject.topic().to_owned();
+                items.push(SparedItem::Schema { subject: subject.as_str().to_owned(), version: version.number, topic });
+            }
+        }
+        Some(items)
     }
 
     async fn read(self: &Arc<Self>, asked: &Arc<Asked>) -> Result<Outcome> {

@@ -60,6 +60,8 @@ pub async fn answer_as_balancer(host: &impl BalanceHost, request: &AdminRequest)
         | AdminRequest::Redundancy
         | AdminRequest::ComparePassword { .. }
         | AdminRequest::Relay(_)
+        | AdminRequest::Spared(_)
+        | AdminRequest::DeleteSchemas
         | AdminRequest::Release { .. }
         | AdminRequest::Refusing
         | AdminRequest::Leftovers

@@ -248,6 +248,11 @@ impl Client {
         Arc::clone(&self.principal.borrow())
     }
 
+    /// Whether it is a service that acts for a user, as the proxy and the console do.
+    pub fn is_service_for_user(&self) -> bool {
+        self.origin.listener().is_none() && !self.is_service_itself()
+    }
+
     /// Whether it is a service that acts for itself, above access rules and quotas.
     pub fn is_service_itself(&self) -> bool {
         self.origin.listener().is_none() && self.principal.borrow().is_service()

@@ -19,7 +19,7 @@ pub mod topics;
 pub mod transactions;
 pub mod twins;
 
-/// Whether only the broker may write to a topic or delete its records.
+/// Whether only the broker may write to a topic.
 pub fn is_broker_owned(core: &crate::cores::Core, name: &str) -> bool {
     thalweg_model::internal_topics::is_internal(name)
         || crate::audit_topic::is_audit_topic(core, name)

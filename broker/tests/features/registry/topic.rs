@@ -59,13 +59,11 @@ fn a_client_cannot_make_a_conditional_append() {
 }
 
 #[test]
-fn a_topic_that_retention_would_empty_is_not_written() {
+fn a_topic_that_a_client_creates_is_compacted_and_takes_large_schemas() {
     let mut broker = Broker::start(options());
     assert_eq!(get(&broker, "/subjects"), json!([]));
     operate(broker.bootstrap(), "topic create _schemas -p 1");
-    let refusal = ask(&broker, "POST /subjects/s/versions", &record("R", ""));
-    let advice = refusal["message"].as_str().and_then(|text| text.split('`').nth(1)?.strip_prefix("thalweg "));
-    operate(broker.bootstrap(), advice.unwrap_or_else(|| panic!("{refusal}")));
+    assert!(operate(broker.bootstrap(), "topic describe _schemas").contains("compact"));
     // Such a topic takes batches of 1 MiB.
     let large = record("R", &"long ".repeat(600_000));
     // On a busy host, parsing it can use up the request's time.
@@ -82,10 +80,14 @@ fn a_topic_that_retention_would_empty_is_not_written() {
 }
 
 #[test]
-fn a_topic_that_is_deleted_takes_its_schemas_along() {
+fn a_topic_that_is_deleted_with_consent_takes_its_schemas_along() {
     let broker = Broker::start(options());
     register(&broker, "s", &record("R", ""));
-    operate(broker.bootstrap(), "topic delete _schemas");
+    let refusal = thalweg_testkit::try_operate(broker.bootstrap(), "topic delete _schemas").unwrap_err();
+    assert!(refusal.contains("--accept removed-records"), "{refusal}");
+    assert_eq!(get(&broker, "/subjects"), json!(["s"]));
+
+    operate(broker.bootstrap(), "topic delete _schemas --accept removed-records");
     soon(|| (get(&broker, "/subjects") == json!([])).then_some(()));
     assert_eq!(register(&broker, "t", &record("R", "other")), 1);
     assert!(broker.log().contains("_schemas was deleted"));

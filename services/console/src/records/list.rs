@@ -81,7 +81,7 @@ struct List<'a> {
 pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
     let topic = visit.topic(visit.name())?;
     let (name, may_write) =
-        (&*topic.name, !topic.internal && visit.may_change(Operation::Write, On::Topic(&topic.name)));
+        (&*topic.name, !topics::is_internal(&topic) && visit.may_change(Operation::Write, On::Topic(&topic.name)));
     let listed = search(visit, name).await;
     let status = listed.as_ref().err().map(|problem| problem.status).unwrap_or_default();
     let form = SearchForm { visit, starts: STARTS, formats: FORMATS, transfers: transfers(visit, name) };

@@ -86,7 +86,17 @@ impl Call<'_> {
         }
         let id = self.id_for(subject, &definition, sent.id)?;
         let written_ms = self.setting.now_ms;
-        self.add(subject, Version { number, id, is_deleted: false, written_ms, definition: Arc::new(definition) })
+        self.add(
+            subject,
+            Version {
+                number,
+                id,
+                is_deleted: false,
+                written_ms,
+                offset: Version::UNREAD,
+                definition: Arc::new(definition),
+            },
+        )
     }
 
     /// The live version that the request repeats.

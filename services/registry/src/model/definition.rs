@@ -46,7 +46,14 @@ pub(crate) struct Version {
     pub(crate) is_deleted: bool,
     /// The timestamp of its record.
     pub(crate) written_ms: i64,
+    /// The offset of its record, or [`Self::UNREAD`].
+    pub(crate) offset: i64,
     pub(crate) definition: Arc<Definition>,
+}
+
+impl Version {
+    /// The offset of a version that has not come from the topic yet.
+    pub(crate) const UNREAD: i64 = i64::MAX;
 }
 
 impl Definition {

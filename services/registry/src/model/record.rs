@@ -192,7 +192,14 @@ fn decode_version(number: i32, value: &[u8], written_ms: i64) -> Result<Version,
     if let Some(guid) = value.md5.and_then(|md5| Uuid::from_slice(&STANDARD.decode(md5).ok()?).ok()) {
         definition.guid = guid;
     }
-    Ok(Version { number, id: value.id, is_deleted: value.deleted, written_ms, definition: Arc::new(definition) })
+    Ok(Version {
+        number,
+        id: value.id,
+        is_deleted: value.deleted,
+        written_ms,
+        offset: Version::UNREAD,
+        definition: Arc::new(definition),
+    })
 }
 
 fn encode_version(subject: &Subject, version: &Version) -> Vec<u8> {

@@ -75,10 +75,19 @@ pub(crate) struct State {
 
 impl State {
     /// Applies a record of the topic. An error leaves the state unchanged.
-    pub(crate) fn read(&mut self, key: &[u8], value: Option<&[u8]>, written_ms: i64) -> Result<(), String> {
-        let Some(record) = Record::decode(key, value, written_ms).map_err(|error| error.to_string())? else {
+    pub(crate) fn read(
+        &mut self,
+        key: &[u8],
+        value: Option<&[u8]>,
+        written_ms: i64,
+        offset: i64,
+    ) -> Result<(), String> {
+        let Some(mut record) = Record::decode(key, value, written_ms).map_err(|error| error.to_string())? else {
             return Ok(());
         };
+        if let Record::Version(_, version) = &mut record {
+            version.offset = offset;
+        }
         if let Record::Version(subject, version) = &record
             && self
                 .owner_of_id(subject, version.id)

@@ -24,7 +24,7 @@ use crate::limits::CALL_TIMEOUT;
 use crate::model::State;
 use crate::settings::RegistrySettings;
 
-const TOPIC: &str = "_schemas";
+const TOPIC: &str = thalweg_messages::topics::SCHEMAS_TOPIC;
 /// Marks our records. Its value tells a writer whether an append with an unknown outcome was stored.
 const HEADER: &[u8] = b"thalweg";
 

@@ -97,7 +97,7 @@ impl Store {
             None => snapshot.last_foreign = Some(record.offset.0),
         }
         let (key, value) = (record.key.as_deref().unwrap_or_default(), record.value.as_deref());
-        if let Err(why) = snapshot.state.read(key, value, record.timestamp.0) {
+        if let Err(why) = snapshot.state.read(key, value, record.timestamp.0, record.offset.0) {
             self.skipped_records.add(1);
             tracing::warn!(offset = record.offset.0, why, "a record of {TOPIC} is skipped");
         }

@@ -129,7 +129,7 @@ impl Writer<'_> {
         if policy.delete {
             refuse!(
                 NotPermitted,
-                "Retention would delete schemas from {TOPIC}. Run `thalweg config set topic {TOPIC} cleanup.policy=compact`."
+                "{TOPIC} must be compacted. Run `thalweg config set topic {TOPIC} cleanup.policy=compact`."
             );
         }
         if topic.partitions.len() != 1 {

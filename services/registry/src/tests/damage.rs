@@ -105,7 +105,7 @@ fn nothing_panics_and_every_written_record_is_read() {
                 [Some(&record.key), record.value.as_ref()].map(|it| it.map(|it| serde_json::from_slice(it).unwrap()));
             parts[random.random_range(0..2)].iter_mut().for_each(|part| damage(part, &mut random));
             let [key, value] = parts.map(|part: Option<Value>| part.map(|part| part.to_string()));
-            let _ = state.read(key.unwrap().as_bytes(), value.as_deref().map(str::as_bytes), 0);
+            let _ = state.read(key.unwrap().as_bytes(), value.as_deref().map(str::as_bytes), 0, 0);
         }
         assert_eq!(decide(&state, "GET /schemas?deleted=true&aliases=true", &Value::Null, 0).response.status, 200);
     }

@@ -48,7 +48,7 @@ fn json_of(response: &Response) -> Value {
 
 fn replay<'a>(records: impl IntoIterator<Item = &'a Encoded>) -> State {
     let mut state = State::default();
-    records.into_iter().for_each(|it| state.read(&it.key, it.value.as_deref(), NOW_MS).unwrap());
+    records.into_iter().for_each(|it| state.read(&it.key, it.value.as_deref(), NOW_MS, 0).unwrap());
     state
 }
 
@@ -68,7 +68,7 @@ struct Registry {
 
 impl Registry {
     fn append(&mut self, record: Encoded) {
-        self.state.read(&record.key, record.value.as_deref(), NOW_MS).unwrap();
+        self.state.read(&record.key, record.value.as_deref(), NOW_MS, 0).unwrap();
         self.log.push(record);
     }
 

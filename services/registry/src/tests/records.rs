@@ -93,7 +93,7 @@ fn unreadable_records_change_nothing() {
         (key, r#"{"id":2,"schemaType":"XML","schema":"<a/>"}"#),
         (key, r#"{"id":1,"schema":"\"int\""}"#),
     ] {
-        assert!(registry.state.read(key.as_bytes(), Some(value.as_bytes()), 0).is_err(), "{key} {value}");
+        assert!(registry.state.read(key.as_bytes(), Some(value.as_bytes()), 0, 0).is_err(), "{key} {value}");
     }
     assert_eq!((registry.get("/subjects"), registry.state.size_bytes()), (json!(["s"]), before));
 }

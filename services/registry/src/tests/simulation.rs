@@ -67,7 +67,7 @@ fn run(seed: u64, is_conditional: bool) -> Result<usize, String> {
                 return Err("compaction changed an answer".to_owned());
             }
         } else if random.random_bool(0.8) {
-            log[node.end..].iter().try_for_each(|it| node.state.read(&it.key, it.value.as_deref(), NOW_MS))?;
+            log[node.end..].iter().try_for_each(|it| node.state.read(&it.key, it.value.as_deref(), NOW_MS, 0))?;
             node.end = log.len();
         }
         let (line, body) = request(&mut random);

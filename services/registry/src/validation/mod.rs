@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use futures::future::LocalBoxFuture;
 use thalweg_decoder::Failure;
+use thalweg_messages::spared::SparedItem;
 use thalweg_model::config::SchemaRules;
 use thalweg_protocol::ErrorCode;
 use thalweg_protocol::records::{BatchView, ProduceRejection, RecordRefs};
@@ -48,6 +49,11 @@ impl RegistryHook for Registry {
     /// `bytes_max` limits the decompressed batch. The future can be awaited on any thread.
     fn validate(&self, batch: Batch, bytes_max: usize) -> LocalBoxFuture<'static, Result<(), ProduceRejection>> {
         let task = self.runtime.spawn(Arc::clone(&self.service).validate(batch, bytes_max));
+        Box::pin(async { task.await.expect("a panic ends the process, and the runtime never stops") })
+    }
+
+    fn versions_before(&self, end_offset: i64) -> LocalBoxFuture<'static, Option<Vec<SparedItem>>> {
+        let task = self.runtime.spawn(Arc::clone(&self.service).versions_before(end_offset));
         Box::pin(async { task.await.expect("a panic ends the process, and the runtime never stops") })
     }
 

@@ -9,9 +9,11 @@ use rdkafka::client::DefaultClientContext;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::producer::{BaseProducer, FutureProducer, FutureRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
+use thalweg_messages::admin::NodeState;
 use thalweg_testkit::{Broker, Cluster, Options, soon};
 
 use crate::cluster::client::{PATIENCE, config, create_topic, leader, producer, read};
+use crate::cluster::moves::maintenance::set_state;
 use crate::cluster::moves::reassign::{
     TOPIC, await_replicas, await_replicas_of, directory, reassign, reassign_topic, replicas,
 };
@@ -206,7 +208,10 @@ fn a_wiped_node_gets_the_internal_topics_again() {
     cluster.node(wiped).restart();
     await_line(cluster.node(wiped), INSTALLED);
     await_replicas_of(cluster.node(wiped), OFFSETS, &placed);
-    // The wiped node alone answers for the group.
+    // The wiped node alone answers for the group. The topic keeps a replica for each active node.
+    for other in (1..=4).filter(|other| *other != wiped) {
+        set_state(cluster.node(wiped).bootstrap(), other, NodeState::Maintenance);
+    }
     assert_eq!(reassign_topic(cluster.node(wiped), OFFSETS, Some(&[wiped])), 0);
     await_replicas_of(cluster.node(wiped), OFFSETS, &[wiped]);
     let until = Instant::now() + PATIENCE;

@@ -5,6 +5,8 @@ use thalweg_messages::diagnostics::DiagnosticsRequest;
 use thalweg_messages::link::{LinkRequest, LinkSpec, RemoteRequest, SwitchKind};
 use thalweg_messages::loss::{Consent, LossKind};
 use thalweg_messages::remote::{Job, Source, StoreRequest};
+use thalweg_messages::spared::SparedRequest;
+use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_model::security::acl::ResourceType;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{
@@ -29,6 +31,10 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         AdminRequest::Release { topic, partitions } => {
             Entry::topic("partition.release", topic).with("count", partitions.len())
         }
+        AdminRequest::Spared(SparedRequest::Release { items }) => {
+            Entry::new("cluster.release_spared", "cluster", ResourceType::CLUSTER_NAME).with("count", items.len())
+        }
+        AdminRequest::DeleteSchemas => Entry::topic("topic.delete", SCHEMAS_TOPIC),
         AdminRequest::KeepMetadata { node } => Entry::node("cluster.recover_metadata", *node),
         AdminRequest::Diagnostics(request) => return diagnostics_entry(request, this_node),
         AdminRequest::Link(request) => return link_entry(request),
@@ -40,6 +46,7 @@ pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entr
         | AdminRequest::Redundancy
         | AdminRequest::ComparePassword { .. }
         | AdminRequest::Relay(_)
+        | AdminRequest::Spared(SparedRequest::List { .. })
         | AdminRequest::Refusing
         | AdminRequest::Leftovers
         | AdminRequest::Metadata

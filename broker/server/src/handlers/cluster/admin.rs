@@ -21,9 +21,10 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_reactor::{join_all, unblock};
 use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recover_without_store};
 
-use super::{audit_log, diagnostics, links, passwords, store};
+use super::{audit_log, diagnostics, links, passwords, spared, store};
 use crate::cores::Shared;
 use crate::handlers::audited;
+use crate::handlers::topics::k20_delete_topics::delete_schemas;
 use crate::refused::Refused;
 use crate::request::{Answer, Context};
 use crate::scrape::{Query, scrape};
@@ -68,9 +69,10 @@ async fn audited(context: &Context, request: AdminRequest) -> Result<AdminReply,
     context.run_to_end(change).await
 }
 
-async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
-    let core = &context.core;
-    context.check_cluster(match request {
+fn authorize(context: &Context, request: &AdminRequest) -> Result<(), ErrorCode> {
+    context.check_cluster(match *request {
+        // Each of its items is authorized by itself.
+        AdminRequest::Spared(_) => return Ok(()),
         AdminRequest::Nodes
         | AdminRequest::Balance
         | AdminRequest::Plan { .. }
@@ -85,13 +87,19 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         | AdminRequest::ComparePassword { .. }
         | AdminRequest::Rebalance
         | AdminRequest::Relay(_)
+        | AdminRequest::DeleteSchemas
         | AdminRequest::Release { .. }
         | AdminRequest::Keep { .. }
         | AdminRequest::KeepMetadata { .. } => Operation::Alter,
         AdminRequest::Diagnostics(ref request) => diagnostics::operation(request),
         AdminRequest::Link(ref request) => links::operation(request),
         AdminRequest::Store(ref request) => store::operation(request),
-    })?;
+    })
+}
+
+async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
+    let core = &context.core;
+    authorize(context, &request)?;
     match request {
         AdminRequest::Nodes => {
             let image = core.image();
@@ -141,6 +149,8 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             Some(proxy) => Ok(AdminReply::Relayed(proxy.ask(*relay).await)),
             None => Ok(AdminReply::Relayed(Relayed::Absent)),
         },
+        AdminRequest::Spared(request) => spared::answer(context, request).await,
+        AdminRequest::DeleteSchemas => delete_schemas(context).await.map(|()| AdminReply::Done),
         AdminRequest::Pinned => Ok(AdminReply::Pinned(pinned(&core.image()))),
         AdminRequest::Redundancy => {
             let image = ClusterImage::clone(&core.image());

@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 
 use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -98,6 +99,9 @@ fn command(
             check_replicas(image, replicas)?;
             if !may_resize {
                 check_size(info, replicas.len())?;
+            }
+            if let Some(own) = OwnTopic::of(topic) {
+                own.check_replicas(image, info, replicas.len())?;
             }
             Some(replicas.iter().map(|node| node.0).collect())
         }

@@ -23,4 +23,5 @@ pub(crate) mod k81_remove_raft_voter;
 pub(crate) mod k94_unregister_controller;
 mod links;
 mod passwords;
+mod spared;
 mod store;

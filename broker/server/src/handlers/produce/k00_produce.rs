@@ -158,6 +158,14 @@ struct Plan {
     validation: Validation,
 }
 
+/// Kafka's clients may write to `_schemas`, because Confluent's registry and Karapace are such clients.
+fn may_write(context: &Context, topic: &thalweg_model::metadata::Topic) -> bool {
+    if topic.internal {
+        return context.client.is_service_itself();
+    }
+    *topic.name != *thalweg_messages::topics::SCHEMAS_TOPIC || !context.client.is_service_for_user()
+}
+
 fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
     let image = context.core.view.image();
     let (mut items, mut recompression, mut validation) =
@@ -167,10 +175,7 @@ fn plan(context: &Context, request: ProduceBody, size_bytes: usize) -> Plan {
     for (topic_slot, data) in request.topics.into_iter().enumerate() {
         let topic =
             topics::find_in(&image, context, Some(Operation::Write), context.version >= 13, &data.name, data.id)
-                .and_then(|topic| match topic.internal && !context.client.is_service_itself() {
-                    true => Err(ErrorCode::InvalidTopicException),
-                    false => Ok(topic),
-                });
+                .and_then(|topic| may_write(context, topic).then_some(topic).ok_or(ErrorCode::InvalidTopicException));
         let rules =
             topic.ok().filter(|_| Recompression::pays_for(size_bytes)).and_then(|it| rules_of(&context.core, it));
         let validated = topic.ok().and_then(|topic| Some((topic, SchemaRules::of(&topic.configs)?)));

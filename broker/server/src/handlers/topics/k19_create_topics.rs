@@ -18,6 +18,7 @@ use thalweg_model::config::describe::{self, Wanted};
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Command};
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_topics_request::CreatableTopic;
@@ -155,6 +156,9 @@ fn check(
         manual(topic, room)?
     };
     creation::check_assignments(&image, &assignments)?;
+    if let Some(own) = OwnTopic::named(&topic.name.0) {
+        own.check_partition_count(assignments.len())?;
+    }
     let configs = configs(context, topic)?;
     context.change_partitions(assignments.len(), 6)?;
     let is_factor_chosen = topic.replication_factor != -1 || !topic.assignments.is_empty();
@@ -198,7 +202,15 @@ fn manual(topic: &CreatableTopic, room: &mut usize) -> Result<Vec<Vec<i32>>, Ref
 fn configs(context: &Context, topic: &CreatableTopic) -> Result<BTreeMap<String, String>, Refused> {
     let entries =
         topic.configs.iter().map(|entry| (entry.name.to_string(), entry.value.as_ref().map(StrBytes::to_string)));
-    Ok(alter::new_topic(&entries.collect::<Vec<_>>(), &context.core.config().layers)?)
+    let config = context.core.config();
+    let given = alter::new_topic(&entries.collect::<Vec<_>>(), &config.layers)?;
+    let Some(own) = OwnTopic::named(&topic.name.0) else { return Ok(given) };
+
+    let mut configs = own.initial_configs();
+    let initial = config.topic_config(&configs);
+    configs.extend(given);
+    own.check_settings(&initial, &config.topic_config(&configs))?;
+    Ok(configs)
 }
 
 fn success(context: &Context, topic: &CreatableTopic, new: &NewTopic) -> CreatableTopicResult {

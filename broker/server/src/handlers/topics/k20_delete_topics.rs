@@ -1,15 +1,19 @@
 //! DeleteTopics
 //!
 //! Behaviour: responds once every core has released the topic. Its files are removed in the background.
+//! The cluster's own topics are refused.
 //!
 //! Version notes:
 //! - v5 adds error messages, and rejects deletions over the client's quota (KIP-599)
 //! - v6 accepts names or ids (KIP-516)
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use thalweg_cluster::controller::{ControllerError, propose};
-use thalweg_model::metadata::Command;
+use thalweg_messages::topics::SCHEMAS_TOPIC;
+use thalweg_model::metadata::{Command, Topic};
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_topics_response::DeletableTopicResult;
@@ -109,7 +113,25 @@ async fn delete(context: &Context, doomed: &[(usize, Uuid)], results: &mut [Dele
     }
 }
 
+/// Serves the admin API's request, which is the only way to delete `_schemas`.
+pub(crate) async fn delete_schemas(context: &Context) -> Result<(), Refused> {
+    let topic = authorize(context, Some(&topics::wire(SCHEMAS_TOPIC)), Uuid::nil())?;
+    propose::change(&context.core, Command::DeleteTopic { id: topic.id }).await?;
+    Ok(())
+}
+
 fn find(context: &Context, name: Option<&TopicName>, id: Uuid) -> Result<(TopicName, Uuid), Refused> {
+    let topic = authorize(context, name, id)?;
+    match OwnTopic::of(&topic) {
+        Some(OwnTopic::Audit) if context.core.shared.config.audit.topic_enable => audit_topic::protect(&topic)?,
+        Some(OwnTopic::Audit) | None => {}
+        Some(own) => return Err(own.forbid_deletion().into()),
+    }
+    Ok((topics::wire(&topic.name), topic.id))
+}
+
+/// Returns the topic if the client has the right to delete it.
+fn authorize(context: &Context, name: Option<&TopicName>, id: Uuid) -> Result<Arc<Topic>, Refused> {
     if !context.core.shared.config.delete_topic_enable {
         return Err(Refused::new(ErrorCode::TopicDeletionDisabled, "Topic deletion is disabled."));
     }
@@ -133,10 +155,7 @@ fn find(context: &Context, name: Option<&TopicName>, id: Uuid) -> Result<(TopicN
     if !may_delete_all {
         context.check_topic(Operation::Delete, &topic.name)?;
     }
-    if context.core.shared.config.audit.topic_enable {
-        audit_topic::protect(topic)?;
-    }
-    Ok((topics::wire(&topic.name), topic.id))
+    Ok(Arc::clone(topic))
 }
 
 fn failure(name: Option<TopicName>, id: Uuid, refused: Refused) -> DeletableTopicResult {

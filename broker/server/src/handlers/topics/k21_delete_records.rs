@@ -2,11 +2,12 @@
 //!
 //! Behaviour: advances the log start offset to the given offset, or to the high watermark for -1. Responds once the
 //! change is committed and every in-sync replica has applied it. Space is freed when whole segments are below the log
-//! start offset. Internal topics are rejected,
-//! because their coordinators decide which records are needed.
+//! start offset. The cluster's own topics are rejected,
+//! because their coordinators and services decide which records are needed.
 
 use std::time::{Duration, Instant};
 
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
@@ -31,18 +32,19 @@ const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
     let mut asked = Vec::new();
     for topic in &request.topics {
+        let is_own = context.core.image().topic(&topic.name.0).is_some_and(|topic| OwnTopic::of(topic).is_some());
         for partition in &topic.partitions {
             asked.push(Asked {
                 topic: topic.name.clone(),
                 partition: partition.partition_index,
-                question: (crate::handlers::is_broker_owned(&context.core, &topic.name.0), partition.offset),
+                question: (is_own, partition.offset),
             });
         }
     }
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let until = Instant::now() + timeout.max(TIMEOUT_MIN);
-    let execute = move |core, group, (is_internal, offset)| async move {
-        if is_internal { Err(ErrorCode::InvalidTopicException) } else { delete(core, group, offset, until).await }
+    let execute = move |core, group, (is_own, offset)| async move {
+        if is_own { Err(ErrorCode::InvalidTopicException) } else { delete(core, group, offset, until).await }
     };
     let mut answers = ask_owners(&context, Some(Operation::Delete), &asked, execute).await.into_iter();
     let topics = request.topics.into_iter().map(|topic| {

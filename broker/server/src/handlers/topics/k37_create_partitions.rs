@@ -9,6 +9,7 @@ use thalweg_cluster::balance::Placer;
 use thalweg_cluster::controller::propose;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::Command;
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -58,6 +59,9 @@ async fn add(
         Refused::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
     })?;
     crate::audit_topic::protect(topic)?;
+    if let Some(own) = OwnTopic::of(topic) {
+        return Err(own.forbid_partitions().into());
+    }
     if let Some(mirror) = topic.active_mirror() {
         let message = format!("The topic is a mirror of link `{}`; add partitions at its source.", mirror.link);
         return Err(Refused::new(ErrorCode::PolicyViolation, message));

@@ -10,6 +10,7 @@ use thalweg_client::metadata::Partition;
 use thalweg_client::offsets::Moment;
 use thalweg_messages::admin::is_under_replicated;
 use thalweg_model::metadata::Topic;
+use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 
 pub(crate) use self::changes::{add_partitions, create, delete, trim};
@@ -43,8 +44,8 @@ pub(super) fn may_create(visit: &Visit) -> bool {
         || !visit.console.settings.is_read_only && visit.rights.allow_some(Operation::Create, ResourceType::Topic)
 }
 
-fn is_internal(topic: &Topic) -> bool {
-    topic.internal || &*topic.name == "_schemas"
+pub(crate) fn is_internal(topic: &Topic) -> bool {
+    OwnTopic::of(topic).is_some()
 }
 
 /// By name.
@@ -131,7 +132,7 @@ pub(crate) async fn show(visit: &Visit) -> Result<Reply> {
         ("In", Cell::byte_rate(row.get("topic_produced_bytes_total")).note(records.unwrap_or_default())),
         ("Out", Cell::byte_rate(row.get("topic_fetched_bytes_total"))),
     ]);
-    let may = |operation| !topic.internal && visit.may_change(operation, on);
+    let may = |operation| !is_internal(&topic) && visit.may_change(operation, on);
     let page = page(visit, &topic)
         .action(may(Operation::Alter), Link::new("Add partitions", path(name, "/add-partitions")))
         .action(may(Operation::Delete), Link::new("Trim", path(name, "/trim")).danger())
