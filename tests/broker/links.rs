@@ -9,6 +9,7 @@ mod losses;
 pub mod pace;
 mod promote;
 pub mod site;
+pub mod spared;
 mod stops;
 mod switches;
 mod trouble;

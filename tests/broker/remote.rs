@@ -10,6 +10,7 @@ mod mistakes;
 mod pages;
 mod recovery;
 mod restores;
+mod spared;
 mod tiers;
 mod uploads;
 

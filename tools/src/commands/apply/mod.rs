@@ -53,6 +53,8 @@ struct Report {
     changes: Vec<Difference>,
     /// The deletions that need `--prune`.
     extra: Vec<Difference>,
+    /// The deletions that even `--prune` leaves out, until a file has named their items.
+    spared: Vec<Difference>,
     losses: Losses,
     dry_run: bool,
 }
@@ -71,7 +73,13 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<()> {
         Err(unaccepted) if arguments.dry_run => progress::note(format!("the run needs `{}`", unaccepted.option())),
         checked => checked?,
     }
-    let mut report = Report { changes: Vec::new(), extra: plan.extra.clone(), losses, dry_run: arguments.dry_run };
+    let mut report = Report {
+        changes: Vec::new(),
+        extra: plan.extra.clone(),
+        spared: plan.spared(),
+        losses,
+        dry_run: arguments.dry_run,
+    };
 
     let outcome = if arguments.dry_run {
         report.changes = plan.changes();
@@ -90,13 +98,15 @@ impl Report {
     fn text(&self) -> String {
         let mut table = Table::new(["action", "kind", "name", "detail"]);
         let changes = self.changes.iter().map(|change| (change.action.name(), change));
+        let changes = changes.chain(self.spared.iter().map(|spared| ("spared", spared)));
         for (action, Difference { kind, name, detail, .. }) in
             changes.chain(self.extra.iter().map(|extra| ("extra", extra)))
         {
             table.row([action, kind, name, detail].map(str::to_owned));
         }
 
-        let mut text = if self.changes.is_empty() && self.extra.is_empty() { String::new() } else { table.render() };
+        let is_empty = self.changes.is_empty() && self.extra.is_empty() && self.spared.is_empty();
+        let mut text = if is_empty { String::new() } else { table.render() };
         text += &consent::render(&self.losses);
         text += &match self.changes.len() as u64 {
             0 => "nothing to change".to_owned(),
@@ -105,6 +115,10 @@ impl Report {
         };
         if !self.extra.is_empty() {
             text += &format!("; --prune would delete {}", count(self.extra.len() as u64, "extra item"));
+        }
+        if !self.spared.is_empty() {
+            let items = count(self.spared.len() as u64, "item");
+            text += &format!("; --prune spares {items} from a restore or a switch that no file has named");
         }
         text
     }

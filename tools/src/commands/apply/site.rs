@@ -9,6 +9,7 @@ use thalweg_client::To;
 use thalweg_client::metadata::Topic;
 use thalweg_messages::admin::{AdminReply, AdminRequest};
 use thalweg_messages::link::{LinkReply, LinkRequest, LinkStatus, SET_ASIDE_SUFFIX, Stage, alternatives};
+use thalweg_messages::topics::is_mark;
 use thalweg_protocol::ErrorCode;
 
 use super::Result;
@@ -72,14 +73,14 @@ impl Site {
         Ok(topics)
     }
 
-    /// The settings that each topic has itself, without the throttles that moves set and remove.
+    /// The settings that each topic has itself and its marks, without the throttles that moves set and remove.
     pub(super) fn own_settings(&mut self, topics: &[String]) -> Result<BTreeMap<String, Vec<Entry>>> {
         let mut all = BTreeMap::new();
         for some in topics.chunks(TOPICS_PER_DESCRIPTION_MAX) {
             for (topic, mut entries) in
                 config::describe_topics(&mut self.cluster, &some.iter().cloned().collect(), &[])?
             {
-                entries.retain(|entry| entry.is_set_on_topic() && !is_throttle(&entry.key));
+                entries.retain(|entry| entry.is_set_on_topic() && !is_throttle(&entry.key) || is_mark(&entry.key));
                 all.insert(topic, entries);
             }
         }

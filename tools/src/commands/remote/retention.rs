@@ -3,6 +3,7 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_client::offsets::Moment;
+use thalweg_messages::topics::RETENTION_PAUSED;
 use thalweg_text::time::now_ms;
 
 use super::status_of;
@@ -12,8 +13,6 @@ use crate::commands::config::{Change, Resource, alter, describe};
 use crate::commands::link::time;
 use crate::failure::Failure;
 use crate::output::{Table, bytes, count, or_dash};
-
-const PAUSED: &str = "thalweg.retention.paused";
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -51,7 +50,7 @@ pub(super) fn resume(global: &Global, arguments: &Arguments) -> Result<(), Failu
     }
 
     for topic in &topics {
-        alter(&mut cluster, &Resource::Topic(topic.clone()), &[Change::unset(PAUSED)], false)?;
+        alter(&mut cluster, &Resource::Topic(topic.clone()), &[Change::unset(RETENTION_PAUSED)], false)?;
     }
     let text = |it: &Resumed| format!("retention applies again to {}\n", count(it.topics.len() as u64, "topic"));
     global.output().emit(&Resumed { topics }, text)

@@ -3,9 +3,13 @@
 use clap::Args;
 use serde::Serialize;
 use thalweg_client::topic_name;
+use thalweg_messages::admin::AdminRequest;
+use thalweg_messages::loss::{Loss, LossKind, Losses};
+use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::DeleteTopicsRequest;
 use thalweg_protocol::messages::delete_topics_request::DeleteTopicState;
+use thalweg_tools_base::consent::Accept;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -21,6 +25,8 @@ pub(crate) struct Arguments {
     /// Ignore topics that do not exist
     #[arg(long)]
     if_exists: bool,
+    #[command(flatten)]
+    accept: Accept,
 }
 
 #[derive(Serialize)]
@@ -30,6 +36,8 @@ struct Deleted {
 }
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
+    losses_of(&arguments.topics).check(&arguments.accept.consent())?;
+
     let mut cluster = Cluster::connect(global)?;
     let version = cluster.any()?.version::<DeleteTopicsRequest>()?;
     let answer = cluster.call_controller(&request(version, global, &arguments.topics))?;
@@ -37,7 +45,12 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let mut failed = None;
     for result in &answer.responses {
         let name = result.name.as_ref().map(|name| name.0.to_string()).unwrap_or_default();
-        match ErrorCode::from_code(result.error_code) {
+        let mut code = ErrorCode::from_code(result.error_code);
+        if code == Some(ErrorCode::PolicyViolation) && name == SCHEMAS_TOPIC {
+            cluster.admin(&AdminRequest::DeleteSchemas)?;
+            code = Some(ErrorCode::None);
+        }
+        match code {
             Some(ErrorCode::None) => {
                 cluster.await_topic(&name, |topic| topic.error_code != 0)?;
                 done.deleted.push(name);
@@ -55,6 +68,16 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         global.output().emit(&done, text_of)?;
     }
     failed.map_or(Ok(()), Err)
+}
+
+/// The records of the named topics are the command's purpose. The schemas of other topics are not.
+fn losses_of(topics: &[String]) -> Losses {
+    let mut losses = Losses::default();
+    if topics.iter().any(|name| name == SCHEMAS_TOPIC) {
+        let detail = "all schemas would be lost and their ids used again, so stored records would decode wrongly";
+        losses.push(Loss::new(LossKind::RemovedRecords, format!("topic {SCHEMAS_TOPIC}"), detail));
+    }
+    losses
 }
 
 fn request(version: i16, global: &Global, names: &[String]) -> DeleteTopicsRequest {

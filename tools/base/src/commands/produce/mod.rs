@@ -12,6 +12,7 @@ use clap::{Args, ValueEnum};
 use thalweg_admin::scope::check_partitions;
 use thalweg_client::metadata::Topic;
 use thalweg_client::producer::{Config, NewRecord, Producer};
+use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_protocol::{TimestampMs, records};
 use thalweg_text::files::{Options, Record};
 
@@ -179,6 +180,10 @@ fn timestamp(text: &str) -> Result<i64, &'static str> {
 }
 
 pub fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
+    if arguments.topic == SCHEMAS_TOPIC {
+        let problem = format!("{SCHEMAS_TOPIC} holds the registry's schemas, so only a registry writes to it");
+        return Err(Failure::new(problem).hint("`thalweg schema import` adds schemas with their ids"));
+    }
     let overrides = Overrides::parse(&arguments.property)?;
     let mut cluster = Cluster::connect_with(global, &overrides)?;
     let topic = cluster.topic(&arguments.topic)?;

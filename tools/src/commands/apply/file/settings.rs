@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_messages::topics::is_mark;
+
 use super::node::{Member, Node, without_exponent};
 use super::{Map, Placed, Result, Tree, by_name};
 use crate::commands::apply::site::is_throttle;
@@ -26,7 +28,7 @@ fn read_setting(Member { key, place, node }: &Member) -> Result<Placed<String>> 
 
 pub(super) fn write(own: &[Entry]) -> Tree {
     let mut config = Map::default();
-    for entry in own {
+    for entry in own.iter().filter(|entry| !is_mark(&entry.key)) {
         config.put(&entry.key, entry.value.as_deref().unwrap_or_default());
     }
     Tree::Map(config)

@@ -17,6 +17,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
             // The others may be the link's.
             has.retain(|entry| config.contains_key(&entry.key));
         }
+        has.retain(|entry| config.contains_key(&entry.key) || !plan.spared.keeps_group_setting(name, &entry.key));
         let send = move |site: &mut Site, changes: &[Change], mode: Mode| {
             alter(site, name, changes, mode).map_err(group.place.blame())
         };
@@ -36,13 +37,14 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
 }
 
 fn prune(plan: &mut Plan<'_>, site: &mut Site, name: String) -> Result<()> {
-    let has = match site.own_settings_of_group(&name) {
+    let mut has = match site.own_settings_of_group(&name) {
         // A team may have rights on its own groups only.
         Err(failure) if plan.pruning == Pruning::Off && failure.code() == Some(ErrorCode::GroupAuthorizationFailed) => {
             return Ok(());
         }
         has => has?,
     };
+    has.retain(|entry| !plan.spared.keeps_group_setting(&name, &entry.key));
     if has.is_empty() {
         return Ok(());
     }

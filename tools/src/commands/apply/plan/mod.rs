@@ -7,6 +7,7 @@ mod quotas;
 mod rules;
 mod schemas;
 mod settings;
+mod spared;
 mod topic_requests;
 mod topics;
 mod users;
@@ -17,6 +18,7 @@ use std::time::{Duration, Instant};
 use serde::{Serialize, Serializer};
 use thalweg_messages::loss::Losses;
 
+use self::spared::Spared;
 use super::Result;
 use super::file::keep::Patterns;
 use super::file::{File, Placed};
@@ -60,6 +62,7 @@ pub(super) struct Plan<'a> {
     file: &'a File,
     pruning: Pruning,
     linked: Linked,
+    spared: Spared,
     /// The user of this command's own login.
     own_user: Option<String>,
     additions: Vec<Step<'a>>,
@@ -119,6 +122,7 @@ impl<'a> Plan<'a> {
             file,
             pruning,
             linked,
+            spared: Spared::read(file, site)?,
             own_user: site.cluster.connector().security.user().map(str::to_owned),
             additions: Vec::new(),
             deletions: Vec::new(),
@@ -180,6 +184,11 @@ impl<'a> Plan<'a> {
         steps.flat_map(|step| step.differences.iter().cloned()).collect()
     }
 
+    /// The deletions that are left out, because a restore or a switch has brought their items.
+    pub(super) fn spared(&self) -> Vec<Difference> {
+        self.spared.differences()
+    }
+
     /// `done` gets the changes that were made, also if a later one fails.
     pub(super) fn execute(self, site: &mut Site, done: &mut Vec<Difference>) -> Result<()> {
         let total = self.changes().len();
@@ -195,6 +204,7 @@ impl<'a> Plan<'a> {
             self.additions.into_iter().try_for_each(|step| run(step, site))?;
             await_additions(self.file, site, self.pruning)?;
         }
+        self.spared.release(self.file, site)?;
         assert!(self.deletions.is_empty() || self.pruning == Pruning::On, "nothing is deleted without --prune");
         self.deletions.into_iter().rev().chain(self.own_password).try_for_each(|step| run(step, site))
     }

@@ -48,6 +48,7 @@ fn prune(plan: &mut Plan<'_>, wanted: &Quotas, existing: Existing) {
             None if entity.get("user").and_then(Option::as_deref).is_some_and(|user| plan.keeps_user(user)) => continue,
             None => {}
         }
+        extra.retain(|key, _| !plan.spared.keeps_quota(&entity, key));
         let differences = extra
             .iter()
             .map(|(key, limit)| Action::Delete.of("quota", &name(&entity), format!("{}: {limit}", in_file(key))));
@@ -58,11 +59,11 @@ fn prune(plan: &mut Plan<'_>, wanted: &Quotas, existing: Existing) {
     }
 }
 
-fn in_file(kafka_key: &str) -> &str {
+pub(super) fn in_file(kafka_key: &str) -> &str {
     LIMIT_KEYS.iter().find(|(_, kind)| kind.key() == kafka_key).map_or(kafka_key, |(key, _)| key)
 }
 
-fn name(entity: &Entity) -> String {
+pub(super) fn name(entity: &Entity) -> String {
     let parts =
         entity.iter().rev().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or(quotas::DEFAULT)));
     parts.collect::<Vec<_>>().join(",")

@@ -39,6 +39,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let mut deleted =
         in_order_of_creation(existing.difference(&staying).filter(|rule| !is_kept(plan, &rule.principal)));
     deleted.reverse();
+    deleted.retain(|rule| !plan.spared.keeps_rule(rule));
     plan.prune(describe(Action::Delete, &deleted), |site| {
         wait(Change { created: Vec::new(), deleted }.apply(site.cluster.brokers()))
     });

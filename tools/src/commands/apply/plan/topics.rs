@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
+use thalweg_messages::topics::is_mark;
 
 use super::settings::{self, Owner};
 use super::topic_requests::{self as requests, Mode, Named};
@@ -36,6 +37,10 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
                     // Its service relies on the others, such as `cleanup.policy`.
                     own.retain(|entry| topic.config.as_ref().is_some_and(|wanted| wanted.contains_key(&entry.key)));
                 }
+                let is_named = |key: &str| topic.config.as_ref().is_some_and(|wanted| wanted.contains_key(key));
+                own.retain(|entry| {
+                    is_named(&entry.key) || !is_mark(&entry.key) && !plan.spared.keeps_topic_setting(name, &entry.key)
+                });
                 plan_settings(plan, site, named, &own)?;
             }
         }
@@ -50,6 +55,9 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site, existing: &BTreeMap<Str
     let mut pruned = Vec::new();
     for (name, topic) in existing {
         if !wanted.contains_key(name) && !plan.linked.is_reserved(topic) && !plan.file.keep.topics.have(name) {
+            if plan.spared.keeps_topic(name) {
+                continue;
+            }
             pruned.push(name.as_str());
             let detail = format!("{}, with all records", count(topic.partitions.len() as u64, "partition"));
             let topic = topic.clone();

@@ -32,7 +32,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
         }
     }
 
-    existing.retain(|name, _| !plan.keeps_user(name));
+    existing.retain(|name, _| !plan.keeps_user(name) && !plan.spared.keeps_user(name));
     for (name, has) in existing {
         plan.prune(vec![Action::Delete.of("user", &name, names(&has))], move |site| {
             wait(users::delete(site.cluster.brokers(), &name, &has))

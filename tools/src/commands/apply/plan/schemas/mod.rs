@@ -42,6 +42,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
 
     let keep = &plan.file.keep.schemas;
     extra.retain(|key| !keep.have(&key.0) && existing.get(key).is_some_and(|version| !version.deleted));
+    extra.retain(|(subject, version)| !plan.spared.keeps_schema(subject, *version));
     let subjects: Vec<&str> = existing.keys().map(|(subject, _)| subject.as_str()).collect();
     plan.check_kept(keep, &subjects, &extra.iter().map(|(subject, _)| subject.as_str()).collect::<Vec<_>>())?;
 

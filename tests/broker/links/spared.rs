@@ -1,0 +1,109 @@
+//! A pipeline's run after a switch: what `apply --prune` and AlterConfigs leave alone.
+
+use serde_json::Value;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::AlterConfigsRequest;
+use thalweg_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use thalweg_testkit::{Broker, Options, operate};
+
+use super::{Site, becomes, numbers, one_with, options};
+use crate::wire;
+
+const TOPIC_RESOURCE: i8 = 2;
+
+/// Runs `thalweg apply` against a node with a registry.
+pub struct Pipeline<'a>(&'a Broker);
+
+/// Each list has `KIND NAME` of its entries, sorted.
+pub struct Report {
+    pub changes: Vec<String>,
+    pub spared: Vec<String>,
+}
+
+impl<'a> Pipeline<'a> {
+    pub const fn of(node: &'a Broker) -> Self {
+        Self(node)
+    }
+
+    #[track_caller]
+    pub fn run(&self, text: &str, flags: &str) -> Report {
+        let file = self.0.dir().join("cluster.yaml");
+        std::fs::write(&file, text).unwrap();
+        let line = format!("apply {} --json --registry http://{}{flags}", file.display(), self.0.registry());
+        let report: Value = serde_json::from_str(&operate(self.0.bootstrap(), &line)).unwrap();
+
+        let listed = |list: &str| {
+            let line = |entry: &Value| ["kind", "name"].map(|key| entry[key].as_str().unwrap()).join(" ");
+            let mut lines: Vec<_> = report[list].as_array().unwrap().iter().map(line).collect();
+            lines.sort();
+            lines
+        };
+        Report { changes: listed("changes"), spared: listed("spared") }
+    }
+}
+
+/// With a registry and an authorizer.
+pub fn guarded(options: Options) -> Options {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    options.with_registry().settings(&[authorizer, "super.users=User:ANONYMOUS"])
+}
+
+/// AlterConfigs, as Terraform sends it.
+#[track_caller]
+pub fn replace_settings(site: &Site, topic: &'static str, settings: &[(&'static str, &'static str)]) {
+    let text = StrBytes::from_static_str;
+    let configs = settings
+        .iter()
+        .map(|(key, value)| AlterableConfig::default().with_name(text(key)).with_value(Some(text(value))));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(TOPIC_RESOURCE)
+        .with_resource_name(text(topic))
+        .with_configs(configs.collect());
+    let request = AlterConfigsRequest::default().with_resources(vec![resource]);
+    let response = wire::Client::connect(&site.bootstrap).ask(1, &request);
+    assert_eq!(response.responses[0].error_code, 0, "{response:?}");
+}
+
+#[test]
+fn what_a_promotion_brings_stays_until_a_file_has_named_it() {
+    const ALL: &str = "{topics: {orders: {}}, rules: [{principal: alice, allow: [read], topics: [orders]}],
+      quotas: [{user: alice, produce: 1MiB}], schemas: {orders-value: {versions: [{schema: '\"long\"', type: avro}]}}}";
+    const NONE: &str = "{topics: {}, rules: [], quotas: [], schemas: {}}";
+    let (source, east) = one_with(guarded(options()));
+    let (node, west) = one_with(guarded(options()));
+    Pipeline::of(&source).run(ALL, "");
+    west.run(&format!("link create east --from {} --topics .* --follow rules,quotas,schemas", east.bootstrap));
+    west.says("acl list", "alice");
+    west.says("quota list", "alice");
+    west.run("link promote east --quiet 0s");
+
+    let pipeline = Pipeline::of(&node);
+    let brought = ["quota user=alice", "rule User:alice", "schema orders-value", "topic orders"];
+    let first = pipeline.run(NONE, " --prune");
+    assert!(first.changes.is_empty());
+    assert_eq!(first.spared, brought);
+
+    pipeline.run(ALL, "");
+    assert_eq!(pipeline.run(NONE, " --prune").changes, brought);
+}
+
+#[test]
+fn a_mirror_keeps_its_origin() {
+    let (source, east) = one_with(options().with_registry());
+    let (node, west) = one_with(options().with_registry());
+    Pipeline::of(&source).run("topics: {orders: {}}", "");
+    east.write("orders", &numbers(0..3));
+    west.run(&format!("link create east --from {} --topics .* --prefix east.", east.bootstrap));
+    becomes(3, || west.read("east.orders", 0).len());
+    let origin = format!("thalweg.mirror.origin={}", west.status().source_cluster);
+
+    replace_settings(&west, "east.orders", &[]);
+    west.refuses("topic alter east.orders --set thalweg.mirror.origin=other", "mirror of link");
+    west.run("link failover east");
+    west.refuses("config unset topic east.orders thalweg.mirror.origin", "cannot be deleted");
+    assert!(Pipeline::of(&node).run("topics: {east.orders: {config: {}}}", " --prune").changes.is_empty());
+
+    west.says("config get topic east.orders thalweg.mirror.origin", &origin);
+    let plan = east.run(&format!("link create west --from {} --topics .* --prefix west. --dry-run", west.bootstrap));
+    assert!(!plan.contains("west.east.orders"), "{plan}");
+}
