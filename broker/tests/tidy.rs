@@ -36,7 +36,7 @@ const CRATES: &[(&str, &str)] = &[
     ("services/console", "admin client coordinator decoder messages model protocol schema service text"),
     ("services/link", "admin client coordinator messages model protocol raft-types replica service"),
     ("services/proxy", "admin client decoder messages model protocol schema service text"),
-    ("services/registry", "client decoder model protocol schema service"),
+    ("services/registry", "client decoder messages model protocol schema service"),
     ("services/remote", "client messages model protocol raft-types replica service storage text"),
     (
         "broker",

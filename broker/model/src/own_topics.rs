@@ -9,11 +9,10 @@ use thalweg_messages::topics::SCHEMAS_TOPIC;
 use crate::config::topic::CleanupPolicy;
 use crate::config::{Overrides, TopicConfig};
 use crate::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
+use crate::limits::FAULT_TOLERANT_COPIES;
 use crate::metadata::{CUTS_TOPIC, ClusterImage, PartitionInfo, Topic};
 
 const POLICY: &str = "cleanup.policy";
-/// A partition may be given fewer replicas only if the cluster has fewer active nodes.
-const REPLICAS_MIN: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OwnTopic {
@@ -137,10 +136,10 @@ impl OwnTopic {
         }
     }
 
-    /// Checks the size of an operator's target for a partition.
+    /// Checks the size of an operator's target for a partition. Only a cluster that shrinks may keep fewer copies.
     pub fn check_replicas(self, image: &ClusterImage, info: &PartitionInfo, wanted: usize) -> Result<(), Forbidden> {
         let active = image.brokers.values().filter(|broker| broker.state == NodeState::Active).count();
-        let needed = info.target().len().min(active).min(REPLICAS_MIN);
+        let needed = info.target().len().min(active).min(FAULT_TOLERANT_COPIES);
         if wanted < needed { Err(self.forbid(Change::Replicas(needed))) } else { Ok(()) }
     }
 

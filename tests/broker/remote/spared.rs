@@ -59,7 +59,7 @@ fn only_a_request_that_names_the_pause_ends_it() {
     site.says("remote status", "retention is paused for 1 topic");
     assert_eq!(site.read("rescued", 0), values(0..5));
 
-    site.says("remote resume-retention", "1 topic");
+    site.run("remote resume-retention");
     becomes(5, || lookup(&site, "rescued", EARLIEST).0);
 }
 

@@ -27,7 +27,7 @@ const COMPACTION_LAG: Key =
     Key { of_topic: "min.compaction.lag.ms", of_node: Some("log.cleaner.min.compaction.lag.ms") };
 const TOMBSTONE_AGE: Key = Key { of_topic: "delete.retention.ms", of_node: Some("log.cleaner.delete.retention.ms") };
 const TIERED: Key = Key { of_topic: "remote.storage.enable", of_node: None };
-const PAUSED: Key = Key { of_topic: "thalweg.retention.paused", of_node: None };
+const PAUSED: Key = Key { of_topic: thalweg_messages::topics::RETENTION_PAUSED, of_node: None };
 /// Local retention is not among them: it deletes only what the remote store has.
 const KEYS: [Key; 7] = [POLICY, AGE, SIZE, COMPACTION_LAG, TOMBSTONE_AGE, TIERED, PAUSED];
 
@@ -178,6 +178,8 @@ impl Changed<'_> {
 
         match change {
             Some(Change { value: Some(value), .. }) if !is_overridden => Some(value.clone()),
+            // The pause is a mark, which is described with the source of a default.
+            Some(Change { value: None, .. }) if key.of_topic == PAUSED.of_topic => None,
             Some(Change { value: None, .. }) if setting.config_source == self.source => {
                 let inherited = setting.synonyms.iter().find(|synonym| synonym.source > self.source)?;
                 in_topics_unit(&inherited.name, inherited.value.as_deref()?)

@@ -11,7 +11,7 @@ use thalweg_model::selection::Selection;
 
 use crate::Settings;
 
-pub(crate) const SCHEMAS_TOPIC: &str = "_schemas";
+pub(crate) const SCHEMAS_TOPIC: &str = thalweg_messages::topics::SCHEMAS_TOPIC;
 const ORIGIN: &str = thalweg_messages::topics::MIRROR_ORIGIN;
 
 /// These decide which records are kept, so the source's defaults count too.

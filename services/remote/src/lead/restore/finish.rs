@@ -11,7 +11,7 @@ use crate::limits::{CONCURRENCY, POLL_INTERVAL};
 use crate::point::{Point, SavedTopic};
 use crate::{Error, Result, Site};
 
-pub(super) const SCHEMAS_TOPIC: &str = "_schemas";
+pub(super) const SCHEMAS_TOPIC: &str = thalweg_messages::topics::SCHEMAS_TOPIC;
 const COMMANDS_PER_SUBMISSION_MAX: usize = 256;
 
 impl<S: Site> Lead<S> {
