@@ -26,7 +26,7 @@ pub enum LossKind {
     StalePartitions,
     /// Only a part of a transaction would be kept.
     SplitTransactions,
-    /// A topic's settings or protections cannot be read.
+    /// A setting or a rule cannot be read, or would not hold in this cluster.
     UnknownSettings,
 }
 
