@@ -12,11 +12,6 @@ use crate::point::Point;
 /// The losses of a restore into any cluster.
 pub(in crate::lead) fn of_cut(point: &Point) -> Losses {
     let mut losses = point.stale_losses();
-    if point.has_rival {
-        let detail = "two copies of the cluster wrote cuts at that time, and this one may be from the wrong copy; \
-            compare its offsets with those of earlier cuts, with --dry-run and --at";
-        losses.push(Loss::new(LossKind::StalePartitions, "all topics", detail));
-    }
 
     // A cut has marks only if its cluster had transaction coordinators.
     if !point.ties.marks.is_empty() && point.partitions().count() > 1 {
