@@ -95,7 +95,7 @@ fn a_mirror_keeps_its_origin() {
     east.write("orders", &numbers(0..3));
     west.run(&format!("link create east --from {} --topics .* --prefix east.", east.bootstrap));
     becomes(3, || west.read("east.orders", 0).len());
-    let origin = format!("thalweg.mirror.origin={}", west.status().source_cluster);
+    let origin = west.status().source_cluster;
 
     replace_settings(&west, "east.orders", &[]);
     west.refuses("topic alter east.orders --set thalweg.mirror.origin=other", "mirror of link");
