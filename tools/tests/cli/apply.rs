@@ -153,7 +153,11 @@ fn a_topic_grows_in_partitions_and_replicas() {
     operator.run("produce orders kept").ok();
 
     let config = "{cleanup.policy: 'delete, compact', min.cleanable.dirty.ratio: .10, preallocate: False}";
-    apply(&operator, &format!("topics: {{orders: {{partitions: 3, replicas: 3, config: {config}}}}}"), "");
+    apply(
+        &operator,
+        &format!("topics: {{orders: {{partitions: 3, replicas: 3, config: {config}}}}}"),
+        " --accept expired-records",
+    );
     operator.run("reassign wait").ok();
     assert_says(&operator.run("export").ok(), &["partitions: 3", "replicas: 3"]);
     assert!(!operator.run("reassign pinned").ok().contains("orders"));
