@@ -57,6 +57,29 @@ pub(super) fn remove_empty_parts(definition: &mut Definition) {
     }
 }
 
+/// An import can give a subject one schema twice, and a file cannot. Here all references name the last of equal versions.
+pub(super) fn with_merged_references(all: &Versions) -> Versions {
+    let mut merged = all.clone();
+    // Merging can make further versions equal.
+    loop {
+        let before = merged.clone();
+        let mut has_changed = false;
+        for version in merged.values_mut() {
+            let needs: Vec<Key> = version.needs().collect();
+            for (reference, key) in version.definition.references.iter_mut().zip(needs) {
+                let Some(needed) = before.get(&key) else { continue };
+                let equal = versions_of(&before, &needed.subject).filter(|other| other.definition == needed.definition);
+                let last = equal.last().unwrap_or(needed);
+                has_changed |= reference.version != last.version;
+                reference.version = last.version;
+            }
+        }
+        if !has_changed {
+            return merged;
+        }
+    }
+}
+
 /// The oldest first.
 pub(super) fn versions_of<'a>(all: &'a Versions, subject: &str) -> impl Iterator<Item = &'a Version> + use<'a> {
     all.range((subject.to_owned(), 0)..=(subject.to_owned(), i32::MAX)).map(|(_, version)| version)

@@ -25,7 +25,7 @@ struct Listing<'a> {
 }
 
 pub(super) fn section(registry: &Registry) -> Result<Tree> {
-    let all = versions::fetch(registry)?;
+    let all = versions::with_merged_references(&versions::fetch(registry)?);
     let listing = Listing::of(&all);
 
     let subjects = listing.subjects.keys().copied();
@@ -63,10 +63,8 @@ impl<'a> Listing<'a> {
                 listed.push(version);
             }
             for (version, position) in listed.iter().zip(1..) {
-                let equal = versions_of(all, name).filter(|other| other.definition == version.definition);
-                let keys: Vec<Key> = equal.map(Version::key).collect();
-                if keys.iter().any(|key| needed.contains(key)) {
-                    listing.labels.extend(keys.into_iter().map(|key| (key, format!("v{position}"))));
+                if needed.contains(&version.key()) {
+                    listing.labels.insert(version.key(), format!("v{position}"));
                 }
             }
             listing.subjects.insert(name, listed);

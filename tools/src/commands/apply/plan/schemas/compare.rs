@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::commands::apply::Result;
 use crate::commands::apply::file::schemas::{self, Numbers, Subject};
-use crate::commands::apply::versions::{Versions, has_references, remove_empty_parts, versions_of};
+use crate::commands::apply::versions::{
+    Versions, has_references, remove_empty_parts, versions_of, with_merged_references,
+};
 use crate::registry::{Among, Optional as _, Registry, Version};
 
 /// A version that the registry lacks, with the number that it will get.
@@ -33,6 +35,7 @@ pub(super) fn all<'a>(
         comparisons.push(Comparison { name, last_found: None, missing: Vec::new(), remaining: &subject.versions });
     }
 
+    let existing = &with_merged_references(existing);
     let mut numbers = Numbers::new();
     loop {
         let labelled = numbers.len();
