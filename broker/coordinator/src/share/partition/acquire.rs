@@ -92,9 +92,9 @@ impl SharePartition {
         self.in_flight() >= self.limits.records_in_flight_max
     }
 
-    /// Archives `first..until`, a gap left by compaction or a transaction marker. A gap beyond the end offset is left
-    /// for a later call.
-    fn pass_over(&mut self, first: i64, until: i64) {
+    /// Archives `first..until`, a gap left by compaction, retention or a transaction marker. A gap beyond the end offset
+    /// is left for a later call.
+    pub(super) fn pass_over(&mut self, first: i64, until: i64) {
         if first >= until || first > self.runs.end() {
             return;
         }

@@ -203,15 +203,19 @@ impl SharePartition {
         self.given_up(Reason::DeliveredTooOften)
     }
 
-    /// Drops the offsets before a new log start offset.
+    /// Drops the offsets before a new log start offset. A record that waits for its dead letter stays in flight.
     pub fn log_starts_at(&mut self, offset: i64) -> Option<StateChange> {
         if offset <= self.start {
             return None;
         }
-        self.runs.truncate_front(offset);
-        self.start = offset;
+        let before = self.start;
+        let waiting = self.given_up_within(before, offset - 1).first().map(|given_up| given_up.first);
+
+        let kept_from = waiting.unwrap_or(offset);
+        self.runs.truncate_front(kept_from);
+        self.pass_over(kept_from, offset);
         self.move_start();
-        Some(self.change(Vec::new()))
+        self.progress_since(before)
     }
 
     /// The change to store if the start offset has passed `before`. [`Self::acquire`] moves it over offsets without a

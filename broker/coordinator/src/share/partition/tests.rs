@@ -361,6 +361,22 @@ fn what_is_given_up_waits_for_its_letter() {
     assert!(!again.has_given_up() && again.archive(&[(0, 5)]).is_none(), "each is archived once");
 }
 
+#[test]
+fn a_record_that_retention_has_deleted_still_gets_its_letter() {
+    let mut share = fresh(0);
+    share.limits.dead_letters = true;
+    take(&mut share, "a", &[(0, 2)], 10, NOW);
+    let mut kept = KeptState::default().merged(&acked(&mut share, "a", &[ack(0, 2, &[2, 3, 2])]).unwrap());
+
+    keep(&mut kept, share.log_starts_at(8).unwrap());
+    assert_eq!((share.start_offset(), share.next_offset()), (1, Some(8)));
+    assert_eq!(share.log_starts_at(8), None);
+
+    let mut at_next_leader = SharePartition::new(&kept, share.limits);
+    assert_eq!(at_next_leader.log_starts_at(8), None);
+    assert_eq!(at_next_leader.archive(&[(1, 1)]).unwrap().start_offset, 8);
+}
+
 fn keep(kept: &mut KeptState, change: StateChange) {
     *kept = kept.merged(&change);
 }
