@@ -272,3 +272,34 @@ fn full_and_dead_drives_damage_and_lost_majorities_are_named() {
         await_that("the metric does not tell", || nodes.get(node).metric("thalweg_leaderless_partitions") == 1);
     }
 }
+
+#[test]
+fn a_report_that_lacks_a_coordinator_or_a_partition_is_no_success() {
+    let settings = [
+        "offsets.topic.num.partitions=3",
+        "offsets.topic.replication.factor=1",
+        "transaction.state.log.num.partitions=3",
+        "transaction.state.log.replication.factor=1",
+    ];
+    let mut nodes = Cluster::start::<3>(Options::default().cores(1).settings(&settings));
+    let bootstrap = nodes.get(1).bootstrap().to_owned();
+    let run = |line: &str| thalweg(&bootstrap, &line.split(' ').collect::<Vec<_>>());
+    run("topic create orders -p 3 -r 1").ok();
+    // Each of these has a coordinator of its own.
+    let groups = ["a", "b", "c"];
+    for group in groups {
+        run(&format!("group reset-offsets {group} --topic orders --to-earliest --execute --timeout 30")).ok();
+    }
+    assert!(run("txn describe unknown --timeout 30").failed().contains("txn list"));
+    run("group lag").ok();
+
+    nodes.node(3).kill9();
+    await_health(&bootstrap, |report| report["nodes_down"] == json!([3]));
+    await_that("the list is whole", || run("group list").stderr.contains("groups may be missing"));
+    assert!(run("txn list").failed().contains("transactions may be missing"));
+
+    let lags = groups.map(|group| run(&format!("group lag {group}")));
+    let partial = lags.iter().filter(|lag| lag.failed().contains("is unknown") && lag.text().contains("at least 0"));
+    let offline = lags.iter().filter(|lag| lag.failed().contains("groups may be missing"));
+    assert_eq!((partial.count(), offline.count()), (2, 1));
+}

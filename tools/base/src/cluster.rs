@@ -21,6 +21,9 @@ use crate::progress;
 
 /// The interval at which a command checks whether its change is visible.
 const METADATA_POLL: Duration = Duration::from_millis(20);
+/// A partition that has no leader for longer counts as offline.
+const ELECTION_TIME_MAX: Duration = Duration::from_secs(2);
+const ELECTION_POLL: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
 pub struct Cluster(thalweg_client::Cluster);
@@ -122,6 +125,24 @@ impl Cluster {
             while Instant::now() < deadline && self.node(node).is_ok_and(|node| has_changed(node) == Ok(false)) {
                 thread::sleep(METADATA_POLL);
             }
+        }
+    }
+
+    /// Fails if a partition of a coordinators' topic has no leader. The brokers' lists omit its `items` in silence.
+    pub fn check_coordinators(&mut self, topic: &str, items: &str) -> Result<(), Failure> {
+        let deadline = Instant::now() + self.timeout().min(ELECTION_TIME_MAX);
+        loop {
+            // A request for the topic by its name would be a denial in the audit log of a user who may not see it.
+            let found = self.topics()?.into_iter().find(|found| found.name == topic);
+            let partitions = found.map(|found| found.partitions).unwrap_or_default();
+            let Some(offline) = partitions.iter().find(|partition| partition.leader.is_none()) else { return Ok(()) };
+
+            if Instant::now() >= deadline {
+                return Err(Failure::new(format!("{items} may be missing: {topic}-{} has no leader", offline.index))
+                    .with_code(ErrorCode::CoordinatorNotAvailable)
+                    .hint("`thalweg cluster health` shows the nodes that are down"));
+            }
+            thread::sleep(ELECTION_POLL);
         }
     }
 

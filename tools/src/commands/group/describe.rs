@@ -27,7 +27,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
     let all = find::all(&mut cluster)?;
     let mut groups = Vec::new();
     for name in &arguments.groups {
-        groups.push(wait(members::describe(cluster.brokers(), find::one(&all, name)?))?);
+        let listed = find::among(&mut cluster, &all, name)?;
+        groups.push(wait(members::describe(cluster.brokers(), listed))?);
     }
     global.output().emit(&Groups { groups }, |groups| groups.groups.iter().map(text_of).collect::<Vec<_>>().join("\n"))
 }

@@ -11,8 +11,18 @@ pub(crate) fn all(cluster: &mut Cluster) -> Result<Vec<Listed>, Failure> {
     wait(groups::all(cluster.brokers()))
 }
 
+/// Fails if [`all`] would omit the groups of a coordinator that is offline.
+pub(crate) fn check_whole(cluster: &mut Cluster) -> Result<(), Failure> {
+    cluster.check_coordinators("__consumer_offsets", "groups")
+}
+
+/// A group of the list. One that is not listed may exist at a coordinator that is offline.
+pub(crate) fn among<'a>(cluster: &mut Cluster, groups: &'a [Listed], name: &str) -> Result<&'a Listed, Failure> {
+    one(groups, name).or_else(|unknown| check_whole(cluster).and(Err(unknown)))
+}
+
 /// One of the groups, or an error that names those with a similar name.
-pub(crate) fn one<'a>(groups: &'a [Listed], name: &str) -> Result<&'a Listed, Failure> {
+fn one<'a>(groups: &'a [Listed], name: &str) -> Result<&'a Listed, Failure> {
     groups.iter().find(|listed| listed.group == name).ok_or_else(|| unknown(groups, name))
 }
 

@@ -33,14 +33,32 @@ struct Lags {
 pub(crate) fn run(global: &Global, arguments: Arguments) -> Result<(), Failure> {
     let mut cluster = Cluster::connect(global)?;
     let text = |lags: &Lags| lags.groups.iter().map(text_of).collect::<Vec<_>>().join("\n");
-    arguments.repeat.run(global.output(), move || lags(&mut cluster, &arguments), text)
+    if arguments.repeat.watch {
+        return arguments.repeat.run(global.output(), move || lags(&mut cluster, &arguments), text);
+    }
+
+    let whole = if arguments.groups.is_empty() { find::check_whole(&mut cluster) } else { Ok(()) };
+    let report = lags(&mut cluster, &arguments)?;
+    global.output().emit(&report, text)?;
+    whole?;
+
+    // A script that waits for a lag of 0 must not go on.
+    match report.groups.iter().find(|group| has_unknown_part(group)) {
+        Some(group) => Err(Failure::new(format!("a part of the lag of group `{}` is unknown", group.group))
+            .hint("`thalweg cluster health` shows the partitions without a leader")),
+        None => Ok(()),
+    }
+}
+
+fn has_unknown_part(group: &GroupLag) -> bool {
+    group.partitions.iter().any(|partition| partition.error.is_some())
 }
 
 fn lags(cluster: &mut Cluster, arguments: &Arguments) -> Result<Lags, Failure> {
     let all = find::all(cluster)?;
     let mut wanted: Vec<&Listed> = Vec::new();
     for name in &arguments.groups {
-        wanted.push(find::one(&all, name)?);
+        wanted.push(find::among(cluster, &all, name)?);
     }
     if arguments.groups.is_empty() {
         wanted.extend(&all);
@@ -57,7 +75,8 @@ fn lags(cluster: &mut Cluster, arguments: &Arguments) -> Result<Lags, Failure> {
 }
 
 fn text_of(group: &GroupLag) -> String {
-    let text = format!("group {}: {}, lag {}\n", printable(&group.group), group.state, group.lag);
+    let bound = if has_unknown_part(group) { "at least " } else { "" };
+    let text = format!("group {}: {}, lag {bound}{}\n", printable(&group.group), group.state, group.lag);
     if group.partitions.is_empty() {
         return text + "nothing committed\n";
     }

@@ -40,6 +40,7 @@ struct Row {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let (mut cluster, wanted) = (Cluster::connect(global)?, arguments.filter.as_deref().unwrap_or_default());
+    let whole = find::check_whole(&mut cluster);
     let groups = find::all(&mut cluster)?;
     let groups = groups
         .into_iter()
@@ -67,7 +68,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             ]);
         }
         table.render()
-    })
+    })?;
+    whole
 }
 
 /// An empty list matches everything. Case is ignored, as in Kafka's tools.

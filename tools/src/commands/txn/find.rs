@@ -38,6 +38,11 @@ pub(crate) fn all(cluster: &mut Cluster, request: &ListTransactionsRequest) -> R
     Ok(listed)
 }
 
+/// Fails if [`all`] would omit the ids of a coordinator that is offline.
+pub(crate) fn check_whole(cluster: &mut Cluster) -> Result<(), Failure> {
+    cluster.check_coordinators("__transaction_state", "transactions")
+}
+
 const STATES_HINT: &str = "states are Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit and CompleteAbort";
 
 /// One transactional id, as its coordinator describes it.

@@ -103,6 +103,8 @@ fn owners(cluster: &mut Cluster, suspects: &[ProducerState]) -> Result<BTreeMap<
     }
     let ids = suspects.iter().map(|producer| ProducerId(producer.producer_id.0)).collect();
     let request = ListTransactionsRequest::default().with_producer_id_filters(ids).with_duration_filter(-1);
+    // A transaction whose coordinator is offline may be committed already, and must not pass for a hanging one.
+    find::check_whole(cluster)?;
     let listed = find::all(cluster, &request)?;
     Ok(listed.into_iter().map(|listed| (listed.producer_id, listed.id)).collect())
 }

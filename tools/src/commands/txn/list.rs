@@ -49,7 +49,9 @@ struct Row {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let wanted = arguments.filter.as_deref().unwrap_or_default();
-    let listed = find::all(&mut Cluster::connect(global)?, &request(arguments))?;
+    let mut cluster = Cluster::connect(global)?;
+    let whole = find::check_whole(&mut cluster);
+    let listed = find::all(&mut cluster, &request(arguments))?;
     let transactions = listed
         .into_iter()
         .filter(|listed| listed.id.contains(wanted))
@@ -66,7 +68,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
             table.row([transactional_id.clone(), state.clone(), producer_id.to_string(), coordinator.to_string()]);
         }
         table.render()
-    })
+    })?;
+    whole
 }
 
 fn request(arguments: &Arguments) -> ListTransactionsRequest {
