@@ -2,14 +2,15 @@
 //!
 //! A pattern that matches nothing protects nothing, and nobody notices. So a [`NamePattern`] is refused if it looks
 //! like a regular expression, and [`check_expression`] refuses a regular expression that looks like a `NamePattern`.
+//! Where only a single name has a meaning, [`check_name`] refuses both.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 /// Parts of regular expressions that hardly occur in a name, even where every character is legal.
-const SIGNS_OF_EXPRESSIONS: [&str; 13] =
-    [".+", "]+", "]*", ")+", ")*", r"\.", r"\d+", r"\d*", r"\w+", r"\w*", "a-z]", "0-9]", ", "];
+const SIGNS_OF_EXPRESSIONS: [&str; 12] =
+    [".+", "]+", "]*", ")+", ")*", r"\.", r"\d+", r"\d*", r"\w+", r"\w*", "a-z]", "0-9]"];
 
 /// The characters that the selected names can have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,6 +40,10 @@ pub enum InvalidPattern {
     #[error("a name has `*` only at its end")]
     InnerStar,
 }
+
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("`{0}` would be one name, and no pattern: name each by itself")]
+pub struct MisleadingName(String);
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("this is a regular expression, in which {reason}: write `{meant}`")]
@@ -101,11 +106,31 @@ fn check(text: &str, alphabet: Alphabet) -> Result<(), InvalidPattern> {
     if let Some(foreign) = text.chars().find(|character| *character != '*' && !alphabet.has(*character)) {
         return Err(InvalidPattern::Character(foreign));
     }
-    let has_sign = text.starts_with('^') || SIGNS_OF_EXPRESSIONS.iter().any(|sign| text.contains(sign));
-    if has_sign || has_stray_dot(text) {
+    // A certificate's subject escapes its own commas: `O=Acme\, Inc.`
+    let is_list = text.replace(r"\, ", "").contains(", ");
+    if is_list || has_sign_of_expression(text) || has_stray_dot(text) {
         return Err(InvalidPattern::ExpressionOrList);
     }
     Ok(())
+}
+
+/// Refuses a single name that looks like a pattern. A certificate's subject, with its `=`, may have any character.
+pub fn check_name(text: &str) -> Result<(), MisleadingName> {
+    let is_pattern = text.contains('*') || has_sign_of_expression(text);
+    if is_pattern && !text.contains('=') { Err(MisleadingName(text.to_owned())) } else { Ok(()) }
+}
+
+/// Of a regular expression, or of a shell's pattern.
+fn has_sign_of_expression(text: &str) -> bool {
+    let has_choice = |open: char, separator: char, close: char| {
+        let enclosed = text.split_once(open).and_then(|(_, rest)| rest.split_once(close));
+        enclosed.is_some_and(|(choices, _)| choices.contains(separator))
+    };
+    text.starts_with('^')
+        || text.ends_with('?')
+        || has_choice('(', '|', ')')
+        || has_choice('{', ',', '}')
+        || SIGNS_OF_EXPRESSIONS.iter().any(|sign| text.contains(sign))
 }
 
 /// The dot of `sales.*` ends a part of a name, and that of `:.*` begins a context. That of `sales-.*` does neither.
@@ -189,7 +214,7 @@ mod tests {
                 let expected = InvalidPattern::Expression { meant: meant.to_owned() };
                 assert_eq!(NamePattern::parse(text, alphabet), Err(expected));
             }
-            for text in ["^audit-[a-z]+$", "ledger-a, ledger-b", r"app-\d+", " a", ""] {
+            for text in ["^audit-[a-z]+$", "ledger-a, ledger-b", r"app-\d+", "(a|b)", "{a,b}", "app-?", " a", ""] {
                 assert!(NamePattern::parse(text, alphabet).is_err(), "{text}");
             }
         }
@@ -197,11 +222,21 @@ mod tests {
 
     #[test]
     fn the_alphabet_decides_over_other_characters() {
-        for text in ["a,b", "auth0|17", "HOST$", "CN=*.example.com", ":.test:*", "größe"] {
+        for text in ["a,b", "auth0|17", "HOST$", "CN=*.example.com", r"O=Acme\, Inc.", ":.test:*", "größe"] {
             assert!(NamePattern::parse(text, Alphabet::Any).is_ok(), "{text}");
             assert!(NamePattern::parse(text, Alphabet::Topics).is_err(), "{text}");
         }
         assert!(NamePattern::parse("google/*", Alphabet::TopicsAndSubjects).is_ok());
+    }
+
+    #[test]
+    fn a_single_name_is_no_pattern() {
+        for text in ["*", "svc-*", "svc-.+", "^svc", "(a|b)"] {
+            assert!(check_name(text).is_err(), "{text}");
+        }
+        for text in ["auth0|17", "HOST$", "CN=*.example.com", "Sales, EMEA", "ann+test@example.com"] {
+            assert_eq!(check_name(text), Ok(()));
+        }
     }
 
     #[test]

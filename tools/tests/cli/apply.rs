@@ -276,3 +276,44 @@ fn the_settings_of_groups_are_exported_applied_and_pruned() {
     assert_eq!(site.run("export --only groups").ok(), exported);
     assert_says(site.pipe("groups: {g: {config: {nonsense: 1}}}", "apply -").failed(), &["stdin:1: ", "nonsense"]);
 }
+
+#[test]
+fn names_that_look_like_mistakes_are_refused_unless_literal_and_are_exported() {
+    let site = with_rules();
+    site.run("role grant staff --topic orders --consume").ok();
+    for line in [
+        "role assign staff svc-*",
+        "quota set --user svc-* --produce 1MiB",
+        "config set group app-* share.auto.offset.reset=earliest",
+    ] {
+        assert_says(site.run(line).refused(), &["no pattern"]);
+    }
+
+    site.save("password", "long enough for a test");
+    let file = r#"
+users: {"User:bob": {pattern: literal, password: {file: password}}}
+roles: {staff: {pattern: literal, members: ["User:svc-*", "User: x"], rules: [{allow: [read], topics: [orders]}]}}
+groups: {app-*: {pattern: literal, config: {share.auto.offset.reset: earliest}}}
+schemas: {a*: {pattern: literal, versions: [{schema: '"int"'}]}}
+quotas:
+  - {user: "*", produce: 1}
+  - {user: "*", produce: 2, pattern: literal}
+  - {user: "Group:x", client_id: null, produce: 3, pattern: literal}
+  - {user: "User:z", produce: 4, pattern: literal}
+"#;
+    apply(&site, file, "");
+    let exported = site.run("export").ok();
+    assert_eq!(exported.matches("pattern: literal").count(), 7, "{exported}");
+    assert!(apply(&site, &exported, " --prune").is_empty());
+}
+
+#[test]
+fn keep_with_a_regular_expression_deletes_no_rule_and_no_quota() {
+    let site = with_rules();
+    site.run("acl deny svc-a --topic orders --operation read").ok();
+    site.run("quota set --user svc-b --produce 1MiB").ok();
+    for (section, expected) in [("rules", "`svc-a` would go"), ("quotas", "`svc-b` would go")] {
+        let file = format!("{section}: []\nkeep: {{users: ['svc.*']}}");
+        assert_says(site.pipe(file, "apply - --prune").failed(), &[expected]);
+    }
+}

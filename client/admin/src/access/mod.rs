@@ -8,6 +8,7 @@ pub mod users;
 use std::time::{Duration, Instant};
 
 use thalweg_client::{Brokers, To};
+use thalweg_messages::pattern::check_name;
 
 use self::rules::MisleadingRule;
 use crate::Result;
@@ -27,9 +28,9 @@ pub fn principal(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Refuses a principal such as `User:svc-*`, which no client has. A certificate's subject, with its `=`, may have a star.
-fn check_principal(principal: &str) -> Result<(), MisleadingRule> {
-    let is_pattern = principal != "User:*" && principal.contains('*') && !principal.contains('=');
+/// Refuses a principal such as `User:svc-*`, which no client has.
+pub fn check_principal(principal: &str) -> Result<(), MisleadingRule> {
+    let is_pattern = principal != "User:*" && check_name(principal.strip_prefix("User:").unwrap_or(principal)).is_err();
     if is_pattern { Err(MisleadingRule::Principal(principal.to_owned())) } else { Ok(()) }
 }
 

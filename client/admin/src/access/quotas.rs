@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use thalweg_client::{Brokers, To, check_with_message, text};
+use thalweg_messages::pattern::{MisleadingName, check_name};
 use thalweg_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use thalweg_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
@@ -35,6 +36,28 @@ pub fn entity([user, client_id, ip]: [Option<&str>; 3]) -> Entity {
     let user = user.map(|user| user.strip_prefix("User:").unwrap_or(user));
     let part = |kind: &str, name: &str| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned()));
     ENTITY_TYPES.into_iter().zip([user, client_id, ip]).filter_map(|(kind, name)| Some(part(kind, name?))).collect()
+}
+
+/// Brokers would store the quota, but it would not limit the clients that it seems to select.
+#[derive(Debug, thiserror::Error)]
+pub enum MisleadingQuota {
+    #[error("a group has no quota: name each user, or `*`")]
+    Group,
+    #[error(transparent)]
+    Name(#[from] MisleadingName),
+}
+
+/// For an entity that a person has written.
+pub fn check_names(entity: &Entity) -> Result<(), MisleadingQuota> {
+    if user_of(entity).is_some_and(|user| user.starts_with("Group:")) {
+        return Err(MisleadingQuota::Group);
+    }
+    Ok(entity.values().flatten().try_for_each(|name| check_name(name))?)
+}
+
+/// `None` also for the default user.
+pub fn user_of(entity: &Entity) -> Option<&str> {
+    entity.get("user")?.as_deref()
 }
 
 pub async fn list(brokers: &mut impl Brokers, to: To) -> Result<Vec<Quota>> {

@@ -130,6 +130,9 @@ pub(crate) fn run(global: &Global, command: &Command) -> Result<(), Failure> {
         return Err(Failure::usage("a quota belongs to a user, a client id or an address")
             .hint("add --user NAME, --client-id ID or --ip ADDRESS; `*` is the default for each"));
     }
+    if matches!(command, Command::Set { .. }) {
+        quotas::check_names(&entity).map_err(|why| Failure::usage(why.to_string()))?;
+    }
     let mut cluster = Cluster::connect(global)?;
     match command {
         Command::Set { limits, .. } => {

@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use thalweg_admin::access::check_principal;
 
 use super::principal;
 use super::rights::Rights;
@@ -101,7 +102,10 @@ fn edited(mut role: Role, name: &str, command: &Command) -> Result<Role, Failure
             }
             role.rules.retain(|rule| !is_selected(rule));
         }
-        Command::Assign(members) => role.members.extend(members.users.iter().cloned()),
+        Command::Assign(Members { users, .. }) => {
+            users.iter().try_for_each(|user| check_principal(user)).map_err(|why| Failure::usage(why.to_string()))?;
+            role.members.extend(users.iter().cloned());
+        }
         Command::Unassign(members) => {
             if let Some(stranger) = members.users.iter().find(|user| !role.members.contains(*user)) {
                 return Err(Failure::new(format!("{stranger} does not have role `{name}`"))

@@ -1,6 +1,7 @@
 //! `thalweg config set`
 
 use clap::Args;
+use thalweg_messages::pattern::check_name;
 
 use crate::cli::Global;
 use crate::cluster::Cluster;
@@ -23,6 +24,9 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure> {
     let resource = Resource::parse(arguments.kind, &arguments.name)?;
+    if let Resource::Group(name) = &resource {
+        check_name(name).map_err(|why| Failure::usage(why.to_string()))?;
+    }
     let changes: Vec<Change> = arguments.settings.iter().map(|(key, value)| Change::set(key, value)).collect();
     alter_and_say(&mut Cluster::connect(global)?, global, &resource, &changes, arguments.validate_only)
 }

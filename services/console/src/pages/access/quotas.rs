@@ -104,6 +104,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Reply> {
 pub(crate) async fn set(visit: &Visit) -> Result<Reply> {
     let plan = async {
         let (entity, mut command) = entity(&visit.form, Command::new("quota set"))?;
+        quotas::check_names(&entity).map_err(|why| Problem::invalid(format!("{why}.")))?;
         let (mut changes, mut effects) = (Vec::new(), Vec::new());
         for limit in &LIMITS {
             let Some(value) = limit.entered(&visit.form)? else { continue };

@@ -124,7 +124,9 @@ pub(crate) async fn assign(visit: &Visit) -> Result<Reply> {
     let mut found = Found::named(visit).await?;
     let plan = async move {
         let user = visit.form.required("user")?;
-        found.role.members.insert(principal(user).map_err(Problem::invalid)?);
+        let member = principal(user).map_err(Problem::invalid)?;
+        thalweg_admin::access::check_principal(&member).map_err(|why| Problem::invalid(format!("{why}.")))?;
+        found.role.members.insert(member);
         let plan = found.plan(visit, Command::new("role assign").operand(found.name).operand(user));
         Ok(plan.effect(format!("`{user}` gets the rules of role `{}`.", found.name)))
     };

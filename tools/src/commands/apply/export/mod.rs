@@ -85,7 +85,7 @@ fn add_groups(site: &mut Site, document: &mut Map) -> Result<()> {
     for name in &site.configured_groups()? {
         let own = site.own_settings_of_group(name)?;
         if !own.is_empty() {
-            section.nest(name, file::groups::write(&own));
+            section.nest(name, file::groups::write(name, &own));
         }
     }
     document.nest("groups", Tree::Map(section));
@@ -99,7 +99,7 @@ const fn is_denial(code: ErrorCode) -> bool {
 fn add_users(site: &mut Site, document: &mut Map) -> Result<()> {
     let mut section = Map::default();
     for (name, mechanisms) in wait(users::list(site.cluster.brokers(), To::Any))? {
-        section.nest(&name, file::users::write(&mechanisms));
+        section.nest(&name, file::users::write(&name, &mechanisms));
     }
     document.nest("users", Tree::Map(section));
     Ok(())

@@ -11,6 +11,7 @@ use crate::commands::apply::Result;
 use crate::commands::apply::file::schemas::{self, Exported, REGISTRY};
 use crate::commands::apply::file::{Map, Tree};
 use crate::commands::apply::versions::{self, Key, Versions, imports, versions_of};
+use crate::failure::Failure;
 use crate::registry::{Config, Definition, Registry, Version, context_of};
 
 const DEFAULT_LEVEL: &str = "BACKWARD";
@@ -27,6 +28,10 @@ struct Listing<'a> {
 pub(super) fn section(registry: &Registry) -> Result<Tree> {
     let all = versions::with_merged_references(&versions::fetch(registry)?);
     let listing = Listing::of(&all);
+    if listing.subjects.contains_key(REGISTRY) {
+        let problem = format!("a subject is called `{REGISTRY}`, which in the file means the whole registry");
+        return Err(Failure::new(problem).hint("`thalweg schema export` can hold it"));
+    }
 
     let subjects = listing.subjects.keys().copied();
     let scopes: BTreeSet<&str> = subjects.flat_map(|subject| [context_of(subject), subject]).chain([""]).collect();
@@ -43,7 +48,8 @@ pub(super) fn section(registry: &Registry) -> Result<Tree> {
         let inherited_level = levels.get(context_of(scope)).map_or(DEFAULT_LEVEL, String::as_str);
         let versions = listing.export(scope, own_level.unwrap_or(inherited_level));
         if own_level.is_some() || !versions.is_empty() {
-            section.nest(if scope.is_empty() { REGISTRY } else { scope }, schemas::write(own_level, &versions));
+            let name = if scope.is_empty() { REGISTRY } else { scope };
+            section.nest(name, schemas::write(name, own_level, &versions));
         }
     }
     Ok(Tree::Map(section))

@@ -1,5 +1,7 @@
 //! The section `groups`.
 
+use thalweg_messages::pattern::check_name;
+
 use super::node::Member;
 use super::settings::{self, Settings};
 use super::{Map, Place, Result, Tree};
@@ -11,13 +13,19 @@ pub(crate) struct Group {
     pub(crate) config: Option<Settings>,
 }
 
-pub(super) fn read(Member { place, node, .. }: &Member) -> Result<Group> {
-    let fields = node.fields(&["config"])?;
+pub(super) fn read(Member { key: name, place, node }: &Member) -> Result<Group> {
+    let fields = node.fields(&["config", "pattern"])?;
+    if !fields.is_literal()? {
+        check_name(name).map_err(|why| place.fail(why))?;
+    }
     Ok(Group { place: place.clone(), config: fields.optional("config", settings::read)? })
 }
 
-pub(crate) fn write(own: &[Entry]) -> Tree {
+pub(crate) fn write(name: &str, own: &[Entry]) -> Tree {
     let mut fields = Map::default();
+    if check_name(name).is_err() {
+        fields.put_literal();
+    }
     fields.nest("config", settings::write(own));
     Tree::Map(fields)
 }

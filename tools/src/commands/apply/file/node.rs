@@ -145,6 +145,11 @@ impl<'a> Fields<'a> {
         self.get(key).map(read).transpose()
     }
 
+    /// Whether the entry has `pattern: literal`, so that its names are not checked for mistakes.
+    pub(super) fn is_literal(&self) -> Result<bool> {
+        Ok(self.optional("pattern", |node| node.one_of(&["literal"], |word| word))?.is_some())
+    }
+
     /// The elements of a list, which may be absent.
     pub(super) fn each<T>(&self, key: &str, read: impl FnMut(&'a Node) -> Result<T>) -> Result<Vec<T>> {
         self.optional(key, Node::list)?.unwrap_or_default().iter().map(read).collect()

@@ -2,11 +2,11 @@
 //!
 //! An entry with `pattern` is taken as written. That form holds any ACL that Kafka's tools can create.
 
-use thalweg_admin::access::principal;
 use thalweg_admin::access::roles::{self, Role, Roles};
 use thalweg_admin::access::rules::{
     CLUSTER_NAME, Operation, Pattern, Permission, Resource, ResourceType, Rule, Rules, host,
 };
+use thalweg_admin::access::{check_principal, principal};
 
 use super::node::{Fields, Member, Node};
 use super::{Map, Result, Tree, by_name};
@@ -38,13 +38,23 @@ pub(super) fn read_roles(node: &Node) -> Result<Roles> {
 }
 
 fn read_role(Member { key: name, node, .. }: &Member) -> Result<Role> {
-    let fields = node.fields(&["members", "rules"])?;
+    let fields = node.fields(&["members", "rules", "pattern"])?;
     let rules = fields.each("rules", |entry| read_entry(&fields_of(entry, &[])?, &roles::principal(name)))?;
 
     let mut role = Role::default();
     role.rules.extend(rules.into_iter().flatten());
-    role.members.extend(fields.each("members", |member| member.parse(user_or_group))?);
+    let is_literal = fields.is_literal()?;
+    let read_member =
+        |node: &Node| if is_literal && node.text()?.contains(':') { node.name() } else { node.parse(member) };
+    role.members.extend(fields.each("members", read_member)?);
     Ok(role)
+}
+
+/// A member gets copies of the role's rules, so its name is checked like a rule's.
+fn member(text: &str) -> Result<String, String> {
+    let name = user_or_group(text)?;
+    check_principal(&name).map_err(|why| why.to_string())?;
+    Ok(name)
 }
 
 /// As a user's name, a misspelt type would give a rule that matches no client.
@@ -122,7 +132,12 @@ pub(crate) fn write_roles(roles: &Roles) -> Tree {
     let mut all = Map::default();
     for (name, role) in &roles.0 {
         let mut fields = Map::default();
-        fields.put("members", role.members.iter().map(|member| short_principal(member)).collect::<Vec<_>>());
+        if role.members.iter().all(|name| member(name).as_ref() == Ok(name)) {
+            fields.put("members", role.members.iter().map(|name| short_principal(name)).collect::<Vec<_>>());
+        } else {
+            fields.put_literal();
+            fields.put("members", role.members.iter().map(String::as_str).collect::<Vec<_>>());
+        }
         fields.nest("rules", write(role.rules.iter()));
         all.nest(name, Tree::Map(fields));
     }

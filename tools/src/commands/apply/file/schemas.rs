@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
 use serde_json::Value;
+use thalweg_messages::pattern::check_name;
 use thalweg_schema::Format;
 
 use super::node::{Member, Node};
@@ -91,7 +92,12 @@ fn read_subject(Member { key: name, place, node }: &Member, folder: &Path) -> Re
         return Err(place.fail("write a subject of the default context without `:.:`"));
     }
     let is_subject = name != REGISTRY && name != context_of(name);
-    let fields = node.fields(if is_subject { &["compatibility", "versions"] } else { &["compatibility"] })?;
+    let known: &[&str] =
+        if is_subject { &["compatibility", "versions", "pattern"] } else { &["compatibility", "pattern"] };
+    let fields = node.fields(known)?;
+    if !fields.is_literal()? && name != REGISTRY {
+        check_name(name).map_err(|why| place.fail(why))?;
+    }
     Ok(Subject {
         place: place.clone(),
         compatibility: fields.optional("compatibility", |node| node.one_of(&LEVELS, |level| level))?,
@@ -158,8 +164,11 @@ impl Version {
     }
 }
 
-pub(crate) fn write(level: Option<&str>, versions: &[Exported<'_>]) -> Tree {
+pub(crate) fn write(name: &str, level: Option<&str>, versions: &[Exported<'_>]) -> Tree {
     let mut fields = Map::default();
+    if name != REGISTRY && check_name(name).is_err() {
+        fields.put_literal();
+    }
     if let Some(level) = level {
         fields.put("compatibility", level.to_ascii_lowercase());
     }

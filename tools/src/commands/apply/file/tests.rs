@@ -31,6 +31,10 @@ fn a_mistake_is_told_with_its_line() {
         ("keep:\n  users: ['^svc-.+']", "2: `^svc-.+`: this is no regular expression"),
         ("rules:\n- {principal: a, deny: [read], topics: ['secret-.*']}", "2: topic secret-.*: this is no regular"),
         ("rules:\n- {principal: 'svc-*', deny: [read], topics: [t]}", "2: `User:svc-*` is no pattern"),
+        ("roles:\n  r: {members: ['svc-*']}", "2: `svc-*`: `User:svc-*` is no pattern"),
+        ("quotas:\n- {client_id: 'app-.*', produce: 1}", "2: `app-.*` would be one name"),
+        ("groups:\n  billing-*: {config: {}}", "2: `billing-*` would be one name"),
+        ("schemas:\n  orders-*: {compatibility: full}", "2: `orders-*` would be one name"),
         (
             "schemas:\n  a:\n    versions: [{schema: x, references: [{name: n, subject: b, label: l}]}]",
             "3: exactly one",

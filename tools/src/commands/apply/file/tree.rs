@@ -25,6 +25,11 @@ impl Map {
         self.nest(key, Tree::Plain(value.into()));
     }
 
+    /// Marks an entry whose names would otherwise be refused or misread.
+    pub(crate) fn put_literal(&mut self) {
+        self.put("pattern", "literal");
+    }
+
     pub(crate) fn nest(&mut self, key: &str, tree: Tree) {
         self.0.push((key.to_owned(), tree));
     }

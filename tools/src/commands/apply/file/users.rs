@@ -31,10 +31,10 @@ enum PasswordSource {
 }
 
 pub(super) fn read(Member { key: name, place, node }: &Member, folder: &Path) -> Result<User> {
-    if name.starts_with("User:") {
+    let fields = node.fields(&["password", "mechanisms", "pattern"])?;
+    if !fields.is_literal()? && name.starts_with("User:") {
         return Err(place.fail("write a user's name without `User:`"));
     }
-    let fields = node.fields(&["password", "mechanisms"])?;
     let known = MECHANISMS.map(|(mechanism, _)| mechanism);
     Ok(User {
         place: place.clone(),
@@ -72,8 +72,11 @@ impl Password {
     }
 }
 
-pub(crate) fn write(mechanisms: &[Mechanism]) -> Tree {
+pub(crate) fn write(name: &str, mechanisms: &[Mechanism]) -> Tree {
     let mut fields = Map::default();
+    if name.starts_with("User:") {
+        fields.put_literal();
+    }
     fields.put("mechanisms", mechanisms.iter().map(|mechanism| mechanism.name()).collect::<Vec<_>>());
     Tree::Map(fields)
 }

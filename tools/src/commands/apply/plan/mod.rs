@@ -12,6 +12,7 @@ mod topic_requests;
 mod topics;
 mod users;
 
+use std::collections::BTreeSet;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -65,6 +66,10 @@ pub(super) struct Plan<'a> {
     spared: Spared,
     /// The user of this command's own login.
     own_user: Option<String>,
+    /// The users that have a password, a rule or a quota in the cluster.
+    known_users: BTreeSet<String>,
+    /// Those of them that would lose one.
+    pruned_users: BTreeSet<String>,
     additions: Vec<Step<'a>>,
     deletions: Vec<Step<'a>>,
     /// It comes last, because further connections log in with the old one.
@@ -124,6 +129,8 @@ impl<'a> Plan<'a> {
             linked,
             spared: Spared::read(file, site)?,
             own_user: site.cluster.connector().security.user().map(str::to_owned),
+            known_users: BTreeSet::new(),
+            pruned_users: BTreeSet::new(),
             additions: Vec::new(),
             deletions: Vec::new(),
             own_password: None,
@@ -138,6 +145,10 @@ impl<'a> Plan<'a> {
         topics::plan(&mut plan, site, &topics)?;
         groups::plan(&mut plan, site)?;
         users::plan(&mut plan, site)?;
+
+        let known: Vec<&str> = plan.known_users.iter().map(String::as_str).collect();
+        let pruned: Vec<&str> = plan.pruned_users.iter().map(String::as_str).collect();
+        plan.check_kept(&file.keep.users, &known, &pruned)?;
         Ok(plan)
     }
 

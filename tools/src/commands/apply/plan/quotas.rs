@@ -43,12 +43,17 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
 
 fn prune(plan: &mut Plan<'_>, wanted: &Quotas, existing: Existing) {
     for (entity, mut extra) in existing {
+        let user = quotas::user_of(&entity).map(str::to_owned);
+        plan.known_users.extend(user.clone());
         match wanted.get(&entity) {
             Some(limits) => extra.retain(|key, _| !limits.value.contains_key(key.as_str())),
-            None if entity.get("user").and_then(Option::as_deref).is_some_and(|user| plan.keeps_user(user)) => continue,
+            None if user.as_deref().is_some_and(|user| plan.keeps_user(user)) => continue,
             None => {}
         }
         extra.retain(|key, _| !plan.spared.keeps_quota(&entity, key));
+        if !extra.is_empty() && !wanted.contains_key(&entity) {
+            plan.pruned_users.extend(user);
+        }
         let differences = extra
             .iter()
             .map(|(key, limit)| Action::Delete.of("quota", &name(&entity), format!("{}: {limit}", in_file(key))));

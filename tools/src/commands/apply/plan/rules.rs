@@ -40,6 +40,8 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
         in_order_of_creation(existing.difference(&staying).filter(|rule| !is_kept(plan, &rule.principal)));
     deleted.reverse();
     deleted.retain(|rule| !plan.spared.keeps_rule(rule));
+    plan.known_users.extend(existing.iter().map(|rule| name_of(&rule.principal).to_owned()));
+    plan.pruned_users.extend(deleted.iter().map(|rule| name_of(&rule.principal).to_owned()));
     plan.prune(describe(Action::Delete, &deleted), |site| {
         wait(Change { created: Vec::new(), deleted }.apply(site.cluster.brokers()))
     });
@@ -77,8 +79,13 @@ fn with_extras(plan: &Plan<'_>, mut roles: Roles, existing: &Roles, pruning: Pru
 }
 
 fn is_kept(plan: &Plan<'_>, principal: &str) -> bool {
+    plan.keeps_user(name_of(principal))
+}
+
+/// The name by which `keep` knows a rule's principal.
+fn name_of(principal: &str) -> &str {
     let principal = principal.strip_prefix(roles::MEMBER).unwrap_or(principal);
-    plan.keeps_user(principal.strip_prefix("User:").unwrap_or(principal))
+    principal.strip_prefix("User:").unwrap_or(principal)
 }
 
 /// A role's records precede their copies, and denials precede grants. An interrupted run thus opens nothing.

@@ -11,10 +11,7 @@ use crate::commands::apply::file::users::User;
 pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let Some(wanted) = &plan.file.users else { return Ok(()) };
     let mut existing = wait(users::list(site.cluster.brokers(), To::Any))?;
-    let all: Vec<&str> = existing.keys().map(String::as_str).collect();
-    let mut pruned = all.clone();
-    pruned.retain(|name| !wanted.contains_key(*name) && !plan.keeps_user(name));
-    plan.check_kept(&plan.file.keep.users, &all, &pruned)?;
+    plan.known_users.extend(existing.keys().cloned());
 
     for (name, user) in wanted {
         let has = existing.remove(name).unwrap_or_default();
@@ -33,6 +30,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     }
 
     existing.retain(|name, _| !plan.keeps_user(name) && !plan.spared.keeps_user(name));
+    plan.pruned_users.extend(existing.keys().cloned());
     for (name, has) in existing {
         plan.prune(vec![Action::Delete.of("user", &name, names(&has))], move |site| {
             wait(users::delete(site.cluster.brokers(), &name, &has))
