@@ -205,7 +205,7 @@ fn a_share_groups_refused_settings_are_named_and_cost_nothing_else() {
     west.mirror(&east);
     west.says("link status", "the source does not describe those of `queue`");
     west.await_equal(&east, "orders", 0);
-    west.refuses("link promote east", "the source does not describe those of `queue`");
+    west.refuses("link promote east", "share group `queue`: the source does not describe its settings");
     west.run("link promote east --quiet 0s --accept unknown-settings");
 }
 

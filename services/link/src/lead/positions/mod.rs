@@ -43,9 +43,9 @@ const KINDS: [GroupKind; 2] = [GroupKind::Consumer, GroupKind::Share];
 #[derive(Clone, Default)]
 pub(crate) struct Read {
     consumers: GroupOffsets,
-    pub(super) shares: GroupOffsets,
+    pub(crate) shares: GroupOffsets,
     /// The groups that the link's user may list, but not describe.
-    pub(crate) forbidden: Vec<String>,
+    forbidden: Vec<String>,
     /// The first failure that may pass.
     pub(crate) failure: Option<String>,
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use thalweg_messages::link::Problem;
 use thalweg_messages::loss::{Loss, LossKind};
+use thalweg_model::metadata::Link;
 use thalweg_service::tasks::unless;
 
 use crate::lead::positions;
 use crate::limits::OWN_GROUPS_PATIENCE;
-use crate::status::View;
-use crate::{GroupKind, Site, SourceCluster};
+use crate::{GroupKind, Resource, Site, SourceCluster};
 
 /// The offsets to which partitions go back, by topic and partition.
 pub(in crate::operate) type Rewinds = BTreeMap<String, BTreeMap<i32, i64>>;
@@ -55,28 +55,38 @@ pub(in crate::operate) async fn overruns(site: &impl Site, rewinds: &Rewinds) ->
     found
 }
 
-/// The source's groups whose offsets or settings a promotion cannot copy.
-pub(in crate::operate) async fn unreadable(source: &impl SourceCluster, view: &View) -> Vec<Loss> {
-    let mut losses = Vec::new();
-    if !view.link.spec.follows.offsets {
-        return losses;
+/// The source's groups whose offsets or settings a promotion of these topics cannot copy.
+///
+/// Kafka also lists other teams' groups to a user who may not describe them. Those are no loss, and the result names them.
+pub(in crate::operate) async fn unreadable(source: &impl SourceCluster, link: &Link, topics: &[&str]) -> Vec<Loss> {
+    if !link.spec.follows.offsets {
+        return Vec::new();
     }
-
-    let failure = match positions::read(source, &view.link, &[GroupKind::Consumer, GroupKind::Share]).await {
-        Ok(read) => {
-            let detail = "the link's user may not describe it; `thalweg link alter --groups` leaves it out";
-            losses.extend(read.forbidden.iter().map(|group| of_group(group, detail)));
-            read.failure
-        }
-        Err(error) => Some(error.to_string()),
-    };
-    if let Some(failure) = failure {
+    let unread = |failure: String| {
         let detail = format!("some cannot be read now: {failure}");
-        losses.push(Loss::new(LossKind::MissingOffsets, Problem::SourceGroups.title(), detail));
-    }
+        Loss::new(LossKind::MissingOffsets, Problem::SourceGroups.title(), detail)
+    };
+    let read = match positions::read(source, link, &[GroupKind::Consumer, GroupKind::Share]).await {
+        Ok(read) => read,
+        Err(error) => return vec![unread(error.to_string())],
+    };
 
-    for line in view.status.problems.iter().filter(|line| Problem::is_among(line, &[Problem::ShareSettings])) {
-        losses.extend(line.split_once(": ").map(|(title, reason)| Loss::new(LossKind::UnknownSettings, title, reason)));
+    let mut losses = Vec::from_iter(read.failure.map(unread));
+    let mut readers = Vec::new();
+    for (group, offsets) in &read.shares {
+        // A group without positions may be about to read any topic.
+        if offsets.is_empty() || offsets.keys().any(|topic| topics.contains(&topic.as_str())) {
+            readers.push(group.as_str());
+        }
     }
+    losses.extend(undescribed(source, &readers).await);
     losses
+}
+
+/// Only a share group's settings decide which records it gets.
+async fn undescribed(source: &impl SourceCluster, share_groups: &[&str]) -> Vec<Loss> {
+    let described = source.settings(Resource::Group, share_groups).await.unwrap_or_default();
+    let unknown = share_groups.iter().filter(|group| !matches!(described.get(**group), Some(Ok(_))));
+    let detail = "the source does not describe its settings, which decide the records that it gets";
+    unknown.map(|group| Loss::new(LossKind::UnknownSettings, format!("share group `{group:.100}`"), detail)).collect()
 }
