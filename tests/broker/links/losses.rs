@@ -80,6 +80,26 @@ fn a_failback_deletes_no_record_that_the_old_site_would_keep() {
 }
 
 #[test]
+fn a_mirror_has_its_sources_pause_of_retention() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    let paused = |site: &Site| site.run("remote resume-retention --dry-run");
+    east.run("topic create orders resumed -c thalweg.retention.paused=true -c retention.ms=1");
+    east.write("orders", &numbers(0..5));
+    west.mirror(&east);
+    west.await_equal(&east, "orders", 0);
+    west.await_cut();
+
+    west.says("remote resume-retention --dry-run", "resumed");
+    east.run("remote resume-retention resumed");
+    becomes(false, || paused(&west).contains("resumed"));
+
+    west.run("link failover east");
+    assert!(paused(&west).contains("orders"));
+    west.run("topic trim orders --before 3");
+    west.refuses("link failback east", "(3 records); `--accept removed-records`");
+}
+
+#[test]
 fn a_failover_needs_consent_for_ignored_partitions_with_records() {
     let ((_east, east), (_west, west)) = (one(), one());
     east.run("topic create orders");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_client::metadata;
 use thalweg_messages::link::LeftBehind;
+use thalweg_messages::topics::RETENTION_PAUSED;
 use thalweg_model::config::{Config, alter};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic, is_local_setting, is_mirrorable};
@@ -136,7 +137,9 @@ pub(crate) fn settings(
     let mut dropped = Vec::new();
     for (key, setting) in source {
         let is_followed = setting.is_own && !is_local_setting(key) || VITAL.contains(&key.as_str());
-        if !is_followed {
+        // Without the pause, a switch would delete the restored records that the source keeps.
+        let is_pause = key == RETENTION_PAUSED && setting.value == "true";
+        if !is_followed && !is_pause {
             continue;
         }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use thalweg_messages::link::{LinkState, Stage};
+use thalweg_messages::topics::RETENTION_PAUSED;
 use uuid::Uuid;
 
 use super::{Link, LinkChange, Mirror, MirrorPartition, NewMirror, OWN_PRODUCER_IDS, Succession, is_local_setting};
@@ -248,6 +249,9 @@ fn configure(topic: &mut Topic, settings: BTreeMap<String, String>) {
     let before = mirror.settings.take().unwrap_or_else(|| topic.configs.clone());
 
     topic.configs.retain(|key, _| is_local_setting(key) || settings.contains_key(key) || !before.contains_key(key));
+    if before.contains_key(RETENTION_PAUSED) && !settings.contains_key(RETENTION_PAUSED) {
+        topic.marks.unset(RETENTION_PAUSED);
+    }
     for (key, value) in &settings {
         if before.get(key) != Some(value) {
             topic.configs.insert(key.clone(), value.clone());

@@ -27,7 +27,8 @@ pub(in crate::operate) type Described = BTreeMap<String, Option<Retention>>;
 impl Retention {
     fn of(site: &impl Site, settings: &Overrides) -> Self {
         let config = site.settings().topic_config(settings);
-        let limit = |value: i64| (config.cleanup_policy.delete && value >= 0).then_some(value);
+        let deletes = config.cleanup_policy.delete && !config.retention_paused;
+        let limit = |value: i64| (deletes && value >= 0).then_some(value);
         Self { ms: limit(config.retention_ms), bytes: limit(config.retention_bytes) }
     }
 }
@@ -63,7 +64,7 @@ pub(in crate::operate) async fn of_mirror(site: &impl Site, seen: &Seen<'_>, des
     if !seen.mirror.follows_start {
         return None;
     }
-    let own = Retention::of(site, &seen.topic.configs);
+    let own = Retention::of(site, &seen.topic.configs_with_marks());
     let source = match described.get(seen.source_name) {
         Some(retention) => retention.unwrap_or_default(),
         None => Retention::of(site, seen.mirror.settings.as_ref()?),
@@ -112,7 +113,7 @@ pub(in crate::operate) async fn of_follower(
     }
 
     // The topic would have grown beyond the same size here.
-    let own = Retention::of(site, &local.configs);
+    let own = Retention::of(site, &local.configs_with_marks());
     if own.bytes.is_some() {
         let name = link.source_name(&local.name);
         let described = describe(site, source, link, &[name]).await.unwrap_or_default();
