@@ -80,6 +80,19 @@ fn a_failback_deletes_no_record_that_the_old_site_would_keep() {
 }
 
 #[test]
+fn an_old_site_that_ignores_the_log_start_takes_no_shorter_retention() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link failover east");
+    west.run("topic alter orders --set retention.ms=11111 --set retention.bytes=22222 --set max.message.bytes=33333");
+
+    west.run("link alter east --ignore log-start");
+    west.run("link failback east");
+    let described = east.says("topic describe orders", "33333");
+    assert!(!described.contains("11111") && !described.contains("22222"), "{described}");
+}
+
+#[test]
 fn a_mirror_has_its_sources_pause_of_retention() {
     let ((_east, east), (_west, west)) = (one(), one());
     let paused = |site: &Site| site.run("remote resume-retention --dry-run");

@@ -177,7 +177,7 @@ async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>]) -> Resu
     let mut commands = Vec::new();
     let mut failure = None;
     for (local, topic) in copied {
-        let settings = match all.get(&topic.name) {
+        let mut settings = match all.get(&topic.name) {
             Some(Ok(settings)) => plan::settings(&lead.link, &config, &topic.name, settings).0,
             Some(Err(error)) => {
                 failure.get_or_insert_with(|| Error::Unavailable(format!("`{}`: {error}", topic.name)));
@@ -191,6 +191,11 @@ async fn follow_settings<S: Site>(lead: &Lead<S>, copied: &[Copied<'_>]) -> Resu
             }
             None => continue,
         };
+
+        // Such a mirror is meant to keep the records that its source deletes.
+        if let Some(mirror) = local.mirror.as_deref().filter(|mirror| !mirror.follows_start) {
+            plan::keep_retention(&config, local, mirror, &mut settings);
+        }
 
         if config.topic_config(&local.configs).remote_storage_enable
             && config.topic_config(&settings).cleanup_policy.compact

@@ -179,6 +179,24 @@ pub(crate) fn undescribed_settings(topic: &Topic, mirror: &Mirror) -> BTreeMap<S
     settings
 }
 
+/// Takes out of the source's `settings` those changes that would shorten the mirror's retention.
+pub(crate) fn keep_retention(config: &Config, topic: &Topic, mirror: &Mirror, settings: &mut BTreeMap<String, String>) {
+    let (own, source) = (config.topic_config(&topic.configs), config.topic_config(settings));
+    let is_lower = |limit: i64, other: i64| limit >= 0 && (other < 0 || limit < other);
+    let shortens = [
+        ("retention.ms", is_lower(source.retention_ms, own.retention_ms)),
+        ("retention.bytes", is_lower(source.retention_bytes, own.retention_bytes)),
+        (RETENTION_PAUSED, !source.retention_paused),
+    ];
+
+    // A value that the link has written before changes nothing.
+    let written = mirror.settings.as_ref().unwrap_or(&topic.configs);
+    for (key, _) in shortens.into_iter().filter(|(_, is_shorter)| *is_shorter) {
+        settings.remove(key);
+        settings.extend(written.get(key).map(|value| (key.to_owned(), value.clone())));
+    }
+}
+
 /// The registry's topic is compacted at every site.
 fn keeping_everything(topic: &str) -> impl Iterator<Item = (String, String)> + use<> {
     let settings: &[(&str, &str)] = if topic == SCHEMAS_TOPIC { &[] } else { &KEEP_EVERYTHING };
