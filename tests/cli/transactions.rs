@@ -137,7 +137,8 @@ fn consume_hides_aborted_and_open_transactions() {
     begin(&producer, &topic);
     producer.commit_transaction(PATIENCE).unwrap();
     begin(&producer, &topic);
-    assert_eq!(run(&["consume", &topic, "-e", "-f", "%o "]), "2 ");
+    assert_eq!(run(&["consume", &topic, "--until", "4", "-f", "%o "]), "2 ");
     assert_eq!(run(&["consume", &topic, "-e", "-f", "%o ", "--uncommitted"]), "0 2 4 ");
     producer.abort_transaction(PATIENCE).unwrap();
+    assert_eq!(run(&["consume", &topic, "-e", "-f", "%o "]), "2 ");
 }
