@@ -297,6 +297,7 @@ fn a_report_that_lacks_a_coordinator_or_a_partition_is_no_success() {
     await_health(&bootstrap, |report| report["nodes_down"] == json!([3]));
     await_that("the list is whole", || run("group list").stderr.contains("groups may be missing"));
     assert!(run("txn list").failed().contains("transactions may be missing"));
+    assert!(run("drive list").failed().contains("node 3 is down"));
 
     let lags = groups.map(|group| run(&format!("group lag {group}")));
     let partial = lags.iter().filter(|lag| lag.failed().contains("is unknown") && lag.text().contains("at least 0"));

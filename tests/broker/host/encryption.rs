@@ -19,7 +19,8 @@ fn fill(site: &Site) -> Vec<String> {
     let records: Vec<_> = (0..200).map(|number| format!("{RECORD}{number:.>900}")).collect();
     site.run("topic create orders -p 1 -c internal.segment.bytes=50000");
     site.write("orders", &records);
-    site.run(&format!("config set broker 1 listener.name.plaintext.ssl.key.password={PASSWORD}"));
+    let said = site.run(&format!("config set broker 1 listener.name.plaintext.ssl.key.password={PASSWORD}"));
+    assert!(said.contains("ssl.key.password=(hidden)"), "{said}");
     records
 }
 

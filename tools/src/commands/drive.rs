@@ -137,7 +137,14 @@ fn list(global: &Global, cluster: &mut Cluster, arguments: &List) -> Result<(), 
         all.iter_mut().for_each(|it| it.replicas.retain(|replica| arguments.topic.contains(&replica.topic)));
     }
     let text = if arguments.replicas || !arguments.topic.is_empty() { replicas_text } else { directories_text };
-    global.output().emit(&Directories { directories: all }, text)
+    global.output().emit(&Directories { directories: all }, text)?;
+
+    let (_, registered) = cluster.nodes()?;
+    match registered.iter().find(|node| node.is_fenced && arguments.node.is_empty()) {
+        Some(down) => Err(Failure::new(format!("node {} is down, so its directories are missing", down.broker_id.0))
+            .hint("--node lists those of single nodes")),
+        None => Ok(()),
+    }
 }
 
 fn directories_text(list: &Directories) -> String {

@@ -23,6 +23,7 @@ fn rules_allow_what_they_name_and_nothing_else() {
     assert_eq!(run("consume orders -e --group billing --profile alice").ok(), "x\n");
     assert_eq!(run("acl list alice --topic orders --json").json()["rules"].as_array().unwrap().len(), 2);
 
+    assert!(run("acl deny alice --topic ord.* --produce --dry-run").stderr.contains("does not deny topic `orders`"));
     run("acl deny * --topic * --produce --host 127.0.0.1").ok();
     assert_eq!(writable(), [false, false]);
     assert!(run("acl revoke * --all").failed().contains("--denials"));

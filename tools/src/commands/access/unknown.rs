@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use super::rules::{Pattern, ResourceType, Rules};
+use super::rules::{Pattern, Permission, ResourceType, Rules};
 use super::user;
 use crate::cluster::Cluster;
 use crate::commands::group::find;
 use crate::near::note_unknown;
+use crate::progress;
 
 const CONSEQUENCE: &str = "this applies once it exists";
 
@@ -24,8 +25,24 @@ pub(super) fn note_in_rules(cluster: &mut Cluster, rules: &Rules) {
             .iter()
             .for_each(|name| note_unknown("topic", name, known.iter().map(|it| it.name.as_str()), CONSEQUENCE));
     }
+    note_dotted_denials(cluster, rules);
     if let Some(Ok(known)) = (!groups.is_empty()).then(|| find::all(cluster)) {
         groups.iter().for_each(|name| find::note_if_unknown(&known, name, CONSEQUENCE));
+    }
+}
+
+/// `secret.*` is the prefix `secret.`, although as a regular expression it would match `secret-a`.
+fn note_dotted_denials(cluster: &mut Cluster, rules: &Rules) {
+    let denied = rules.iter().filter(|rule| rule.permission == Permission::Deny).map(|rule| &rule.resource);
+    let prefixes = denied.filter(|it| it.kind == ResourceType::Topic && it.pattern == Pattern::Prefixed);
+    let stems: BTreeSet<&str> = prefixes.filter_map(|resource| resource.name.strip_suffix('.')).collect();
+    let Some(Ok(known)) = (!stems.is_empty()).then(|| cluster.topics()) else { return };
+
+    for stem in stems {
+        let is_missed = |name: &str| name.strip_prefix(stem).is_some_and(|rest| !rest.starts_with('.'));
+        if let Some(missed) = known.iter().find(|topic| is_missed(&topic.name)) {
+            progress::note(format!("note: `{stem}.*` does not deny topic `{}`, but `{stem}*` would", missed.name));
+        }
     }
 }
 

@@ -69,7 +69,7 @@ fn text_of(settings: &Settings, resource: &Resource, arguments: &Arguments) -> S
 fn value(entry: &Entry) -> String {
     match &entry.value {
         Some(value) => value.clone(),
-        None if entry.sensitive => "(hidden)".to_owned(),
+        None if entry.sensitive => super::HIDDEN.to_owned(),
         None => "-".to_owned(),
     }
 }

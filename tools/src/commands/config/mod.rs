@@ -31,6 +31,8 @@ use crate::{consent, time};
 const VERSION_WITH_DOCUMENTATION: i16 = 3;
 /// Of ListConfigResources (KIP-1142).
 const VERSION_WITH_GROUPS: i16 = 1;
+/// Stands for a password in the output.
+const HIDDEN: &str = "(hidden)";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
@@ -307,6 +309,7 @@ pub(crate) fn alter_and_say(
     }
     let losses = forecast(cluster, resource, changes)?;
     alter(cluster, resource, changes, validate_only)?;
+    let changes = &without_passwords(cluster, resource, changes);
     let kind = match resource {
         Resource::Topic(_) => "topic",
         Resource::Group(_) => "group",
@@ -323,6 +326,20 @@ pub(crate) fn alter_and_say(
         };
         altered.changes.iter().map(line).collect::<String>() + &consent::render(&altered.losses)
     })
+}
+
+/// The output often ends in a pipeline's log. Only single brokers have passwords, and say which settings those are.
+fn without_passwords(cluster: &mut Cluster, resource: &Resource, changes: &[Change]) -> Vec<Change> {
+    if !matches!(resource, Resource::Broker(_)) {
+        return changes.to_vec();
+    }
+    let known = describe(cluster, resource, &[]).ok();
+    let hide = |change: &Change| {
+        let is_its_password = |entry: &Entry| entry.sensitive && change.key.ends_with(&entry.key);
+        let may_be_password = known.as_ref().is_none_or(|known| known.iter().any(is_its_password));
+        if may_be_password && change.value.is_some() { Change::set(&change.key, HIDDEN) } else { change.clone() }
+    };
+    changes.iter().map(hide).collect()
 }
 
 /// The stored records that the changes would expire.

@@ -140,15 +140,18 @@ fn a_copy_follows_the_later_exports_of_growing_subjects() {
 }
 
 #[test]
-fn a_level_spares_only_the_history_of_an_empty_subject() {
+fn a_level_spares_only_the_versions_that_say_so() {
     let site = Site::start();
-    let file = |types: &[&str]| {
-        let versions: Vec<_> = types.iter().map(|name| json!({"schema": format!("\"{name}\"")})).collect();
+    let file = |types: &[(&str, bool)]| {
+        let version = |(name, checked): &(&str, bool)| json!({"schema": format!("\"{name}\""), "checked": checked});
+        let versions: Vec<_> = types.iter().map(version).collect();
         json!({"schemas": {"s": {"compatibility": "backward", "versions": versions}}}).to_string()
     };
 
-    site.pipe(file(&["int", "string"]), "apply -").ok();
+    assert_says(site.pipe(file(&[("int", true), ("string", true)]), "apply -").failed(), &["incompatible"]);
+    site.pipe(file(&[("int", true), ("string", false)]), "apply -").ok();
     assert_eq!(site.api("GET", "/subjects/s/versions", &Value::Null), json!([1, 2]));
     assert_eq!(site.api("GET", "/config/s", &Value::Null)["compatibilityLevel"], "BACKWARD");
-    assert_says(site.pipe(file(&["int", "string", "boolean"]), "apply -").failed(), &["incompatible"]);
+    let later = file(&[("int", true), ("string", false), ("boolean", true)]);
+    assert_says(site.pipe(later, "apply -").failed(), &["incompatible"]);
 }

@@ -100,7 +100,6 @@ fn check_compatibility(
 
 /// Each version comes after its subject's earlier ones, and after those that it refers to. `all` gets them too.
 fn plan_registrations<'a>(plan: &mut Plan<'a>, mut missing: Vec<Missing<'a>>, all: &mut Versions) -> Result<()> {
-    let begun: BTreeSet<String> = all.keys().map(|(subject, _)| subject.clone()).collect();
     while !missing.is_empty() {
         let before = all.len();
         let mut waiting: Vec<Missing<'_>> = Vec::new();
@@ -115,13 +114,7 @@ fn plan_registrations<'a>(plan: &mut Plan<'a>, mut missing: Vec<Missing<'a>>, al
             imports(&version, all).parse(&version.definition, rigor).map_err(entry.place.blame())?;
             all.insert(version.key(), version.clone());
 
-            // The versions of a subject that starts empty are its history, whatever its level is today.
-            let is_history = !entry.is_checked || !begun.contains(&version.subject);
-            plan_registration(
-                plan,
-                Missing { version, entry },
-                if is_history { Checks::Waived } else { Checks::Apply },
-            );
+            plan_registration(plan, Missing { version, entry });
         }
 
         if all.len() == before
@@ -137,8 +130,8 @@ fn plan_registrations<'a>(plan: &mut Plan<'a>, mut missing: Vec<Missing<'a>>, al
     Ok(())
 }
 
-fn plan_registration<'a>(plan: &mut Plan<'a>, Missing { version, entry }: Missing<'a>, checks: Checks) {
-    let remark = if entry.is_checked { "" } else { ", unchecked" };
+fn plan_registration<'a>(plan: &mut Plan<'a>, Missing { version, entry }: Missing<'a>) {
+    let (checks, remark) = if entry.is_checked { (Checks::Apply, "") } else { (Checks::Waived, ", unchecked") };
     let detail = format!("version {}, {}{remark}", version.version, version.definition.kind);
     plan.add(vec![Action::Create.of("schema", &version.subject, detail)], move |site| {
         let number = register::version(&site.registry, &version, checks).map_err(entry.place.blame())?;
