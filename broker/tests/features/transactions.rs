@@ -108,9 +108,13 @@ fn only_committed_records_are_read_after_kill_9() {
 
     broker.kill9();
     broker.restart();
-    assert_eq!(operate(broker.bootstrap(), "consume orders -e"), "first\n");
+    // It reads as far as it may, and waits until the successor has aborted the open transaction.
+    let bootstrap = broker.bootstrap().to_owned();
+    let copy = std::thread::spawn(move || operate(&bootstrap, "consume orders -e"));
+    assert_eq!(operate(broker.bootstrap(), "consume orders --until 4"), "first\n");
 
     let mut successor = Transactor::init(&broker, "shop");
+    assert_eq!(copy.join().unwrap(), "first\n");
     successor.write("orders", "last");
     successor.commit();
     assert_eq!(operate(broker.bootstrap(), "consume orders -e --uncommitted"), "first\naborted\nopen\nlast\n");
