@@ -363,14 +363,13 @@ impl<S: Site> Node<S> {
     async fn cluster_status(&self, topic: Option<&str>) -> StoreStatus {
         let (site, nodes) = (&self.shared.site, self.shared.statuses(topic).await);
         let (image, settings) = (site.image(), site.settings());
-        let paused = image.topics.values().filter(|topic| topic.is_retention_paused());
         StoreStatus {
             url: settings.service::<RemoteSettings>().url.as_ref().map(ToString::to_string).unwrap_or_default(),
             is_enabled: settings.remote.is_enabled,
             folder: image.remote.owner.map(folder_name),
             cut_interval_ms: settings.remote.cut_interval.map(|interval| interval.as_millis() as u64),
             cut_age_ms: nodes.iter().filter_map(|node| node.cut_age_ms).min(),
-            paused: paused.map(|topic| topic.name.to_string()).collect(),
+            paused: image.paused_topics(),
             nodes,
         }
     }

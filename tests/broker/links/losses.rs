@@ -96,7 +96,7 @@ fn an_old_site_that_ignores_the_log_start_takes_no_shorter_retention() {
 fn a_mirror_has_its_sources_pause_of_retention() {
     let ((_east, east), (_west, west)) = (one(), one());
     let paused = |site: &Site| site.run("remote resume-retention --dry-run");
-    east.run("topic create orders resumed -c thalweg.retention.paused=true -c retention.ms=1");
+    east.run("topic create orders resumed -c thalweg.retention.paused=true -c retention.ms=1 -c retention.bytes=1");
     east.write("orders", &numbers(0..5));
     west.mirror(&east);
     west.await_equal(&east, "orders", 0);

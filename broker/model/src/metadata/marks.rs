@@ -72,6 +72,12 @@ impl Topic {
 }
 
 impl ClusterImage {
+    /// The names of the topics whose retention is paused.
+    pub fn paused_topics(&self) -> Vec<String> {
+        let paused = self.topics.values().filter(|topic| topic.is_retention_paused());
+        paused.map(|topic| topic.name.to_string()).collect()
+    }
+
     /// Follows the rise to cluster level 7.
     pub(super) fn take_all_marks(&mut self) {
         let marked = self.topics.values().filter(|topic| topic.configs.keys().any(|key| is_mark(key)));

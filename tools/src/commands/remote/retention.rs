@@ -2,13 +2,15 @@
 
 use clap::Args;
 use serde::Serialize;
+use thalweg_admin::sizes::Sizes;
+use thalweg_client::metadata::Topic;
 use thalweg_client::offsets::Moment;
 use thalweg_messages::topics::RETENTION_PAUSED;
 use thalweg_text::time::now_ms;
 
 use super::status_of;
 use crate::cli::Global;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait};
 use crate::commands::config::{Change, Resource, alter, describe};
 use crate::commands::link::time;
 use crate::failure::Failure;
@@ -86,17 +88,26 @@ fn preview(cluster: &mut Cluster, name: &str) -> Result<Preview, Failure> {
     }
 
     if let Some(retention_bytes) = preview.retention_bytes {
-        let partitions: Vec<_> =
-            status_of(cluster, Some(name))?.nodes.into_iter().flat_map(|node| node.partitions).collect();
-        if partitions.len() < topic.partitions.len() {
+        let sizes = sizes_of(cluster, &topic)?;
+        if sizes.len() < topic.partitions.len() {
             return Err(Failure::new(format!("a leader of topic `{name}` has not reported its size; try again")));
         }
-        for partition in partitions {
-            let size_bytes = partition.remote_bytes + partition.waiting_bytes;
-            preview.excess_bytes += size_bytes.max(partition.local_bytes).saturating_sub(retention_bytes);
-        }
+        preview.excess_bytes = sizes.iter().map(|size_bytes| size_bytes.saturating_sub(retention_bytes)).sum();
     }
     Ok(preview)
+}
+
+/// The bytes of each partition whose leader reports them.
+fn sizes_of(cluster: &mut Cluster, topic: &Topic) -> Result<Vec<u64>, Failure> {
+    let status = status_of(cluster, Some(topic.name.as_str()))?;
+    if status.url.is_empty() {
+        let partitions: Vec<_> = topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)).collect();
+        let sizes = wait(Sizes::of_leaders(cluster.brokers(), &partitions))?;
+        return Ok(topic.partitions.iter().filter_map(|partition| sizes.on_leader(&topic.name, partition)).collect());
+    }
+
+    let partitions = status.nodes.into_iter().flat_map(|node| node.partitions);
+    Ok(partitions.map(|it| it.local_bytes.max(it.remote_bytes + it.waiting_bytes)).collect())
 }
 
 fn text_of(previews: &[Preview]) -> String {

@@ -1,6 +1,6 @@
 //! The admin API's requests for the remote store.
 
-use thalweg_messages::remote::{StoreReply, StoreRequest};
+use thalweg_messages::remote::{StoreReply, StoreRequest, StoreStatus};
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 
@@ -30,7 +30,11 @@ pub(crate) async fn answer(context: &Context, request: StoreRequest) -> Result<S
     }
     let Some(store) = core.shared.services.hooks.store.get() else {
         if matches!(request, StoreRequest::Status { .. }) {
-            return Ok(StoreReply::Status(Default::default()));
+            // A mirror has the pause of its restored source.
+            return Ok(StoreReply::Status(StoreStatus {
+                paused: core.image().paused_topics(),
+                ..StoreStatus::default()
+            }));
         }
         if matches!(request, StoreRequest::Stored { .. }) && core.image().remote.owner.is_none() {
             return Ok(StoreReply::Stored(Vec::new()));
