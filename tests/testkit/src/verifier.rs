@@ -59,5 +59,8 @@ impl Drop for Verifier {
         // A test that failed does not wait for it.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        if std::thread::panicking() {
+            eprintln!("the verifier's output:\n{}\n{}", self.said("verdict"), tail(&self.said("log"), 20));
+        }
     }
 }
