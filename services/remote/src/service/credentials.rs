@@ -13,9 +13,8 @@ use crate::settings::{RemoteSettings, StoreUrl};
 
 const FILE_SETTING: &str = "thalweg.remote.credentials.file";
 const DEFAULT_REGION: &str = "us-east-1";
-/// The keys of an AWS profile that say where the store is, and not who asks.
-const PLACE_KEYS: [&str; 5] =
-    ["region", "endpoint_url", "s3.endpoint_url", "services", "ignore_configured_endpoint_urls"];
+/// The keys of an AWS profile that choose the endpoint.
+const ENDPOINT_KEYS: [&str; 4] = ["endpoint_url", "s3.endpoint_url", "services", "ignore_configured_endpoint_urls"];
 const AZURE_ENDPOINT_VARIABLES: [&str; 3] =
     ["AZURE_STORAGE_SERVICE_ENDPOINT", "AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"];
 
@@ -141,7 +140,11 @@ impl Sources<'_> {
         let wanted = settings.profile.clone().or_else(|| self.environment.profile_name());
         let name = wanted.clone().unwrap_or_else(|| "default".to_owned());
         if settings.access_key.is_some() {
-            return Ok(Chosen { name, path: PathBuf::new(), values: Profile::new() });
+            // The profile then gives only an endpoint that the settings lack.
+            let mut values =
+                if settings.endpoint.is_none() { self.environment.profile(&name)? } else { Profile::new() };
+            values.retain(|key, _| ENDPOINT_KEYS.contains(&key.as_str()));
+            return Ok(Chosen { name, path: PathBuf::new(), values });
         }
 
         let Some(path) = settings.credentials_file.clone() else {
@@ -152,7 +155,7 @@ impl Sources<'_> {
         let file = self.read_as(&path, FILE_SETTING, Profiles::decode)?;
         let fallback = if wanted.is_none() { file.only() } else { None };
         let mut values = self.environment.config()?.named(&name).cloned().unwrap_or_default();
-        values.retain(|key, _| PLACE_KEYS.contains(&key.as_str()));
+        values.retain(|key, _| key == "region" || ENDPOINT_KEYS.contains(&key.as_str()));
         values.extend(file.named(&name).or(fallback).cloned().unwrap_or_default());
         Ok(Chosen { name, path, values })
     }
@@ -265,9 +268,11 @@ mod tests {
         let text = match path.to_str().unwrap_or_default() {
             "/home/.aws/credentials" => profile("admin", "ADMIN") + &profile("default", "HOME") + &profile("role", "R"),
             "/home/.aws/config" => "[profile admin]\nregion=far\n[profile role]\nrole_arn=arn".to_owned(),
-            "/endpoints" => "[default]\nendpoint_url=general\n[profile admin]\nendpoint_url=general\nservices=own\n\
+            "/endpoints" => {
+                "[default]\nendpoint_url=general\n[profile admin]\nregion=far\nendpoint_url=general\nservices=own\n\
                 [services own]\nsts =\n  endpoint_url=other\ns3 =\n  endpoint_url=service"
-                .to_owned(),
+                    .to_owned()
+            }
             "/one" => format!("\u{feff}{}", profile("backup", "ONLY")),
             "/two" => profile("a", "A") + &profile("b", "B"),
             "/key" => "DefaultEndpointsProtocol=https;AccountName=shop;AccountKey=a==;EndpointSuffix=test\n".to_owned(),
@@ -348,6 +353,21 @@ mod tests {
         ] {
             let found = found(settings, variables);
             assert!(found.ends_with(&format!("at {expected}")), "{settings} {variables}: {found}");
+        }
+    }
+
+    #[test]
+    fn beside_a_key_in_the_settings_a_profile_gives_only_the_endpoint() {
+        for (settings, variables, endpoint) in [
+            ("", "AWS_CONFIG_FILE=/endpoints", "general"),
+            ("", "AWS_CONFIG_FILE=/endpoints AWS_PROFILE=admin", "service"),
+            ("credentials.profile=admin", "AWS_CONFIG_FILE=/endpoints", "service"),
+            ("credentials.profile=admin", "AWS_CONFIG_FILE=/endpoints AWS_ENDPOINT_URL=variable", "variable"),
+            ("credentials.profile=role", "", "Amazon"),
+        ] {
+            let settings = format!("access.key.id=SET secret.access.key=s {settings}");
+            let found = found(&settings, &format!("HOME=/home {variables}"));
+            assert_eq!(found, format!("SET in us-east-1 at {endpoint}"), "{settings} {variables}");
         }
     }
 
