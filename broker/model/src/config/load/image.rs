@@ -11,6 +11,7 @@ const MARK: &str = "thalweg.image.defaults";
 const REGISTRY: &str = "thalweg.registry.listener";
 const REGISTRY_SECURITY: &str = "thalweg.registry.security.listener";
 const LOG_DIRS: &str = "log.dirs";
+const WAL_DIR: &str = "thalweg.wal.dir";
 
 /// The places of a user's file in Apache's and Bitnami's images.
 const MOUNTED_FILES: [&str; 3] = [
@@ -48,7 +49,7 @@ impl Defaults {
         self.drop_ambiguous_registry(settings);
         let is_image = self.0.get(MARK).is_some();
         let volumes = if is_image { Volumes::of(environment) } else { Volumes::default() };
-        self.place_data(settings, volumes.dir_for_kafka().and_then(|dir| environment.path(dir)));
+        self.place_data(settings, &volumes, environment);
 
         settings.warnings.append(&mut self.0.warnings);
         for default in self.0.values() {
@@ -78,16 +79,19 @@ impl Defaults {
         }
     }
 
-    /// Existing data stays where it is. Otherwise a volume that was meant for Kafka's data takes it.
-    fn place_data(&mut self, settings: &mut Settings, dir_in_kafkas_volume: Option<PathBuf>) {
+    /// Existing data stays where it is. Otherwise a volume that was meant for Kafka's data may take it.
+    fn place_data(&mut self, settings: &mut Settings, volumes: &Volumes, environment: &Environment) {
         let Some(default) = self.0.get(LOG_DIRS).cloned() else { return };
+        let is_in_use = |dir: &str| environment.path(dir).is_some_and(has_data);
+        let dir_in_kafkas_volume =
+            volumes.dir_for_kafka(&default.value, is_in_use).and_then(|dir| environment.path(dir));
         let is_default_in_use = has_data(&default.value);
         let older_name = settings.get("log.dir").filter(|setting| setting.origin != Origin::Override);
 
         match settings.get(LOG_DIRS).or(older_name).cloned() {
             Some(chosen) if chosen.origin == Origin::Override => {}
             // Release 0.3.0 ignored the variable.
-            Some(chosen) if is_default_in_use && !settings.list(&chosen.key).iter().any(|dir| has_data(dir)) => {
+            Some(chosen) if is_default_in_use && !settings.list(&chosen.key).iter().any(has_data) => {
                 settings.remove(&chosen.key);
                 settings.warnings.push(chosen.warn(format!("has no effect: this node's data is in {}", default.value)));
             }
@@ -108,16 +112,24 @@ impl Defaults {
 }
 
 fn warn_of_transient_data(settings: &mut Settings, volumes: &Volumes) {
-    let Some(setting) = settings.get(LOG_DIRS).or_else(|| settings.get("log.dir")).cloned() else { return };
-    for dir in settings.list(&setting.key) {
-        if let Some(place) = volumes.transient_place(Path::new(&dir)) {
-            let problem = format!(
-                "has {dir} {place}, so the next container starts without the records. To keep them, mount a named \
-                 volume there"
-            );
-            settings.warnings.push(setting.warn(problem));
+    let mut warnings = Vec::new();
+    let problem = |dir: &str, records: &str| {
+        let place = volumes.transient_place(Path::new(dir))?;
+        Some(format!(
+            "has {dir} {place}, so the next container starts without {records}. To keep them, mount a named volume \
+             there"
+        ))
+    };
+
+    if let Some(setting) = settings.get(LOG_DIRS).or_else(|| settings.get("log.dir")) {
+        for dir in settings.list(&setting.key) {
+            warnings.extend(problem(&dir, "the records").map(|text| setting.warn(text)));
         }
     }
+    if let Some(setting) = settings.get(WAL_DIR) {
+        warnings.extend(problem(&setting.value, "the newest records").map(|text| setting.warn(text)));
+    }
+    settings.warnings.append(&mut warnings);
 }
 
 /// The settings by which this listener alone admits clients.
@@ -129,6 +141,6 @@ fn own_logins(listener: &Listener, settings: &Settings) -> Vec<String> {
     logins.map(|(key, value)| format!("{key}={value}")).collect()
 }
 
-fn has_data(dir: &str) -> bool {
-    Path::new(dir).join("meta.properties").exists()
+fn has_data(dir: impl AsRef<Path>) -> bool {
+    dir.as_ref().join("meta.properties").exists()
 }

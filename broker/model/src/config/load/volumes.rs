@@ -32,10 +32,23 @@ impl Volumes {
         Self(environment.path("/").map(|root| Mount::all(&root)).unwrap_or_default())
     }
 
-    /// The data directory in a volume that was meant for Kafka.
-    pub(super) fn dir_for_kafka(&self) -> Option<&'static str> {
+    /// The data directory in a volume that was meant for Kafka, unless the image's own directory is the better place.
+    ///
+    /// A directory with a node's data comes first, and then one that the next container will have.
+    pub(super) fn dir_for_kafka(&self, own_dir: &str, has_data: impl Fn(&str) -> bool) -> Option<&'static str> {
         let is_mounted = |path: &str| self.0.iter().any(|mount| mount.point == Path::new(path));
-        VOLUMES.iter().find(|(volume, _)| is_mounted(volume)).map(|(_, dir)| *dir)
+        let dirs = || VOLUMES.iter().filter(|(volume, _)| is_mounted(volume)).map(|(_, dir)| *dir);
+        let writable = || dirs().filter(|dir| !self.is_read_only(Path::new(dir)));
+        let lasts = |dir: &str| self.transient_place(Path::new(dir)).is_none();
+
+        let in_use = dirs().find(|dir| has_data(dir));
+        let lasting = writable().find(|dir| lasts(dir));
+        let transient = if lasts(own_dir) { None } else { writable().next() };
+        in_use.or(lasting).or(transient)
+    }
+
+    fn is_read_only(&self, dir: &Path) -> bool {
+        Mount::holding(&self.0, dir).is_some_and(|mount| mount.options.split(',').any(|option| option == "ro"))
     }
 
     /// Where a directory is, in words, if the next container will not have its files.

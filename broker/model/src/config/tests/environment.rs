@@ -108,10 +108,15 @@ fn data_from_a_release_that_ignored_the_variables_stays_in_use() {
 }
 
 /// A container with these mounts besides its root, each as `directory-on-the-host mount-point`. All are on one device.
+///
+/// Options and a file system may follow, as in `ro - tmpfs`.
 fn with_mounts(mounts: &[&str]) -> Container {
     let container = Container::with(&[("proc/self/mountinfo", "")]);
     let default_dir = container.0.path().join("data");
-    let lines = ["/ /"].iter().chain(mounts).map(|mount| format!("1 1 8:1 {mount} rw - ext4 /dev/sda1 rw\n"));
+    let lines = ["/ /"].iter().chain(mounts).map(|mount| {
+        let usual = if mount.contains(" - ") { "" } else { " rw - ext4" };
+        format!("1 1 8:1 {mount}{usual} /dev/sda1 rw\n")
+    });
     let text = lines.collect::<String>().replace("DEFAULT", default_dir.to_str().unwrap());
     fs::write(container.0.path().join("proc/self/mountinfo"), text).unwrap();
     container
@@ -124,6 +129,34 @@ fn a_volume_on_the_roots_own_device_takes_the_data() {
 }
 
 #[test]
+fn a_lasting_volume_takes_the_data_unless_another_has_it() {
+    let anonymous = |point: &str| format!("/var/lib/docker/volumes/{}/_data {point}", "0f".repeat(32));
+    let (anonymous_own, anonymous_kafka) = (anonymous("DEFAULT"), anonymous("/var/lib/kafka/data"));
+    let (named, tmpfs) = ("/named DEFAULT", "/ /var/lib/kafka/data rw - tmpfs");
+    let (own, kafka, bitnami) = ("data", "var/lib/kafka/data", "bitnami/kafka/data");
+
+    for (mounts, in_use, expected) in [
+        ([named, anonymous_kafka.as_str()], None, own),
+        ([named, tmpfs], None, own),
+        ([named, "/host /var/lib/kafka ro - ext4"], None, own),
+        ([named, "/host /var/lib/kafka"], None, kafka),
+        ([tmpfs, "/host /bitnami"], None, bitnami),
+        ([anonymous_own.as_str(), tmpfs], None, kafka),
+        ([named, anonymous_kafka.as_str()], Some(kafka), kafka),
+        ([anonymous_own.as_str(), "/host /var/lib/kafka"], Some(own), own),
+        (["/host /var/lib/kafka", "/other /bitnami"], Some(bitnami), bitnami),
+    ] {
+        let container = with_mounts(&mounts);
+        let root = container.0.path();
+        if let Some(dir) = in_use {
+            fs::create_dir_all(root.join(dir)).unwrap();
+            fs::write(root.join(dir).join("meta.properties"), "").unwrap();
+        }
+        assert_eq!(container.start("", "").unwrap().config.log_dirs[0], root.join(expected), "{mounts:?}");
+    }
+}
+
+#[test]
 fn data_outside_a_volume_gets_a_warning() {
     let anonymous = format!("/var/lib/docker/volumes/{}/_data DEFAULT", "0f".repeat(32));
     for (mount, variables, warning) in [
@@ -131,6 +164,8 @@ fn data_outside_a_volume_gets_a_warning() {
         ("/host /mnt", "KAFKA_LOG_DIRS=/mnt/logs", None),
         ("/host /mnt", "", Some("on no volume")),
         ("/host DEFAULT", "KAFKA_LOG_DIRS=/tmp/logs", Some("on no volume")),
+        ("/host DEFAULT", "KAFKA_THALWEG_WAL_DIR=/var/lib/wal", Some("/var/lib/wal on no volume")),
+        ("/host /mnt", "KAFKA_LOG_DIRS=/mnt/logs KAFKA_THALWEG_WAL_DIR=/mnt/wal", None),
         (anonymous.as_str(), "", Some("on an anonymous volume")),
     ] {
         let warnings = with_mounts(&[mount]).start(variables, "").unwrap().warnings;
