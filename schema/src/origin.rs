@@ -26,7 +26,7 @@ pub struct Origin {
     record: Option<String>,
     /// A Protobuf message other than the first.
     message: Option<String>,
-    /// A JSON Schema's title. Unlike a name, it has no namespace.
+    /// A JSON Schema's title or `$id`, and empty if it has neither. Unlike a name, it has no namespace.
     title: Option<String>,
     branches: Branches,
     /// What follows the id, if encoding would give other bytes: for unknown fields, another order, or spaces in JSON.
@@ -196,7 +196,7 @@ impl Schema {
                 let name = if path == MessagePath::FIRST { &mut origin.record } else { &mut origin.message };
                 *name = Some(protobuf.message_name(path.indexes())?);
             }
-            Parsed::Json(schema) => origin.title = schema.title().map(str::to_owned),
+            Parsed::Json(schema) => origin.title = Some(schema.type_name().to_owned()),
         }
         Ok(origin)
     }

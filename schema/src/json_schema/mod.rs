@@ -158,6 +158,12 @@ impl JsonSchema {
         self.document.get("title")?.as_str()
     }
 
+    /// The title, or else the `$id`, which draft 4 calls `id`. Empty if the schema has neither.
+    pub(crate) fn type_name(&self) -> &str {
+        let mut names = ["title", "$id", "id"].into_iter().filter_map(|key| self.document.get(key)?.as_str());
+        names.find(|name| !name.is_empty()).unwrap_or_default()
+    }
+
     fn resolved(&self, id: NodeId) -> NodeId {
         if let Kind::Reference(target) = self[id].kind { target } else { id }
     }

@@ -164,6 +164,28 @@ fn two_titles_do_not_become_one() {
 }
 
 #[test]
+fn without_a_title_the_id_tells_json_types_apart() {
+    let target = parse(Json, r#"{"title":"Paid"}"#).unwrap();
+    for (first, second, is_one_type) in [
+        (r#"{"title":"Paid"}"#, "{}", false),
+        ("{}", r#"{"title":"Paid"}"#, false),
+        (r#"{"$id":"urn:paid"}"#, r#"{"$id":"urn:refunded"}"#, false),
+        (r#"{"$id":"urn:paid"}"#, "{}", false),
+        (r#"{"$id":"urn:paid"}"#, r#"{"$id":"urn:paid","type":"object"}"#, true),
+        (r#"{"title":"Paid","$id":"urn:v1"}"#, r#"{"title":"Paid","$id":"urn:v2"}"#, true),
+        ("{}", r#"{"type":"object"}"#, true),
+    ] {
+        let mut conversions = Conversions::default();
+        let mut admit = |text| {
+            let (_, origin) = consume(&parse(Json, text).unwrap(), b"{}");
+            conversions.admit(Notation::Decoded { origin: &origin }, &target, None)
+        };
+        admit(first).unwrap();
+        assert_eq!(admit(second).is_ok(), is_one_type, "{first} {second}");
+    }
+}
+
+#[test]
 fn an_undecoded_part_gets_no_second_id() {
     let schema = parse(Avro, r#""string""#).unwrap();
     let encoder = Encoder { schema: &schema, side: Side::Key, key: KEY, message: None };
