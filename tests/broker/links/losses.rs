@@ -93,6 +93,37 @@ fn an_old_site_that_ignores_the_log_start_takes_no_shorter_retention() {
 }
 
 #[test]
+fn a_mirror_that_ignores_the_log_start_keeps_what_the_old_and_the_new_policy_keep() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    east.run("topic create log");
+    east.run("topic create state -c cleanup.policy=compact");
+    east.run("topic create lagging -c cleanup.policy=compact -c min.compaction.lag.ms=77777");
+    west.run(&format!("link create east --from {} --topics .* --ignore log-start", east.bootstrap));
+    west.says("topic describe lagging", "77777");
+    west.says("topic describe state", "compact");
+    west.says("topic describe log", "log");
+
+    for (topic, changes, present, absent) in [
+        ("log", "cleanup.policy=compact", "retention.ms=-1", "cleanup.policy=compact"),
+        ("state", "cleanup.policy=delete", "retention.ms=-1", "cleanup.policy=compact"),
+        ("lagging", "min.compaction.lag.ms=1 --set delete.retention.ms=1", "lag.ms=77777", "delete.retention.ms"),
+    ] {
+        east.run(&format!("topic alter {topic} --set {changes} --set max.message.bytes=33333"));
+        let described = west.says(&format!("topic describe {topic}"), "max.message.bytes=33333");
+        assert!(described.contains(present) && !described.contains(absent), "{described}");
+    }
+}
+
+#[test]
+fn a_standbys_own_compaction_needs_consent() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("topic alter orders --set cleanup.policy=compact");
+
+    west.refuses("link promote east", "unlike at the source, compaction");
+}
+
+#[test]
 fn a_mirror_has_its_sources_pause_of_retention() {
     let ((_east, east), (_west, west)) = (one(), one());
     let paused = |site: &Site| site.run("remote resume-retention --dry-run");

@@ -13,7 +13,8 @@ use thalweg_protocol::messages::DescribeConfigsRequest;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 
 use self::count::Expiring;
-use self::retention::{Retention, Setting};
+use self::retention::Setting;
+pub use self::retention::{Cut, Retention};
 use crate::Result;
 
 /// Kafka's `ConfigResource.Type`.
@@ -90,7 +91,7 @@ async fn of_topics(
         for (topic, described) in some.iter().zip(describe(brokers, to, some).await?) {
             let cuts = match described {
                 Ok(settings) => Retention::cuts(&settings, source, changes),
-                Err(error) => vec![retention::Cut::Unknown(error.to_string())],
+                Err(error) => vec![Cut::Unknown(error.to_string())],
             };
             if !cuts.is_empty() {
                 shrinking.push((topic, cuts));
@@ -146,6 +147,6 @@ fn subject(topic: &str) -> String {
 }
 
 fn unknown(subject: String, error: &impl std::error::Error) -> Losses {
-    let cut = retention::Cut::Unknown(error.to_string());
+    let cut = Cut::Unknown(error.to_string());
     [Loss::new(LossKind::ExpiredRecords, subject, cut.to_string())].into_iter().collect()
 }

@@ -45,7 +45,7 @@ pub(super) fn is_node_key(name: &str) -> bool {
 
 /// One way in which a topic will keep less.
 #[derive(PartialEq, Eq, Debug)]
-pub(super) enum Cut {
+pub enum Cut {
     Age {
         limit_ms: u64,
     },
@@ -81,15 +81,17 @@ impl fmt::Display for Cut {
     }
 }
 
-pub(super) struct Retention {
+/// The settings that decide which records a topic keeps.
+#[derive(Clone, Copy, Debug)]
+pub struct Retention {
     /// `None` is no limit.
-    age_ms: Option<u64>,
-    size_bytes: Option<u64>,
-    is_paused: bool,
-    is_tiered: bool,
-    is_compacted: bool,
-    compaction_lag_ms: u64,
-    tombstone_age_ms: u64,
+    pub age_ms: Option<u64>,
+    pub size_bytes: Option<u64>,
+    pub is_paused: bool,
+    pub is_tiered: bool,
+    pub is_compacted: bool,
+    pub compaction_lag_ms: u64,
+    pub tombstone_age_ms: u64,
 }
 
 /// A topic's settings, with changes in the layer `source`.
@@ -130,7 +132,7 @@ impl Retention {
     }
 
     /// A limit that falls during a pause counts too, because the pause will end.
-    fn cuts_to(&self, after: &Self) -> Vec<Cut> {
+    pub fn cuts_to(&self, after: &Self) -> Vec<Cut> {
         let resumes = self.is_paused && !after.is_paused;
         let falls = |before: Option<u64>, limit: u64| resumes || before.is_none_or(|before| limit < before);
 

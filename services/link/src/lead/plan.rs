@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_admin::expiry::{Cut, Retention};
 use thalweg_client::metadata;
 use thalweg_messages::link::LeftBehind;
 use thalweg_messages::topics::RETENTION_PAUSED;
-use thalweg_model::config::{Config, alter};
+use thalweg_model::config::{Config, TopicConfig, alter};
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, Link, Mirror, Topic, is_local_setting, is_mirrorable};
 use thalweg_model::selection::Selection;
@@ -29,9 +30,12 @@ const VITAL: [&str; 9] = [
 ];
 
 const CLEANUP_POLICY: &str = "cleanup.policy";
+const RETENTION_BYTES: &str = "retention.bytes";
+const RETENTION_MS: &str = "retention.ms";
+const NO_LIMIT: &str = "-1";
 /// A mirror gets each of these whose value at the source is unknown. They delete nothing.
 const KEEP_EVERYTHING: [(&str, &str); 3] =
-    [(CLEANUP_POLICY, "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")];
+    [(CLEANUP_POLICY, "delete"), (RETENTION_BYTES, NO_LIMIT), (RETENTION_MS, NO_LIMIT)];
 
 /// The expression for all topics of a link.
 pub(crate) fn expression(link: &Link) -> String {
@@ -179,21 +183,49 @@ pub(crate) fn undescribed_settings(topic: &Topic, mirror: &Mirror) -> BTreeMap<S
     settings
 }
 
-/// Takes out of the source's `settings` those changes that would shorten the mirror's retention.
+/// What a topic keeps, apart from a pause and from the remote store.
+pub(crate) fn retention(config: &TopicConfig) -> Retention {
+    let limit = |value: i64| u64::try_from(value).ok().filter(|_| config.cleanup_policy.delete);
+    Retention {
+        age_ms: limit(config.retention_ms),
+        size_bytes: limit(config.retention_bytes),
+        is_paused: false,
+        is_tiered: false,
+        is_compacted: config.cleanup_policy.compact,
+        compaction_lag_ms: config.min_compaction_lag_ms.unsigned_abs(),
+        tombstone_age_ms: config.delete_retention_ms.unsigned_abs(),
+    }
+}
+
+/// Takes out of the source's `settings` those changes that would make the mirror keep less.
 pub(crate) fn keep_retention(config: &Config, topic: &Topic, mirror: &Mirror, settings: &mut BTreeMap<String, String>) {
     let (own, source) = (config.topic_config(&topic.configs), config.topic_config(settings));
-    let is_lower = |limit: i64, other: i64| limit >= 0 && (other < 0 || limit < other);
-    let shortens = [
-        ("retention.ms", is_lower(source.retention_ms, own.retention_ms)),
-        ("retention.bytes", is_lower(source.retention_bytes, own.retention_bytes)),
-        (RETENTION_PAUSED, !source.retention_paused),
-    ];
+    let cuts = retention(&own).cuts_to(&retention(&source));
+    let pause = (!source.retention_paused).then_some(RETENTION_PAUSED);
 
     // A value that the link has written before changes nothing.
     let written = mirror.settings.as_ref().unwrap_or(&topic.configs);
-    for (key, _) in shortens.into_iter().filter(|(_, is_shorter)| *is_shorter) {
+    for key in cuts.iter().filter_map(setting_of).chain(pause) {
         settings.remove(key);
         settings.extend(written.get(key).map(|value| (key.to_owned(), value.clone())));
+    }
+
+    // One of the two policies has no limits, so any limit would delete records that it keeps.
+    let is_new_policy = config.topic_config(written).cleanup_policy != source.cleanup_policy;
+    if is_new_policy && own.cleanup_policy.delete != source.cleanup_policy.delete && !cuts.is_empty() {
+        settings.extend([RETENTION_BYTES, RETENTION_MS].map(|key| (key.to_owned(), NO_LIMIT.to_owned())));
+    }
+}
+
+/// The copied setting that causes the cut.
+const fn setting_of(cut: &Cut) -> Option<&'static str> {
+    match cut {
+        Cut::Age { .. } => Some(RETENTION_MS),
+        Cut::Size { .. } => Some(RETENTION_BYTES),
+        Cut::Compaction => Some(CLEANUP_POLICY),
+        Cut::CompactionLag { .. } => Some("min.compaction.lag.ms"),
+        Cut::Tombstones => Some("delete.retention.ms"),
+        Cut::RemoteRecords | Cut::Unknown(_) => None,
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use thalweg_admin::expiry::{Cut, Retention};
 use thalweg_client::offsets::Moment;
 use thalweg_messages::loss::{Loss, LossKind};
 use thalweg_model::config::Overrides;
@@ -14,27 +15,18 @@ use crate::lead::plan;
 use crate::status::Seen;
 use crate::{Resource, Result, SettingsError, Site, SourceCluster};
 
-/// The limits by which a topic deletes old records. `None` is no limit.
-#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
-pub(in crate::operate) struct Retention {
-    ms: Option<i64>,
-    bytes: Option<i64>,
-}
-
 /// The retention of the source's topics, by name. `None` if the source refuses to tell.
 pub(in crate::operate) type Described = BTreeMap<String, Option<Retention>>;
 
-impl Retention {
-    fn of(site: &impl Site, settings: &Overrides) -> Self {
-        let config = site.settings().topic_config(settings);
-        let deletes = config.cleanup_policy.delete && !config.retention_paused;
-        let limit = |value: i64| (deletes && value >= 0).then_some(value);
-        Self { ms: limit(config.retention_ms), bytes: limit(config.retention_bytes) }
-    }
+/// A paused topic has no limits.
+fn retention_of(site: &impl Site, settings: &Overrides) -> Retention {
+    let config = site.settings().topic_config(settings);
+    let retention = plan::retention(&config);
+    if config.retention_paused { without_limits(retention) } else { retention }
 }
 
-fn is_lower(limit: Option<i64>, other: Option<i64>) -> bool {
-    limit.is_some_and(|limit| other.is_none_or(|other| limit < other))
+const fn without_limits(retention: Retention) -> Retention {
+    Retention { age_ms: None, size_bytes: None, ..retention }
 }
 
 pub(in crate::operate) async fn describe(
@@ -47,7 +39,7 @@ pub(in crate::operate) async fn describe(
     let mut described = Described::new();
     for (topic, settings) in source.settings(Resource::Topic, topics).await? {
         let retention = match settings {
-            Ok(settings) => Some(Retention::of(site, &plan::settings(link, &config, &topic, &settings).0)),
+            Ok(settings) => Some(retention_of(site, &plan::settings(link, &config, &topic, &settings).0)),
             Err(SettingsError::Refused(_)) => None,
             Err(SettingsError::Unavailable(_)) => continue,
         };
@@ -64,14 +56,14 @@ pub(in crate::operate) async fn of_mirror(site: &impl Site, seen: &Seen<'_>, des
     if !seen.mirror.follows_start {
         return None;
     }
-    let own = Retention::of(site, &seen.topic.configs_with_marks());
+    let own = retention_of(site, &seen.topic.configs_with_marks());
     let source = match described.get(seen.source_name) {
-        Some(retention) => retention.unwrap_or_default(),
-        None => Retention::of(site, seen.mirror.settings.as_ref()?),
+        Some(retention) => retention.unwrap_or_else(|| without_limits(own)),
+        None => retention_of(site, seen.mirror.settings.as_ref()?),
     };
 
     let name = &seen.status.name;
-    let loss = |key: &str, limit: i64| {
+    let loss = |key: &str, limit: u64| {
         let detail = format!("its {key}={limit} would delete records that the source keeps; raise it here");
         of_topic(LossKind::ExpiredRecords, name, detail)
     };
@@ -82,18 +74,24 @@ pub(in crate::operate) async fn of_mirror(site: &impl Site, seen: &Seen<'_>, des
         return None;
     }
 
-    if let Some(limit_ms) = own.ms
-        && is_lower(own.ms, source.ms)
-    {
-        let kept_from = first_kept(site, name, limit_ms).await.ok();
-        match kept_from.and_then(|kept_from| count_expired(&stored, &kept_from)) {
-            Some(0) => {}
-            Some(records) => return Some(loss("retention.ms", limit_ms).of_records(records)),
-            None => return Some(loss("retention.ms", limit_ms)),
+    for cut in source.cuts_to(&own) {
+        match cut {
+            Cut::Age { limit_ms } => {
+                let kept_from = first_kept(site, name, limit_ms).await.ok();
+                match kept_from.and_then(|kept_from| count_expired(&stored, &kept_from)) {
+                    Some(0) => {}
+                    Some(records) => return Some(loss("retention.ms", limit_ms).of_records(records)),
+                    None => return Some(loss("retention.ms", limit_ms)),
+                }
+            }
+            // A link does not know the sizes of partitions.
+            Cut::Size { limit_bytes, .. } => return Some(loss("retention.bytes", limit_bytes)),
+            Cut::Compaction | Cut::CompactionLag { .. } | Cut::Tombstones | Cut::RemoteRecords | Cut::Unknown(_) => {
+                return Some(of_topic(LossKind::ExpiredRecords, name, format!("unlike at the source, {cut}")));
+            }
         }
     }
-    // A link does not know the sizes of partitions.
-    if is_lower(own.bytes, source.bytes) { own.bytes.map(|limit| loss("retention.bytes", limit)) } else { None }
+    None
 }
 
 /// The records that a topic would delete as a mirror, because its source has, and that its own retention keeps.
@@ -113,17 +111,18 @@ pub(in crate::operate) async fn of_follower(
     }
 
     // The topic would have grown beyond the same size here.
-    let own = Retention::of(site, &local.configs_with_marks());
-    if own.bytes.is_some() {
+    let own = retention_of(site, &local.configs_with_marks());
+    if own.size_bytes.is_some() {
         let name = link.source_name(&local.name);
         let described = describe(site, source, link, &[name]).await.unwrap_or_default();
         let theirs = described.get(name).copied().flatten();
-        if theirs.is_some_and(|theirs| theirs.bytes == own.bytes && !is_lower(theirs.ms, own.ms)) {
+        let expires_sooner = |theirs: &Retention| own.cuts_to(theirs).iter().any(|cut| matches!(cut, Cut::Age { .. }));
+        if theirs.is_some_and(|theirs| theirs.size_bytes == own.size_bytes && !expires_sooner(&theirs)) {
             return None;
         }
     }
 
-    let kept_from = match own.ms {
+    let kept_from = match own.age_ms {
         Some(limit_ms) => first_kept(site, &local.name, limit_ms).await.unwrap_or_default(),
         None => Vec::new(),
     };
@@ -141,9 +140,9 @@ pub(in crate::operate) async fn of_follower(
 }
 
 /// The first offset of each partition of this cluster's topic that is younger than the limit. `None` if none is.
-async fn first_kept(site: &impl Site, topic: &str, limit_ms: i64) -> Result<Vec<Option<i64>>> {
+async fn first_kept(site: &impl Site, topic: &str, limit_ms: u64) -> Result<Vec<Option<i64>>> {
     let own = site.own();
-    let unix_ms = site.date_ms().saturating_sub(limit_ms).max(0);
+    let unix_ms = site.date_ms().saturating_sub_unsigned(limit_ms).max(0);
     let topics = own.topics(Some(&[topic])).await?;
     Ok(own.bounds(&topics, Moment::Time { unix_ms, read_committed: false }).await?.concat())
 }
