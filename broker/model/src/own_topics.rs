@@ -2,7 +2,6 @@
 //!
 //! The rules concern clients' requests. The nodes change these topics with commands of their own.
 
-use thalweg_messages::admin::NodeState;
 use thalweg_messages::audit;
 use thalweg_messages::topics::SCHEMAS_TOPIC;
 
@@ -138,7 +137,7 @@ impl OwnTopic {
 
     /// Checks the size of an operator's target for a partition. Only a cluster that shrinks may keep fewer copies.
     pub fn check_replicas(self, image: &ClusterImage, info: &PartitionInfo, wanted: usize) -> Result<(), Forbidden> {
-        let active = image.brokers.values().filter(|broker| broker.state == NodeState::Active).count();
+        let active = image.active_nodes().count();
         let needed = info.target().len().min(active).min(FAULT_TOLERANT_COPIES);
         if wanted < needed { Err(self.forbid(Change::Replicas(needed))) } else { Ok(()) }
     }

@@ -53,7 +53,7 @@ async fn grow(host: &impl ClusterHost) -> bool {
 /// The next reassignments. Sans-IO.
 fn plan(image: &ClusterImage, config: &Config, placer: &mut Placer) -> Vec<Command> {
     let partitions = own_topics(image, config).flat_map(|(topic, _)| &topic.partitions);
-    let under_way = partitions.filter(|info| info.is_reassigning() && !info.is_pinned).count();
+    let under_way = partitions.filter(|info| info.is_reassigning()).count();
     let room = config.balance.moves_among(image.brokers.len()).saturating_sub(under_way);
 
     let mut commands = Vec::new();
@@ -86,11 +86,13 @@ fn shortfalls<'a>(image: &'a ClusterImage, config: &'a Config) -> Vec<Shortfall<
     }
 
     let nodes = image.staying_nodes().count();
+    // A node in maintenance may be about to leave, and the factors are lowered before it does.
+    let active = image.active_nodes().count();
     let mut shortfalls = Vec::new();
     for (topic, setting) in own_topics(image, config).filter(|(topic, _)| !topic.is_factor_chosen) {
         let factor = setting.among(nodes);
         for (partition, info) in (0..).zip(&topic.partitions) {
-            if info.replication_factor() < factor && factor <= nodes && may_grow(info) {
+            if info.replication_factor() < factor && factor <= active && may_grow(info) {
                 shortfalls.push(Shortfall { topic, partition, info, factor });
             }
         }
@@ -98,9 +100,9 @@ fn shortfalls<'a>(image: &'a ClusterImage, config: &'a Config) -> Vec<Shortfall<
     shortfalls
 }
 
-/// An operator's placement stays, and a move or a recovery finishes first.
+/// A move or a recovery finishes first.
 fn may_grow(info: &PartitionInfo) -> bool {
-    !info.is_pinned && !info.is_reassigning() && !info.lacks_replicas() && !info.recovery.awaits_store
+    !info.is_reassigning() && !info.lacks_replicas() && !info.recovery.awaits_store
 }
 
 /// Each with its setting. A user's topic from an older release may have a name that is reserved now.
@@ -117,6 +119,7 @@ pub(super) mod tests {
 
     use std::collections::BTreeMap;
 
+    use thalweg_messages::admin::NodeState;
     use thalweg_model::internal_topics::{OFFSETS_TOPIC, is_internal};
     use uuid::Uuid;
 
@@ -147,6 +150,13 @@ pub(super) mod tests {
     pub(in crate::balance) fn config(settings: &str) -> Config {
         let overrides: Vec<String> = settings.split_whitespace().map(str::to_owned).collect();
         Config::load(None, &overrides).unwrap().config
+    }
+
+    /// Completes an operator's reassignment of the first partition.
+    pub(in crate::balance) fn move_by_hand(image: &mut ClusterImage, id: Uuid, replicas: Vec<i32>) {
+        image.apply(Command::ReassignPartition { id, partition: 0, replicas: Some(replicas), assigned: None }).unwrap();
+        let assigned = image.version;
+        image.apply(Command::FinishReassignment { id, partition: 0, assigned }).unwrap();
     }
 
     /// Applies one step, and returns the new targets.
@@ -185,19 +195,41 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_setting_a_chosen_factor_and_a_placement_by_hand_are_obeyed() {
+    fn a_setting_and_a_chosen_factor_are_obeyed() {
         let mut image = cluster(&["a"; 3]);
         let id = create(&mut image, OFFSETS_TOPIC, vec![vec![1]]);
         assert!(step(&mut image, "offsets.topic.replication.factor=1", &[]).is_empty());
 
-        let by_hand = Command::ReassignPartition { id, partition: 0, replicas: Some(vec![1]), assigned: None };
-        for command in [Command::ChooseFactor { id }, by_hand] {
-            let mut changed = image.clone();
-            changed.apply(command).unwrap();
+        image.apply(Command::ChooseFactor { id }).unwrap();
+        let mut restored = ClusterImage::default();
+        image.records().for_each(|record| restored.restore(record));
+        assert!(step(&mut restored, "", &[]).is_empty());
+    }
 
-            let mut restored = ClusterImage::default();
-            changed.records().for_each(|record| restored.restore(record));
-            assert!(step(&mut restored, "", &[]).is_empty());
-        }
+    #[test]
+    fn a_pinned_partition_grows_around_its_replica_and_keeps_taking_writes() {
+        let mut image = cluster(&["a", "b", "c"]);
+        let id = create(&mut image, OFFSETS_TOPIC, vec![vec![1]]);
+        move_by_hand(&mut image, id, vec![2]);
+        assert_eq!(step(&mut image, "", &[]), [[2, 1, 3]]);
+
+        let info = image.topic(OFFSETS_TOPIC).unwrap().partitions.first().unwrap();
+        assert!(info.is_pinned);
+        assert_eq!(info.min_in_sync_max(), 1);
+    }
+
+    #[test]
+    fn a_factor_that_was_lowered_for_a_leaving_node_rises_only_if_the_node_stays() {
+        let mut image = cluster(&["a"; 3]);
+        let id = create(&mut image, OFFSETS_TOPIC, vec![vec![1, 2, 3]]);
+        image.apply(Command::SetNodeState { node_id: 3, state: NodeState::Maintenance }).unwrap();
+        move_by_hand(&mut image, id, vec![1, 2]);
+        assert!(step(&mut image, "", &[]).is_empty());
+
+        image.apply(Command::SetNodeState { node_id: 3, state: NodeState::Decommissioning }).unwrap();
+        assert!(step(&mut image, "", &[]).is_empty());
+
+        image.apply(Command::SetNodeState { node_id: 3, state: NodeState::Active }).unwrap();
+        assert_eq!(step(&mut image, "", &[]), [[1, 2, 3]]);
     }
 }

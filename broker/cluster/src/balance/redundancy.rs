@@ -32,7 +32,7 @@ pub fn survey(image: &ClusterImage, config: &Config) -> Redundancy {
 fn has_unchosen_single_copy(image: &ClusterImage, topic: &Topic) -> bool {
     let link = topic.mirror.as_ref().and_then(|mirror| image.links.get(mirror.link.as_str()));
     let is_chosen = topic.is_factor_chosen || link.is_some_and(|link| link.spec.replication_factor.is_some());
-    !is_chosen && topic.partitions.iter().any(|info| info.replication_factor() == 1 && !info.is_pinned)
+    !is_chosen && topic.partitions.iter().any(|info| info.replication_factor() == 1)
 }
 
 fn count_by_rack<'a>(image: &'a ClusterImage, nodes: &[i32]) -> RackCounts<'a> {
@@ -59,7 +59,7 @@ mod tests {
     use thalweg_model::metadata::Command;
 
     use super::*;
-    use crate::balance::growth::tests::{cluster, config, create};
+    use crate::balance::growth::tests::{cluster, config, create, move_by_hand};
 
     #[test]
     fn a_single_copy_is_named_unless_it_was_chosen_or_is_the_default() {
@@ -74,6 +74,16 @@ mod tests {
 
             assert_eq!(survey(&image, &config(settings)).single_copy, named);
         }
+    }
+
+    #[test]
+    fn a_reassignment_chooses_a_single_copy_only_by_lowering_the_factor() {
+        let mut image = cluster(&["a"; 3]);
+        for (name, replicas) in [("moved", vec![1]), ("lowered", vec![1, 2, 3])] {
+            let id = create(&mut image, name, vec![replicas]);
+            move_by_hand(&mut image, id, vec![2]);
+        }
+        assert_eq!(survey(&image, &config("")).single_copy, ["moved"]);
     }
 
     #[test]

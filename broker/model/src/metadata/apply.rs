@@ -11,6 +11,8 @@ use uuid::Uuid;
 use super::{
     Broker, ClusterImage, ClusterLevel, Command, Leadership, Outcome, PartitionInfo, Recovery, Rejection, Seat, Topic,
 };
+use crate::limits::FAULT_TOLERANT_COPIES;
+use crate::own_topics::OwnTopic;
 
 /// The directory id of a lost replica.
 const LOST: Uuid = Uuid::max();
@@ -394,6 +396,10 @@ impl ClusterImage {
             return Err(Rejection::UnknownBroker(*unknown));
         }
         let (version, pins) = (self.version, ends_recovery && self.level >= ClusterLevel::INCARNATIONS);
+        if pins && self.chooses_factor(id, partition, target.len()) {
+            self.change_topic(id, |topic| topic.is_factor_chosen = true)?;
+        }
+
         let homes: BTreeMap<i32, Uuid> = target.iter().map(|node| (*node, self.directory_of(*node))).collect();
         self.change_partition(id, partition, |info| {
             if ends_recovery {
@@ -406,6 +412,19 @@ impl ClusterImage {
                 info.reassign(target, version, |node| homes.get(&node).copied().unwrap_or_default());
             }
         })
+    }
+
+    /// Whether an operator's target of this size asks for fewer copies for good.
+    ///
+    /// The cluster's own topics are lowered only to remove nodes. Their settings name their factors.
+    fn chooses_factor(&self, id: Uuid, partition: i32, replicas: usize) -> bool {
+        let Some(topic) = self.topic_by_id(id) else { return false };
+        let lowers =
+            topic.partition(PartitionIndex(partition)).is_some_and(|info| replicas < info.replication_factor());
+        self.level >= ClusterLevel::SAFEGUARDS
+            && lowers
+            && replicas < FAULT_TOLERANT_COPIES
+            && OwnTopic::of(topic).is_none()
     }
 
     /// Does nothing if the node has no replica of the partition.

@@ -98,7 +98,7 @@ pub struct Topic {
     pub id: Uuid,
     pub name: Arc<str>,
     pub internal: bool,
-    /// Its creator named a replication factor below three, so that is no default.
+    /// Its creator or a reassignment asked for fewer than three replicas, so that is no default.
     pub is_factor_chosen: bool,
     pub partitions: Vec<PartitionInfo>,
     /// The topic's overrides. Other settings follow the broker's defaults.
@@ -194,6 +194,11 @@ impl ClusterImage {
     /// The registered nodes that are not being decommissioned, whether they are up or down.
     pub fn staying_nodes(&self) -> impl Iterator<Item = &Arc<Broker>> {
         self.brokers.values().filter(|broker| broker.state != NodeState::Decommissioning)
+    }
+
+    /// The nodes that are neither in maintenance nor being decommissioned.
+    pub fn active_nodes(&self) -> impl Iterator<Item = &Arc<Broker>> {
+        self.brokers.values().filter(|broker| broker.state == NodeState::Active)
     }
 
     /// Whether a node has reported that its drives are full.
