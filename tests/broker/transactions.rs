@@ -155,3 +155,8 @@ fn a_next_transaction_is_refused_when_the_marker_of_the_last_takes_too_long() {
 fn a_new_producers_first_batch_goes_first_although_it_was_refused() {
     turned_away::the_first_batch_goes_first();
 }
+
+#[test]
+fn a_new_producers_first_batch_goes_first_although_the_leader_changed() {
+    turned_away::no_batch_overtakes_the_first_after_an_election();
+}

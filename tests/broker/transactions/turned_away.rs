@@ -7,19 +7,24 @@ use thalweg_protocol::messages::produce_request::{PartitionProduceData, TopicPro
 use thalweg_protocol::messages::{CreateTopicsRequest, ProduceRequest, TopicName};
 use thalweg_protocol::records::BatchBuilder;
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
-use thalweg_testkit::Options;
+use thalweg_testkit::{Broker, Options, operate};
 
 use crate::cluster::min_in_sync::{add_missing_replica, set_minimum, single_node};
 use crate::wire::Client;
 
 const TOPIC: StrBytes = StrBytes::from_static_str("turned-away");
 const NONE: i16 = 0;
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 
 /// Error and base offset of one record.
 fn produce(client: &mut Client, sequence: i32) -> (i16, i64) {
-    let mut batch = BatchBuilder::new().with_producer(ProducerId(4711), ProducerEpoch(0), sequence);
+    produce_as(client, 4711, sequence)
+}
+
+fn produce_as(client: &mut Client, producer: i64, sequence: i32) -> (i16, i64) {
+    let mut batch = BatchBuilder::new().with_producer(ProducerId(producer), ProducerEpoch(0), sequence);
     batch.push(TimestampMs(1_700_000_000_000), None, Some(b"value"), &[]).unwrap();
     let partition = PartitionProduceData::default().with_records(Some(Bytes::from(batch.build().unwrap())));
     let topic = TopicProduceData::default().with_name(TopicName(TOPIC)).with_partition_data(vec![partition]);
@@ -44,4 +49,25 @@ pub(crate) fn the_first_batch_goes_first() {
     assert_eq!(produce(&mut client, 1), (NONE, 1));
     assert_eq!(produce(&mut client, 2), (NONE, 2));
     cluster.node(1).stop();
+}
+
+/// The first batch was on its way to the previous leader.
+pub(crate) fn no_batch_overtakes_the_first_after_an_election() {
+    let mut broker = Broker::start(Options::default());
+    operate(broker.bootstrap(), &format!("topic create {TOPIC} -p 1"));
+    operate(broker.bootstrap(), &format!("produce {TOPIC} first-term"));
+    broker.kill9();
+    broker.restart();
+    operate(broker.bootstrap(), &format!("produce {TOPIC} second-term"));
+
+    let mut client = Client::connect(broker.bootstrap());
+    assert_eq!(produce(&mut client, 1), (NOT_LEADER_OR_FOLLOWER, -1));
+    assert_eq!(produce(&mut client, 2), (OUT_OF_ORDER_SEQUENCE_NUMBER, -1));
+    assert_eq!([0, 1, 2].map(|sequence| produce(&mut client, sequence)), [(NONE, 2), (NONE, 3), (NONE, 4)]);
+
+    // A producer whose state has expired continues with its retry.
+    assert_eq!(
+        [9, 9].map(|sequence| produce_as(&mut client, 4712, sequence)),
+        [(NOT_LEADER_OR_FOLLOWER, -1), (NONE, 5)]
+    );
 }

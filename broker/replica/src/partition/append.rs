@@ -104,6 +104,10 @@ impl Partition {
                 return self.turn_away(records, ProduceRejection::new(ErrorCode::ThrottlingQuotaExceeded, why));
             }
             let first_sequence = self.turned_away.first_sequence(&valid.header, self.log.borrow().instant());
+            if first_sequence.is_none() && self.may_overtake(&valid.header, admitted) {
+                let why = "the producer's earlier batches may have gone to a previous leader: send them in order";
+                return self.turn_away(records, ProduceRejection::new(ErrorCode::NotLeaderOrFollower, why));
+            }
             claim.lowest_sequence = claim.lowest_sequence.into_iter().chain(first_sequence).min();
         }
         let check = self.log.borrow().producers().check(&valid.header, claim);
@@ -147,6 +151,12 @@ impl Partition {
 
     fn knows_producer(&self, header: &BatchHeader) -> bool {
         !header.has_producer_id() || self.log.borrow().producers().get(header.producer_id).is_some()
+    }
+
+    /// Whether an unknown producer's batch may follow ones that another leader has rejected or lost.
+    fn may_overtake(&self, header: &BatchHeader, admitted: Admitted) -> bool {
+        let is_later_batch = admitted == Admitted::FromClient && header.base_sequence > 0;
+        is_later_batch && self.leader_epoch().0 > 0 && self.turned_away.would_note(header, self.log.borrow().instant())
     }
 
     /// Rejects a batch for a temporary reason, and remembers the sequence of an unknown producer.

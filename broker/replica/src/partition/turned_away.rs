@@ -6,6 +6,9 @@
 //!
 //! Kafka has this gap, except for transactional producers, whose lowest sequence it remembers. Thalweg remembers it for
 //! all producers.
+//!
+//! The first batch may also have gone to a previous leader. So a later leader rejects an unknown producer once, unless
+//! it begins at 0. The client then resends all its batches in order.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -54,6 +57,14 @@ impl TurnedAway {
                     self.0.insert(header.producer_id, First { epoch, sequence, refused_at: now });
                 }
             }
+        }
+    }
+
+    /// Whether [`Self::note`] would record this batch. Otherwise its retry would look like its first attempt.
+    pub(super) fn would_note(&self, header: &BatchHeader, now: Instant) -> bool {
+        match self.0.get(&header.producer_id) {
+            Some(first) => first.epoch <= header.producer_epoch,
+            None => self.0.len() < PRODUCERS_MAX || self.0.values().any(|first| !first.counts(now)),
         }
     }
 
@@ -114,6 +125,7 @@ mod tests {
             turned_away.note(&batch(producer, 0, 0), now);
         }
         assert_eq!(turned_away.0.len(), PRODUCERS_MAX);
+        assert_eq!([now, now + REMEMBERED].map(|now| turned_away.would_note(&batch(-2, 0, 0), now)), [false, true]);
         turned_away.note(&batch(-2, 0, 0), now + REMEMBERED);
         assert_eq!(turned_away.0.len(), 1, "the time of the others is over");
     }
