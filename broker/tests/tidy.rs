@@ -28,7 +28,7 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/replica", "coordinator messages model protocol raft raft-types reactor storage"),
     ("broker/cluster", "coordinator messages model protocol raft raft-types reactor replica storage transport"),
     ("broker/decoder", "schema"),
-    ("services", "admin client decoder messages model protocol raft-types replica schema storage"),
+    ("services", "admin client coordinator decoder messages model protocol raft-types replica schema storage"),
     (
         "broker/server",
         "admin cluster coordinator decoder host kerberos messages model protocol raft raft-types reactor replica service storage transport",

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_admin::groups::members::{self, Member};
 use thalweg_admin::groups::{self, Listed};
 use thalweg_client::driver::Client;
+use thalweg_coordinator::group::TopicRegex;
 
 use super::Result;
 
@@ -18,18 +19,26 @@ pub struct GroupUse {
     pub has_members: bool,
     /// `None` if a member may read any topic.
     pub subscribed: Option<BTreeSet<String>>,
+    /// The expressions that subscribe to further topics.
+    pub regexes: Vec<TopicRegex>,
 }
 
 impl GroupUse {
     fn new(listed: &Listed, members: Vec<Member>) -> Self {
         let has_members = !members.is_empty();
+        let patterns: BTreeSet<_> = members.iter().filter_map(|member| member.subscribed_regex.as_deref()).collect();
+        let Some(regexes) = patterns.into_iter().map(TopicRegex::new).collect::<Option<Vec<_>>>() else {
+            return Self { is_share: listed.is_share(), has_members, subscribed: None, regexes: Vec::new() };
+        };
+
         let lists: Option<Vec<_>> = members.into_iter().map(|member| member.subscribed).collect();
         let subscribed = lists.map(|lists| lists.into_iter().flatten().collect());
-        Self { is_share: listed.is_share(), has_members, subscribed }
+        Self { is_share: listed.is_share(), has_members, subscribed, regexes }
     }
 
     pub fn may_read(&self, topic: &str) -> bool {
-        self.subscribed.as_ref().is_none_or(|topics| topics.contains(topic))
+        let is_named = self.subscribed.as_ref().is_none_or(|topics| topics.contains(topic));
+        is_named || self.regexes.iter().any(|regex| regex.is_match(topic))
     }
 }
 

@@ -58,6 +58,7 @@ fn a_group_with_members_gets_its_offsets_unless_it_reads_the_topic() {
     site.write("orders", &numbers(0..3));
     site.commit("audit", "orders", 1);
     site.commit("billing", "orders", 2);
+    site.commit("search", "orders", 3);
     site.run("backup create last");
 
     let join = |group, protocol, topics: &[&str]| {
@@ -69,10 +70,16 @@ fn a_group_with_members_gets_its_offsets_unless_it_reads_the_topic() {
         });
         member
     };
-    let _members = [join("audit", "classic", &["orders"]), join("billing", "consumer", &["orders", "awaited"])];
+    let _members = [
+        join("audit", "classic", &["orders"]),
+        join("billing", "consumer", &["orders", "awaited"]),
+        join("search", "consumer", &["^orders(-.*)?"]),
+    ];
 
     site.run("topic restore orders --as again");
     assert_eq!(["audit", "billing"].map(|group| site.committed(group, "again")), [Some(1), Some(2)]);
+    assert_eq!(site.committed("search", "again"), Some(3));
+    site.refuses("topic restore orders --as orders-old", "`--accept missing-offsets`");
 
     let plan = json(&site, "topic restore orders --as awaited --dry-run");
     assert_eq!(plan["losses"].as_array().unwrap().len(), 1, "{plan}");

@@ -44,7 +44,7 @@ mod weight;
 pub mod wire;
 
 pub use caller::Caller;
-pub use consumer::{Assignor, ConsumerConfig, MigrationPolicy};
+pub use consumer::{Assignor, ConsumerConfig, MigrationPolicy, TopicRegex};
 pub use context::GroupConfig;
 pub use effect::{Effect, Errand, Response, ShareBeat, StreamsBeat, replies};
 pub use links::{ROLL_CALL_MS, each_staged};

@@ -35,6 +35,7 @@ mod tests;
 mod topics;
 pub(crate) mod words;
 
+pub use self::regex::TopicRegex;
 pub(crate) use advance::{is_over, may_assign, update_epoch};
 pub use assignor::Assignor;
 pub(crate) use config::Terms;

@@ -102,7 +102,8 @@ mod tests {
         let offsets = TopicOffsets::from([("orders".to_owned(), BTreeMap::new())]);
         let is_obstacle = |subscribed: Option<&str>, level| {
             let subscribed = subscribed.map(|topic| [topic.to_owned()].into());
-            obstacle(&GroupUse { is_share: false, has_members: true, subscribed }, &offsets, level).is_some()
+            let group = GroupUse { is_share: false, has_members: true, subscribed, regexes: Vec::new() };
+            obstacle(&group, &offsets, level).is_some()
         };
         assert!(is_obstacle(Some("orders"), ClusterLevel::SAFEGUARDS));
         assert!(is_obstacle(None, ClusterLevel::SAFEGUARDS));
