@@ -236,6 +236,9 @@ pub struct LeftReplica {
     pub epoch: Option<i32>,
     pub end_offset: Option<i64>,
     pub state: LeftState,
+    /// The state is [`LeftState::Down`], but the node runs, and may still report a log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_awaited: bool,
 }
 
 /// The condition of a [`LeftReplica`].

@@ -1,13 +1,25 @@
 //! Reports what is left of the partitions that lost their majority. [`thalweg_replica::replication::recovery`] recovers
 //! them.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use thalweg_messages::admin::{LeftReplica, LeftState, Leftover};
+use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Term};
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_all, sleep, within};
 use thalweg_replica::replication::recovery::{Holding, has_leader, holding, survey};
 
 use crate::controller::ClusterHost;
+use crate::peer::questions::answers_at_its_address;
 use crate::question::Reply;
+
+/// The wait for the reports of nodes that run. It ends well within the command line's default timeout.
+const REPORT_TIME_MAX: Duration = Duration::from_secs(3);
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A node that is not up counts as lost unless it answers within this time.
+const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The local log ends of these groups.
 pub async fn log_ends(host: &impl ClusterHost, groups: Vec<u64>) -> Reply {
@@ -28,7 +40,21 @@ fn holding_here(host: &impl ClusterHost, group: GroupId) -> Holding {
 }
 
 /// The leaderless partitions and their surviving replicas.
+///
+/// A node cannot report while it starts or adopts recovered metadata, so this waits a short time for it.
 pub async fn leftovers(host: &impl ClusterHost) -> Vec<Leftover> {
+    let mut leftovers = leftovers_now(host).await;
+    let reported = async {
+        while leftovers.iter().flat_map(|leftover| &leftover.replicas).any(|replica| replica.is_awaited) {
+            sleep(REPORT_INTERVAL).await;
+            leftovers = leftovers_now(host).await;
+        }
+    };
+    let _ = within(REPORT_TIME_MAX, reported).await;
+    leftovers
+}
+
+async fn leftovers_now(host: &impl ClusterHost) -> Vec<Leftover> {
     let image = host.metadata();
     let mut leftovers = Vec::new();
     for topic in image.topics.values() {
@@ -38,7 +64,24 @@ pub async fn leftovers(host: &impl ClusterHost) -> Vec<Leftover> {
             leftovers.push(Leftover { topic: topic.name.to_string(), partition, replicas });
         }
     }
+    mark_awaited(host, &mut leftovers).await;
     leftovers
+}
+
+/// Marks the replicas without a report whose nodes run. Each node is probed once.
+async fn mark_awaited(host: &impl ClusterHost, leftovers: &mut [Leftover]) {
+    let replicas = leftovers.iter_mut().flat_map(|leftover| &mut leftover.replicas);
+    let unreported: Vec<_> = replicas.filter(|replica| replica.state == LeftState::Down).collect();
+    let nodes: BTreeSet<i32> = unreported.iter().map(|replica| replica.node).collect();
+
+    let probe = async |node: i32| {
+        let runs = host.is_node_up(NodeId(node)) || answers_at_its_address(host, NodeId(node), PROBE_TIME_MAX).await;
+        runs.then_some(node)
+    };
+    let running = join_all(nodes.into_iter().map(probe)).await;
+    for replica in unreported {
+        replica.is_awaited = running.contains(&Some(replica.node));
+    }
 }
 
 fn left_replica(node: i32, holding: Holding, current: Incarnation) -> LeftReplica {
@@ -53,5 +96,5 @@ fn left_replica(node: i32, holding: Holding, current: Incarnation) -> LeftReplic
     let end = if let Holding::Log(end) = holding { Some(end) } else { None };
     // A peer's term may exceed the range of epochs.
     let epoch = end.map(|end| Term(end.term.min(i32::MAX as u64)).leader_epoch().0);
-    LeftReplica { node, epoch, end_offset: end.map(|end| end.offset), state }
+    LeftReplica { node, epoch, end_offset: end.map(|end| end.offset), state, is_awaited: false }
 }

@@ -155,6 +155,15 @@ pub async fn ask_address(
     within(time_max, asked).await.unwrap_or(Err(AskError::TimedOut(time_max)))
 }
 
+/// Whether a node completes a handshake. Unlike a lane, this has no backoff and needs no pulse from the node.
+pub(crate) async fn answers_at_its_address(host: &impl PeerHost, node: NodeId, time_max: Duration) -> bool {
+    let peers = &host.peers().inner;
+    let Some(address) = peers.local.directory.get(node) else { return false };
+    let between = (host.core_id().0, CoreId::FIRST.0);
+    let called = within(time_max, call(peers, address, Purpose::Question, between)).await;
+    called.and_then(Result::ok).is_some_and(|(_, facts)| facts.id() == node)
+}
+
 fn understood(body: Bytes) -> Result<PeerResponse, AskError> {
     match PeerResponse::decode(body) {
         Ok(PeerResponse::Busy) => Err(AskError::Busy),

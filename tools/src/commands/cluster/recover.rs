@@ -145,6 +145,7 @@ fn state_of(replica: &LeftReplica) -> &'static str {
         LeftState::Damaged => "damaged",
         LeftState::OnDeadDrive => "on a dead drive",
         LeftState::Missing => "missing",
+        LeftState::Down if replica.is_awaited => "not reported yet",
         LeftState::Down => "down",
     }
 }
@@ -156,7 +157,7 @@ fn text_of(report: &Report, arguments: &Arguments) -> String {
     let mut table = Table::new(["topic", "partition", "node", "epoch", "end offset", "replica"]);
     for one in &report.partitions {
         for replica in &one.replicas {
-            let absent = if replica.state == LeftState::Missing { "-" } else { "down" };
+            let absent = if replica.state == LeftState::Missing || replica.is_awaited { "-" } else { "down" };
             let number = |value: Option<i64>| value.map_or_else(|| absent.to_owned(), |value| value.to_string());
             let (epoch, end) = (number(replica.epoch.map(i64::from)), number(replica.end_offset));
             let (partition, node) = (one.partition.to_string(), replica.node.to_string());

@@ -38,6 +38,12 @@ pub(super) fn of_replicas(partition: &Leftover, node: i32, taken: Option<&Stored
         return Some(with_count(loss, end.offset - saved_end));
     }
 
+    if let Some(LeftReplica { node: other, .. }) = others.iter().find(|other| other.is_awaited) {
+        return Some(loss(format!(
+            "node {other} runs, but has not reported its replica, which may be ahead; try again"
+        )));
+    }
+
     let is_unreadable = matches!(kept.state, LeftState::Damaged | LeftState::OnDeadDrive);
     let has_records = |other: &&LeftReplica| other.state == LeftState::Intact && other.end_offset > Some(0);
     let intact = others.iter().find(has_records)?.node;
@@ -90,9 +96,14 @@ mod tests {
 
     /// Node 1 is kept, node 2 is another survivor, and node 3 is down.
     fn partition(kept: (i32, i64, LeftState), other: (i32, i64, LeftState)) -> Leftover {
-        let replica =
-            |node, (epoch, end, state)| LeftReplica { node, epoch: Some(epoch), end_offset: Some(end), state };
-        let down = LeftReplica { node: 3, epoch: None, end_offset: None, state: LeftState::Down };
+        let replica = |node, (epoch, end, state)| LeftReplica {
+            node,
+            epoch: Some(epoch),
+            end_offset: Some(end),
+            state,
+            is_awaited: false,
+        };
+        let down = LeftReplica { node: 3, epoch: None, end_offset: None, state: LeftState::Down, is_awaited: false };
         Leftover { topic: "t".to_owned(), partition: 0, replicas: vec![replica(1, kept), replica(2, other), down] }
     }
 
@@ -119,6 +130,15 @@ mod tests {
             let loss = of_replicas(&partition(kept, other), 1, None);
             assert_eq!(loss.map(|loss| loss.records), expected, "{kept:?} beside {other:?}");
         }
+    }
+
+    #[test]
+    fn a_running_node_without_a_report_is_a_loss() {
+        let mut partition = partition((2, 10, LeftState::Intact), (2, 10, LeftState::Intact));
+        assert_eq!(of_replicas(&partition, 1, None), None);
+
+        partition.replicas.iter_mut().for_each(|replica| replica.is_awaited = replica.node == 3);
+        assert!(of_replicas(&partition, 1, None).is_some_and(|loss| loss.detail.starts_with("node 3 runs")));
     }
 
     #[test]

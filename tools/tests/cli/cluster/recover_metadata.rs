@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use thalweg_testkit::{Cluster, Options};
 
-use crate::support::{thalweg, thalweg_with_input};
+use crate::support::{eventually, thalweg, thalweg_with_input};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -68,4 +68,33 @@ fn the_metadata_of_one_node_go_on_when_somebody_says_so_and_lost_nodes_follow() 
     assert_eq!(run(&["consume", "orders", "-e"]).ok(), "a\nb\n");
     let members = run(&["cluster", "members", "--json"]).json().to_string();
     assert_eq!((members.matches("\"voter\"").count(), members.matches("\"leader\"").count()), (2, 1), "{members}");
+}
+
+#[test]
+fn a_node_that_is_still_adopting_the_metadata_does_not_count_as_lost() {
+    let mut nodes = Cluster::start::<4>(Options::default().cores(1).property("thalweg.balance.enable", false));
+    let all = nodes.bootstrap();
+    let first = nodes.get(1).bootstrap().to_owned();
+    let run = |arguments: &[&str]| thalweg(&first, arguments);
+    let succeed = |arguments: &[&str]| {
+        eventually(|| Some(run(arguments)).filter(|it| it.code == Some(0)).ok_or(format!("{arguments:?}")))
+    };
+    run(&["topic", "create", "t", "--replication-factor", "4", "--config", "min.insync.replicas=3"]).ok();
+    succeed(&["cluster", "health"]);
+    nodes.node(1).stop();
+    thalweg_with_input(&all, &["produce", "t"], b"a\nb\nc\n").ok();
+    [2, 3, 4].into_iter().for_each(|node| nodes.node(node).kill9());
+    [1, 4].into_iter().for_each(|survivor| nodes.node(survivor).spawn());
+    let fourth = nodes.get(4).bootstrap().to_owned();
+    eventually(|| {
+        let report = thalweg(&fourth, &["cluster", "recover", "--metadata"]);
+        if report.code == Some(0) { Ok(()) } else { Err(report.to_string()) }
+    });
+
+    succeed(&["cluster", "recover", "--metadata", "--keep", "1", "--execute", "--accept", "removed-records"]);
+    eventually(|| {
+        let refused = run(&["cluster", "recover", "t:0", "--keep", "1", "--execute"]).failed().to_owned();
+        if refused.contains("`--accept removed-records`") { Ok(()) } else { Err(refused) }
+    });
+    succeed(&["cluster", "recover", "t:0", "--keep", "4", "--execute"]);
 }
