@@ -7,6 +7,7 @@ use bytes::Bytes;
 use hyper::HeaderMap;
 use serde::de::DeserializeOwned;
 use thalweg_client::driver::Client;
+use thalweg_messages::link::set_aside;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType, Rights};
 use thalweg_service::{Caller, Denial};
@@ -77,6 +78,17 @@ impl Visit {
 
     pub(crate) fn image(&self) -> Arc<ClusterImage> {
         self.console.broker.host().image()
+    }
+
+    /// The name counts besides the setting, because a mirror or a former queue has letters but lacks the setting.
+    pub(crate) fn may_hold_dead_letters(&self, topic: &str) -> bool {
+        let (image, config) = (self.image(), self.console.broker.host().config());
+        let prefix = config.share.dead_letter_queue_prefix.as_str();
+        if !prefix.is_empty() && topic.contains(prefix) {
+            return true;
+        }
+        let names = set_aside::originals(topic).map(|original| original.stem).chain([topic]);
+        names.filter_map(|name| image.topic(name)).any(|known| config.topic_config(&known.configs).takes_dead_letters)
     }
 
     pub(crate) fn may(&self, operation: Operation, on: On<'_>) -> bool {

@@ -99,7 +99,7 @@ fn selection(params: &Params) -> Params {
 }
 
 fn transfers(visit: &Visit, topic: &str) -> Vec<Link> {
-    let (selection, has_masks) = (selection(&visit.query), !Masks::of(&visit.console.settings, topic).is_empty());
+    let (selection, has_masks) = (selection(&visit.query), !Masks::of(visit, topic).is_empty());
     let download =
         |label, kind| Link::new(label, selection.with(&[("as", kind)]).at(&topics::path(topic, "/download")));
     let links = [

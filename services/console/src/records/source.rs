@@ -97,8 +97,7 @@ impl Source {
                 failure,
             }
         });
-        let look =
-            Look { topic: name.to_owned(), masks: Masks::of(&console.settings, name), appearance: query.appearance };
+        let look = Look { topic: name.to_owned(), masks: Masks::of(visit, name), appearance: query.appearance };
         let batch_bytes_max =
             known.configs.get("max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(0_usize);
         let places = (batch_bytes_max.div_ceil(FETCH_PLACE_BYTES) as u32).clamp(1, FETCH_PLACES);

@@ -79,12 +79,16 @@ impl ConsoleSettings {
 
     /// `None` if all fields are allowed. A set-aside topic shows only those that its originals show too.
     pub(crate) fn allowed_fields(&self, topic: &str) -> Option<Vec<String>> {
-        let mut lists = with_originals(&self.allowed, topic).into_iter().filter_map(|name| self.closest_list(name));
-        let mut fields = lists.next()?.fields.clone();
-        for list in lists {
-            fields.retain(|field| list.fields.contains(field));
-        }
-        Some(fields)
+        common_fields(with_originals(&self.allowed, topic).into_iter().filter_map(|name| self.closest_list(name)))
+    }
+
+    pub(crate) fn fields_masked_anywhere(&self) -> Vec<String> {
+        self.masks.iter().flat_map(|mask| mask.fields.iter().cloned()).collect()
+    }
+
+    /// `None` if all fields are allowed.
+    pub(crate) fn fields_allowed_everywhere(&self) -> Option<Vec<String>> {
+        common_fields(self.allowed.iter())
     }
 
     /// The list with the topic's own name, or else with its longest prefix.
@@ -104,6 +108,15 @@ fn with_originals<'a>(masks: &'a [Mask], topic: &'a str) -> Vec<&'a str> {
         }
     }
     names
+}
+
+/// `None` if there is no list.
+fn common_fields<'a>(mut lists: impl Iterator<Item = &'a Mask>) -> Option<Vec<String>> {
+    let mut fields = lists.next()?.fields.clone();
+    for list in lists {
+        fields.retain(|field| list.fields.contains(field));
+    }
+    Some(fields)
 }
 
 fn matching<'a>(masks: &'a [Mask], topic: &str) -> impl Iterator<Item = &'a Mask> {
@@ -312,6 +325,16 @@ pub(crate) mod tests {
         for text in ["pay", "pay:", ":card", "a:card,b:email", "a,b:card", "*s:card", "pay-.*:card", "pay:card*"] {
             assert!(masks(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn the_masks_of_all_topics_hide_what_any_of_them_hides() {
+        let masked = load("localhost:1", &format!("{MASKS}=pay:card;users.*:email")).expect("valid masks");
+        assert_eq!(masked.fields_masked_anywhere(), ["card", "email"]);
+        assert_eq!(masked.fields_allowed_everywhere(), None);
+
+        let listed = load("localhost:1", &format!("{ALLOWED}=pay:id,sum;users:id,name")).expect("valid lists");
+        assert_eq!(listed.fields_allowed_everywhere(), Some(vec!["id".to_owned()]));
     }
 
     #[test]

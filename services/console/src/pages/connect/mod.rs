@@ -121,7 +121,9 @@ impl<'a> Connector<'a> {
     async fn details(&self, visit: &Visit, status: &Status) -> Result<Html> {
         let settings: BTreeMap<String, Option<String>> = self.cluster.get(self.resource("config")).await?;
         let is_sink = status.kind.as_deref() == Some("sink");
-        let hides_messages = quotes::may_quote_masked_fields(&visit.console.settings, is_sink, &settings);
+        let hides_messages = quotes::may_quote_masked_fields(&visit.console.settings, is_sink, &settings, |topic| {
+            visit.may_hold_dead_letters(topic)
+        });
 
         let class = settings.get("connector.class").cloned().flatten().unwrap_or_default();
         // Workers before Kafka 3.2 do not tell, and all settings of the plugin are then hidden.

@@ -10,11 +10,16 @@ pub(super) fn may_quote_masked_fields(
     console: &ConsoleSettings,
     is_sink: bool,
     settings: &BTreeMap<String, Option<String>>,
+    may_hold_dead_letters: impl Fn(&str) -> bool,
 ) -> bool {
     if console.masks.is_empty() && console.allowed.is_empty() {
         return false;
     }
-    let is_masked = |topic| !console.masked_fields(topic).is_empty() || console.allowed_fields(topic).is_some();
+    let is_masked = |topic: &str| {
+        may_hold_dead_letters(topic)
+            || !console.masked_fields(topic).is_empty()
+            || console.allowed_fields(topic).is_some()
+    };
     match listed_topics(settings) {
         Some(topics) if is_sink => topics.into_iter().any(is_masked),
         // A source chooses its topics as it runs.
@@ -62,6 +67,8 @@ mod tests {
             ("", false, ("name", "source"), false),
             (hidden, true, ("topics", "orders, users"), false),
             (hidden, true, ("topics", "orders, payments"), true),
+            (hidden, true, ("topics", "dlq.billing"), true),
+            ("", true, ("topics", "dlq.billing"), false),
             (allowed, true, ("topics", "payments"), true),
             (hidden, true, ("topics", "${file:topics}"), true),
             (hidden, true, ("topics.regex", "p.*"), true),
@@ -69,7 +76,8 @@ mod tests {
         ] {
             let console = load("localhost:1", masks).expect("valid masks");
             let settings = [(key.to_owned(), Some(value.to_owned()))].into();
-            assert_eq!(may_quote_masked_fields(&console, is_sink, &settings), expected, "{masks} {key}={value}");
+            let may_quote = may_quote_masked_fields(&console, is_sink, &settings, |topic| topic == "dlq.billing");
+            assert_eq!(may_quote, expected, "{masks} {key}={value}");
         }
     }
 

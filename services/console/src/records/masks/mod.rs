@@ -13,7 +13,7 @@ use thalweg_schema::limits::PAYLOAD_DEPTH_MAX;
 
 use self::disguises::{decodings, has_words, unescaped};
 use crate::limits::DECODED_BYTES_MAX;
-use crate::settings::ConsoleSettings;
+use crate::visit::Visit;
 
 pub(super) const MASK: &str = "••••";
 /// A document in a string counts as this many levels, because its text is read once more.
@@ -41,7 +41,12 @@ fn letters(name: &str) -> String {
 }
 
 impl Masks {
-    pub(super) fn of(settings: &ConsoleSettings, topic: &str) -> Self {
+    /// A dead letter can be a copy of any topic's record, so its queue has the masks of all topics.
+    pub(super) fn of(visit: &Visit, topic: &str) -> Self {
+        let settings = &visit.console.settings;
+        if visit.may_hold_dead_letters(topic) {
+            return Self::new(&settings.fields_masked_anywhere(), settings.fields_allowed_everywhere().as_deref());
+        }
         Self::new(&settings.masked_fields(topic), settings.allowed_fields(topic).as_deref())
     }
 
