@@ -59,6 +59,13 @@ impl Principal {
         self.membership.as_ref().map_or(&[], |membership| &membership.aliases)
     }
 
+    /// `Group:*/interns` for `Group:/staff/interns`. A token with `interns` names no parent, so it has this alias in
+    /// place of all such paths. `None` unless this is a group with a parent.
+    pub fn under_any_parent(&self) -> Option<Self> {
+        let (_, last_part) = self.name.strip_prefix('/')?.rsplit_once('/')?;
+        (self.kind == Self::GROUP).then(|| any_path_to(last_part))
+    }
+
     pub fn without_groups(&self) -> &Self {
         self.identities().last().unwrap_or(self)
     }
@@ -109,10 +116,14 @@ impl Principal {
 /// Keycloak sends a group as `/staff/interns` or as `interns`, depending on one switch. A denial must survive both.
 fn other_spellings(group: &str) -> Vec<Principal> {
     let Some(path) = group.strip_prefix('/') else {
-        return vec![Principal::new(Principal::GROUP, format!("/{group}"))];
+        return vec![Principal::new(Principal::GROUP, format!("/{group}")), any_path_to(group)];
     };
     let last_part = path.rsplit_once('/').map(|(_, last)| last);
     last_part.into_iter().chain([path]).map(|name| Principal::new(Principal::GROUP, name)).collect()
+}
+
+fn any_path_to(group: &str) -> Principal {
+    Principal::new(Principal::GROUP, format!("*/{group}"))
 }
 
 impl fmt::Display for Principal {

@@ -77,7 +77,20 @@ enum Host {
 
 impl AclIndex {
     pub fn insert(&mut self, acl: &Acl) {
-        let (principal, pattern) = (principal(acl), Pattern::of(acl));
+        for principal in principals(acl) {
+            self.insert_for(principal, acl);
+        }
+    }
+
+    /// Removes a previously inserted ACL.
+    pub fn remove(&mut self, acl: &Acl) {
+        for principal in principals(acl) {
+            self.remove_for(&principal, acl);
+        }
+    }
+
+    fn insert_for(&mut self, principal: Principal, acl: &Acl) {
+        let pattern = Pattern::of(acl);
         let of_type = self.types.entry(acl.resource_type).or_default();
         if pattern.name.len() > set_aside::STEM_BYTES_MAX {
             of_type.long_names.insert(Arc::clone(&pattern.name));
@@ -95,13 +108,12 @@ impl AclIndex {
         of_type.patterns_of.entry(principal).or_default().entry(pattern);
     }
 
-    /// Removes a previously inserted ACL.
-    pub fn remove(&mut self, acl: &Acl) {
+    fn remove_for(&mut self, principal: &Principal, acl: &Acl) {
         let Some(of_type) = self.types.get_mut(&acl.resource_type) else { return };
-        let (principal, pattern) = (principal(acl), Pattern::of(acl));
+        let pattern = Pattern::of(acl);
         let patterns = if pattern.is_prefixed { &mut of_type.prefixed } else { &mut of_type.literal };
         let Some(of_pattern) = patterns.get_mut(&pattern.name) else { return };
-        let has_more = of_pattern.remove(&principal, Entry::of(acl));
+        let has_more = of_pattern.remove(principal, Entry::of(acl));
         if of_pattern.is_empty() {
             patterns.remove(&pattern.name);
             if pattern.is_prefixed {
@@ -112,7 +124,7 @@ impl AclIndex {
             }
         }
         if !has_more {
-            of_type.forget_pattern(&principal, &pattern);
+            of_type.forget_pattern(principal, &pattern);
         }
     }
 
@@ -363,8 +375,11 @@ impl Entry {
     }
 }
 
-/// A principal without a type matches no client.
-fn principal(acl: &Acl) -> Principal {
+/// The keys of an ACL in the index. A denial of a nested group has a second one, so that its bare name finds it in one
+/// lookup. A principal without a type matches no client.
+fn principals(acl: &Acl) -> impl Iterator<Item = Principal> {
     let nobody = || Principal::new("", &acl.principal);
-    Principal::parse(&acl.principal).unwrap_or_else(nobody)
+    let named = Principal::parse(&acl.principal).unwrap_or_else(nobody);
+    let alias = named.under_any_parent().filter(|_| acl.permission == permission::DENY);
+    alias.into_iter().chain([named])
 }

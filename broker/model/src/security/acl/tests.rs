@@ -61,14 +61,40 @@ fn only_a_denial_holds_for_other_spellings_of_a_group() {
         assert_eq!(index.allows_some(subject, Operation::Read, ResourceType::Topic), is_allowed);
         is_allowed
     };
-    for (named, sent) in [("interns", "/interns"), ("interns", "/staff/interns"), ("/interns", "interns")] {
+    for (named, sent) in
+        [("interns", "/interns"), ("interns", "/staff/interns"), ("/interns", "interns"), ("/staff/interns", "interns")]
+    {
         assert!(!verdict(named, "deny", sent), "{named} {sent}");
         assert!(!verdict(named, "allow", sent), "{named} {sent}");
     }
-    for (named, sent) in [("interns", "/former-interns"), ("/interns", "/staff/interns"), ("/a/interns", "/b/interns")]
-    {
+    for (named, sent) in [
+        ("interns", "/former-interns"),
+        ("/interns", "/staff/interns"),
+        ("/a/interns", "/b/interns"),
+        ("/a/interns", "/interns"),
+        ("/a/interns", "a"),
+    ] {
         assert!(verdict(named, "deny", sent), "{named} {sent}");
     }
+}
+
+#[test]
+fn a_bare_group_is_denied_until_the_last_denial_of_a_path_to_it_is_removed() {
+    let denial = |path: &str| Acl { principal: format!("Group:{path}"), ..rule("topic literal t - * read deny") };
+    let denials = [denial("/a/interns"), denial("/b/c/interns")];
+    let open = index(&["topic literal t * * read allow"]);
+    let mut index = open.clone();
+    for denial in &denials {
+        index.insert(denial);
+    }
+
+    let principal = Principal::user("ann").with_groups(&["interns".to_owned()]);
+    let subject = Subject { principal: &principal, address: [10, 0, 0, 1].into() };
+    for denial in &denials {
+        assert_eq!(index.judge(subject, Operation::Read, ResourceType::Topic, "t"), Some(false));
+        index.remove(denial);
+    }
+    assert_eq!(index, open);
 }
 
 #[test]

@@ -118,6 +118,7 @@ async fn answer(visit: &Visit, user: &str) -> Result<Html> {
         principal.is_everybody()
             || question.principal.answers_to(&principal)
             || question.principal.aliases().contains(&principal)
+            || principal.under_any_parent().is_some_and(|alias| question.principal.aliases().contains(&alias))
     };
     let own = || existing.iter().filter(|rule| Principal::parse(&rule.principal).is_some_and(is_own));
     let deciding = own().filter(|rule| !is_super && (rule.permission == Permission::Allow) == is_allowed);
