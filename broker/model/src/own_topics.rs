@@ -12,6 +12,8 @@ use crate::limits::FAULT_TOLERANT_COPIES;
 use crate::metadata::{CUTS_TOPIC, ClusterImage, PartitionInfo, Topic};
 
 const POLICY: &str = "cleanup.policy";
+/// Kafka's default. A replica or a reader that misses a tombstone keeps a deleted group or schema.
+const DELETE_RETENTION_MS_MIN: i64 = 86_400_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OwnTopic {
@@ -145,6 +147,7 @@ impl OwnTopic {
     /// Overrules the brokers' defaults, and settings that the topic got from a link or under an earlier release.
     pub fn enforce(self, config: &mut TopicConfig) {
         config.write_caching = false;
+        config.delete_retention_ms = config.delete_retention_ms.max(DELETE_RETENTION_MS_MIN);
         match self {
             // Its retention has broker settings of its own.
             Self::Audit => return,
@@ -190,6 +193,17 @@ mod tests {
         for (topic, before, after, loosened) in cases {
             let expected = loosened.map(|key| topic.forbid(Change::Setting(key)));
             assert_eq!(topic.check_settings(&config(before), &config(after)).err(), expected, "{topic:?}: {after}");
+        }
+    }
+
+    #[test]
+    fn tombstones_stay_for_a_day_or_longer() {
+        for topic in OwnTopic::ALL {
+            for (set, enforced) in [(1, DELETE_RETENTION_MS_MIN), (i64::MAX, i64::MAX)] {
+                let mut config = config(&format!("delete.retention.ms={set}"));
+                topic.enforce(&mut config);
+                assert_eq!(config.delete_retention_ms, enforced, "{topic:?}");
+            }
         }
     }
 

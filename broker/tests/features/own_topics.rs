@@ -57,6 +57,18 @@ fn requests_that_would_lose_the_clusters_state_are_refused() {
 }
 
 #[test]
+fn the_forecast_of_a_default_names_no_own_topic() {
+    let broker = Broker::start(options());
+    let bootstrap = broker.bootstrap();
+    register(&broker, "s", &record("R", ""));
+    operate(bootstrap, "topic create table -c cleanup.policy=compact");
+    operate(bootstrap, "produce table --key k text");
+
+    let forecast = operate(bootstrap, "config set broker default log.cleaner.delete.retention.ms=1");
+    assert!(forecast.contains("topic table") && !forecast.contains("_schemas"), "{forecast}");
+}
+
+#[test]
 fn replicas_are_given_up_only_with_nodes() {
     let cluster = Cluster::start::<3>(options().cores(1));
     let bootstrap = cluster.bootstrap();

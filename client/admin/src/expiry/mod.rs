@@ -9,6 +9,7 @@ use serde::Serialize;
 use thalweg_client::metadata::Topic;
 use thalweg_client::{Brokers, To, check_with_message, text};
 use thalweg_messages::loss::{Loss, LossKind, Losses};
+use thalweg_messages::topics::SCHEMAS_TOPIC;
 use thalweg_protocol::messages::DescribeConfigsRequest;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 
@@ -70,7 +71,11 @@ pub async fn of_defaults(brokers: &mut impl Brokers, nodes: Nodes, changes: &[Ch
         Nodes::All => (To::Any, retention::SET_ON_ALL_NODES),
     };
     let forecast = match brokers.topics().await {
-        Ok(topics) => of_topics(brokers, to, &topics, source, changes, now_ms).await,
+        Ok(mut topics) => {
+            // The nodes' defaults expire nothing in the cluster's own topics.
+            topics.retain(|topic| !topic.internal && topic.name != SCHEMAS_TOPIC);
+            of_topics(brokers, to, &topics, source, changes, now_ms).await
+        }
         Err(error) => Err(error.into()),
     };
     forecast.unwrap_or_else(|error| unknown("all topics".to_owned(), &error))
