@@ -47,7 +47,7 @@ pub(crate) enum Command {
         #[arg(long = "for", value_name = "DURATION", value_parser = duration_of)]
         period: Option<i64>,
     },
-    /// End a token at once; open connections continue
+    /// End a token at once, and close its connections
     Revoke {
         #[arg(allow_hyphen_values = true)]
         id: String,

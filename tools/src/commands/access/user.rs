@@ -35,7 +35,7 @@ pub(crate) enum Command {
     /// List users
     #[command(visible_alias = "ls")]
     List,
-    /// Delete a user's password; open connections continue
+    /// Delete a user's password and tokens, and close its connections
     #[command(visible_alias = "rm")]
     Delete { name: String },
 }
