@@ -113,21 +113,21 @@ impl Defaults {
 
 fn warn_of_transient_data(settings: &mut Settings, volumes: &Volumes) {
     let mut warnings = Vec::new();
-    let problem = |dir: &str, records: &str| {
+    let problem = |dir: &str, outcome: &str| {
         let place = volumes.transient_place(Path::new(dir))?;
         Some(format!(
-            "has {dir} {place}, so the next container starts without {records}. To keep them, mount a named volume \
+            "has {dir} {place}, so the next container {outcome}. To keep them, mount a named volume \
              there"
         ))
     };
 
     if let Some(setting) = settings.get(LOG_DIRS).or_else(|| settings.get("log.dir")) {
         for dir in settings.list(&setting.key) {
-            warnings.extend(problem(&dir, "the records").map(|text| setting.warn(text)));
+            warnings.extend(problem(&dir, "starts without the records").map(|text| setting.warn(text)));
         }
     }
     if let Some(setting) = settings.get(WAL_DIR) {
-        warnings.extend(problem(&setting.value, "the newest records").map(|text| setting.warn(text)));
+        warnings.extend(problem(&setting.value, "lacks the newest records").map(|text| setting.warn(text)));
     }
     settings.warnings.append(&mut warnings);
 }
