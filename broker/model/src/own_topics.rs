@@ -58,7 +58,7 @@ impl OwnTopic {
     /// A user's topic from before a name was reserved is an ordinary topic. `_schemas` is not marked as internal,
     /// because other registries and links must reach it.
     pub fn of(topic: &Topic) -> Option<Self> {
-        Self::named(&topic.name).filter(|own| topic.internal || *own == Self::Schemas)
+        Self::named(&topic.name).filter(|_| topic.is_own())
     }
 
     pub const fn name(self) -> &'static str {

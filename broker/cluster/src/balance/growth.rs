@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use thalweg_model::config::{Config, ReplicationFactor};
-use thalweg_model::internal_topics::SCHEMAS_TOPIC;
 use thalweg_model::limits::BALANCE_STEP_INTERVAL;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, PartitionInfo, Topic};
 use thalweg_reactor::sleep;
@@ -109,7 +108,7 @@ fn may_grow(info: &PartitionInfo) -> bool {
 fn own_topics<'a>(image: &'a ClusterImage, config: &'a Config) -> impl Iterator<Item = (&'a Topic, ReplicationFactor)> {
     config.own_replication_factors().into_iter().filter_map(|(name, setting)| {
         let topic: &Topic = image.topic(name)?;
-        (topic.internal || name == SCHEMAS_TOPIC).then_some((topic, setting))
+        topic.is_own().then_some((topic, setting))
     })
 }
 
@@ -120,7 +119,7 @@ pub(super) mod tests {
     use std::collections::BTreeMap;
 
     use thalweg_messages::admin::NodeState;
-    use thalweg_model::internal_topics::{OFFSETS_TOPIC, is_internal};
+    use thalweg_model::internal_topics::{OFFSETS_TOPIC, SCHEMAS_TOPIC, is_internal};
     use uuid::Uuid;
 
     use super::*;
@@ -208,10 +207,10 @@ pub(super) mod tests {
 
     #[test]
     fn a_pinned_partition_grows_around_its_replica_and_keeps_taking_writes() {
-        let mut image = cluster(&["a", "b", "c"]);
+        let mut image = cluster(&["a", "a", "b"]);
         let id = create(&mut image, OFFSETS_TOPIC, vec![vec![1]]);
         move_by_hand(&mut image, id, vec![2]);
-        assert_eq!(step(&mut image, "", &[]), [[2, 1, 3]]);
+        assert_eq!(step(&mut image, "", &[]), [[2, 3, 1]]);
 
         let info = image.topic(OFFSETS_TOPIC).unwrap().partitions.first().unwrap();
         assert!(info.is_pinned);

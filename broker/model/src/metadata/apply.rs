@@ -12,7 +12,6 @@ use super::{
     Broker, ClusterImage, ClusterLevel, Command, Leadership, Outcome, PartitionInfo, Recovery, Rejection, Seat, Topic,
 };
 use crate::limits::FAULT_TOLERANT_COPIES;
-use crate::own_topics::OwnTopic;
 
 /// The directory id of a lost replica.
 const LOST: Uuid = Uuid::max();
@@ -421,10 +420,7 @@ impl ClusterImage {
         let Some(topic) = self.topic_by_id(id) else { return false };
         let lowers =
             topic.partition(PartitionIndex(partition)).is_some_and(|info| replicas < info.replication_factor());
-        self.level >= ClusterLevel::SAFEGUARDS
-            && lowers
-            && replicas < FAULT_TOLERANT_COPIES
-            && OwnTopic::of(topic).is_none()
+        self.level >= ClusterLevel::SAFEGUARDS && lowers && replicas < FAULT_TOLERANT_COPIES && !topic.is_own()
     }
 
     /// Does nothing if the node has no replica of the partition.

@@ -276,6 +276,11 @@ impl Broker {
 }
 
 impl Topic {
+    /// Whether it is one of the cluster's own topics. The registry's is not marked as internal.
+    pub fn is_own(&self) -> bool {
+        self.internal || &*self.name == thalweg_messages::topics::SCHEMAS_TOPIC
+    }
+
     pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionInfo> {
         self.partitions.get(usize::try_from(index.0).ok()?)
     }
