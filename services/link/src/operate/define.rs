@@ -7,7 +7,7 @@ use thalweg_model::selection::Selection;
 use super::{Refusal, differences, find, promotion};
 use crate::lead::entries::Baseline;
 use crate::lead::missing::{Listing, Missing};
-use crate::lead::plan::Skip;
+use crate::lead::plan::{SCHEMAS_TOPIC, Skip};
 use crate::limits::{LINKS_MAX, NAME_BYTES_MAX};
 use crate::remote::{self, LATEST};
 use crate::status::View;
@@ -139,6 +139,9 @@ pub(super) async fn delete(site: &impl Site, name: &str, with_mirrors: bool) -> 
     if let Some(seen) = active.first().filter(|_| !with_mirrors) {
         return Err(Refusal::StillMirror(seen.status.name.clone()).into());
     }
+    if active.iter().any(|seen| seen.status.name == SCHEMAS_TOPIC) {
+        check_schemas_unused(&site.image(), &view.link)?;
+    }
     if let Some(seen) = promoted.iter().find(|seen| seen.unfinished().is_some()) {
         return Err(Error::Unavailable(format!(
             "`{}` may still have transactions to abort; try again",
@@ -160,6 +163,18 @@ pub(super) async fn delete(site: &impl Site, name: &str, with_mirrors: bool) -> 
     site.submit(vec![LinkChange::Delete { link: name.to_owned(), with_mirrors }.into()]).await?;
     forget(site, &view.link).await;
     Ok(active.iter().map(|seen| seen.status.name.clone()).collect())
+}
+
+/// Fails if a copy from the link's source outlasts the link. An empty registry would give its records' ids to other schemas.
+fn check_schemas_unused(image: &ClusterImage, link: &Link) -> Result<()> {
+    let name = &link.spec.name;
+    for other in image.links.values().filter(|other| other.source_cluster == link.source_cluster) {
+        let mut mirrors = image.mirrors(&other.spec.name);
+        if let Some((topic, _)) = mirrors.find(|(_, mirror)| mirror.link != *name || mirror.stage == Stage::Promoted) {
+            return Err(Refusal::SchemasInUse { topic: topic.name.to_string(), link: name.clone() }.into());
+        }
+    }
+    Ok(())
 }
 
 /// Deletes the records of a link that is gone. One that stays does no harm.

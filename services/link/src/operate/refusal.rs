@@ -38,6 +38,11 @@ pub(crate) enum Refusal {
     OtherCluster(String),
     #[error("`{0}` is still a mirror: promote or fail over to keep the topics, or pass --with-mirrors to delete them")]
     StillMirror(String),
+    #[error(
+        "`{topic}` stays, and its records may need the mirrored schemas; first keep them with `thalweg link promote {link} \
+         --topics _schemas`, or with `failover` in place of `promote` if the source's registry is lost or must stay writable"
+    )]
+    SchemasInUse { topic: String, link: String },
     #[error("the promotion of `{0}` is sealed, and its source is fenced; let it finish, or fail over")]
     Sealed(String),
     #[error(
