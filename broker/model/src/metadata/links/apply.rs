@@ -159,6 +159,11 @@ impl ClusterImage {
         if !with_mirrors && !active.is_empty() {
             return refuse(format!("link `{name}` still has mirrors"));
         }
+        // The promotion of some topics has not ended the link, so its entries are not spared yet.
+        let is_active = self.links.get(name).is_some_and(|link| link.state == LinkState::Active);
+        if is_active && self.mirrors(name).any(|(_, mirror)| mirror.stage == Stage::Promoted) {
+            self.spare_entries_of(name);
+        }
         active.into_iter().try_for_each(|id| self.delete_topic(id).map(drop))?;
         for id in self.mirror_ids(name, |_| true) {
             self.change_topic(id, |topic| topic.mirror = None)?;
