@@ -11,7 +11,7 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     let places = [file.rules.as_ref().map(|rules| &rules.place), file.roles.as_ref().map(|roles| &roles.place)];
     let Some(place) = places.into_iter().flatten().next() else { return Ok(()) };
     let Some(existing) = site.rules()? else {
-        if wanted(plan, &Rules::new(), Pruning::On).is_empty() {
+        if wanted(plan, &Rules::new(), Pruning::On, &Roles::default()).is_empty() {
             return Ok(());
         }
         return Err(place
@@ -19,14 +19,15 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
             .hint("set authorizer.class.name: docs/security/acls.md"));
     };
 
-    let staying = wanted(plan, &existing, Pruning::On);
-    let created = in_order_of_creation(wanted(plan, &existing, plan.pruning).difference(&existing));
+    let spared = Roles::of(&existing.iter().filter(|rule| plan.spared.has_rule(rule)).cloned().collect());
+    let staying = staying(plan, &existing, &spared);
+    let created = in_order_of_creation(wanted(plan, &existing, plan.pruning, &spared).difference(&existing));
     if let Some(unmeant) = created.iter().find(|rule| rule.permission == Permission::Allow && !staying.contains(rule)) {
         let [principal, _, operation, resource, _] = unmeant.cells();
         let problem = format!(
             "{principal} would get {operation} on {resource}, because a role has members or rules beyond the file"
         );
-        return Err(place.fail(problem).hint("add those to the file, or delete them with --prune"));
+        return Err(place.fail(problem).hint("add those to the file, or delete them with --prune; `thalweg role` removes spared ones"));
     }
     plan.add(describe(Action::Create, &created), move |site| {
         wait(Change { created, deleted: Vec::new() }.apply(site.cluster.brokers())).map_err(place.blame())
@@ -48,8 +49,17 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
     Ok(())
 }
 
+/// The ACLs that are no extras. A role's spared members and rules add denials to them, but no grants.
+fn staying(plan: &Plan<'_>, existing: &Rules, spared: &Roles) -> Rules {
+    let mut staying = wanted(plan, existing, Pruning::On, &Roles::default());
+    let denials = wanted(plan, existing, Pruning::On, spared).into_iter().filter(|rule| rule.permission == Permission::Deny);
+    // The report lists those that are spared themselves.
+    staying.extend(denials.filter(|rule| !plan.spared.has_rule(rule)));
+    staying
+}
+
 /// The file's ACLs, and the existing ones of a section that it lacks.
-fn wanted(plan: &Plan<'_>, existing: &Rules, pruning: Pruning) -> Rules {
+fn wanted(plan: &Plan<'_>, existing: &Rules, pruning: Pruning, spared: &Roles) -> Rules {
     let existing_roles = Roles::of(existing);
     let of_existing_roles = existing_roles.acls();
 
@@ -59,20 +69,24 @@ fn wanted(plan: &Plan<'_>, existing: &Rules, pruning: Pruning) -> Rules {
         None => all.extend(existing.difference(&of_existing_roles).cloned()),
     }
     match &plan.file.roles {
-        Some(roles) => all.extend(with_extras(plan, roles.value.clone(), &existing_roles, pruning).acls()),
+        Some(roles) => all.extend(with_extras(plan, roles.value.clone(), &existing_roles, pruning, spared).acls()),
         None => all.extend(existing.intersection(&of_existing_roles).cloned()),
     }
     all
 }
 
 /// All members of a role have all its rules, also the members and rules that stay beyond the file.
-fn with_extras(plan: &Plan<'_>, mut roles: Roles, existing: &Roles, pruning: Pruning) -> Roles {
+fn with_extras(plan: &Plan<'_>, mut roles: Roles, existing: &Roles, pruning: Pruning, spared: &Roles) -> Roles {
     for (name, role) in &mut roles.0 {
         let Some(existing) = existing.0.get(name) else { continue };
         role.members
             .extend(existing.members.iter().filter(|member| pruning == Pruning::Off || is_kept(plan, member)).cloned());
         if pruning == Pruning::Off {
             role.rules.extend(existing.rules.iter().cloned());
+        }
+        if let Some(spared) = spared.0.get(name) {
+            role.members.extend(spared.members.iter().cloned());
+            role.rules.extend(spared.rules.iter().cloned());
         }
     }
     roles

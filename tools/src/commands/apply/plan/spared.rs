@@ -65,6 +65,11 @@ impl Spared {
         self.keeps(SparedItem::User { name: name.to_owned() })
     }
 
+    /// Does not add the rule to the report.
+    pub(super) fn has_rule(&self, rule: &Rule) -> bool {
+        self.items.contains(&item_of(rule))
+    }
+
     pub(super) fn keeps_rule(&mut self, rule: &Rule) -> bool {
         self.keeps(item_of(rule))
     }
