@@ -129,6 +129,8 @@ pub struct Alteration {
     pub follows: Option<Follows>,
     /// 0 removes the limit.
     pub bandwidth: Option<u64>,
+    #[serde(default, skip_serializing_if = "Consent::is_empty")]
+    pub accept: Consent,
 }
 
 /// A topic whose history the old site shares with the promoted one.

@@ -4,6 +4,7 @@ use thalweg_messages::link::{Alteration, LinkSpec, LinkState, Login, Plan, Stage
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, OWN_PRODUCER_IDS};
 use thalweg_model::selection::Selection;
 
+use super::losses::log_start;
 use super::{Refusal, differences, find, promotion};
 use crate::lead::entries::Baseline;
 use crate::lead::missing::{Listing, Missing};
@@ -90,7 +91,7 @@ pub(super) async fn create(site: &impl Site, spec: LinkSpec, login: &Login, is_d
 }
 
 pub(super) async fn alter(site: &impl Site, name: &str, alteration: Alteration) -> Result<Plan> {
-    let Alteration { from, login, topics, groups, follows, bandwidth } = alteration;
+    let Alteration { from, login, topics, groups, follows, bandwidth, accept } = alteration;
     let before = find(&site.image(), name)?;
     let old = before.spec.clone();
     let spec = LinkSpec {
@@ -111,8 +112,12 @@ pub(super) async fn alter(site: &impl Site, name: &str, alteration: Alteration) 
         return Err(Refusal::OtherCluster(found.spec.from).into());
     }
 
+    let losses = log_start::of_alteration(site, &source, &before, &found).await?;
+    losses.check(&accept).map_err(Refusal::from)?;
+
     let login = if login.is_some() { site.seal(&used).await? } else { before.login.clone() };
-    put(site, &source, &Link { id: before.id, state: before.state, login, ..found }, false).await
+    let plan = put(site, &source, &Link { id: before.id, state: before.state, login, ..found }, false).await?;
+    Ok(Plan { losses, ..plan })
 }
 
 /// Creates the link with its first mirrors, or stores its changes and adds the mirrors that it then lacks.

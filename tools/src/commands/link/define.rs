@@ -57,6 +57,8 @@ pub(crate) struct Alter {
     groups: Option<String>,
     #[command(flatten)]
     options: Options,
+    #[command(flatten)]
+    accept: Accept,
 }
 
 #[derive(Debug, Args)]
@@ -186,7 +188,10 @@ pub(super) fn create(global: &Global, arguments: &Create) -> Result<(), Failure>
     )
 }
 
-pub(super) fn alter(global: &Global, Alter { name, from, topics, groups, options }: &Alter) -> Result<(), Failure> {
+pub(super) fn alter(
+    global: &Global,
+    Alter { name, from, topics, groups, options, accept }: &Alter,
+) -> Result<(), Failure> {
     let mut cluster = connect(global)?;
     let before = status::of(&mut cluster, name)?.spec.follows;
     let alteration = Alteration {
@@ -196,6 +201,7 @@ pub(super) fn alter(global: &Global, Alter { name, from, topics, groups, options
         groups: groups.clone(),
         follows: Some(options.follows(before)?).filter(|after| *after != before),
         bandwidth: options.bandwidth,
+        accept: accept.consent(),
     };
     let request = LinkRequest::Alter { name: name.clone(), alteration };
     show(global, &mut cluster, request, Some(format!("changed link `{name}`")))

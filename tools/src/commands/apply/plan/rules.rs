@@ -27,7 +27,9 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
         let problem = format!(
             "{principal} would get {operation} on {resource}, because a role has members or rules beyond the file"
         );
-        return Err(place.fail(problem).hint("add those to the file, or delete them with --prune; `thalweg role` removes spared ones"));
+        return Err(place
+            .fail(problem)
+            .hint("add those to the file, or delete them with --prune; `thalweg role` removes spared ones"));
     }
     plan.add(describe(Action::Create, &created), move |site| {
         wait(Change { created, deleted: Vec::new() }.apply(site.cluster.brokers())).map_err(place.blame())
@@ -52,7 +54,8 @@ pub(super) fn plan(plan: &mut Plan<'_>, site: &mut Site) -> Result<()> {
 /// The ACLs that are no extras. A role's spared members and rules add denials to them, but no grants.
 fn staying(plan: &Plan<'_>, existing: &Rules, spared: &Roles) -> Rules {
     let mut staying = wanted(plan, existing, Pruning::On, &Roles::default());
-    let denials = wanted(plan, existing, Pruning::On, spared).into_iter().filter(|rule| rule.permission == Permission::Deny);
+    let denials =
+        wanted(plan, existing, Pruning::On, spared).into_iter().filter(|rule| rule.permission == Permission::Deny);
     // The report lists those that are spared themselves.
     staying.extend(denials.filter(|rule| !plan.spared.has_rule(rule)));
     staying

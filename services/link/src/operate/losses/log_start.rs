@@ -1,0 +1,45 @@
+//! The records that mirrors delete when their link begins to follow the source's log start.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use thalweg_client::offsets::Moment;
+use thalweg_messages::loss::Losses;
+use thalweg_model::metadata::Link;
+
+use super::retention;
+use crate::status::{Seen, View};
+use crate::{Error, Result, Site, SourceCluster};
+
+pub(in crate::operate) async fn of_alteration(
+    site: &impl Site,
+    source: &impl SourceCluster,
+    before: &Arc<Link>,
+    after: &Link,
+) -> Result<Losses> {
+    let mut losses = Losses::default();
+    if before.spec.follows.log_start || !after.spec.follows.log_start {
+        return Ok(losses);
+    }
+
+    let view = View::observe(site, before).await;
+    let copying: Vec<Seen<'_>> = view.mirrors().filter(|seen| seen.mirror.stage.is_copying()).collect();
+    let names: Vec<&str> = copying.iter().map(|seen| seen.source_name).collect();
+    let topics = source.topics(Some(&names)).await?;
+    let starts = source.bounds(&topics, Moment::Earliest).await?;
+    let starts: BTreeMap<&str, _> = topics.iter().map(|topic| topic.name.as_str()).zip(starts).collect();
+
+    for seen in &copying {
+        let Some(starts) = starts.get(seen.source_name) else { continue };
+        let mut deleted = Vec::new();
+        for (own, source_start) in seen.status.partitions.iter().zip(starts) {
+            let Some((own_end, source_start)) = own.end.zip(*source_start) else {
+                let name = &seen.status.name;
+                return Err(Error::Unavailable(format!("a leader of `{name}` does not answer; try again")));
+            };
+            deleted.push(own.log_start..source_start.min(own_end.offset));
+        }
+        losses.extend(retention::of_follower(site, source, after, seen.topic, &deleted).await);
+    }
+    Ok(losses)
+}
