@@ -80,6 +80,23 @@ fn a_failback_deletes_no_record_that_the_old_site_would_keep() {
 }
 
 #[test]
+fn an_archive_follows_the_log_start_only_with_consent() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link alter east --ignore log-start");
+    west.run("link alter east --follow log-start");
+    west.run("link alter east --ignore log-start");
+    east.run("topic trim orders --before 3");
+
+    west.refuses("link alter east --follow log-start", "(3 records); `--accept removed-records`");
+    assert!(!west.status().spec.follows.log_start);
+    assert_eq!(west.read("orders", 0), numbers(0..5));
+
+    west.run("link alter east --follow log-start --accept removed-records");
+    becomes(Some((3, 5)), || west.bounds("orders", 0));
+}
+
+#[test]
 fn an_old_site_that_ignores_the_log_start_takes_no_shorter_retention() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);

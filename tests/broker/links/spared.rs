@@ -88,6 +88,65 @@ fn what_a_promotion_brings_stays_until_a_file_has_named_it() {
 }
 
 #[test]
+fn a_partly_promoted_link_leaves_its_schemas_and_denials() {
+    const ALL: &str = "{topics: {orders: {}, rest: {}}, rules: [{principal: bob, deny: [read], topics: [orders]}],
+      schemas: {orders-value: {versions: [{schema: '\"long\"', type: avro}]}}}";
+    let (source, east) = one_with(guarded(options()));
+    let (node, west) = one_with(guarded(options()));
+    Pipeline::of(&source).run(ALL, "");
+    west.run(&format!("link create east --from {} --topics .* --follow rules,schemas", east.bootstrap));
+    west.says("acl list", "bob");
+    west.run("link promote east --topics orders --quiet 0s");
+
+    west.refuses("link delete east --with-mirrors", "`thalweg link promote east --topics _schemas`");
+    west.run("link promote east --topics _schemas --quiet 0s");
+    west.says("link delete east --with-mirrors", "rest");
+
+    let report = Pipeline::of(&node).run("{rules: [], schemas: {}}", " --prune");
+    assert!(report.changes.is_empty());
+    assert_eq!(report.spared, ["rule User:bob", "schema orders-value"]);
+}
+
+#[test]
+fn a_link_keeps_the_schemas_of_another_links_mirrors() {
+    let (source, east) = one_with(options().with_registry());
+    let (_node, west) = one_with(options().with_registry());
+    let all = "{topics: {orders: {}}, schemas: {orders-value: {versions: [{schema: '\"long\"', type: avro}]}}}";
+    Pipeline::of(&source).run(all, "");
+    west.run(&format!("link create east --from {} --topics none --follow schemas", east.bootstrap));
+    west.run(&format!("link create other --from {} --topics orders", east.bootstrap));
+
+    west.refuses("link delete east --with-mirrors", "`orders` stays");
+    west.run("link delete other --with-mirrors");
+    west.run("link delete east --with-mirrors");
+}
+
+#[test]
+fn a_partly_spared_role_denies_the_same_to_all_members() {
+    let role = |member: &str, rules: &str| format!("roles: {{analyst: {{members: [{member}], rules: [{rules}]}}}}");
+    let (source, east) = one_with(guarded(options()));
+    let (node, west) = one_with(guarded(options()));
+    Pipeline::of(&source).run(&role("bob", "{deny: [read], topics: [staff]}"), "");
+    east.run("topic create orders");
+    west.run(&format!("link create east --from {} --topics .* --follow rules", east.bootstrap));
+    becomes(east.run("acl list"), || west.run("acl list"));
+    west.run("link promote east --quiet 0s");
+
+    let (pipeline, file) = (Pipeline::of(&node), role("alice", "{deny: [read], topics: [wages]}"));
+    let first = pipeline.run(&file, " --prune");
+    assert_eq!(first.spared.len(), 3, "{:?}", first.spared);
+    assert!(pipeline.run(&file, " --prune").changes.is_empty());
+    for member in ["alice", "bob"] {
+        let rules = west.run(&format!("acl list {member}"));
+        assert!(rules.contains("staff") && rules.contains("wages"), "{rules}");
+    }
+
+    let granting = node.dir().join("granting.yaml");
+    std::fs::write(&granting, role("alice", "{allow: [read], topics: [orders]}")).unwrap();
+    west.refuses(&format!("apply {} --prune", granting.display()), "User:bob would get");
+}
+
+#[test]
 fn a_mirror_keeps_its_origin() {
     let (source, east) = one_with(options().with_registry());
     let (node, west) = one_with(options().with_registry());

@@ -74,7 +74,8 @@ fn link_entry(request: &LinkRequest) -> Option<Entry> {
         LinkRequest::Alter { name, alteration } => {
             let changes = [("from", &alteration.from), ("topics", &alteration.topics), ("groups", &alteration.groups)];
             let changes = changes.into_iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
-            changes.fold(link("link.alter", name), |entry, (key, value)| entry.with(key, value))
+            let entry = with_consent(link("link.alter", name), &alteration.accept);
+            changes.fold(entry, |entry, (key, value)| entry.with(key, value))
         }
         LinkRequest::Delete { name, with_mirrors } => link("link.delete", name).with("with_mirrors", with_mirrors),
         LinkRequest::Switch(switch) if !switch.is_dry => {
