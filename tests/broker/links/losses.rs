@@ -129,6 +129,7 @@ fn a_mirror_that_ignores_the_log_start_keeps_what_the_old_and_the_new_policy_kee
         let described = west.says(&format!("topic describe {topic}"), "max.message.bytes=33333");
         assert!(described.contains(present) && !described.contains(absent), "{described}");
     }
+    west.refuses("link alter east --follow log-start", "topic `log`: as at the source, compaction");
 }
 
 #[test]

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use thalweg_admin::expiry::Cut;
 use thalweg_client::offsets::Moment;
-use thalweg_messages::loss::Losses;
+use thalweg_messages::loss::{Loss, LossKind, Losses};
 use thalweg_model::metadata::Link;
 
-use super::retention;
+use super::of_topic;
+use super::retention::{self, Described};
+use crate::lead::plan;
 use crate::status::{Seen, View};
 use crate::{Error, Result, Site, SourceCluster};
 
@@ -41,5 +44,20 @@ pub(in crate::operate) async fn of_alteration(
         }
         losses.extend(retention::of_follower(site, source, after, seen.topic, &deleted).await);
     }
+
+    if after.spec.follows.settings {
+        let described = retention::describe(site, source, after, &names).await?;
+        losses.extend(copying.iter().filter_map(|seen| of_compaction(site, seen, &described)));
+    }
     Ok(losses)
+}
+
+/// The mirror takes the source's settings for compaction, which it has ignored so far.
+fn of_compaction(site: &impl Site, seen: &Seen<'_>, described: &Described) -> Option<Loss> {
+    let source = described.get(seen.source_name)?.as_ref()?;
+    let own = plan::retention(&site.settings().topic_config(&seen.topic.configs_with_marks()));
+
+    let is_compaction = |cut: &Cut| matches!(cut, Cut::Compaction | Cut::CompactionLag { .. } | Cut::Tombstones);
+    let cut = own.cuts_to(source).into_iter().find(is_compaction)?;
+    Some(of_topic(LossKind::RemovedRecords, &seen.status.name, format!("as at the source, {cut}")))
 }
