@@ -293,6 +293,11 @@ pub const HOUSEKEEPING_INTERVAL: Duration = Duration::from_millis(500);
 /// Share-partitions that one core keeps in memory.
 pub const SHARE_PARTITIONS_PER_CORE_MAX: usize = 100_000;
 
+/// A recovery's wait for the reports of nodes that run. It ends well within the command line's default timeout.
+pub const RECOVERY_REPORT_TIME_MAX: Duration = Duration::from_secs(3);
+/// In a recovery, a node that is not up counts as lost unless it answers within this time.
+pub const RECOVERY_PROBE_TIME_MAX: Duration = Duration::from_secs(1);
+
 /// Memory per core for in-flight dead letters.
 pub const DEAD_LETTERS_MEMORY_BYTES: usize = 32 * 1024 * 1024;
 /// Read size for records that are copied to a dead-letter queue.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use thalweg_messages::admin::{LeftReplica, LeftState, Leftover};
+use thalweg_model::limits::{RECOVERY_PROBE_TIME_MAX, RECOVERY_REPORT_TIME_MAX};
 use thalweg_protocol::NodeId;
 use thalweg_raft_types::{GroupId, Incarnation, Term};
 use thalweg_reactor::{join_all, sleep, within};
@@ -14,12 +15,7 @@ use crate::controller::ClusterHost;
 use crate::peer::questions::answers_at_its_address;
 use crate::question::Reply;
 
-/// The wait for the reports of nodes that run. It ends well within the command line's default timeout.
-const REPORT_TIME_MAX: Duration = Duration::from_secs(3);
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
-
-/// A node that is not up counts as lost unless it answers within this time.
-const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The local log ends of these groups.
 pub async fn log_ends(host: &impl ClusterHost, groups: Vec<u64>) -> Reply {
@@ -50,7 +46,7 @@ pub async fn leftovers(host: &impl ClusterHost) -> Vec<Leftover> {
             leftovers = leftovers_now(host).await;
         }
     };
-    let _ = within(REPORT_TIME_MAX, reported).await;
+    let _ = within(RECOVERY_REPORT_TIME_MAX, reported).await;
     leftovers
 }
 
@@ -75,7 +71,8 @@ async fn mark_awaited(host: &impl ClusterHost, leftovers: &mut [Leftover]) {
     let nodes: BTreeSet<i32> = unreported.iter().map(|replica| replica.node).collect();
 
     let probe = async |node: i32| {
-        let runs = host.is_node_up(NodeId(node)) || answers_at_its_address(host, NodeId(node), PROBE_TIME_MAX).await;
+        let runs =
+            host.is_node_up(NodeId(node)) || answers_at_its_address(host, NodeId(node), RECOVERY_PROBE_TIME_MAX).await;
         runs.then_some(node)
     };
     let running = join_all(nodes.into_iter().map(probe)).await;

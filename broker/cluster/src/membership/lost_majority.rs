@@ -6,15 +6,19 @@ use std::time::{Duration, Instant};
 use thalweg_messages::admin::MetadataReport;
 use thalweg_model::CoreId;
 use thalweg_model::config::listeners::HostPort;
-use thalweg_model::limits::{CONTROLLER_SEARCH_INTERVAL, ELECTIONS_TIME_MAX, PEER_ANSWER_TIME_MAX};
+use thalweg_model::limits::{
+    CONTROLLER_SEARCH_INTERVAL, ELECTIONS_TIME_MAX, PEER_ANSWER_TIME_MAX, RECOVERY_PROBE_TIME_MAX,
+    RECOVERY_REPORT_TIME_MAX,
+};
 use thalweg_model::metadata::Generation;
 use thalweg_protocol::NodeId;
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_all, sleep, within};
 use thalweg_replica::replication::screening;
 
 use crate::controller::recovery::{self, Lineage};
 use crate::controller::{ClusterHost, GROUP};
 use crate::membership::begin::ask_hello;
+use crate::peer::questions::answers_at_its_address;
 use crate::peer::{ask_question, ask_question_at};
 use crate::question::members::Joining;
 use crate::question::{Question, Reply};
@@ -59,7 +63,7 @@ pub fn screen_replicas(host: &impl ClusterHost) {
 pub async fn run_metadata_watch(host: impl ClusterHost) {
     let mut was_led = true;
     loop {
-        thalweg_reactor::sleep(WATCH_INTERVAL).await;
+        sleep(WATCH_INTERVAL).await;
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
         let is_led = match leader.filter(|node| host.is_node_up(*node)) {
             Some(node) if node == host.node().config.node_id => true,
@@ -80,7 +84,26 @@ pub async fn run_metadata_watch(host: impl ClusterHost) {
 
 /// Reports the surviving copies of the metadata.
 pub async fn report_metadata(host: &impl ClusterHost) -> Option<MetadataReport> {
-    host.on(CoreId::FIRST, |host| async move { recovery::report(&host).await }).await.ok()
+    let report = host.on(CoreId::FIRST, |host| async move {
+        await_starting_nodes(&host).await;
+        recovery::report(&host).await
+    });
+    report.await.ok()
+}
+
+/// A node that has just started may have the newest metadata, and counts as down until its first pulse.
+async fn await_starting_nodes(host: &impl ClusterHost) {
+    let me = host.node().config.node_id;
+    let await_up = async |node: NodeId| {
+        if host.is_node_up(node) || !answers_at_its_address(host, node, RECOVERY_PROBE_TIME_MAX).await {
+            return;
+        }
+        while !host.is_node_up(node) {
+            sleep(CONTROLLER_SEARCH_INTERVAL).await;
+        }
+    };
+    let others = host.node().directory.nodes().into_iter().filter(|node| *node != me);
+    let _ = within(RECOVERY_REPORT_TIME_MAX, join_all(others.map(await_up))).await;
 }
 
 /// Forces a recovery from the metadata of `node`.
@@ -121,7 +144,7 @@ async fn await_metadata_leader(host: &impl ClusterHost, node: i32) -> Option<(i3
         if let Some(found) = host.ask_metadata(NodeId(node)).await.and_then(|there| there.recovered_leader()) {
             return Some(found);
         }
-        thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
+        sleep(CONTROLLER_SEARCH_INTERVAL).await;
     }
     None
 }
