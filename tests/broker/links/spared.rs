@@ -100,7 +100,7 @@ fn a_partly_promoted_link_leaves_its_schemas_and_denials() {
 
     west.refuses("link delete east --with-mirrors", "`thalweg link promote east --topics _schemas`");
     west.run("link promote east --topics _schemas --quiet 0s");
-    west.says("link delete east --with-mirrors", "rest");
+    west.says("link delete east --with-mirrors", "deleted the link and 1 topic");
 
     let report = Pipeline::of(&node).run("{rules: [], schemas: {}}", " --prune");
     assert!(report.changes.is_empty());
