@@ -10,6 +10,7 @@ use thalweg_raft_types::{EntryKind, LogEntry, RaftIndex, Term};
 use thalweg_storage::log::producers::{Claim, SequenceCheck};
 use thalweg_storage::store::Urgency;
 
+use super::turned_away::REMEMBERED;
 use super::{Ack, Completion, Host, Partition, WrittenAck};
 
 /// The wire value of acks=all: the response waits for the commit.
@@ -155,8 +156,11 @@ impl Partition {
 
     /// Whether an unknown producer's batch may follow ones that another leader has rejected or lost.
     fn may_overtake(&self, header: &BatchHeader, admitted: Admitted) -> bool {
-        let is_later_batch = admitted == Admitted::FromClient && header.base_sequence > 0;
-        is_later_batch && self.leader_epoch().0 > 0 && self.turned_away.would_note(header, self.log.borrow().instant())
+        let now = self.log.borrow().instant();
+        // librdkafka would abort the transaction, which is all that overtaking costs it.
+        let is_plain = admitted == Admitted::FromClient && !header.attributes.is_transactional();
+        let follows_other_leader = self.leader_epoch().0 > 0 && self.elected_at.is_some_and(|at| now < at + REMEMBERED);
+        is_plain && header.base_sequence > 0 && follows_other_leader && self.turned_away.would_note(header, now)
     }
 
     /// Rejects a batch for a temporary reason, and remembers the sequence of an unknown producer.

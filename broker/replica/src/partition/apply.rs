@@ -16,6 +16,7 @@ impl Partition {
     pub fn role_changed(&mut self, change: &RoleChange) -> bool {
         if change.is_leader() {
             self.replication = Replication::of(self.replicas.len());
+            self.elected_at = Some(self.log.borrow().instant());
         }
         self.verifications.forget();
         self.forget_cached();

@@ -99,6 +99,7 @@ pub struct Partition {
     verifications: verification::Verifications,
     /// Unknown producers that must resend their first batch.
     turned_away: turned_away::TurnedAway,
+    elected_at: Option<std::time::Instant>,
     mirror: Option<Arc<Mirror>>,
     fence: Option<Arc<Fence>>,
     /// Producers may retry until then. The fence's first refusal sets it.
@@ -167,6 +168,7 @@ impl Partition {
             work: 0,
             verifications: verification::Verifications::default(),
             turned_away: turned_away::TurnedAway::default(),
+            elected_at: None,
             mirror: None,
             fence: None,
             fence_retries_until: None,

@@ -7,8 +7,8 @@
 //! Kafka has this gap, except for transactional producers, whose lowest sequence it remembers. Thalweg remembers it for
 //! all producers.
 //!
-//! The first batch may also have gone to a previous leader. So a later leader rejects an unknown producer once, unless
-//! it begins at 0. The client then resends all its batches in order.
+//! The first batch may also have gone to a previous leader. So for a minute a later leader rejects an unknown
+//! producer once, unless it begins at 0. The client then resends all its batches in order.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use thalweg_protocol::{ProducerEpoch, ProducerId};
 /// The limit per partition. Further producers are not tracked.
 const PRODUCERS_MAX: usize = 10_000;
 /// After this time the client has resent or abandoned the batch.
-const REMEMBERED: Duration = Duration::from_secs(60);
+pub(super) const REMEMBERED: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
 struct First {
