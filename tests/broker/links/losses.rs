@@ -80,6 +80,18 @@ fn a_failback_deletes_no_record_that_the_old_site_would_keep() {
 }
 
 #[test]
+fn a_mirrors_own_shorter_retention_applies_only_with_consent() {
+    let ((_east, east), (_west, west)) = (one(), one());
+    mirrored(&east, &west);
+    west.run("link alter east --ignore settings");
+    west.run("topic alter orders --set retention.bytes=1");
+
+    west.refuses("link alter east --ignore log-start", "`--accept expired-records`");
+    assert!(west.status().spec.follows.log_start);
+    west.run("link alter east --ignore log-start --accept expired-records");
+}
+
+#[test]
 fn an_archive_follows_the_log_start_only_with_consent() {
     let ((_east, east), (_west, west)) = (one(), one());
     mirrored(&east, &west);

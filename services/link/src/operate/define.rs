@@ -179,7 +179,12 @@ fn check_schemas_unused(image: &ClusterImage, link: &Link) -> Result<()> {
             return Err(Refusal::SchemasInUse { topic: topic.name.to_string(), link: name.clone() }.into());
         }
     }
-    Ok(())
+
+    // A promoted topic whose link is gone does not tell its source.
+    match image.topics.values().find(|topic| topic.mirror.is_none() && topic.succession.copy_end.is_some()) {
+        Some(topic) => Err(Refusal::SchemasInUse { topic: topic.name.to_string(), link: name.clone() }.into()),
+        None => Ok(()),
+    }
 }
 
 /// Deletes the records of a link that is gone. One that stays does no harm.

@@ -1,4 +1,4 @@
-//! The records that mirrors delete when their link begins to follow the source's log start.
+//! The records that mirrors delete when their link begins or ceases to follow the source's log start.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,19 +20,50 @@ pub(in crate::operate) async fn of_alteration(
     before: &Arc<Link>,
     after: &Link,
 ) -> Result<Losses> {
+    let (old, new) = (before.spec.follows, after.spec.follows);
+    let compacts_like_source = new.log_start && new.settings && !(old.log_start && old.settings);
     let mut losses = Losses::default();
-    if before.spec.follows.log_start || !after.spec.follows.log_start {
+    if old.log_start == new.log_start && !compacts_like_source {
         return Ok(losses);
     }
 
     let view = View::observe(site, before).await;
     let copying: Vec<Seen<'_>> = view.mirrors().filter(|seen| seen.mirror.stage.is_copying()).collect();
     let names: Vec<&str> = copying.iter().map(|seen| seen.source_name).collect();
+    if copying.is_empty() {
+        return Ok(losses);
+    }
+    let described = retention::describe(site, source, after, &names).await?;
+
+    if new.log_start && !old.log_start {
+        losses.extend(of_source_starts(site, source, after, &copying).await?);
+    }
+    if old.log_start && !new.log_start {
+        // Their own retention begins to apply.
+        for seen in &copying {
+            losses.extend(retention::of_mirror(site, seen, &described).await);
+        }
+    }
+    if compacts_like_source {
+        losses.extend(copying.iter().filter_map(|seen| of_compaction(site, seen, &described)));
+    }
+    Ok(losses)
+}
+
+/// The records that only the mirrors still have.
+async fn of_source_starts(
+    site: &impl Site,
+    source: &impl SourceCluster,
+    link: &Link,
+    copying: &[Seen<'_>],
+) -> Result<Losses> {
+    let names: Vec<&str> = copying.iter().map(|seen| seen.source_name).collect();
     let topics = source.topics(Some(&names)).await?;
     let starts = source.bounds(&topics, Moment::Earliest).await?;
     let starts: BTreeMap<&str, _> = topics.iter().map(|topic| topic.name.as_str()).zip(starts).collect();
 
-    for seen in &copying {
+    let mut losses = Losses::default();
+    for seen in copying {
         let Some(starts) = starts.get(seen.source_name) else { continue };
         let mut deleted = Vec::new();
         for (own, source_start) in seen.status.partitions.iter().zip(starts) {
@@ -42,12 +73,7 @@ pub(in crate::operate) async fn of_alteration(
             };
             deleted.push(own.log_start..source_start.min(own_end.offset));
         }
-        losses.extend(retention::of_follower(site, source, after, seen.topic, &deleted).await);
-    }
-
-    if after.spec.follows.settings {
-        let described = retention::describe(site, source, after, &names).await?;
-        losses.extend(copying.iter().filter_map(|seen| of_compaction(site, seen, &described)));
+        losses.extend(retention::of_follower(site, source, link, seen.topic, &deleted).await);
     }
     Ok(losses)
 }
