@@ -206,7 +206,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_pinned_partition_grows_around_its_replica_and_keeps_taking_writes() {
+    fn a_pinned_partition_grows_around_its_replica() {
         let mut image = cluster(&["a", "a", "b"]);
         let id = create(&mut image, OFFSETS_TOPIC, vec![vec![1]]);
         move_by_hand(&mut image, id, vec![2]);
@@ -214,7 +214,7 @@ pub(super) mod tests {
 
         let info = image.topic(OFFSETS_TOPIC).unwrap().partitions.first().unwrap();
         assert!(info.is_pinned);
-        assert_eq!(info.min_in_sync_max(), 1);
+        assert_eq!(info.min_in_sync_max(), 3);
     }
 
     #[test]

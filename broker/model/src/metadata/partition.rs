@@ -101,9 +101,10 @@ impl PartitionInfo {
 
     /// The most replicas that `min.insync.replicas` can ask for (Kafka's `Partition.effectiveMinIsr`).
     ///
-    /// Replicas that raise the replication factor do not count yet. Writes would otherwise stop until they catch up.
+    /// Replicas that the cluster is adding by itself do not count yet. Writes would otherwise stop until they catch up.
+    /// Those of a pinned partition count, as in Kafka, because an operator may have asked for them.
     pub fn min_in_sync_max(&self) -> usize {
-        let is_growing = self.kept_of.is_empty() && self.removing.is_empty();
+        let is_growing = !self.is_pinned && self.kept_of.is_empty() && self.removing.is_empty();
         if is_growing { self.replicas.len() - self.adding.len() } else { self.replication_factor() }
     }
 
