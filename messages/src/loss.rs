@@ -1,4 +1,4 @@
-//! What a command would lose besides its purpose, and the operator's consent to that.
+//! The losses of a command besides its purpose, and the operator's consent to them.
 //!
 //! Every plan lists its [`Losses`], and is checked against the request's [`Consent`] before anything changes.
 
@@ -74,9 +74,9 @@ impl FromStr for LossKind {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Loss {
     pub kind: LossKind,
-    /// What suffers it, such as `topic orders` or `group billing`.
+    /// The affected item, such as `topic orders` or `group billing`.
     pub subject: String,
-    /// What would happen and why, without a final stop.
+    /// The effect and its cause, without a final stop.
     pub detail: String,
     /// How many records it concerns, if they can be counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -82,7 +82,7 @@ pub struct ClusterImage {
     /// By name.
     pub links: OrdMap<Arc<str>, Arc<Link>>,
     pub remote: RemoteImage,
-    /// What `thalweg apply --prune` must leave alone.
+    /// The items that `thalweg apply --prune` must not delete.
     spared: OrdSet<SparedItem>,
     /// The topic and the index of each partition's group. Ordered, so that a walk over the groups stays in the CPU's cache.
     pub groups: OrdMap<GroupId, (Arc<str>, PartitionIndex)>,

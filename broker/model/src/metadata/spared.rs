@@ -1,4 +1,4 @@
-//! What restores and switches have brought, and no file of `thalweg apply` has named since (ADR 0068).
+//! The items that restores and switches have brought, until a file of `thalweg apply` names them (ADR 0068).
 //!
 //! An item enters the set with the command that brings it, so no run of `--prune` can fall between the two. It leaves
 //! when a file names it, or when it is deleted. The set is empty below cluster level 7.

@@ -1,4 +1,4 @@
-//! What a topic keeps before and after a change of settings. Sans-IO.
+//! A topic's retention before and after a change of settings. Sans-IO.
 
 use std::fmt;
 use std::str::FromStr;

@@ -231,8 +231,8 @@ impl Verdict {
 }
 
 impl OfType {
-    /// Records that a switch has set aside are open to nobody who lacks the right to their original. A grant that
-    /// names the set-aside topic itself makes an exception, unless the original is denied.
+    /// A set-aside topic also requires the right to its original. A grant that names the set-aside topic itself is
+    /// enough, unless the original is denied.
     fn judge_set_aside(&self, subject: Subject<'_>, operation: Operation, name: &str) -> Verdict {
         let judge = |name: &str| Verdict::of(self.matching(name), subject, operation);
         let own = judge(name);
