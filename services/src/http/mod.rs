@@ -6,6 +6,7 @@ mod body_memory;
 mod brake;
 mod departure;
 mod hosts;
+pub mod json;
 mod limits;
 mod load_balancer;
 mod login;
