@@ -8,6 +8,7 @@ use std::io::{self, Read};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use thalweg_messages::admin::{self, AdminReply, AdminRequest};
 use thalweg_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
+use thalweg_protocol::request::{STRING_MAX_BYTES, check_body};
 use thalweg_protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes, decode_response, throttle_time_ms};
 
 use crate::error::{Error, Result, api_name};
@@ -24,7 +25,9 @@ pub fn encode<Q: Request>(request: &Q, version: i16, correlation_id: i32, client
         // A growing buffer would copy the records several times.
         frame.reserve(request.compute_size(version).unwrap_or_default());
     }
+    let header_bytes = frame.len();
     request.encode(&mut frame, version).map_err(|error| unencodable(Q::KEY, version, &error))?;
+    check_limits(Q::KEY, version, frame.get(header_bytes..).unwrap_or_default())?;
     finish_request(frame, Q::KEY, version)
 }
 
@@ -133,6 +136,14 @@ fn start_request(
     frame.put_i32(0);
     header.encode(&mut frame, header_version).map_err(|error| unencodable(api_key, version, &error))?;
     Ok(frame)
+}
+
+/// A broker closes the connection at a request beyond the protocol's limits, so only the client can name the cause.
+fn check_limits(api_key: i16, version: i16, body: &[u8]) -> Result<()> {
+    if body.len() <= STRING_MAX_BYTES || api_key == ApiKey::Produce as i16 {
+        return Ok(());
+    }
+    check_body(api_key, version, body).map(drop).map_err(|error| unencodable(api_key, version, &error))
 }
 
 /// Fills in the size prefix.

@@ -10,6 +10,8 @@ use crate::wire::{Reader, WireError};
 
 /// The bytes that every header version begins with: API key, API version, correlation id.
 const FIXED_LEN: usize = 8;
+/// The limit on the tagged fields of a header, and of a request without arrays. Kafka defines none for either.
+pub const TAGGED_FIELDS_MAX: usize = 64;
 
 /// A request header.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -89,7 +91,11 @@ fn read_rest(reader: &mut Reader<'_>, flexible: bool) -> Result<Option<usize>, W
         }
     };
     if flexible {
-        for _ in 0..reader.unsigned_varint()? {
+        let count = reader.unsigned_varint()? as usize;
+        if count > TAGGED_FIELDS_MAX {
+            return Err(WireError::TooManyTaggedFields { count });
+        }
+        for _ in 0..count {
             reader.unsigned_varint()?;
             let size = reader.unsigned_varint()?;
             reader.take(size as usize)?;

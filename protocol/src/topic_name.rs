@@ -1,5 +1,7 @@
 //! Kafka's rules for a topic's name.
 
+use crate::Quoted;
+
 pub const TOPIC_NAME_LENGTH_MAX: usize = 249;
 
 /// The errors are those of Kafka's `Topic.validate`.
@@ -10,7 +12,7 @@ pub fn check_topic_name(name: &str) -> Result<(), String> {
     } else if name == "." || name == ".." {
         Err(format!("'{name}' is not allowed"))
     } else if name.len() > TOPIC_NAME_LENGTH_MAX {
-        Err(format!("the length of '{name}' is longer than the max allowed length {TOPIC_NAME_LENGTH_MAX}"))
+        Err(format!("the length of '{}' is longer than the max allowed length {TOPIC_NAME_LENGTH_MAX}", Quoted(name)))
     } else if !name.bytes().all(legal) {
         Err(format!("'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"))
     } else {

@@ -12,6 +12,8 @@ pub enum WireError {
     VarintTooLong { bytes_max: usize },
     #[error("negative length {length} for a non-nullable field")]
     NegativeLength { length: i64 },
+    #[error("{count} tagged fields are too many")]
+    TooManyTaggedFields { count: usize },
     #[error("version {version} is not known")]
     UnknownVersion { version: i16 },
 }

@@ -31,8 +31,8 @@ pub const IDLE_READ_BYTES: usize = 4 * 1024;
 /// A frame takes memory from the budget once this much of it has arrived.
 pub const READ_BUFFER_BYTES: usize = 64 * 1024;
 
-/// Estimated size of a decoded element of a large request: a struct with a name.
-pub const ELEMENT_SIZE_BYTES: usize = 128;
+/// The memory of one element of a request: decoded, in its handler's lists, and as a result with a short message.
+pub const ELEMENT_PRICE_BYTES: usize = 384;
 
 /// The topics or groups of one request that are served at once, if each serves a list of partitions concurrently.
 pub const NESTED_JOINS_AT_ONCE_MAX: usize = 16;

@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use thalweg_coordinator::own;
 use thalweg_messages::admin;
-use thalweg_model::limits::{ELEMENT_SIZE_BYTES, IDLE_READ_BYTES, READ_BUFFER_BYTES};
+use thalweg_model::limits::IDLE_READ_BYTES;
 use thalweg_protocol::header::{RequestHead, parse_head};
 use thalweg_protocol::messages::{self, ApiKey};
 use thalweg_protocol::{Encodable, ErrorCode, ErrorCodes, HeaderVersion, Request, VersionRange};
@@ -18,7 +18,7 @@ use thalweg_reactor::{Class, run_in};
 use crate::clients::Client;
 use crate::cores::Core;
 use crate::handlers;
-use crate::request::{Answer, Context, Meter, RequestMemory, Starting, decode};
+use crate::request::{Answer, Context, Meter, RequestMemory, Starting};
 use crate::timeline::{Head, Timeline};
 
 pub struct Started {
@@ -72,6 +72,15 @@ macro_rules! api {
     };
     ($key:ident, $request:ident, $area:ident::$file:ident, $start:expr) => {
         Api::new::<messages::$request>(ApiKey::$key, stringify!($key), handlers::$area::$file::VERSIONS, $start)
+    };
+}
+
+/// Like `api!`, for a request that changes nothing. Its handler runs again if its response needs a larger allowance.
+macro_rules! reading_api {
+    ($key:ident, $request:ident, $area:ident::$file:ident) => {
+        api!($key, $request, $area::$file, |context, body| {
+            Starting::Ordered(answer_reading(context, body, handlers::$area::$file::handle).boxed_local())
+        })
     };
 }
 
@@ -172,7 +181,7 @@ pub static APIS: &[Api] = &[
         AlterUserScramCredentialsRequest,
         security::k51_alter_user_scram_credentials
     ),
-    api!(DescribeQuorum, DescribeQuorumRequest, cluster::k55_describe_quorum),
+    reading_api!(DescribeQuorum, DescribeQuorumRequest, cluster::k55_describe_quorum),
     audited_api!(UpdateFeatures, UpdateFeaturesRequest, cluster::k57_update_features),
     api!(DescribeCluster, DescribeClusterRequest, cluster::k60_describe_cluster),
     large_api!(DescribeProducers, DescribeProducersRequest, transactions::k61_describe_producers),
@@ -309,32 +318,48 @@ pub fn start(
 }
 
 /// Decodes the request, runs its handler and encodes the response.
-async fn answer<Request, Response, Handle, Running>(context: Context, mut body: Bytes, handle: Handle) -> Answer
+async fn answer<R, Response, Handle, Running>(context: Context, body: Bytes, handle: Handle) -> Answer
 where
-    Request: thalweg_protocol::Request,
-    Response: Encodable + HeaderVersion + ErrorCodes,
-    Handle: FnOnce(Context, Request) -> Running,
+    R: Request + Send + 'static,
+    Response: Encodable + HeaderVersion + ErrorCodes + Send + 'static,
+    Handle: FnOnce(Context, R) -> Running,
     Running: Future<Output = Response>,
 {
-    if body.len() > READ_BUFFER_BYTES {
-        make_room_to_decode(&context, Request::KEY, &body).await;
-    }
-    let request = match decode(&context, &mut body) {
+    let request = match context.take_request(body).await {
         Ok(request) => request,
         Err(close) => return close,
     };
-    context.respond(&handle(copy_for_handler(&context), request).await)
+    let response = handle(copy_for_handler(&context), request).await;
+    context.respond_paid(response).await
 }
 
-async fn answer_large<R: Request>(
+/// Like [`answer`]. The handler holds no response while it waits for a larger allowance.
+async fn answer_reading<R, Response, Handle, Running>(context: Context, body: Bytes, handle: Handle) -> Answer
+where
+    R: Request + Send + 'static,
+    Response: Encodable + HeaderVersion + ErrorCodes + Send + 'static,
+    Handle: Fn(Context, R) -> Running,
+    Running: Future<Output = Response>,
+{
+    loop {
+        let request = match context.take_request(body.clone()).await {
+            Ok(request) => request,
+            Err(close) => return close,
+        };
+        let response = handle(copy_for_handler(&context), request).await;
+        match context.next_allowance_bytes() {
+            Some(allowance_bytes) => context.discard_for(Box::new(response), allowance_bytes).await,
+            None => return context.respond_paid(response).await,
+        }
+    }
+}
+
+async fn answer_large<R: Request + Send + 'static>(
     context: Context,
-    mut body: Bytes,
+    body: Bytes,
     answer: impl AsyncFn(&Context, R) -> Answer,
 ) -> Answer {
-    if body.len() > READ_BUFFER_BYTES {
-        make_room_to_decode(&context, R::KEY, &body).await;
-    }
-    match decode(&context, &mut body) {
+    match context.take_request(body).await {
         Ok(request) => answer(&context, request).await,
         Err(close) => close,
     }
@@ -344,13 +369,6 @@ async fn answer_large<R: Request>(
 #[inline(never)]
 fn copy_for_handler(context: &Context) -> Context {
     context.clone()
-}
-
-/// Waits for the memory of a large request's decoded form. The box keeps this code out of each API's [`answer`].
-#[inline(never)]
-fn make_room_to_decode<'a>(context: &'a Context, api_key: i16, body: &Bytes) -> LocalBoxFuture<'a, ()> {
-    let elements = thalweg_protocol::request::count_elements(api_key, context.version, body);
-    context.memory.make_room(&context.core.budgets.decoded, elements * ELEMENT_SIZE_BYTES).boxed_local()
 }
 
 /// Whether an API is served before the node is ready: only ApiVersions, SASL and the admin API are.

@@ -3,7 +3,10 @@
 use thalweg_cluster::controller::ControllerError;
 use thalweg_model::metadata::Rejection;
 use thalweg_model::own_topics::Forbidden;
-use thalweg_protocol::ErrorCode;
+use thalweg_protocol::{ErrorCode, shorten};
+
+/// Bounds a message that a library has built from a client's text. The broker's own messages use `Quoted`.
+const MESSAGE_MAX_BYTES: usize = 1024;
 
 /// A Kafka error code and its message.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -14,7 +17,9 @@ pub struct Refused {
 
 impl Refused {
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
+        let message = message.into();
+        let is_long = message.len() > MESSAGE_MAX_BYTES;
+        Self { code, message: if is_long { shorten(&message, MESSAGE_MAX_BYTES).into_owned() } else { message } }
     }
 }
 

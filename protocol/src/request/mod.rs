@@ -3,11 +3,14 @@
 mod fetch;
 mod produce;
 
+use std::marker::PhantomData;
+
 use bytes::Bytes;
 use kafka_protocol::protocol::Request;
 use thiserror::Error;
 
-pub use crate::shape::guard::{ELEMENTS_MAX, GuardError, check_body, count_elements};
+pub use crate::shape::guard::{ELEMENTS_MAX, GuardError, STRING_MAX_BYTES, check_body};
+use crate::shape::guard::{Measures, measure_body};
 pub use fetch::read_usual_fetch;
 pub use produce::{ProduceBody, ProducePartition, ProduceTopic};
 
@@ -25,20 +28,47 @@ pub enum DecodeError {
 /// # Errors
 /// If the bytes do not begin with a `T` of that version. Nothing is allocated for a length that the bytes merely claim.
 pub fn decode_request<T: Request>(body: &mut Bytes, version: i16) -> Result<T, DecodeError> {
-    let api_key = T::KEY;
-    let message = |reason| DecodeError::Message { api_key, version, reason };
-    if version < T::VERSIONS.min || version > T::VERSIONS.max {
-        return Err(message("the version is unknown".to_owned()));
+    CheckedBody::new(std::mem::take(body), version)?.decode()
+}
+
+/// A body that has the shape of a `T`. The memory of its decoded form is known, and not allocated yet.
+pub struct CheckedBody<T> {
+    body: Bytes,
+    version: i16,
+    measures: Measures,
+    request: PhantomData<T>,
+}
+
+impl<T: Request> CheckedBody<T> {
+    /// # Errors
+    /// If the bytes do not begin with the shape of a `T` of that version.
+    pub fn new(body: Bytes, version: i16) -> Result<Self, DecodeError> {
+        let api_key = T::KEY;
+        if version < T::VERSIONS.min || version > T::VERSIONS.max {
+            return Err(DecodeError::Message { api_key, version, reason: "the version is unknown".to_owned() });
+        }
+        let measures =
+            measure_body(api_key, version, &body).map_err(|source| DecodeError::Shape { api_key, version, source })?;
+        Ok(Self { body, version, measures, request: PhantomData })
     }
-    let behind =
-        check_body(api_key, version, body).map_err(|source| DecodeError::Shape { api_key, version, source })?;
-    let request = T::decode(body, version).map_err(|error| message(error.to_string()))?;
-    if body.len() != behind {
-        return Err(message(format!(
-            "the decoder left {} trailing bytes, but the schema check left {behind}",
-            body.len()
-        )));
+
+    /// As [`ELEMENTS_MAX`] counts them.
+    pub const fn elements(&self) -> usize {
+        self.measures.elements
     }
-    body.clear();
-    Ok(request)
+
+    /// # Errors
+    /// If a field is invalid, such as a string that is not UTF-8.
+    pub fn decode(self) -> Result<T, DecodeError> {
+        let Self { mut body, version, measures: Measures { trailing_bytes, .. }, .. } = self;
+        let message = |reason| DecodeError::Message { api_key: T::KEY, version, reason };
+        let request = T::decode(&mut body, version).map_err(|error| message(error.to_string()))?;
+        if body.len() != trailing_bytes {
+            return Err(message(format!(
+                "the decoder left {} trailing bytes, but the schema check left {trailing_bytes}",
+                body.len()
+            )));
+        }
+        Ok(request)
+    }
 }

@@ -10,11 +10,21 @@ use super::responses::RESPONSES;
 use super::{Field, Kind, Schema};
 use crate::wire::{Reader, WireError};
 
-/// The limit on a request's structs, strings, tagged fields and numbers in arrays. Kafka allows a million in one array.
-/// An element takes a few bytes on the wire, and up to several hundred in memory.
-pub const ELEMENTS_MAX: usize = 1 << 20;
-/// The limit for a response: the metadata of a million partitions with three replicas.
-const RESPONSE_ELEMENTS_MAX: usize = 1 << 23;
+/// The limit on the items in a request's arrays, and its tagged fields. An element takes a few bytes on the wire, and
+/// several hundred in memory with its result.
+pub const ELEMENTS_MAX: usize = 1 << 18;
+/// The limit on a request's string. Kafka has it in the compact encoding too.
+pub const STRING_MAX_BYTES: usize = i16::MAX as usize;
+
+#[derive(Clone, Copy)]
+struct Limits {
+    elements: usize,
+    string_bytes: usize,
+}
+
+const REQUEST_LIMITS: Limits = Limits { elements: ELEMENTS_MAX, string_bytes: STRING_MAX_BYTES };
+/// Enough for the metadata of a million partitions with three replicas.
+const RESPONSE_LIMITS: Limits = Limits { elements: 1 << 23, string_bytes: usize::MAX };
 
 /// The reason why a body does not have its message's shape.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
@@ -25,6 +35,8 @@ pub enum GuardError {
     UnknownApi { api_key: i16 },
     #[error("it holds more than {limit} elements")]
     TooManyElements { limit: usize },
+    #[error("a string has {size_bytes} bytes, and at most {STRING_MAX_BYTES} are allowed")]
+    LongString { size_bytes: usize },
     #[error("the tagged field {tag} announces {announced} bytes and has {found}")]
     TaggedFieldSize { tag: u32, announced: usize, found: usize },
     #[error("invalid struct presence marker {value}")]
@@ -39,22 +51,29 @@ pub enum GuardError {
 /// # Errors
 /// With the first violation.
 pub fn check_body(api_key: i16, version: i16, body: &[u8]) -> Result<usize, GuardError> {
-    Ok(walk(REQUESTS, ELEMENTS_MAX, api_key, version, body)?.reader.remaining())
+    Ok(measure_body(api_key, version, body)?.trailing_bytes)
 }
 
-/// The number of a request's elements, as [`ELEMENTS_MAX`] counts them. 0 for an invalid body.
-pub fn count_elements(api_key: i16, version: i16, body: &[u8]) -> usize {
-    walk(REQUESTS, ELEMENTS_MAX, api_key, version, body).map_or(0, |walk| ELEMENTS_MAX - walk.elements_left)
+/// The findings of [`check_body`].
+pub(crate) struct Measures {
+    pub(crate) trailing_bytes: usize,
+    /// As [`ELEMENTS_MAX`] counts them.
+    pub(crate) elements: usize,
+}
+
+pub(crate) fn measure_body(api_key: i16, version: i16, body: &[u8]) -> Result<Measures, GuardError> {
+    let walk = walk(REQUESTS, REQUEST_LIMITS, api_key, version, body)?;
+    Ok(Measures { trailing_bytes: walk.reader.remaining(), elements: ELEMENTS_MAX - walk.elements_left })
 }
 
 /// As [`check_body`], for a response.
 pub(crate) fn check_response(api_key: i16, version: i16, body: &[u8]) -> Result<usize, GuardError> {
-    Ok(walk(RESPONSES, RESPONSE_ELEMENTS_MAX, api_key, version, body)?.reader.remaining())
+    Ok(walk(RESPONSES, RESPONSE_LIMITS, api_key, version, body)?.reader.remaining())
 }
 
 fn walk<'a>(
     schemas: &'static [Schema],
-    elements_max: usize,
+    limits: Limits,
     api_key: i16,
     version: i16,
     body: &'a [u8],
@@ -62,7 +81,7 @@ fn walk<'a>(
     let index = schemas.binary_search_by_key(&api_key, |schema| schema.api_key).ok();
     let schema = index.and_then(|index| schemas.get(index)).ok_or(GuardError::UnknownApi { api_key })?;
     let flexible = version >= schema.flexible_from;
-    let mut walk = Walk { reader: Reader::new(body), version, flexible, elements_max, elements_left: elements_max };
+    let mut walk = Walk { reader: Reader::new(body), version, flexible, limits, elements_left: limits.elements };
     walk.fields(schema.fields)?;
     Ok(walk)
 }
@@ -71,7 +90,7 @@ struct Walk<'a> {
     reader: Reader<'a>,
     version: i16,
     flexible: bool,
-    elements_max: usize,
+    limits: Limits,
     elements_left: usize,
 }
 
@@ -117,10 +136,10 @@ impl Walk<'_> {
     fn value(&mut self, kind: &'static Kind) -> Result<(), GuardError> {
         match kind {
             Kind::Fixed(size) => self.skip(Some(*size)),
-            Kind::String => {
-                let size = self.string_len()?;
-                self.skip(size)
-            }
+            Kind::String => match self.string_len()? {
+                Some(size_bytes) if size_bytes > self.limits.string_bytes => Err(GuardError::LongString { size_bytes }),
+                size => self.skip(size),
+            },
             Kind::Bytes => {
                 let size = self.long_len()?;
                 self.skip(size)
@@ -163,7 +182,7 @@ impl Walk<'_> {
 
     fn spend(&mut self, elements: usize) -> Result<(), GuardError> {
         let left = self.elements_left.checked_sub(elements);
-        self.elements_left = left.ok_or(GuardError::TooManyElements { limit: self.elements_max })?;
+        self.elements_left = left.ok_or(GuardError::TooManyElements { limit: self.limits.elements })?;
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use proptest::prelude::*;
 
-use super::guard::{ELEMENTS_MAX, GuardError, check_body, check_response, count_elements};
+use super::guard::{ELEMENTS_MAX, GuardError, check_body, check_response, measure_body};
 use super::requests::REQUESTS;
 use super::responses::RESPONSES;
 use super::{Field, Kind, Schema};
@@ -226,12 +226,25 @@ fn the_elements_of_all_arrays_are_counted_together() {
     body.put_i32(count as i32);
     body.resize(4 + 2 * count, 0);
     assert_eq!(check_body(3, 1, &body), Err(GuardError::TooManyElements { limit: ELEMENTS_MAX }));
-    assert_eq!(count_elements(3, 1, &body), 0);
     let mut body = BytesMut::new();
     body.put_i32(ELEMENTS_MAX as i32);
     body.resize(4 + 2 * ELEMENTS_MAX, 0);
     assert_eq!(check_body(3, 1, &body), Ok(0));
-    assert_eq!(count_elements(3, 1, &body), ELEMENTS_MAX);
+    assert_eq!(measure_body(3, 1, &body).unwrap().elements, ELEMENTS_MAX);
+}
+
+#[test]
+fn a_compact_string_is_no_longer_than_a_plain_one() {
+    // DeleteGroups with one group.
+    let body = |size_bytes: u32| {
+        let mut body = BytesMut::from(&[2][..]);
+        put_unsigned_varint(&mut body, size_bytes + 1);
+        body.put_bytes(b'a', size_bytes as usize);
+        body.put_u8(0);
+        body
+    };
+    assert_eq!(check_body(42, 2, &body(32_767)), Ok(0));
+    assert_eq!(check_body(42, 2, &body(32_768)), Err(GuardError::LongString { size_bytes: 32_768 }));
 }
 
 #[test]

@@ -127,8 +127,5 @@ pub(super) fn unix_ms(time: SystemTime) -> i64 {
 
 /// Shortens long text, and marks the cut with an ellipsis.
 pub(crate) fn clip(text: &str) -> String {
-    if text.len() <= TEXT_MAX_BYTES {
-        return text.to_owned();
-    }
-    format!("{}…", (0..=TEXT_MAX_BYTES).rev().find_map(|end| text.get(..end)).unwrap_or_default())
+    thalweg_protocol::shorten(text, TEXT_MAX_BYTES).into_owned()
 }

@@ -29,7 +29,7 @@ pub(crate) struct Budgets {
     pub(crate) large_requests: Budget,
     /// The same for clients that have not finished SASL.
     pub(crate) unauthenticated: Budget,
-    /// The decoded form of requests above `READ_BUFFER_BYTES`.
+    /// Decoded requests with their results, unless they are tiny or large.
     pub(crate) decoded: Budget,
     /// Requests that wait for records, or for other members of a group.
     pub(crate) waiting: Budget,

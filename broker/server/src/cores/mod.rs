@@ -6,6 +6,7 @@ mod budgets;
 mod clients;
 mod coordination;
 mod core;
+pub(crate) mod large_memory;
 pub(crate) mod loans;
 mod logins;
 pub(crate) mod mesh;

@@ -28,6 +28,7 @@ use uuid::Uuid;
 
 use super::Services;
 use super::board::ImageBoard;
+use super::large_memory::LargeMemory;
 use super::loans::Lenders;
 use super::replicas::throttle::Recovery;
 use super::watched_drives::WatchedDrives;
@@ -92,6 +93,7 @@ pub struct Shared {
     pub cache_share: CacheShare,
     pub(crate) pools: NodePools,
     pub(crate) lenders: Lenders,
+    pub(crate) large_memory: LargeMemory,
     pub(super) fetch_slots: Slots,
     pub(super) share_slots: Slots,
 }
@@ -232,6 +234,7 @@ impl Shared {
             connection_rates: Mutex::new(ConnectionRates::new(config.quota_windows)),
             board: Arc::new(ImageBoard::new(config.cores)),
             lenders: Lenders::default(),
+            large_memory: LargeMemory::new(config),
             fetch_slots: Slots::new(config.fetch_session_slots),
             share_slots: Slots::new(config.share.max_share_sessions),
             services: Services::new(config),

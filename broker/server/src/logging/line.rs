@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 
 use serde_json::Value;
-use thalweg_protocol::{NodeId, PartitionIndex};
+use thalweg_protocol::{NodeId, PartitionIndex, shorten};
 use thalweg_raft_types::GroupId;
 use tracing::Level;
 use tracing::field::{Field, Visit};
@@ -78,7 +78,7 @@ impl Line {
             };
         }
         let (on, off) = if colours { (colour(self.level), "\x1b[0m") } else { ("", "") };
-        let body = shorten(&escape(&body), TEXT_SIZE_MAX_BYTES);
+        let body = shorten(&escape(&body), TEXT_SIZE_MAX_BYTES).into_owned();
         format!("{} {on}{:>5}{off} {body} this_node={node}\n", self.time, self.level.as_str())
     }
 
@@ -107,7 +107,7 @@ impl Line {
 
 impl Visit for Line {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        let text = shorten(&format!("{value:?}"), VALUE_SIZE_MAX_BYTES);
+        let text = shorten(&format!("{value:?}"), VALUE_SIZE_MAX_BYTES).into_owned();
         match (field.name(), text.parse::<i64>()) {
             ("message", _) => self.message = text,
             (name @ ("group" | "node" | "partition"), Ok(number)) => self.push(name, number),
@@ -116,7 +116,7 @@ impl Visit for Line {
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
-        match (field.name(), shorten(value, VALUE_SIZE_MAX_BYTES)) {
+        match (field.name(), shorten(value, VALUE_SIZE_MAX_BYTES).into_owned()) {
             ("message", text) => self.message = text,
             (name, text) => self.push(name, text),
         }
@@ -147,14 +147,6 @@ fn colour(level: Level) -> &'static str {
         Level::DEBUG => "\x1b[34m",
         Level::TRACE => "\x1b[35m",
     }
-}
-
-fn shorten(text: &str, size_max_bytes: usize) -> String {
-    if text.len() <= size_max_bytes {
-        return text.to_owned();
-    }
-    let head = (0..=size_max_bytes).rev().find_map(|end| text.get(..end));
-    format!("{}…", head.unwrap_or_default())
 }
 
 pub(super) fn escape(text: &str) -> String {

@@ -72,8 +72,8 @@ impl ApiStats {
         self.slow += u64::from(is_slow);
     }
 
-    pub(crate) fn note_error(&mut self, error: ErrorCode) {
-        *self.errors.entry(error.name()).or_default() += 1;
+    pub(crate) fn note_errors(&mut self, error: ErrorCode, count: u64) {
+        *self.errors.entry(error.name()).or_default() += count;
     }
 
     fn report(&self, series: &mut Series) {

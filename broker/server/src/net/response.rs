@@ -8,7 +8,7 @@ use thalweg_reactor::Outgoing;
 
 use super::run::Run;
 use crate::clients::fetch::memory::Held;
-use crate::request::{Loan, PartitionShare};
+use crate::request::{LargeShares, Loan, PartitionShare, ResponseMemory};
 
 enum Part {
     Kept(Bytes),
@@ -36,14 +36,21 @@ pub(super) struct Response {
     pub(super) size_bytes: usize,
     /// All but the records. These bytes cannot be given back.
     pub(super) kept_bytes: usize,
+    /// Covers the kept bytes of a large response, until the budget of slow clients does.
+    pub(super) large: Option<Box<LargeShares>>,
 }
 
 impl Response {
-    pub(super) fn new(pieces: Few<Bytes>, loan: Option<Loan>) -> Self {
+    pub(super) fn new(pieces: Few<Bytes>, ResponseMemory { loan, mut large }: ResponseMemory) -> Self {
         let size_bytes = size_of_all(&pieces);
         let records_bytes = loan.iter().flat_map(|loan| &loan.shares).map(|share| share.size_bytes).sum();
         let kept_bytes = size_bytes.saturating_sub(records_bytes);
-        Self { outgoing: Outgoing::new(pieces), loan, later: VecDeque::new(), skip_bytes: 0, size_bytes, kept_bytes }
+        if let Some(large) = &mut large {
+            large.shrink_to(kept_bytes);
+        }
+
+        let outgoing = Outgoing::new(pieces);
+        Self { outgoing, loan, later: VecDeque::new(), skip_bytes: 0, size_bytes, kept_bytes, large }
     }
 
     pub(super) const fn has_loan(&self) -> bool {

@@ -141,6 +141,7 @@ impl<'a> SlowReader<'a> {
     fn charge_kept_bytes(&mut self, waited: Duration) -> Result<(), Unsent> {
         let kept_bytes = self.response.kept_bytes + self.queued_bytes.get();
         if kept_bytes <= READ_BUFFER_BYTES {
+            self.response.large = None;
             return Ok(());
         }
 
@@ -152,6 +153,8 @@ impl<'a> SlowReader<'a> {
         }
         if self.charge.is_none() {
             self.uncovered += waited;
+        } else {
+            self.response.large = None;
         }
 
         // A client that has stopped must not keep the budget from those that still read.

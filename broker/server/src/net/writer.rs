@@ -117,6 +117,7 @@ async fn send_rest(
             Either::Right((None, sending)) => return sending.await,
             Either::Right((Some(mut answered), _)) => {
                 answered.response.give_back();
+                answered.response.large = None;
                 queued_bytes.set(queued_bytes.get() + answered.response.kept_bytes);
                 ready.push_back(answered);
             }

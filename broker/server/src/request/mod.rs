@@ -1,21 +1,27 @@
 //! One request as its handler sees it: its client, rights, quota and memory, and its answer.
 
 pub mod acl;
+mod allowance;
 mod answer;
 mod audit;
 mod loan;
 mod memory;
 mod meter;
+mod payment;
 
 use std::any::type_name;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use thalweg_protocol::header::TAGGED_FIELDS_MAX;
+use thalweg_protocol::request::{CheckedBody, GuardError};
 use thalweg_protocol::{DecodeError, Encodable, ErrorCode, ErrorCodes, HeaderVersion, StrBytes};
 
+pub use self::allowance::{Allowance, OverBudget};
 pub use self::answer::{Answer, Pending, Starting, encode, encode_small};
 pub(crate) use self::loan::{Loan, PartitionShare};
 pub use self::memory::RequestMemory;
+pub(crate) use self::memory::{LargeShares, ResponseMemory};
 pub use self::meter::Meter;
 use crate::clients::Client;
 use crate::cores::Core;
@@ -43,16 +49,6 @@ impl Context {
         encode(self.correlation_id, self.version, response)
     }
 
-    /// Like [`Self::respond`], for a large response. A worker encodes and frees it.
-    pub async fn respond_apart<Response>(&self, response: Response) -> Answer
-    where
-        Response: Encodable + HeaderVersion + ErrorCodes + Send + 'static,
-    {
-        self.note_errors(&response);
-        let Self { correlation_id, version, .. } = *self;
-        thalweg_reactor::unblock(move || encode(correlation_id, version, &response)).await
-    }
-
     pub fn note_errors(&self, response: &dyn ErrorCodes) {
         response.for_each_error(&mut |code| {
             self.note_error(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError));
@@ -61,7 +57,7 @@ impl Context {
 
     /// Counts an error in metrics. Ignores [`ErrorCode::None`].
     pub fn note_error(&self, error: ErrorCode) {
-        self.timeline.note_error(&self.core.recorder, error);
+        self.timeline.note_errors(&self.core.recorder, error, 1);
     }
 }
 
@@ -69,6 +65,17 @@ impl Context {
 pub fn decode<Request: thalweg_protocol::Request>(context: &Context, body: &mut Bytes) -> Result<Request, Answer> {
     thalweg_protocol::request::decode_request(body, context.version)
         .map_err(|error| refuse_unreadable(context, type_name::<Request>(), error))
+}
+
+/// Like [`decode`], for a request without arrays. It needs no budget, so a client that has not logged in gets none.
+pub fn decode_flat<Request: thalweg_protocol::Request>(context: &Context, body: Bytes) -> Result<Request, Answer> {
+    let unreadable = |error| refuse_unreadable(context, type_name::<Request>(), error);
+    let body = CheckedBody::<Request>::new(body, context.version).map_err(unreadable)?;
+    if body.elements() > TAGGED_FIELDS_MAX {
+        let source = GuardError::TooManyElements { limit: TAGGED_FIELDS_MAX };
+        return Err(unreadable(DecodeError::Shape { api_key: Request::KEY, version: context.version, source }));
+    }
+    body.decode().map_err(unreadable)
 }
 
 #[cold]

@@ -107,7 +107,10 @@ fn report_memory(series: &mut Series, core: &Core, id: &[Label; 1]) {
             store.caches_limit_bytes() - store.limits().tail_cache_bytes,
         ),
     ];
-    for (name, used_bytes, limit_bytes) in of_requests.into_iter().chain(others) {
+    // The first core reports the budgets that all cores share.
+    let shared = core.shared.large_memory.named().into_iter().filter(|_| core.id == CoreId::FIRST);
+    let shared = shared.map(|(name, budget)| (name, budget.used_bytes(), budget.total_bytes()));
+    for (name, used_bytes, limit_bytes) in of_requests.into_iter().chain(others).chain(shared) {
         let labels = &[id[0].clone(), name.into()];
         series.add(Metric::memory_used_bytes, labels, used_bytes);
         series.add(Metric::memory_limit_bytes, labels, limit_bytes);

@@ -100,10 +100,10 @@ impl Timeline {
         self.ready.update(|ready| ready.or_else(|| Some(at())));
     }
 
-    /// Counts an error code of the response.
-    pub(crate) fn note_error(&self, recorder: &Recorder, error: ErrorCode) {
+    /// Counts the occurrences of an error code in the response.
+    pub(crate) fn note_errors(&self, recorder: &Recorder, error: ErrorCode, count: u64) {
         let Some(head) = self.head.get().filter(|_| error.is_error()) else { return };
-        recorder.requests.borrow_mut().of(head.api).note_error(error);
+        recorder.requests.borrow_mut().of(head.api).note_errors(error, count);
         self.error.update(|first| if first.is_error() { first } else { error });
     }
 

@@ -21,7 +21,7 @@ use thalweg_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse
 use thalweg_protocol::{StrBytes, VersionRange, announced_versions};
 
 use crate::clients::Software;
-use crate::request::{Answer, Context, decode, encode};
+use crate::request::{Answer, Context, decode_flat, encode};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 5 };
 
@@ -33,10 +33,10 @@ const NO_NODE: i32 = -1;
 
 pub(crate) fn start(
     context: Context,
-    mut body: Bytes,
+    body: Bytes,
     served: impl Iterator<Item = (ApiKey, VersionRange)>,
 ) -> LocalBoxFuture<'static, Answer> {
-    let answer = match decode::<ApiVersionsRequest>(&context, &mut body) {
+    let answer = match decode_flat::<ApiVersionsRequest>(&context, body) {
         Err(close) => close,
         Ok(request) => {
             let code = check(&context, &request).err().unwrap_or_default();

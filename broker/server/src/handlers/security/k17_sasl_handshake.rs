@@ -16,7 +16,7 @@ use thalweg_protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::sasl;
 use crate::audit::Entry;
-use crate::request::{Answer, Context, decode};
+use crate::request::{Answer, Context, decode_flat};
 use crate::security::sasl::HandshakeAnswer;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
@@ -25,8 +25,8 @@ pub(crate) fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, An
     handle(context, body).boxed_local()
 }
 
-async fn handle(context: Context, mut body: Bytes) -> Answer {
-    let request = match decode::<SaslHandshakeRequest>(&context, &mut body) {
+async fn handle(context: Context, body: Bytes) -> Answer {
+    let request = match decode_flat::<SaslHandshakeRequest>(&context, body) {
         Ok(request) => request,
         Err(close) => return close,
     };

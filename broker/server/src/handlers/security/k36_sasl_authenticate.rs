@@ -16,7 +16,7 @@ use thalweg_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateRespon
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::sasl::{self, Accepted};
-use crate::request::{Answer, Context, decode};
+use crate::request::{Answer, Context, decode_flat};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -24,8 +24,8 @@ pub(crate) fn start(context: Context, body: Bytes) -> LocalBoxFuture<'static, An
     handle(context, body).boxed_local()
 }
 
-async fn handle(context: Context, mut body: Bytes) -> Answer {
-    let request = match decode::<SaslAuthenticateRequest>(&context, &mut body) {
+async fn handle(context: Context, body: Bytes) -> Answer {
+    let request = match decode_flat::<SaslAuthenticateRequest>(&context, body) {
         Ok(request) => request,
         Err(close) => return close,
     };
