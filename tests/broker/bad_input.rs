@@ -2,10 +2,12 @@
 //! line in the log; and everybody else is served meanwhile.
 
 mod batches;
+mod extremes;
 mod frames;
 mod nodes;
 mod random;
 mod recompression;
+mod swollen;
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, Instant};

@@ -163,7 +163,7 @@ fn plain(length: Option<usize>) -> i32 {
     length.map_or(-1, |length| i32::try_from(length).unwrap())
 }
 
-fn long_length(length: Option<usize>, flexible: bool, out: &mut Vec<u8>) {
+pub fn long_length(length: Option<usize>, flexible: bool, out: &mut Vec<u8>) {
     if flexible { compact(length, out) } else { out.extend(plain(length).to_be_bytes()) }
 }
 

@@ -127,10 +127,10 @@ fn mutants_of(broker: &Broker, versions: impl FnMut() -> Option<(ApiKey, i16)>) 
 /// A world for every API. The topics of each go when those who may still ask for them have been answered. Otherwise what they take
 /// hides what is lost.
 #[derive(Default)]
-struct Worlds([Vec<String>; 2]);
+pub struct Worlds([Vec<String>; 2]);
 
 impl Worlds {
-    fn next(&mut self, client: &mut Client) -> World {
+    pub fn next(&mut self, client: &mut Client) -> World {
         let new = world(client);
         let [old, recent] = std::mem::take(&mut self.0);
         self.0 = [recent, vec![new.topic.clone(), new.other_topic.clone()]];
@@ -141,7 +141,7 @@ impl Worlds {
     }
 
     /// Makes anew what a request of this API has changed; whether there was anything.
-    fn renew(&mut self, world: &mut World, key: ApiKey, client: &mut Client) -> bool {
+    pub fn renew(&mut self, world: &mut World, key: ApiKey, client: &mut Client) -> bool {
         let topic = StrBytes::from_string(world.topic.clone());
         match key {
             ApiKey::DeleteTopics => {
@@ -242,7 +242,12 @@ pub fn world(client: &mut Client) -> World {
 }
 
 fn create(client: &mut Client, name: &StrBytes) -> [u8; 16] {
-    let topic = CreatableTopic::default().with_name(TopicName(name.clone())).with_num_partitions(1);
+    create_with(client, name, 1)
+}
+
+/// Returns the topic's id.
+pub fn create_with(client: &mut Client, name: &StrBytes, partitions: i32) -> [u8; 16] {
+    let topic = CreatableTopic::default().with_name(TopicName(name.clone())).with_num_partitions(partitions);
     let request =
         CreateTopicsRequest::default().with_topics(vec![topic.with_replication_factor(1)]).with_timeout_ms(10_000);
     let answer = &client.ask(7, &request).topics[0];

@@ -54,15 +54,20 @@ impl Client {
     }
 
     pub fn reply(&mut self, patience: Duration) -> Reply {
+        let reply = self.reply_of_any_size(patience);
+        if let Reply::Answer(answer) = &reply {
+            assert!(answer.len() <= ANSWER_SIZE_MAX_BYTES, "an answer of {} bytes", answer.len());
+        }
+        reply
+    }
+
+    pub fn reply_of_any_size(&mut self, patience: Duration) -> Reply {
         self.connection.set_read_timeout(patience).unwrap();
         // A timeout within a frame would lose its first bytes.
         let begun = self.connection.await_frame();
         self.connection.set_read_timeout(PATIENCE).unwrap();
         match begun.and_then(|()| self.connection.receive_frame()) {
-            Ok(answer) => {
-                assert!(answer.len() <= ANSWER_SIZE_MAX_BYTES, "an answer of {} bytes", answer.len());
-                Reply::Answer(answer)
-            }
+            Ok(answer) => Reply::Answer(answer),
             Err(error) => match error.kind() {
                 ErrorKind::WouldBlock | ErrorKind::TimedOut => Reply::Silence,
                 ErrorKind::InvalidData => panic!("{error}"),
