@@ -22,6 +22,10 @@ pub(crate) enum Admission {
     ResetProgress,
     /// A receipt for this leader's entries.
     Receipt,
+    /// A leader asks whether it has a successor, and this replica knows of none.
+    ProofRequest,
+    /// A voter's response to this leader's request.
+    ProofResponse,
 }
 
 impl Group {
@@ -49,6 +53,8 @@ impl Group {
         let is_refused = match message.kind {
             K::Vote | K::PreVote => !self.may_vote_for(message.index, message.log_term),
             K::TimeoutNow => !self.may_campaign(),
+            // A replica that has lost its log may also have forgotten a later term.
+            K::ProofRequest => self.may_lack_entries(),
             _ => false,
         };
         if is_refused {
@@ -66,6 +72,9 @@ impl Group {
             K::Receipt if !self.is_leader() || message.term.0 != raft.term => Ok(Admission::Drop),
             K::Receipt if message.index.0 > raft.raft_log.last_index() => Err("it has entries that were never sent"),
             K::Receipt => Ok(Admission::Receipt),
+            K::ProofRequest if current => Ok(Admission::ProofRequest),
+            K::ProofResponse if !self.is_leader() || message.term.0 != raft.term => Ok(Admission::Drop),
+            K::ProofResponse => Ok(Admission::ProofResponse),
             // This node requests votes only once its log is durable. Campaigning earlier is unsafe.
             K::VoteResponse | K::PreVoteResponse | K::TimeoutNow if !self.log_is_persisted() => Ok(Admission::Drop),
             K::Snapshot => match &message.snapshot {

@@ -190,7 +190,8 @@ pub(crate) fn library_message(message: PeerMessage) -> eraftpb::Message {
     use eraftpb::MessageType as M;
     let mut made = eraftpb::Message::default();
     made.set_msg_type(match message.kind {
-        PeerMessageKind::Append => M::MsgAppend,
+        // Only a deposed leader's request comes here. The library answers it with the later term.
+        PeerMessageKind::Append | PeerMessageKind::ProofRequest => M::MsgAppend,
         PeerMessageKind::AppendResponse => M::MsgAppendResponse,
         PeerMessageKind::PreVote => M::MsgRequestPreVote,
         PeerMessageKind::PreVoteResponse => M::MsgRequestPreVoteResponse,
@@ -201,7 +202,7 @@ pub(crate) fn library_message(message: PeerMessage) -> eraftpb::Message {
         PeerMessageKind::Snapshot => M::MsgSnapshot,
         PeerMessageKind::TransferLeader => M::MsgTransferLeader,
         PeerMessageKind::TimeoutNow => M::MsgTimeoutNow,
-        PeerMessageKind::Receipt => unreachable!("the library knows no receipts"),
+        PeerMessageKind::Receipt | PeerMessageKind::ProofResponse => unreachable!("the library lacks this kind"),
     });
     made.from = message.from;
     made.to = message.to;

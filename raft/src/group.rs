@@ -4,6 +4,7 @@
 //! - `quiesce.rs`: stopping the ticks and heartbeats of an idle group;
 //! - `dormant.rs`: the small form of an idle group without other members;
 //! - `failover.rs`: staggered elections after the leader's node fails;
+//! - `proof.rs`: the leader's proof that it has no successor, for reads;
 //! - `receipts.rs`: what followers have in memory, for write caching;
 //! - `replacement.rs`: resetting the progress of a replica that replaced another;
 //! - `sole_voter.rs`: forced recovery from a lost majority.
@@ -12,6 +13,7 @@ pub(crate) mod dormant;
 pub(crate) mod failover;
 mod flow;
 mod open;
+mod proof;
 pub(crate) mod quiesce;
 mod receipts;
 pub(crate) mod replacement;
@@ -66,6 +68,8 @@ pub(crate) struct Group {
     quiescence: quiesce::Quiescence,
     failover: failover::Failover,
     receipts: receipts::Receipts,
+    /// `None` unless reads wait.
+    proofs: Option<Box<proof::Proofs>>,
     /// See [`crate::MultiRaft::delay_commit_notices`].
     pub(crate) delays_commit_notices: bool,
     /// The last entry that is not a batch.
@@ -171,9 +175,10 @@ impl Group {
     }
 
     /// A quiescent group needs no ticks. Neither does a leader without other members, which has no heartbeat to send
-    /// and no quorum to check. Ten thousand such groups cost no CPU.
+    /// and no quorum to check. Ten thousand such groups cost no CPU. Waiting reads need ticks for their timeout.
     pub(crate) fn needs_ticks(&self) -> bool {
-        !self.is_quiescent() && (!self.is_leader() || self.node.raft.prs().iter().nth(1).is_some())
+        self.proofs.is_some()
+            || !self.is_quiescent() && (!self.is_leader() || self.node.raft.prs().iter().nth(1).is_some())
     }
 
     pub(crate) fn has_work(&self) -> bool {
@@ -182,9 +187,14 @@ impl Group {
             || !self.membership_changes.is_empty()
             || self.node.store().has_requests()
             || self.unreported_receipt().is_some()
+            || self.proofs.as_ref().is_some_and(|proofs| proofs.has_news)
     }
 
     pub(crate) fn tick(&mut self) {
+        self.tick_proofs();
+        if self.is_quiescent() {
+            return;
+        }
         if !self.may_campaign() {
             self.node.raft.election_elapsed += 1;
             return self.tick_quiescence();

@@ -15,6 +15,7 @@
 //!    3. Send `messages`, even before the write: this crate holds back those that depend on it.
 //!    4. Apply `committed` in order, before the next turn. `membership` reports each membership change, later than its
 //!       entry. A checkpoint stores the membership as of its index, which must not exceed [`GroupStatus::applied`].
+//!       Then end the reads that `proof` names: they wait since [`prove_leadership`](MultiRaft::prove_leadership).
 //!    5. Start background work for `read_entries` and `snapshot_wanted`, and finish it with `entries_read` and
 //!       `set_snapshot`. Report the success or failure of a snapshot's transfer with
 //!       [`snapshot_sent`](MultiRaft::snapshot_sent): replication to that follower is paused until then.
@@ -52,4 +53,4 @@ pub use message::{
     encode_message_head,
 };
 pub use multi::MultiRaft;
-pub use ready::{GroupReady, GroupSnapshot, GroupStatus, ReadyNumber, Role, RoleChange};
+pub use ready::{GroupReady, GroupSnapshot, GroupStatus, ProofOutcome, ProofTicket, ReadyNumber, Role, RoleChange};

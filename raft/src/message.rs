@@ -1,6 +1,8 @@
 //! Raft messages between nodes, and their encoding: `docs/formats/peer-message.md`. The library's protobuf encoding is
 //! never sent.
 
+use std::ops::Range;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thalweg_raft_types::{EntryKind, GroupId, Incarnation, LogEntry, RaftIndex, Term};
 
@@ -11,6 +13,10 @@ const MAGIC: u8 = 0xd7;
 const VERSION: u8 = 1;
 /// The term, kind and length that precede each entry's data.
 const ENTRY_HEAD_BYTES: usize = 8 + 1 + 4;
+
+/// The messages of a proof travel as an append and its response, with the ticket added to this index. No log is that
+/// long, so a follower of 0.4.0 rejects the append. Its rejection repeats the index and has its term, as a proof needs.
+const PROOF_INDEXES: Range<u64> = 1 << 62..1 << 63;
 
 const FLAG_REJECT: u8 = 1;
 const FLAG_TRANSFER: u8 = 2;
@@ -40,9 +46,21 @@ pub enum PeerMessageKind {
     TimeoutNow = 11,
     /// A follower has the leader's log up to `index` in memory.
     Receipt = 12,
+    /// The leader asks a voter whether it has a successor. `index` is a [`crate::ProofTicket`].
+    ProofRequest,
+    /// The voter knows no later term, and returns the ticket.
+    ProofResponse,
 }
 
 impl PeerMessageKind {
+    const fn to_wire(self) -> u8 {
+        match self {
+            Self::ProofRequest => Self::Append as u8,
+            Self::ProofResponse => Self::AppendResponse as u8,
+            other => other as u8,
+        }
+    }
+
     fn from_wire(value: u8) -> Result<Self, MessageError> {
         Ok(match value {
             1 => Self::Append,
@@ -125,7 +143,7 @@ fn encode(group: GroupId, message: &PeerMessage, out: &mut BytesMut, with_data: 
     let present = numbers.iter().enumerate().fold(0_u8, |bits, (at, value)| bits | (u8::from(*value != 0) << at));
     out.put_u8(MAGIC);
     out.put_u8(VERSION);
-    out.put_u8(message.kind as u8);
+    out.put_u8(message.kind.to_wire());
     out.put_u8(message.flags());
     out.put_u8(present);
     out.put_u64_le(group.0);
@@ -233,6 +251,7 @@ fn decode(
     if flags & FLAG_SNAPSHOT != 0 {
         message.snapshot = Some(read_snapshot(reader, limits)?);
     }
+    message.recognize_proof();
     Ok((group, message))
 }
 
@@ -294,12 +313,32 @@ impl PeerMessage {
         }
     }
 
+    /// Turns a decoded append or response into the message of a proof, if its index says so.
+    fn recognize_proof(&mut self) {
+        if !PROOF_INDEXES.contains(&self.index.0) || !self.entries.is_empty() {
+            return;
+        }
+        self.kind = match self.kind {
+            PeerMessageKind::Append => PeerMessageKind::ProofRequest,
+            PeerMessageKind::AppendResponse => PeerMessageKind::ProofResponse,
+            _ => return,
+        };
+        self.index.0 -= PROOF_INDEXES.start;
+    }
+
+    fn wire_index(&self) -> u64 {
+        match self.kind {
+            PeerMessageKind::ProofRequest | PeerMessageKind::ProofResponse => PROOF_INDEXES.start + self.index.0,
+            _ => self.index.0,
+        }
+    }
+
     /// The optional numbers, in the order of their bits in the mask.
     fn numbers(&self) -> [u64; 7] {
         [
             self.term.0,
             self.log_term.0,
-            self.index.0,
+            self.wire_index(),
             self.commit.0,
             self.commit_term.0,
             self.reject_hint.0,

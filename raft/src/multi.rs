@@ -17,7 +17,7 @@ use crate::group::dormant::Dormant;
 use crate::group::quiesce::{NodeStates, is_quiesce_message};
 use crate::membership::{Member, Membership, MembershipChange};
 use crate::message::{PeerMessage, PeerSnapshot};
-use crate::ready::{GroupReady, GroupStatus, ReadyNumber};
+use crate::ready::{GroupReady, GroupStatus, ProofTicket, ReadyNumber};
 use crate::timeout::ElectionTimeouts;
 
 /// Bounds the memory of the readies that are taken together, and the time for handling them.
@@ -39,6 +39,7 @@ pub struct MultiRaft {
     nodes: NodeStates,
     /// The last messages of closed replicas.
     closing_readies: VecDeque<GroupReady>,
+    last_ticket: ProofTicket,
 }
 
 impl MultiRaft {
@@ -53,6 +54,7 @@ impl MultiRaft {
             ticking: BTreeSet::new(),
             nodes: NodeStates::default(),
             closing_readies: VecDeque::new(),
+            last_ticket: ProofTicket::default(),
         }
     }
 
@@ -223,6 +225,15 @@ impl MultiRaft {
         proposed.unwrap_or(Err(ProposeError::UnknownGroup(group)))
     }
 
+    /// Asks the voters whether this leader has a successor. A later [`GroupReady::proof`] has the outcome, unless the
+    /// group is closed first. Returns `None` unless this node leads and has committed an entry of its term.
+    pub fn prove_leadership(&mut self, group: GroupId) -> Option<ProofTicket> {
+        self.last_ticket.0 += 1;
+        let ticket = self.last_ticket;
+        let is_waiting = self.with(group, |it| it.request_proof(ticket)).ok()?;
+        is_waiting.then_some(ticket)
+    }
+
     /// Handles a message from a peer.
     pub fn step(&mut self, group: GroupId, message: PeerMessage) -> Result<(), RaftError> {
         self.with(group, |it| match it.admit(&message) {
@@ -238,6 +249,14 @@ impl MultiRaft {
             }
             Ok(Admission::Receipt) => {
                 it.note_receipt(message.from, message.index);
+                Ok(())
+            }
+            Ok(Admission::ProofRequest) => {
+                it.answer_proof_request(&message);
+                Ok(())
+            }
+            Ok(Admission::ProofResponse) => {
+                it.note_proof_response(&message);
                 Ok(())
             }
             Err(reason) => Err(RaftError::BadMessage { group, from: message.from, reason }),

@@ -10,6 +10,20 @@ use crate::message::PeerMessage;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Hash)]
 pub struct ReadyNumber(pub u64);
 
+/// Identifies a read that waits for its leader's proof. The tickets of one [`crate::MultiRaft`] increase, so that no late
+/// response fits a later read.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct ProofTicket(pub u64);
+
+/// The end of the wait for some of a group's reads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ProofOutcome {
+    /// The leader had no successor when these tickets were drawn.
+    Proven { up_to: ProofTicket },
+    /// All waiting reads fail, because the leader has stepped down or no quorum has responded in time.
+    Failed,
+}
+
 /// This node's role in a group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
@@ -79,6 +93,7 @@ pub struct GroupReady {
     pub may_defer: bool,
     /// On a leader: all voters have the log up to this cached entry, at least in memory.
     pub received: Option<RaftIndex>,
+    pub proof: Option<ProofOutcome>,
     /// Messages that may be sent before the write.
     pub messages: Vec<PeerMessage>,
     pub committed: Few<LogEntry>,
@@ -104,6 +119,7 @@ impl GroupReady {
             must_persist: false,
             may_defer: false,
             received: None,
+            proof: None,
             messages: Vec::new(),
             committed: Few::new(),
             membership: Vec::new(),

@@ -105,6 +105,15 @@ fn the_fields_of_cluster_level_5_match_the_golden_bytes() {
 }
 
 #[test]
+fn a_proof_travels_as_an_append_beyond_any_log() {
+    for (kind, on_wire) in [(PeerMessageKind::ProofRequest, "01"), (PeerMessageKind::ProofResponse, "02")] {
+        let sent = PeerMessage { index: RaftIndex(7), ..message(kind) };
+        assert_eq!(hex(&encoded(&sent)), format!("d701{on_wire}0005{HEAD}03000000000000000700000000000040"));
+        assert_eq!(decode_message(encoded(&sent), &LIMITS).unwrap().1, sent);
+    }
+}
+
+#[test]
 fn messages_round_trip_without_copying_entry_data() {
     for sent in [message(PeerMessageKind::TimeoutNow), append(), snapshot(), vote()] {
         let bytes = encoded(&sent);

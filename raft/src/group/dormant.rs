@@ -29,7 +29,8 @@ impl Group {
         let status = self.status();
         let is_alone = self.is_leader() && raft.prs().is_singleton() && raft.prs().iter().nth(1).is_none();
         let is_complete = status.applied == status.last && status.commit.0 >= self.votes_from;
-        let is_idle = self.unpersisted.is_empty() && self.applying.is_empty() && !self.is_dirty;
+        let is_idle =
+            self.unpersisted.is_empty() && self.applying.is_empty() && self.proofs.is_none() && !self.is_dirty;
         if !(is_alone && is_complete && is_idle) {
             return None;
         }

@@ -48,6 +48,7 @@ impl Group {
         if self.node.has_ready() {
             self.take_library_ready(&mut out);
         }
+        self.report_proofs(&mut out);
         out.messages.iter_mut().for_each(|message| message.incarnation = self.incarnation);
         self.report_receipts(&mut out);
         out.membership = mem::take(&mut self.membership_changes);

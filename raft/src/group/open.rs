@@ -60,6 +60,7 @@ impl Group {
             election_attempts: 0,
             failover: Default::default(),
             receipts: Default::default(),
+            proofs: None,
             delays_commit_notices: false,
             last_raft_only: 0,
             unpersisted_terms: 0,
