@@ -1,8 +1,7 @@
 //! The interface between a coordinator's state machine and its driver.
 
-use bytes::Bytes;
+use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::{KafkaOffset, TimestampMs};
 
 use super::effect::{AppendToken, Effect};
 use super::load::LoadError;
@@ -34,11 +33,10 @@ pub trait Shard: Sized + 'static {
     /// Reports the result of an append. Results must arrive in token order, which is log order.
     fn appended(&mut self, token: AppendToken, result: Result<(), ErrorCode>, now: Now) -> Effects<Self>;
 
-    /// The batch that must commit before a response is sent that ends a producer, a transaction or a membership. Such a
-    /// refusal writes nothing, so it could come from the old state of a shard that has a successor. The batch changes no
-    /// state, and compaction removes it.
-    fn barrier(_: &Self::Response, _now: TimestampMs) -> Option<Bytes> {
-        None
+    /// Whether the driver holds a response back until the leadership is proven. Without the proof, it could come from the
+    /// old state of a shard that has a successor. Only a response that is harmless then may be exempt.
+    fn needs_proof(_: &Self::Response) -> bool {
+        true
     }
 
     /// The time of the next [`Self::tick`].

@@ -98,6 +98,9 @@ pub const METADATA_SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 /// Retry interval for clearing the directory of a removed replica that blocks a new one.
 pub const REMOVAL_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The reads of one core that wait for a proof of leadership. Further ones get a retriable error.
+pub const PROOFS_WAITING_PER_CORE_MAX: usize = 100_000;
+
 /// Delay before a shard is reloaded after a failed read of its partition.
 pub const SHARD_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 

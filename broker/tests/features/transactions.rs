@@ -1,6 +1,5 @@
 //! Transactions, with a producer that sends its own requests.
 
-mod deposed;
 mod reused_sequences;
 
 use thalweg_client::text;

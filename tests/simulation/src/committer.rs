@@ -8,7 +8,7 @@ use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use thalweg_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
-use thalweg_protocol::messages::{OffsetCommitRequest, TopicName};
+use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse, TopicName};
 use thalweg_replica::shards::Answer;
 use thalweg_storage::io::sim::SimRandom;
 
@@ -38,11 +38,7 @@ impl Committer {
     pub(super) fn step(&mut self, core: Option<&SimCore>, random: &mut SimRandom, model: &mut Model) -> Verdict {
         match self.waits.take() {
             Some(Waits::Commit(offset, mut answer)) => match answer.try_recv() {
-                Ok(Some(response))
-                    if response.topics.iter().flat_map(|topic| &topic.partitions).all(|it| it.error_code == 0) =>
-                {
-                    self.kept = self.kept.max(offset);
-                }
+                Ok(Some(response)) if is_accepted(&response) => self.kept = self.kept.max(offset),
                 // The request times out, with an unknown outcome.
                 Ok(None) if !random.one_in(30) => self.waits = Some(Waits::Commit(offset, answer)),
                 _ => {}
@@ -67,20 +63,11 @@ impl Committer {
     }
 
     fn ask(&mut self, core: &SimCore, random: &mut SimRandom) -> Option<Waits> {
-        let group = core.internal(OFFSETS_TOPIC)?;
         if self.kept > 0 && random.one_in(2) {
             return Some(Waits::Fetch(self.kept, fetch(core, StrBytes::from_static_str(GROUP), false)?));
         }
         let offset = self.sent + 1;
-        let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
-        let topic = OffsetCommitRequestTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
-        let request = OffsetCommitRequest::default()
-            .with_group_id(StrBytes::from_static_str(GROUP).into())
-            .with_generation_id_or_member_epoch(-1)
-            .with_retention_time_ms(-1)
-            .with_topics(vec![topic]);
-        let asked = core
-            .ask(&core.shards.groups, group, move |shard, token, now| shard.commit(&request, &caller(token, 8), now))?;
+        let asked = commit(core, StrBytes::from_static_str(GROUP), offset)?;
         self.sent = offset;
         Some(Waits::Commit(offset, asked))
     }
@@ -98,6 +85,23 @@ pub(super) fn caller<K>(token: ReplyTo<K>, version: i16) -> Caller<K> {
         client_host: StrBytes::default(),
         rights: Rights::default(),
     }
+}
+
+pub(super) fn commit(core: &SimCore, group_id: StrBytes, offset: i64) -> Option<Answer<replies::OffsetCommit>> {
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(offset);
+    let topic = OffsetCommitRequestTopic::default().with_name(topic_name()).with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(group_id.into())
+        .with_generation_id_or_member_epoch(-1)
+        .with_retention_time_ms(-1)
+        .with_topics(vec![topic]);
+    core.ask(&core.shards.groups, core.internal(OFFSETS_TOPIC)?, move |shard, token, now| {
+        shard.commit(&request, &caller(token, 8), now)
+    })
+}
+
+pub(super) fn is_accepted(response: &OffsetCommitResponse) -> bool {
+    response.topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.error_code == 0)
 }
 
 pub(super) fn fetch(core: &SimCore, group_id: StrBytes, require_stable: bool) -> Option<Answer<replies::OffsetFetch>> {

@@ -19,7 +19,7 @@ use thalweg_raft_types::GroupId;
 use thalweg_replica::partition::PartitionRef;
 use thalweg_replica::replication::ReplicaHost as _;
 use thalweg_replica::shards::drive::{self, ShardHost};
-use thalweg_replica::shards::{Answer, Coordinators, Hosted, PendingAppend};
+use thalweg_replica::shards::{Answer, Coordinators, Hosted};
 
 use super::draw::crowd::CHECK_INTERVAL_MS;
 use super::network::Payload;
@@ -114,7 +114,7 @@ impl ShardHost<GroupShard> for SimCore {
             sender.send(Err(code)).unwrap();
             fate
         });
-        let _unloaded = hosted.appends.unbounded_send(PendingAppend::Records(token, fate));
+        hosted.queue_append(token, fate);
     }
 }
 

@@ -19,6 +19,8 @@ pub(super) enum Fault {
     UncheckedSequences,
     /// A partition is not told that it was deposed, and answers for whatever is committed where it appended.
     DeposedAnswers,
+    /// A leader answers reads without the proof that it has no successor.
+    UnprovenReads,
     /// A start forgets the producers.
     ForgottenProducers,
     /// A replica that lost its log votes for any candidate.
@@ -80,12 +82,13 @@ pub(super) enum Fault {
     Storage(PlantedBug),
 }
 
-const ALL: [Fault; 42] = [
+const ALL: [Fault; 43] = [
     Fault::SkippedFsync,
     Fault::ForgottenVote,
     Fault::EarlyAnswers,
     Fault::UncheckedSequences,
     Fault::DeposedAnswers,
+    Fault::UnprovenReads,
     Fault::ForgottenProducers,
     Fault::ForgottenLog,
     Fault::TrustedFiles,
@@ -139,6 +142,7 @@ impl Fault {
             Self::EarlyAnswers => &["acknowledged was up to"],
             Self::UncheckedSequences => &["twice, or too late", "was acknowledged at"],
             Self::DeposedAnswers => &["is committed, after", "does not become healthy"],
+            Self::UnprovenReads => &["is out of date"],
             Self::ForgottenProducers => &["another showed"],
             Self::LateWrites => &["write-ahead log is damaged"],
             Self::BelievedSyncs => &["cannot load the controller's log"],

@@ -14,7 +14,7 @@ use thalweg_model::metadata::{ClusterImage, Command, Generation};
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange, node_id, raft_id};
 use thalweg_raft_types::{EntryKind, GroupId, LogEntry, RaftIndex, Term};
-use thalweg_replica::partition::Host;
+use thalweg_replica::partition::{Host, Proof};
 use thalweg_replica::replication::recovery::Holding;
 use thalweg_replica::replication::snapshots::Offer;
 use thalweg_replica::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
@@ -41,6 +41,10 @@ impl Host for SimCore {
 
     fn cache(&self, group: GroupId, index: RaftIndex) -> bool {
         self.replicas.raft.borrow_mut().cache(group, index)
+    }
+
+    fn prove_leadership(&self, group: GroupId) -> Proof {
+        if self.birth.fault == Fault::UnprovenReads { Proof::granted() } else { self.replicas.prove_leadership(group) }
     }
 
     fn store(&self) -> &Store {

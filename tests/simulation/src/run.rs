@@ -15,7 +15,7 @@ use thalweg_storage::io::sim::SimRandom;
 use super::client::Client;
 use super::committer::Committer;
 use super::disturbances::slow_drives::SlowDrives;
-use super::disturbances::{Corruption, Hazards, SnapshotFaults, WrongClocks};
+use super::disturbances::{Corruption, EndRead, Hazards, SnapshotFaults, WrongClocks};
 use super::draw::{Draw, Feature};
 use super::faults::Fault;
 use super::joining::{Asked, restore_voters, take_in};
@@ -46,6 +46,8 @@ pub(super) struct Run {
     committer: Committer,
     transactors: Vec<Transactor>,
     pub(super) sharer: Sharer,
+    /// The reads that wait for a proof of leadership.
+    pub(super) end_reads: Vec<EndRead>,
     pub(super) operator: Operator,
     /// Set while one of two sites runs on its own.
     pub(super) services: Option<Services>,
@@ -82,6 +84,7 @@ impl Run {
             committer: Committer::default(),
             transactors: (0..TRANSACTORS).map(|it| Transactor::new(format!("transactor-{it}"), &[])).collect(),
             sharer: Sharer::default(),
+            end_reads: Vec::new(),
             operator: Operator::default(),
             services: None,
             network: Network::default(),
@@ -333,6 +336,7 @@ impl Run {
     fn fetch(&mut self, at: usize) -> Verdict {
         if let Some((core, group)) = self.any_replica(at) {
             core.fetch(group, self.random.below(100).cast_signed(), 1 << self.below(16));
+            self.read_ends(group)?;
         }
         Ok(())
     }
@@ -514,6 +518,9 @@ pub(super) fn run(draw: &Draw) -> Result<Seen, String> {
     run.outlast_forgetting(seed, fault)?;
     run.outlast_crowd()?;
     clocks.iter_mut().try_for_each(|clocks| clocks.conclude(&mut run))?;
+    if run.random.one_in(2) {
+        run.read_from_deposed_coordinator()?;
+    }
     run.model.seen.add(Count::ShareReads, run.sharer.reads);
     Ok(run.model.seen)
 }

@@ -66,6 +66,10 @@ pub(super) enum Count {
     OffsetFetches,
     StagedOffsetFetches,
     ShareReads,
+    /// Reads of a log's end whose leadership was proven.
+    EndReads,
+    /// Reads that would have been out of date, and were refused.
+    DeposedReads,
     /// Runs in which this limit was lowered and reached.
     Overflowed(Limit),
     /// Backups that were restored and compared.
@@ -97,7 +101,7 @@ pub(super) enum Count {
 }
 
 /// The least number of each event in 100 runs.
-const RATES_MIN: [(Count, usize); 39] = [
+const RATES_MIN: [(Count, usize); 41] = [
     (Count::Exposures, 200),
     (Count::LostCached, 1),
     (Count::Acknowledged, 2000),
@@ -137,6 +141,8 @@ const RATES_MIN: [(Count, usize); 39] = [
     (Count::OffsetFetches, 500),
     (Count::StagedOffsetFetches, 100),
     (Count::ShareReads, 100),
+    (Count::EndReads, 300),
+    (Count::DeposedReads, 20),
 ];
 
 /// A rate is enforced once it amounts to this many events.

@@ -1,12 +1,8 @@
 //! The group shard's interface to its driver.
 
-use bytes::Bytes;
-use thalweg_protocol::{StrBytes, TimestampMs};
-
+use super::ErrorCode;
 use super::effect::{AppendToken, Effect, Errand, Response};
-use super::record::{OffsetKey, Record};
 use super::shard::GroupShard;
-use super::{ErrorCode, batch};
 use crate::load::LoadError;
 use crate::{MonotonicMs, Now, Shard};
 
@@ -30,11 +26,8 @@ impl Shard for GroupShard {
         self.appended(token, result, now)
     }
 
-    /// A tombstone for an offset of the empty topic name, which no topic can have.
-    fn barrier(response: &Response, now: TimestampMs) -> Option<Bytes> {
-        let key = || OffsetKey { group: StrBytes::default(), topic: StrBytes::default(), partition: 0 };
-        let record = response.is_final().then(|| Record::Offset(key(), None))?;
-        batch::build(None, [record].into_iter(), usize::MAX, now).ok()
+    fn needs_proof(response: &Response) -> bool {
+        !response.is_routine_heartbeat()
     }
 
     fn next_deadline(&self) -> Option<MonotonicMs> {

@@ -102,36 +102,16 @@ pub struct StreamsBeat {
 }
 
 impl Response {
-    /// Whether this is a refusal that takes a member's partitions away, or fails its commit for good.
-    pub(super) fn is_final(&self) -> bool {
-        use ErrorCode::{
-            FencedInstanceId, FencedMemberEpoch, GroupIdNotFound, GroupMaxSizeReached, IllegalGeneration,
-            StaleMemberEpoch, UnknownMemberId, UnreleasedInstanceId,
+    /// Whether this is a heartbeat's response that leaves the member in its group.
+    pub(super) fn is_routine_heartbeat(&self) -> bool {
+        let code = match self {
+            Self::Heartbeat(response) => response.error_code,
+            Self::ConsumerHeartbeat(response) => response.error_code,
+            Self::ShareHeartbeat(beat) => beat.response.error_code,
+            Self::StreamsHeartbeat(beat) => beat.response.error_code,
+            _ => return false,
         };
-        let of_members = [FencedInstanceId, FencedMemberEpoch, IllegalGeneration, StaleMemberEpoch, UnknownMemberId];
-        let of_groups = [GroupIdNotFound, GroupMaxSizeReached, UnreleasedInstanceId];
-        let is_final = |code: i16| of_members.iter().chain(&of_groups).any(|it| it.code() == code);
-        match self {
-            Self::JoinGroup(response) => is_final(response.error_code),
-            Self::SyncGroup(response) => is_final(response.error_code),
-            Self::Heartbeat(response) => is_final(response.error_code),
-            Self::ConsumerHeartbeat(response) => is_final(response.error_code),
-            Self::ShareHeartbeat(beat) => is_final(beat.response.error_code),
-            Self::StreamsHeartbeat(beat) => is_final(beat.response.error_code),
-            Self::OffsetFetch(response) => is_final(response.error_code),
-            Self::OffsetCommit(response) => {
-                response.topics.iter().flat_map(|topic| &topic.partitions).any(|it| is_final(it.error_code))
-            }
-            Self::TxnOffsetCommit(response) => {
-                response.topics.iter().flat_map(|topic| &topic.partitions).any(|it| is_final(it.error_code))
-            }
-            Self::LeaveGroup(_)
-            | Self::OffsetDelete(_)
-            | Self::DeleteGroups(_)
-            | Self::TransactionEnd(_)
-            | Self::ShareKept(_)
-            | Self::StreamsDescription(_) => false,
-        }
+        code == ErrorCode::None.code() || code == ErrorCode::RebalanceInProgress.code()
     }
 
     /// Replaces the successes in the response with `error`, after a failed write.

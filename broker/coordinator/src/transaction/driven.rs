@@ -1,14 +1,10 @@
 //! The [`Shard`] implementation of the transaction coordinator.
 
-use bytes::Bytes;
-use thalweg_protocol::TimestampMs;
-use thalweg_protocol::records::BatchBuilder;
-
 use super::effect::{Effect, Marking, Response};
 use super::shard::TransactionShard;
-use super::{AppendToken, ErrorCode, TransactionVersion, record_codec};
+use super::{AppendToken, ErrorCode};
 use crate::load::LoadError;
-use crate::{MonotonicMs, Now, Shard, batch};
+use crate::{MonotonicMs, Now, Shard};
 
 impl Shard for TransactionShard {
     type Response = Response;
@@ -30,10 +26,8 @@ impl Shard for TransactionShard {
         self.appended(token, result, now)
     }
 
-    /// A tombstone for the empty transactional id, which no producer can have.
-    fn barrier(response: &Response, now: TimestampMs) -> Option<Bytes> {
-        let records = response.is_final().then(|| record_codec::encode("", None, TransactionVersion::V0))?;
-        batch::build(BatchBuilder::new(), [records].into_iter(), usize::MAX, now).ok()
+    fn needs_proof(response: &Response) -> bool {
+        !response.asks_to_wait()
     }
 
     fn next_deadline(&self) -> Option<MonotonicMs> {

@@ -47,20 +47,14 @@ declare_replies! {
 }
 
 impl Response {
-    /// Whether this is a refusal that a producer does not retry.
-    pub(super) fn is_final(&self) -> bool {
-        use ErrorCode::{ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
-        let others = [
-            ErrorCode::None,
-            ConcurrentTransactions,
-            CoordinatorLoadInProgress,
-            CoordinatorNotAvailable,
-            NotCoordinator,
-        ];
+    /// Whether the producer only has to repeat its request, because the previous transaction is still ending.
+    pub(super) fn asks_to_wait(&self) -> bool {
         match self {
             Self::Init(Ok(_)) | Self::Ended(Ok(_)) => false,
-            Self::Init(Err(code)) | Self::Added(code) | Self::Ended(Err(code)) => !others.contains(code),
-            Self::Verified(codes) => codes.iter().any(|code| !others.contains(code)),
+            Self::Init(Err(code)) | Self::Added(code) | Self::Ended(Err(code)) => {
+                *code == ErrorCode::ConcurrentTransactions
+            }
+            Self::Verified(codes) => codes.iter().all(|code| *code == ErrorCode::ConcurrentTransactions),
         }
     }
 }

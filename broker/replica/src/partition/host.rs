@@ -1,9 +1,11 @@
-//! The environment that a partition needs for appending.
+//! The environment that a partition needs for appending, and for proving its leadership.
 
 use bytes::Bytes;
 use thalweg_raft::ProposeError;
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_storage::store::Store;
+
+use super::Proof;
 
 /// Implemented by a broker's core and by a simulated host.
 pub trait Host {
@@ -14,6 +16,8 @@ pub trait Host {
     fn propose(&self, group: GroupId, batch: Bytes) -> Result<(RaftIndex, Term), ProposeError>;
     /// `MultiRaft::cache`.
     fn cache(&self, group: GroupId, index: RaftIndex) -> bool;
+    /// `ReplicaSet::prove_leadership`.
+    fn prove_leadership(&self, group: GroupId) -> Proof;
 
     fn store(&self) -> &Store;
     /// See [`thalweg_model::metadata::ClusterImage::needs_full_replica_to_move`].

@@ -2,7 +2,7 @@
 //!
 //! This file defines the state. Each flow has its own file: `append` (produce), `apply` (commits and roles),
 //! `caching`, `read` (fetch and offset queries), `in_sync` (the leader's view of its replicas), `log_start`,
-//! `mirror` (links) and `transaction` (markers and verification).
+//! `mirror` (links), `proof` (reads that must be current) and `transaction` (markers and verification).
 //!
 //! A partition lives on the core that owns its Raft group.
 //! **Invariant:** `log start <= high watermark <= next offset`.
@@ -17,6 +17,7 @@ mod host;
 mod in_sync;
 mod log_start;
 mod mirror;
+mod proof;
 mod read;
 pub mod remote;
 pub mod replay;
@@ -38,6 +39,8 @@ pub(crate) use configs::TopicConfigs;
 pub use followers::Moment;
 use futures::channel::oneshot;
 pub use host::Host;
+pub(crate) use proof::PendingProofs;
+pub use proof::Proof;
 pub use read::EpochCheck;
 pub use roster::Roster;
 pub use stamp::{Completion, Stamp};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use thalweg_model::metadata::ClusterImage;
-use thalweg_raft::{GroupRestore, Membership, MessageError};
+use thalweg_raft::{GroupRestore, Membership, MessageError, ProofOutcome};
 use thalweg_raft_types::{GroupId, HardState, Incarnation, RaftIndex, Term};
 use thalweg_storage::StorageError;
 use thalweg_storage::Stride;
@@ -106,6 +106,7 @@ pub fn close(host: &impl ReplicaHost, group: GroupId) {
     let replicas = host.replicas();
     host.notify(group, Event::Closed);
     replicas.raft.borrow_mut().close(group);
+    replicas.proofs.borrow_mut().resolve(group, ProofOutcome::Failed);
     // Ready numbers restart if the group is reopened.
     host.store().forget_waiters(group);
     replicas.restarts.borrow_mut().remove(&group);

@@ -57,7 +57,7 @@ use thalweg_storage::Stride;
 use thalweg_storage::store::Store;
 
 pub use self::host::{Event, ReplicaHost, Request, Transfer, Unanswered};
-use crate::partition::{Partition, PartitionRef, Roster, TopicConfigs};
+use crate::partition::{Partition, PartitionRef, PendingProofs, Proof, Roster, TopicConfigs};
 
 /// The replicas of one core, and their work in flight.
 pub struct ReplicaSet {
@@ -67,6 +67,7 @@ pub struct ReplicaSet {
     pub partitions: RefCell<GroupMap<PartitionRef>>,
     pub roster: Rc<Roster>,
     topic_configs: RefCell<TopicConfigs>,
+    proofs: RefCell<PendingProofs>,
     /// Raised when a Raft group has work for the next turn.
     pub turn: Signal,
     /// Raised when a group's role, commit index or membership changes.
@@ -99,6 +100,7 @@ impl ReplicaSet {
             partitions: RefCell::default(),
             roster: Rc::default(),
             topic_configs: RefCell::default(),
+            proofs: RefCell::default(),
             turn: Signal::default(),
             progress: Signal::default(),
             early: RefCell::default(),
@@ -155,6 +157,21 @@ impl ReplicaSet {
     #[inline]
     pub fn serves(&self, group: GroupId) -> bool {
         self.with(group, |partition| partition.serves()) == Some(true)
+    }
+
+    /// Begins the proof that this replica serves, and has no successor. A sole voter needs no round.
+    pub fn prove_leadership(&self, group: GroupId) -> Proof {
+        if !self.serves(group) {
+            return Proof::refused();
+        }
+        let mut raft = self.raft.borrow_mut();
+        if raft.is_sole_voter(group) {
+            return Proof::granted();
+        }
+
+        let Some(ticket) = raft.prove_leadership(group) else { return Proof::refused() };
+        self.turn.raise();
+        self.proofs.borrow_mut().add(group, ticket)
     }
 
     /// Whether this core has seen the cluster's metadata. Until then its replicas have default settings.

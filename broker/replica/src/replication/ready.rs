@@ -80,6 +80,9 @@ pub fn act(host: &impl ReplicaHost, ready: GroupReady) {
     if let Some(index) = ready.received {
         partition.borrow_mut().note_received(index);
     }
+    if let Some(outcome) = ready.proof {
+        replicas.proofs.borrow_mut().resolve(group, outcome);
+    }
     if !ready.membership.is_empty() {
         change_members(host, &partition, &ready.membership);
     }

@@ -1,4 +1,7 @@
 //! The driver for shards of all kinds: loading, appends and timers.
+//!
+//! **Invariant:** a reply waits for a proof of leadership, unless [`Shard::needs_proof`] exempts it, or it follows from
+//! the commit of an append that began after its request had arrived.
 
 use std::rc::Rc;
 
@@ -9,10 +12,30 @@ use thalweg_coordinator::{Effect, Effects, Now, ReplyToken, Shard};
 use thalweg_protocol::KafkaOffset;
 use thalweg_protocol::error::ErrorCode;
 
+use super::answer::Replied;
 use super::hosted::Fate;
 use super::{Hosted, PendingAppend};
 use crate::partition::replay::{ReplayError, replay_within};
-use crate::partition::{Host, PartitionRef};
+use crate::partition::{Host, PartitionRef, Proof};
+
+/// The requests whose replies to one event need no further proof of leadership.
+#[derive(Clone, Copy)]
+enum Proven {
+    None,
+    Before(ReplyToken),
+    /// The shard is unloaded, so its replies only tell the clients to look for the coordinator.
+    All,
+}
+
+impl Proven {
+    fn covers(self, request: ReplyToken) -> bool {
+        match self {
+            Self::None => false,
+            Self::Before(next_request) => request < next_request,
+            Self::All => true,
+        }
+    }
+}
 
 /// The holder of shards and their partitions: a core, or a host of the simulation.
 pub trait ShardHost<S: Shard>: Host {
@@ -62,28 +85,29 @@ pub async fn load<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) ->
 pub async fn report_appends<S: Shard>(
     host: &impl ShardHost<S>,
     hosted: &Rc<Hosted<S>>,
-    mut queue: mpsc::UnboundedReceiver<PendingAppend<S>>,
+    mut queue: mpsc::UnboundedReceiver<PendingAppend>,
 ) {
-    while let Some(pending) = queue.next().await {
-        match pending {
-            PendingAppend::Records(token, fate) => {
-                let result = fate.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
-                let effects = hosted.shard.borrow_mut().appended(token, result, host.coordinator_time());
-                act_on(host, hosted, effects);
-            }
-            PendingAppend::Barrier(sender, response, fate) => {
-                if fate.await == Ok(Ok(())) {
-                    let _disconnected = sender.send(*response);
-                }
-            }
-        }
+    while let Some(PendingAppend { token, fate, next_request }) = queue.next().await {
+        let result = fate.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower));
+        let proven = if result.is_ok() { Proven::Before(next_request) } else { Proven::None };
+        let effects = hosted.shard.borrow_mut().appended(token, result, host.coordinator_time());
+        execute(host, hosted, effects, proven);
     }
 }
 
 pub fn act_on<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effects: Effects<S>) {
+    execute(host, hosted, effects, Proven::None);
+}
+
+fn execute<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effects: Effects<S>, proven: Proven) {
     for effect in effects {
         match effect {
-            Effect::Reply { token, response } => reply(host, hosted, token, response),
+            Effect::Reply { token, response } => {
+                let Some(sender) = hosted.take_sender(token) else { continue };
+                let needs_proof = !proven.covers(token) && S::needs_proof(&response);
+                let proof = if needs_proof { host.prove_leadership(hosted.group) } else { Proof::granted() };
+                let _disconnected = sender.send(Replied { response, proof });
+            }
             Effect::Append { token, batch } => {
                 let fate = match append(host, hosted, batch) {
                     Some((first, fate)) => {
@@ -92,25 +116,12 @@ pub fn act_on<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>, effect
                     }
                     None => oneshot::channel().1,
                 };
-                let _unloaded = hosted.appends.unbounded_send(PendingAppend::Records(token, fate));
+                hosted.queue_append(token, fate);
             }
             Effect::Errand(errand) => host.run(hosted, errand),
         }
     }
     host.note_deadline(hosted);
-}
-
-fn reply<S: Shard>(host: &impl ShardHost<S>, hosted: &Hosted<S>, token: ReplyToken, response: Box<S::Response>) {
-    let Some(sender) = hosted.take_sender(token) else { return };
-    let is_alone = || host.partition_of(hosted).is_some_and(|partition| partition.borrow().is_sole_voter());
-    match S::barrier(&response, host.coordinator_time().date).filter(|_| !is_alone()) {
-        Some(batch) => {
-            if let Some((_, fate)) = append(host, hosted, batch) {
-                let _unloaded = hosted.appends.unbounded_send(PendingAppend::Barrier(sender, response, fate));
-            }
-        }
-        None => _ = sender.send(*response),
-    }
 }
 
 /// Returns the batch's first offset and its result, unless the partition refuses it.
@@ -134,7 +145,7 @@ pub fn tick<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
 /// Unloads a shard after leadership is lost, and fails its pending requests.
 pub fn unload<S: Shard>(host: &impl ShardHost<S>, hosted: &Rc<Hosted<S>>) {
     let effects = hosted.shard.borrow_mut().unload();
-    act_on(host, hosted, effects);
+    execute(host, hosted, effects, Proven::All);
     hosted.appends.close_channel();
 }
 
@@ -167,6 +178,10 @@ mod tests {
 
         fn cache(&self, _: GroupId, _: RaftIndex) -> bool {
             false
+        }
+
+        fn prove_leadership(&self, _: GroupId) -> Proof {
+            unreachable!("nothing is asked")
         }
 
         fn store(&self) -> &Store {

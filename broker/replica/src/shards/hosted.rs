@@ -12,16 +12,17 @@ use thalweg_reactor::Signal;
 
 use super::Answer;
 use super::alarm::Alarm;
+use super::answer::Replied;
 
 /// The receiver of an append's result.
 pub(super) type Fate = oneshot::Receiver<Result<(), ErrorCode>>;
 
 /// An append in flight.
-pub enum PendingAppend<S: Shard> {
-    /// The shard's own.
-    Records(AppendToken, Fate),
-    /// A [`Shard::barrier`], with the response that waits for it. Dropping the sender answers NOT_COORDINATOR.
-    Barrier(oneshot::Sender<S::Response>, Box<S::Response>, Fate),
+pub struct PendingAppend {
+    pub(super) token: AppendToken,
+    pub(super) fate: Fate,
+    /// The requests before this one had arrived when the append began, so its commit is their proof of leadership.
+    pub(super) next_request: ReplyToken,
 }
 
 /// The shards of one kind. Owned by one core.
@@ -46,8 +47,8 @@ pub struct Hosted<S: Shard> {
     /// Raised when loading has finished or failed.
     pub ready: Signal,
     /// Appends in flight, in token order.
-    pub appends: mpsc::UnboundedSender<PendingAppend<S>>,
-    waiting: RefCell<HashMap<ReplyToken, oneshot::Sender<S::Response>>>,
+    pub(super) appends: mpsc::UnboundedSender<PendingAppend>,
+    waiting: RefCell<HashMap<ReplyToken, oneshot::Sender<Replied<S::Response>>>>,
     next_token: Cell<u64>,
 }
 
@@ -57,7 +58,7 @@ impl<S: Shard> Coordinators<S> {
     }
 
     /// Registers a shard before it is loaded. Also returns the queue of its appends.
-    pub fn host(&self, group: GroupId, shard: S) -> (Rc<Hosted<S>>, mpsc::UnboundedReceiver<PendingAppend<S>>) {
+    pub fn host(&self, group: GroupId, shard: S) -> (Rc<Hosted<S>>, mpsc::UnboundedReceiver<PendingAppend>) {
         let (appends, queue) = mpsc::unbounded();
         let hosted = Rc::new(Hosted {
             group,
@@ -93,11 +94,17 @@ impl<S: Shard> Hosted<S> {
         self.next_token.set(token.0 + 1);
         let (sender, receiver) = oneshot::channel();
         self.waiting.borrow_mut().insert(token, sender);
-        (token.into(), Answer(receiver))
+        (token.into(), Answer::new(receiver))
+    }
+
+    /// Queues an append that has just begun. The shard gets its result after those of the earlier ones.
+    pub fn queue_append(&self, token: AppendToken, fate: oneshot::Receiver<Result<(), ErrorCode>>) {
+        let next_request = ReplyToken(self.next_token.get());
+        let _unloaded = self.appends.unbounded_send(PendingAppend { token, fate, next_request });
     }
 
     /// Takes the sender of a request's response.
-    pub(super) fn take_sender(&self, token: ReplyToken) -> Option<oneshot::Sender<S::Response>> {
+    pub(super) fn take_sender(&self, token: ReplyToken) -> Option<oneshot::Sender<Replied<S::Response>>> {
         self.waiting.borrow_mut().remove(&token)
     }
 }

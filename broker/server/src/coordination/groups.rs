@@ -13,7 +13,7 @@ use thalweg_model::config::group::streams::StreamsSettings;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::StrBytes;
 use thalweg_raft_types::GroupId;
-use thalweg_replica::shards::{Coordinators, Hosted, PendingAppend};
+use thalweg_replica::shards::{Coordinators, Hosted};
 
 use super::shards::Kind;
 use crate::cores::Core;
@@ -42,8 +42,7 @@ impl Kind for GroupShard {
             let _ = sender.send(Err(code));
             fate
         });
-        // This fails only after the shard is unloaded.
-        let _ = hosted.appends.unbounded_send(PendingAppend::Records(token, fate));
+        hosted.queue_append(token, fate);
     }
 }
 

@@ -10,7 +10,7 @@ use thalweg_coordinator::{Effects, Now, ReplyKind, ReplyTo, Shard};
 use thalweg_model::limits::{DEADLINE_INTERVAL_MIN, SHARD_RETRY_INTERVAL};
 use thalweg_protocol::error::ErrorCode;
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::sleep;
+use thalweg_reactor::{join_all, sleep};
 use thalweg_replica::partition::PartitionRef;
 use thalweg_replica::shards::drive::{self, ShardHost};
 use thalweg_replica::shards::{Coordinators, Hosted, PendingAppend};
@@ -61,7 +61,7 @@ impl Core {
         group: GroupId,
         handle: impl FnOnce(&mut S, ReplyTo<K>, Now) -> Effects<S>,
     ) -> Result<K::Body, ErrorCode> {
-        let hosted = self.shard::<S>(group).await?;
+        let hosted = self.loaded_shard::<S>(group).await?;
         let (token, answer) = hosted.expect();
         let effects = handle(&mut hosted.shard.borrow_mut(), token, self.now());
         self.act_on(&hosted, effects);
@@ -70,8 +70,22 @@ impl Core {
         answer.await.map_err(|_| ErrorCode::NotCoordinator)
     }
 
-    /// Returns the shard of a partition after it has loaded.
+    /// Returns the shard of a partition, for a read. It has all that any coordinator had acknowledged before the call.
     pub async fn shard<S: Kind>(&self, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
+        let hosted = self.loaded_shard::<S>(group).await?;
+        self.replicas.prove_leadership(group).await.map_err(|_| ErrorCode::NotCoordinator)?;
+        Ok(hosted)
+    }
+
+    /// Like [`Self::shard`], for a list that spans shards. Clients ask each node for such a list, and repeat that only
+    /// after COORDINATOR_LOAD_IN_PROGRESS.
+    pub async fn shards<S: Kind>(&self, groups: &[GroupId]) -> Result<Vec<Rc<Hosted<S>>>, ErrorCode> {
+        let shards = join_all(groups.iter().map(|group| self.shard::<S>(*group))).await;
+        shards.into_iter().map(|shard| shard.map_err(|_| ErrorCode::CoordinatorLoadInProgress)).collect()
+    }
+
+    /// Returns the shard of a partition after it has loaded. It may have a successor already.
+    pub async fn loaded_shard<S: Kind>(&self, group: GroupId) -> Result<Rc<Hosted<S>>, ErrorCode> {
         let hosted = self.host_shard::<S>(group)?;
         let mut seen = 0;
         while !hosted.loaded.get() {
@@ -94,7 +108,7 @@ impl Core {
         Ok(hosted)
     }
 
-    async fn load_shard<S: Kind>(self, hosted: Rc<Hosted<S>>, queue: mpsc::UnboundedReceiver<PendingAppend<S>>) {
+    async fn load_shard<S: Kind>(self, hosted: Rc<Hosted<S>>, queue: mpsc::UnboundedReceiver<PendingAppend>) {
         if drive::load(&self, &hosted).await {
             drive::report_appends(&self, &hosted, queue).await;
         } else {
@@ -120,7 +134,7 @@ impl Core {
             let (core, handle) = (self.clone(), handle.clone());
             thalweg_reactor::spawn(async move {
                 // If another node leads the partition, that node handles the event.
-                let Ok(hosted) = core.shard::<S>(group).await else { return };
+                let Ok(hosted) = core.loaded_shard::<S>(group).await else { return };
                 let effects = handle(&mut hosted.shard.borrow_mut(), core.now());
                 core.act_on(&hosted, effects);
             })

@@ -159,6 +159,7 @@ impl Core {
         /// The member retries if cached records take longer to be committed.
         const COMMIT_TIME_MAX: std::time::Duration = std::time::Duration::from_secs(5);
 
+        self.replicas.prove_leadership(group).await?;
         let partition = self.partition_here(group)?;
         let log = Rc::clone(&partition.borrow().log);
         let served = ServedEnd::of(Rc::clone(&partition));

@@ -81,14 +81,20 @@ impl Core {
         Ok(all)
     }
 
-    /// Deletes a group's stored state on all nodes, for all topics or for one.
-    pub(crate) async fn forget_share_states(&self, group: &StrBytes, topic: Option<Uuid>) -> Result<(), ErrorCode> {
+    /// Fails if a partition of the state topic has no leader. Its state would look missing.
+    pub(crate) fn check_share_coordinators(&self) -> Result<(), ErrorCode> {
         let image = self.image();
         let mut kept_in = image.topic(STATE_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
         if kept_in.any(|info| self.peers.leader_of(info).node.is_none()) {
-            // A recreated group of the same name would inherit the state left there.
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
+        Ok(())
+    }
+
+    /// Deletes a group's stored state on all nodes, for all topics or for one.
+    pub(crate) async fn forget_share_states(&self, group: &StrBytes, topic: Option<Uuid>) -> Result<(), ErrorCode> {
+        // A recreated group of the same name would inherit any state that is left.
+        self.check_share_coordinators()?;
         share_queries::forget_here(self, group, topic).await?;
         for reply in self.ask_all_of_shares(&ShareQuestion::Forget(group.to_string(), topic)).await {
             reply?;

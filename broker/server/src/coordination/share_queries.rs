@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use thalweg_cluster::question::share::{Kept, ShareName};
 use thalweg_coordinator::group::{GroupShard, OFFSETS_TOPIC};
-use thalweg_coordinator::share::{STATE_TOPIC, ShareStateShard};
+use thalweg_coordinator::share::partition::KeptState;
+use thalweg_coordinator::share::{STATE_TOPIC, ShareStateShard, StateKey};
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::{NodeId, PartitionIndex, StrBytes};
@@ -47,6 +48,19 @@ async fn ask_here(
     asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
 }
 
+/// A share-partition's stored state, and the epoch of the leader that wrote it. Fails unless this node coordinates it.
+pub async fn state_here(core: &Core, key: StateKey) -> Result<Option<(KeptState, i32)>, ErrorCode> {
+    let Some((_, shard)) = locate::partition_of(core, STATE_TOPIC, &key.coordinator_key()) else { return Ok(None) };
+    let asked = core.on(core.owner(shard), move |core: Core| async move {
+        let hosted = core.shard::<ShareStateShard>(shard).await?;
+        let shard = hosted.shard.borrow();
+        shard.check_serving()?;
+        let found = shard.of_group(&key.group).find(|(other, _)| **other == key);
+        Ok(found.map(|(_, state)| (state.kept.clone(), state.leader_epoch)))
+    });
+    asked.await.unwrap_or(Err(ErrorCode::NotCoordinator))
+}
+
 /// A group's stored state in the partitions of the state topic that this node leads.
 pub async fn states_here(core: &Core, group: &StrBytes) -> Result<Vec<Kept>, ErrorCode> {
     let parts = locate::all_shards(core, STATE_TOPIC).into_iter().map(|(owner, shards)| {
@@ -62,8 +76,7 @@ pub async fn states_here(core: &Core, group: &StrBytes) -> Result<Vec<Kept>, Err
 
 async fn states_of(core: Core, shards: Vec<GroupId>, group: StrBytes) -> Result<Vec<Kept>, ErrorCode> {
     let mut found = Vec::new();
-    for shard in shards {
-        let hosted = core.shard::<ShareStateShard>(shard).await?;
+    for hosted in core.shards::<ShareStateShard>(&shards).await? {
         let shard = hosted.shard.borrow();
         shard.check_serving()?;
         let states = shard.of_group(&group);
@@ -90,14 +103,13 @@ async fn forget_in(
     group: StrBytes,
     topic: Option<uuid::Uuid>,
 ) -> Result<(), ErrorCode> {
-    for shard in shards {
+    let deletions = shards.into_iter().map(|shard| {
         let group = group.clone();
-        let asked = core.clone().ask_shard(shard, move |shard: &mut ShareStateShard, token, now| {
+        core.clone().ask_shard(shard, move |shard: &mut ShareStateShard, token, now| {
             shard.delete(|key| key.group == group && topic.is_none_or(|id| key.topic == id), Some(token), now.date)
-        });
-        asked.await??;
-    }
-    Ok(())
+        })
+    });
+    join_all(deletions).await.into_iter().try_for_each(|deleted| deleted?)
 }
 
 /// Invalidates a group's in-memory share state on all cores of this node.
@@ -137,6 +149,7 @@ pub async fn ends_here(core: &Core, of: &[TopicIndex]) -> Vec<i64> {
         async move {
             let Ok(group) = found else { return -1 };
             let end = core.on(core.owner(group), move |core: Core| async move {
+                core.replicas.prove_leadership(group).await.ok()?;
                 let end = |partition: &mut Partition| partition.serves().then(|| partition.high_watermark().0);
                 core.with_partition(group, end).flatten()
             });

@@ -59,7 +59,7 @@ impl Core {
         group: GroupId,
         handle: impl FnOnce(&mut TransactionShard, ReplyTo<K>, Now) -> Vec<Effect>,
     ) -> Result<K::Body, ErrorCode> {
-        let hosted = self.shard::<TransactionShard>(group).await?;
+        let hosted = self.loaded_shard::<TransactionShard>(group).await?;
         while hosted.shard.borrow().wants_producer_id() {
             self.supply_producer_id(&hosted).await?;
         }

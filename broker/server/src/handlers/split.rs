@@ -24,6 +24,8 @@ pub struct Asked<Q> {
 
 /// Sends each owner its partitions in one hop, and returns the results in the order of `asked`. A partition gets an
 /// error if it does not exist, its owner is stopping, or the operation `needed` is denied on its topic.
+///
+/// `execute` runs only after the partition's leader has proven that it has no successor.
 pub async fn ask_owners<Q, A, F, Fut>(
     context: &Context,
     needed: Option<Operation>,
@@ -56,7 +58,7 @@ where
     let parts = by_owner.into_iter().map(|(owner, items)| {
         context.core.on(owner, move |core| async move {
             let running = items.into_iter().map(|(slot, group, question)| {
-                execute(core.clone(), group, question).map(move |answer| (slot, answer))
+                execute_as_leader(core.clone(), group, question, execute).map(move |answer| (slot, answer))
             });
             join_bounded(running).await
         })
@@ -67,4 +69,14 @@ where
         }
     }
     answers.into_iter().map(|answer| answer.unwrap_or(Err(ErrorCode::NotLeaderOrFollower))).collect()
+}
+
+async fn execute_as_leader<Q, A, Fut: Future<Output = Result<A, ErrorCode>>>(
+    core: Core,
+    group: GroupId,
+    question: Q,
+    execute: impl Fn(Core, GroupId, Q) -> Fut,
+) -> Result<A, ErrorCode> {
+    core.replicas.prove_leadership(group).await.map_err(|_| core.why_missing(group))?;
+    execute(core, group, question).await
 }

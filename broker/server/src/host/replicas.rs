@@ -18,7 +18,7 @@ use thalweg_model::state_memory::Kind;
 use thalweg_protocol::{KafkaOffset, NodeId, PartitionIndex, TimestampMs};
 use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleChange};
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
-use thalweg_replica::partition::Host;
+use thalweg_replica::partition::{Host, Proof};
 use thalweg_replica::replication::recovery::Holding;
 use thalweg_replica::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
 use thalweg_storage::StorageError;
@@ -36,6 +36,10 @@ impl Host for Core {
 
     fn cache(&self, group: GroupId, index: RaftIndex) -> bool {
         self.replicas.raft.borrow_mut().cache(group, index)
+    }
+
+    fn prove_leadership(&self, group: GroupId) -> Proof {
+        self.replicas.prove_leadership(group)
     }
 
     fn store(&self) -> &Store {

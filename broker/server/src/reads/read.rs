@@ -14,7 +14,7 @@ use thalweg_protocol::{Few, KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::GroupId;
 use thalweg_reactor::within;
 use thalweg_replica::errors;
-use thalweg_replica::partition::{Changes, EpochCheck};
+use thalweg_replica::partition::{Changes, EpochCheck, Proof};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{Extent, LogRef, MemoryRead, ReadResult, ReadStart, RemoteError, read_ahead, read_long};
 
@@ -74,11 +74,20 @@ impl Source {
 pub(crate) async fn execute(core: Core, order: Order) -> (Few<Look>, Spent) {
     let mut looks = Few::with_capacity(order.items.len());
     let mut sources = Few::new();
+    let mut unproven = Vec::new();
     for item in &order.items {
-        match look_at(&core, item, &order) {
-            Ok(Found::Records(source)) => sources.push(source),
-            Ok(Found::None(offsets, outcome)) => looks.push(Look { slot: item.slot, offsets, outcome }),
-            Err(code) => looks.push(Look::failed(item.slot, code)),
+        let look = match look_at(&core, item, &order) {
+            Ok(Found::Records(source)) => {
+                sources.push(source);
+                continue;
+            }
+            Ok(Found::None(offsets, outcome)) => Look { slot: item.slot, offsets, outcome },
+            Err(code) => Look::failed(item.slot, code),
+        };
+        if moves_consumer(&look) && core.replicas.serves(item.group) {
+            unproven.push((look, core.replicas.prove_leadership(item.group)));
+        } else {
+            looks.push(look);
         }
     }
     if let Some(room) = order.spare {
@@ -94,12 +103,30 @@ pub(crate) async fn execute(core: Core, order: Order) -> (Few<Look>, Spent) {
             },
         }
     }
-    if slow.is_empty() {
-        return (looks, Spent::default());
+
+    // Both are boxed, because the usual fetch would copy their futures' bytes several times.
+    let mut spent = Spent::default();
+    if !slow.is_empty() {
+        spent = Box::pin(read_concurrently(&core, slow, order.read_committed, &mut looks)).await;
     }
-    // Boxed, because the usual fetch would copy this future's bytes several times.
-    let spent = Box::pin(read_concurrently(&core, slow, order.read_committed, &mut looks)).await;
+    if !unproven.is_empty() {
+        Box::pin(await_proofs(unproven, &mut looks)).await;
+    }
     (looks, spent)
+}
+
+/// Whether the consumer gives up its position. A deposed leader would cause that for records of its successor.
+fn moves_consumer(look: &Look) -> bool {
+    matches!(look.outcome, Outcome::Failed(ErrorCode::OffsetOutOfRange) | Outcome::Diverged(..))
+}
+
+async fn await_proofs(unproven: Vec<(Look, Proof)>, looks: &mut Few<Look>) {
+    for (look, proof) in unproven {
+        match proof.await {
+            Ok(()) => looks.push(look),
+            Err(code) => looks.push(Look::failed(look.slot, code)),
+        }
+    }
 }
 
 fn allot_spare(sources: &mut [Source], mut room: Room) {

@@ -59,7 +59,7 @@ impl GroupsSample {
         let offsets_left = core.budgets.measured_offsets.borrow().limit();
         let mut survey = Survey { core, image, by_leader: Grouped::default(), offsets_left, has_share_states: true };
         for shard in all_shards(core, OFFSETS_TOPIC).remove(&core.id).unwrap_or_default() {
-            let Ok(hosted) = core.shard::<GroupShard>(shard).await else { continue };
+            let Ok(hosted) = core.loaded_shard::<GroupShard>(shard).await else { continue };
             let count = hosted.shard.borrow().groups_count();
             for summary in (0..count).filter_map(|position| hosted.shard.borrow().summary(position)) {
                 sample.groups.push(survey.add(summary).await);

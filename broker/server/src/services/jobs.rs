@@ -106,7 +106,8 @@ impl CutHost for Core {
     }
 
     async fn groups(&self, group: GroupId) -> Option<Rc<Hosted<GroupShard>>> {
-        self.shard(group).await.ok()
+        // A cut judges its leaders by the terms that all replicas report.
+        self.loaded_shard(group).await.ok()
     }
 }
 

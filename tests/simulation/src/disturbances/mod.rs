@@ -3,6 +3,7 @@
 mod clocks;
 mod copies;
 mod corruption;
+mod deposed;
 mod forgetting;
 mod late_rewinds;
 mod losses;
@@ -17,6 +18,7 @@ use thalweg_storage::io::sim::SimRandom;
 
 pub(super) use self::clocks::WrongClocks;
 pub(super) use self::corruption::Corruption;
+pub(super) use self::deposed::EndRead;
 pub(super) use self::forgetting::Past;
 pub(super) use self::snapshots::SnapshotFaults;
 use super::model::Verdict;

@@ -77,6 +77,7 @@ impl Fault {
             Self::LateWrites => usual.opening(openings::late_writes),
             Self::MajorityReceipts => usual.opening(openings::batch_in_one_follower),
             Self::SnapshotsWithoutProducers => usual.opening(openings::move_of_an_empty_log),
+            Self::UnprovenReads => usual.opening(Run::read_from_deposed_coordinator),
             Self::UnmarkedAbsences => usual.opening(openings::topic_on_a_wiped_host),
             Self::UnstagedOwners => usual.opening(openings::migration_without_room),
             Self::Storage(PlantedBug::UncheckedHeaders) => usual.opening(openings::corrupt_header),

@@ -40,8 +40,7 @@ pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> List
 
 async fn list(core: Core, shards: Vec<GroupId>, request: ListGroupsRequest) -> Result<Vec<ListedGroup>, ErrorCode> {
     let mut listed = Vec::new();
-    for shard in shards {
-        let hosted = core.shard::<GroupShard>(shard).await?;
+    for hosted in core.shards::<GroupShard>(&shards).await? {
         listed.extend(hosted.shard.borrow().list(&request)?);
     }
     Ok(listed)

@@ -106,7 +106,19 @@ pub async fn acquire(core: Core, order: Order) -> Vec<Got> {
         left.subtract(&got);
         all.push(got);
     }
+    prove_acquired(&core, &mut all).await;
     all
+}
+
+/// Withholds the records of a leader that may have a successor, where the group may have accepted them.
+async fn prove_acquired(core: &Core, all: &mut [Got]) {
+    let delivering = all.iter_mut().filter(|got| !got.acquired.is_empty());
+    let proofs: Vec<_> = delivering.filter_map(|got| Some((core.replicas.prove_leadership(got.group?), got))).collect();
+    for (proof, got) in proofs {
+        if let Err(code) = proof.await {
+            *got = Got { slot: got.slot, error: Some(code), ..Got::default() };
+        }
+    }
 }
 
 async fn acquire_one(core: &Core, item: &Item, member: &StrBytes, left: Left) -> Result<Got, ErrorCode> {

@@ -69,6 +69,7 @@ async fn read(context: &Context, group: &StrBytes) -> Result<Starts, ErrorCode> 
     share::check_enabled(&context.core)?;
     context.check_group(Operation::Describe, group)?;
     let states = context.core.share_states(group).await?;
+    context.core.check_share_coordinators()?;
     let ends =
         share_queries::ends(&context.core, states.iter().map(|(name, ..)| (name.topic, name.partition)).collect())
             .await;

@@ -35,8 +35,8 @@ pub(crate) async fn handle(
         let known = context.core.image().topic(topic.topic_name.0.as_str()).map(|topic| topic.id);
         let found = read_by(&context, &request.group_id.0, known).await;
         let result = match found {
-            Some(id) => share::forget(&context, &request.group_id.0, Some(id)).await,
-            None => Err(ErrorCode::UnknownTopicOrPartition),
+            Ok(id) => share::forget(&context, &request.group_id.0, Some(id)).await,
+            Err(code) => Err(code),
         };
         let code = result.err().unwrap_or(ErrorCode::None);
         let message = result.err().map(|code| StrBytes::from_static_str(words(code)));
@@ -49,9 +49,10 @@ pub(crate) async fn handle(
 }
 
 /// The topic's id, if the group has state for the topic.
-async fn read_by(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Option<uuid::Uuid> {
-    let states = context.core.share_states(group).await.unwrap_or_default();
-    topic.filter(|id| states.iter().any(|(name, ..)| name.topic == *id))
+async fn read_by(context: &Context, group: &StrBytes, topic: Option<uuid::Uuid>) -> Result<uuid::Uuid, ErrorCode> {
+    let states = context.core.share_states(group).await?;
+    context.core.check_share_coordinators()?;
+    topic.filter(|id| states.iter().any(|(name, ..)| name.topic == *id)).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 fn words(code: ErrorCode) -> &'static str {

@@ -71,9 +71,7 @@ pub async fn summary(
     context.check_cluster(Operation::ClusterAction)?;
     let key = key(group, of)?;
     check(context, of)?;
-    let states = share_queries::states_here(&context.core, &key.group).await?;
-    let found = states.into_iter().find(|(name, ..)| (name.topic, name.partition) == of);
-    Ok(found.map(|(_, kept, leader_epoch)| (kept, leader_epoch)))
+    share_queries::state_here(&context.core, key).await
 }
 
 fn key(group: &StrBytes, (topic, partition): TopicIndex) -> Result<StateKey, ErrorCode> {

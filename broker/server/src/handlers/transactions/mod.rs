@@ -110,8 +110,7 @@ async fn read_here<R>(
     read: impl Fn(&TransactionShard, Now) -> Result<R, ErrorCode>,
 ) -> Result<Vec<R>, ErrorCode> {
     let mut answers = Vec::with_capacity(shards.len());
-    for shard in shards {
-        let hosted = core.shard::<TransactionShard>(shard).await?;
+    for hosted in core.shards::<TransactionShard>(&shards).await? {
         answers.push(read(&hosted.shard.borrow(), core.now())?);
     }
     Ok(answers)

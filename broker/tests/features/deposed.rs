@@ -1,6 +1,8 @@
 //! A paused coordinator resumes with old state, and with requests in its sockets. Their producers and members have gone
 //! on at its successor, so a refusal from that state would end them for no reason.
 
+mod reads;
+
 use std::time::{Duration, Instant};
 
 use thalweg_protocol::StrBytes;
