@@ -205,7 +205,7 @@ impl<'a> Encoder<'a> {
                 // JavaScript's writers put 64-bit numbers in quotes.
                 let digits = |text: &str| text.parse().ok().filter(|_| !matches!(one.logical, Some(Logical::Date)));
                 let quoted = |text: &str| one.logical.and_then(|time| time.read(text)).or_else(|| digits(text));
-                let number = value.as_str().map_or_else(|| value.as_i64(), quoted);
+                let number = value.as_str().map_or_else(|| integer(value, source), quoted);
                 let fits = |number: &i64| matches!(one.kind, Kind::Long) || i32::try_from(*number).is_ok();
                 self.long(number.filter(fits).ok_or_else(misfit)?);
             }
@@ -237,6 +237,14 @@ impl<'a> Encoder<'a> {
             _ => return Err(misfit()),
         }
         Ok(())
+    }
+}
+
+/// Avro's own reader takes `3.0`. In other sources, that spelling chooses a union's double.
+fn integer(value: &Json, source: Source) -> Option<i64> {
+    match value.as_i64() {
+        None if source == Source::Standard => value.as_number()?.to_i128()?.try_into().ok(),
+        written_whole => written_whole,
     }
 }
 

@@ -289,3 +289,23 @@ fn a_pasted_file_may_have_its_byte_order_mark() {
     let text = proto("message A {}");
     assert_eq!(parse(Protobuf, &format!("\u{feff}{text}")).unwrap().text(), parse(Protobuf, &text).unwrap().text());
 }
+
+#[test]
+fn avros_own_json_takes_any_spelling_of_a_whole_number_and_rounds_none() {
+    let encoded = |kind: &str, number: &str| {
+        let mut bytes = Vec::new();
+        parse(Avro, kind).unwrap().encode_standard(&number.parse().unwrap(), &mut bytes).ok().map(|()| bytes)
+    };
+    for (kind, spelling, digits) in [
+        (r#""int""#, "3.0", "3"),
+        (r#""int""#, "-2.147483648E9", "-2147483648"),
+        (r#""long""#, "9007199254740993.0", "9007199254740993"),
+        (r#""long""#, "-0.0", "0"),
+    ] {
+        assert_eq!(encoded(kind, spelling).unwrap(), encoded(kind, digits).unwrap(), "{spelling}");
+    }
+    assert_eq!(encoded(r#""int""#, "2147483648.0"), None);
+    for unfit in ["3.5", "1.00000000000000000001", "9223372036854775808.0", "1e400", "1e-400"] {
+        assert_eq!(encoded(r#""long""#, unfit), None, "{unfit}");
+    }
+}
