@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use thalweg_messages::admin::{AdminReply, AdminRequest};
-use thalweg_protocol::Request;
 use thalweg_protocol::messages::{FindCoordinatorRequest, MetadataResponse};
+use thalweg_protocol::{ErrorCode, Request};
 
 use crate::coordinator::{BACKOFF, Coordinator, Key, is_moving};
 use crate::metadata::{self, Topic};
@@ -66,6 +66,23 @@ pub trait Brokers {
     /// Requests the partitions and leaders of one topic.
     async fn topic(&mut self, name: &str) -> Result<Topic> {
         Topic::from_response(name, &self.metadata(Some(&[name])).await?)
+    }
+
+    /// Like [`topic`](Self::topic), but the broker may create it. A failure that can pass, such as an unknown topic, is
+    /// returned only after `patience`.
+    async fn topic_or_create(&mut self, name: &str, patience: Duration) -> Result<Topic> {
+        let request = metadata::request(Some(&[name])).with_allow_auto_topic_creation(true);
+        let deadline = Instant::now() + patience;
+        loop {
+            match self.call(To::Any, &request).await.and_then(|response| Topic::from_response(name, &response)) {
+                Ok(topic) if !topic.partitions.is_empty() => return Ok(topic),
+                Err(error) if !error.is_retriable() || Instant::now() >= deadline => return Err(error),
+                Ok(_) if Instant::now() >= deadline => {
+                    return Err(Error::refused(format!("topic `{name}`"), ErrorCode::LeaderNotAvailable));
+                }
+                _ => self.sleep(BACKOFF).await,
+            }
+        }
     }
 
     /// Every topic, by name.

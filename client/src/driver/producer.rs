@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout, timeout_at};
 use super::receipts::Receipts;
 use super::{Client, Connection, Delivery, lock};
 use crate::metadata::{Topic, known};
-use crate::producer::{Accumulator, Attempt, Config, NewRecord, REQUEST_SIZE_BYTES, TICK, new_producer_id};
+use crate::producer::{Accumulator, Attempt, Config, Layout, NewRecord, REQUEST_SIZE_BYTES, TICK, new_producer_id};
 use crate::{Brokers as _, Error, Result, To, check, wall_clock};
 
 /// Requests in flight to one leader, as in Java's client. They are for different partitions.
@@ -35,6 +35,8 @@ struct Shared {
     config: Config,
     state: Mutex<State>,
     changed: watch::Sender<()>,
+    /// Records that find the leaders outdated share one request for them.
+    describing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
@@ -44,6 +46,8 @@ struct State {
     producer_id: Option<(ProducerId, ProducerEpoch)>,
     /// The topics whose leaders may have changed.
     stale: BTreeSet<String>,
+    /// The end of the last request for each topic's leaders.
+    described: BTreeMap<String, Instant>,
 }
 
 impl Producer {
@@ -52,9 +56,29 @@ impl Producer {
         config.acks = if config.acks == 0 { 1 } else { config.acks };
         config.buffer_size_bytes = config.buffer_size_bytes.clamp(1, u32::MAX as usize);
         let memory = Arc::new(Semaphore::new(config.buffer_size_bytes));
-        let shared = Shared { client: client.fork(), config, state: Mutex::default(), changed: watch::Sender::new(()) };
+        let shared = Shared {
+            client: client.fork(),
+            config,
+            state: Mutex::default(),
+            changed: watch::Sender::new(()),
+            describing: tokio::sync::Mutex::default(),
+        };
         let shared = Arc::new(shared);
         Self { task: tokio::spawn(Arc::clone(&shared).run_metadata()).abort_handle(), shared, memory }
+    }
+
+    /// The topics that it has written to. It forgets none.
+    pub fn topics_count(&self) -> usize {
+        lock(&self.shared.state).topics.len()
+    }
+
+    /// For a caller that knows the topic's present layout. Later records are placed by it, or by a newer one.
+    pub async fn follow_layout(&self, topic: &str, layout: Layout) -> Result<()> {
+        let known = lock(&self.shared.state).topics.get(topic).map(Accumulator::layout);
+        if known != Some(layout) {
+            self.shared.describe(topic).await?;
+        }
+        Ok(())
     }
 
     /// Adds a record to its batch, after waiting for room in the buffer. A topic's first record fails if the topic
@@ -62,7 +86,10 @@ impl Producer {
     pub async fn send(&self, topic: &str, record: &NewRecord<'_>) -> Result<Delivery> {
         let shared = &self.shared;
         if !lock(&shared.state).topics.contains_key(topic) {
-            shared.add_topic(&shared.client.clone().topic(topic).await?);
+            shared.describe(topic).await?;
+        }
+        if record.key.is_none() && record.partition.is_none() {
+            shared.renew_old_leaders(topic).await;
         }
         let size_bytes = u32::try_from(record.size_max_bytes().min(shared.config.buffer_size_bytes));
         let memory = Arc::clone(&self.memory).acquire_many_owned(size_bytes.unwrap_or(u32::MAX)).await;
@@ -83,12 +110,32 @@ impl Drop for Producer {
 }
 
 impl Shared {
-    fn add_topic(&self, topic: &Topic) {
-        let mut state = lock(&self.state);
+    async fn describe(&self, name: &str) -> Result<()> {
+        let topic = self.client.clone().topic(name).await?;
         let (seed, ..) = uuid::Uuid::new_v4().as_fields();
-        state.topics.entry(topic.name.clone()).or_insert_with(|| Accumulator::new(self.config.clone(), topic, seed));
+        let mut state = lock(&self.state);
+        let added = || Accumulator::new(self.config.clone(), &topic, seed);
+        state.topics.entry(name.to_owned()).or_insert_with(added).set_leaders(&topic);
+        state.described.insert(name.to_owned(), Instant::now());
         // The refresh starts the senders, and sets the producer id.
-        state.stale.insert(topic.name.clone());
+        state.stale.insert(name.to_owned());
+        self.changed.send_replace(());
+        Ok(())
+    }
+
+    /// Only topics with records are refreshed. After a pause, a record could choose a partition that has gone offline.
+    async fn renew_old_leaders(&self, name: &str) {
+        // While records flow, the metadata task comes first.
+        let age_max = self.config.metadata_age_max.saturating_mul(2);
+        let are_old = || lock(&self.state).described.get(name).is_some_and(|at| at.elapsed() > age_max);
+        if !are_old() {
+            return;
+        }
+        let _turn = self.describing.lock().await;
+        if are_old() && self.describe(name).await.is_err() {
+            // The old leaders remain the best guess, and the next record must not wait again.
+            lock(&self.state).described.insert(name.to_owned(), Instant::now());
+        }
     }
 
     async fn run_metadata(self: Arc<Self>) {
@@ -138,6 +185,7 @@ impl Shared {
             let Some(accumulator) = state.topics.get_mut(&topic.name) else { continue };
             producer_id.into_iter().for_each(|(id, epoch)| accumulator.set_producer_id(id, epoch));
             accumulator.set_leaders(&topic);
+            state.described.insert(topic.name.clone(), Instant::now());
             leaders.extend(topic.by_leader().into_keys());
         }
         Ok(leaders)

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use thalweg_protocol::records::{BatchBuilder, BatchView, RecordError, increment_sequence};
 use thalweg_protocol::{ErrorCode, ProducerEpoch, ProducerId, TimestampMs};
+use uuid::Uuid;
 
 use super::partitioner::Placement;
 use super::{Attempt, Config, Deliveries, NewRecord};
@@ -37,11 +38,19 @@ pub struct Pushed {
     pub wakes_sender: bool,
 }
 
+/// The facts about a topic that decide a key's partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Layout {
+    pub id: Uuid,
+    pub partitions: usize,
+}
+
 /// The batches of one topic.
 pub struct Accumulator<R = Deliveries> {
     config: Config,
     placement: Placement,
-    /// By partition index.
+    layout: Layout,
+    /// By partition index. A queue outlives its partition, because its sequence numbers must not start again.
     queues: Vec<Queue>,
     last_pushed: usize,
     pushed_records: u64,
@@ -84,6 +93,7 @@ impl<R: Report + Default> Accumulator<R> {
         let mut accumulator = Self {
             placement: Placement::new(config.partitioner, seed),
             config,
+            layout: Layout::default(),
             queues: Vec::new(),
             last_pushed: 0,
             pushed_records: 0,
@@ -97,6 +107,10 @@ impl<R: Report + Default> Accumulator<R> {
         };
         accumulator.set_leaders(topic);
         accumulator
+    }
+
+    pub const fn layout(&self) -> Layout {
+        self.layout
     }
 
     pub const fn is_empty(&self) -> bool {
@@ -130,13 +144,35 @@ impl<R: Report + Default> Accumulator<R> {
         self.queues.iter().any(|queue| queue.leader.is_none() && !queue.batches.is_empty())
     }
 
+    /// Follows the topic's leaders, its growth, and its replacement by another of the same name.
     pub fn set_leaders(&mut self, topic: &Topic) {
-        self.queues.resize_with(self.queues.len().max(topic.partitions.len()), Queue::default);
+        self.set_layout(Layout { id: topic.id, partitions: topic.partitions.len() });
         for partition in &topic.partitions {
-            if let Some(queue) = queue_mut(&mut self.queues, partition.index) {
-                queue.leader = partition.leader;
+            let Some(queue) = queue_mut(&mut self.queues, partition.index) else { continue };
+            let has_new_leader = partition.leader.is_some() && partition.leader != queue.leader;
+            queue.leader = partition.leader;
+
+            // A frozen leader gives no error. Its successor recognises a batch that is stored already.
+            if has_new_leader
+                && self.config.is_idempotent
+                && let Some(batch) = queue.batches.front_mut()
+                && batch.sends <= self.config.retries_max
+            {
+                batch.in_flight = None;
             }
         }
+    }
+
+    fn set_layout(&mut self, described: Layout) {
+        // A response with an error has no partitions, and a broker that lags may have fewer.
+        let is_outdated = described.id == self.layout.id && described.partitions <= self.layout.partitions;
+        if described.partitions == 0 || is_outdated {
+            return;
+        }
+        self.layout = described;
+        self.queues.resize_with(self.queues.len().max(described.partitions), Queue::default);
+        self.queues.iter_mut().skip(described.partitions).for_each(|queue| queue.leader = None);
+        self.fail_from(described.partitions, |partition| Error::UnknownPartition { partition });
     }
 
     pub fn push(&mut self, record: &NewRecord<'_>, now: Instant, wall_clock: TimestampMs) -> Result<Pushed> {
@@ -145,7 +181,8 @@ impl<R: Report + Default> Accumulator<R> {
             return Err(Error::RecordTooLarge { size_bytes, limit_bytes });
         }
         let partition = record.partition.unwrap_or_else(|| self.choose_partition(record.key, now));
-        let queue = queue_mut(&mut self.queues, partition).ok_or(Error::UnknownPartition { partition })?;
+        let existing = self.queues.get_mut(..self.layout.partitions).unwrap_or_default();
+        let queue = queue_mut(existing, partition).ok_or(Error::UnknownPartition { partition })?;
         self.last_pushed = usize::try_from(partition).unwrap_or_default();
         let append = |records: &mut BatchBuilder| {
             let timestamp = record.timestamp.unwrap_or(wall_clock);
@@ -243,7 +280,7 @@ impl<R: Report + Default> Accumulator<R> {
     pub fn handle_setup_error(&mut self, error: &Error, now: Instant) {
         // Without a producer id nothing is in flight, and nothing can be sent.
         if !error.is_retriable() && self.needs_producer_id() {
-            self.fail_all(error);
+            self.fail_from(0, |_| error.clone());
         }
         self.note_error(error);
         self.expire(now);
@@ -271,13 +308,13 @@ impl<R: Report + Default> Accumulator<R> {
         }
     }
 
-    /// Fails all batches, after an error that no retry can fix.
-    fn fail_all(&mut self, error: &Error) {
-        let queues = (0..).zip(&self.queues);
+    /// Fails all batches of the partitions from `first` on, after an error that no retry can fix.
+    fn fail_from(&mut self, first: usize, error: impl Fn(i32) -> Error) {
+        let queues = (0..).zip(&self.queues).skip(first);
         let all: Vec<i32> =
             queues.flat_map(|(partition, queue)| queue.batches.iter().map(move |_| partition)).collect();
         for partition in all {
-            self.fail(partition, error.clone());
+            self.fail(partition, error(partition));
         }
     }
 
@@ -287,7 +324,7 @@ impl<R: Report + Default> Accumulator<R> {
 
     fn choose_partition(&mut self, key: Option<&[u8]>, now: Instant) -> i32 {
         let has_leader = |index: usize| self.queues.get(index).is_some_and(|queue| queue.leader.is_some());
-        i32::try_from(self.placement.choose(key, self.queues.len(), has_leader, now)).unwrap_or(i32::MAX)
+        i32::try_from(self.placement.choose(key, self.layout.partitions, has_leader, now)).unwrap_or(i32::MAX)
     }
 
     fn due_times(&self, leader: i32) -> impl Iterator<Item = (Instant, i32)> {

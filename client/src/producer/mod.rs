@@ -18,7 +18,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_protocol::records::Codec;
 
 pub(crate) use self::accumulator::REQUEST_SIZE_BYTES;
-pub use self::accumulator::{Accumulator, Pushed, Report};
+pub use self::accumulator::{Accumulator, Layout, Pushed, Report};
 pub use self::partitioner::{KeyHash, Partitioner, partition_for_key};
 pub use self::request::Attempt;
 pub(crate) use self::request::new_producer_id;

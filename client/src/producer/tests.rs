@@ -140,3 +140,42 @@ fn a_full_buffer_ends_the_linger_time_and_frees_up_with_the_response() {
     driver.accumulator.complete(&attempt, Ok(None), driver.now);
     assert!(!driver.accumulator.is_full());
 }
+
+#[test]
+fn a_batch_in_flight_goes_to_a_new_leader_at_once_only_with_idempotence() {
+    for is_idempotent in [false, true] {
+        let mut driver = Driver::new(Config { is_idempotent, ..Config::default() });
+        driver.push(3);
+        let unanswered = driver.take_later(1).unwrap();
+        driver.accumulator.set_leaders(&led_by(1));
+        assert!(driver.take_later(1).is_none());
+
+        driver.accumulator.set_leaders(&led_by(2));
+        let again = driver.take_later(2);
+        assert_eq!(again.as_ref().map(numbers), is_idempotent.then(|| numbers(&unanswered)));
+        for attempt in [unanswered].into_iter().chain(again) {
+            driver.accumulator.complete(&attempt, Ok(Some(10)), driver.now);
+        }
+        assert_eq!(driver.accumulator.report().written_records(), 3);
+    }
+}
+
+#[test]
+fn a_topic_loses_partitions_only_when_it_is_created_again() {
+    let mut grown = led_by(1);
+    grown.partitions.extend(led_by(1).partitions.into_iter().map(|first| Partition { index: 1, ..first }));
+    let to_second = NewRecord { partition: Some(1), ..NewRecord::default() };
+    let Driver { mut accumulator, now } = Driver::new(Config::default());
+
+    accumulator.set_leaders(&grown);
+    accumulator.set_leaders(&led_by(1));
+    accumulator.push(&to_second, now, TimestampMs(1)).unwrap();
+
+    accumulator.set_leaders(&Topic { id: uuid::Uuid::from_u128(2), ..led_by(1) });
+    assert_eq!(accumulator.report().failed_records, 1);
+    assert!(accumulator.push(&to_second, now, TimestampMs(1)).is_err());
+    for key in 0..20_u8 {
+        let keyed = NewRecord { key: Some(&[key]), ..NewRecord::default() };
+        assert_eq!(accumulator.push(&keyed, now, TimestampMs(1)).unwrap().partition, 0);
+    }
+}
