@@ -9,7 +9,8 @@
 //!
 //! It runs on one thread. Only `formats::jobs` reads schemas and their payloads, and decoders run it (ADR 0067).
 //!
-//! **Invariant:** a failure that can pass gives a status of 5xx, unless the response has begun.
+//! **Invariant:** a failure that can pass gives a status of 5xx, unless the response has begun, or its client is an
+//! `EventSource`.
 
 mod budget;
 mod cluster;

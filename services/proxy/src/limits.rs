@@ -6,6 +6,8 @@ use std::time::Duration;
 pub(crate) const RECORDS_BODY_BYTES_MAX: usize = 16 << 20;
 /// Any other request.
 pub(crate) const BODY_BYTES_MAX: usize = 1 << 20;
+/// The elements and members in its JSON.
+pub(crate) const BODY_VALUES_MAX: usize = 100_000;
 /// The records of a request, and the headers of a record.
 pub(crate) const LIST_ITEMS_MAX: usize = 50_000;
 /// A response with metadata.
@@ -17,6 +19,8 @@ pub(crate) const RETRYING_TIME_MAX: Duration = Duration::from_secs(25);
 /// For one response of a node. It leaves time for another leader.
 pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(8);
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// A node learns of a topic shortly after the one that has created it.
+pub(crate) const UNKNOWN_TOPIC_PATIENCE: Duration = Duration::from_millis(500);
 
 /// The keys, values and headers of one poll. A larger record comes alone.
 pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;

@@ -32,6 +32,8 @@ pub(crate) enum Kind {
     RecordStream,
     /// Its body is a record, of any type.
     AnyBody,
+    /// Its client may be one that reconnects only after a 200.
+    Events,
     /// The node that has the instance answers.
     Instance,
     /// Its response grows with the cluster.
@@ -65,7 +67,7 @@ const ROUTES: &[Route] = routes! {
     PUT "/topics/{topic}/raw" AnyBody produce::raw::post,
     POST "/v3/clusters/{cluster}/topics/{topic}/records" RecordStream produce::stream::post,
     POST "/v3/clusters/{cluster}/topics/{topic}/records:batch" Records produce::v3::post_batch,
-    GET "/topics/{topic}/events" Plain events::get,
+    GET "/topics/{topic}/events" Events events::get,
     POST "/consumers/{group}" Plain instances::create,
     DELETE "/consumers/{group}/instances/{instance}" Instance instances::delete,
     GET "/consumers/{group}/instances/{instance}/records" Instance poll::get,

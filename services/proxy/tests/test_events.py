@@ -3,7 +3,8 @@
 from datetime import UTC, datetime, timedelta
 
 from api import ok, refusal, unique
-from waiting import PATIENCE_SECONDS
+from nodes import three
+from waiting import PATIENCE_SECONDS, eventually
 
 
 def test_a_stream_resumes_through_another_node(api, nodes):
@@ -92,7 +93,38 @@ def test_a_stream_follows_its_topic_from_growth_to_deletion(api, topic):
         assert events.values(2) == [2, 3]
 
 
+def test_deleted_records_are_reported_once_as_a_gap(api, nodes, topic):
+    api.fill(topic, range(10))
+    with api.events(topic, "from=earliest") as events:
+        events.values(2)
+    nodes[0].thalweg(f"topic trim {topic} --before 7")
+
+    with api.events(topic, last_id=events.last_id) as events:
+        assert events.next("gap") == {"topic": topic, "partition": 0, "first_offset": 2, "last_offset": 6}
+        after_gap = events.last_id
+        assert events.values(3) == [7, 8, 9]
+    for last_id in [after_gap, None]:
+        with api.events(topic, "from=earliest", last_id) as events:
+            assert events.values(1) == [7]
+
+
+def test_an_event_source_is_told_to_come_back_while_its_node_starts():
+    with three("127.0.12", {}) as (first, *others):
+        topic = first.api.new_topic()
+        with first.api.events(topic) as events:
+            pass
+        for node in [*others, first]:
+            node.kill()
+        first.start()
+        eventually(lambda: first.api.get("/").status_code == 503)
+        with first.api.events(topic, last_id=events.last_id) as deferred:
+            assert deferred.last_id == events.last_id
+            assert "is starting" in deferred.next("error")["message"]
+        for node in others:
+            node.start()
+
+
 def test_a_bad_request_opens_no_stream(api, topic):
-    assert refusal(api.get(f"/topics/{unique()}/events")) == 40403
+    assert refusal(api.get(f"/topics/{unique()}/events", headers={"Accept": "text/event-stream"})) == 40403
     for query in ["from=sideways", "format=xml", "last_event_id=17", "last_event_id=17:3.-1"]:
         assert refusal(api.get(f"/topics/{topic}/events?{query}")) == 400

@@ -1,35 +1,48 @@
 //! `GET /topics/TOPIC/events`: a topic as server-sent events. An event's id has all that is needed to resume.
 
-use std::fmt::{self, Display};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hyper::header::ACCEPT;
+use hyper::http::request::Parts;
+use serde_json::json;
 use thalweg_client::fetch::Position;
-use thalweg_client::metadata::known;
 use thalweg_client::offsets::Moment;
-use thalweg_model::metadata::Topic;
+use thalweg_model::metadata::{ClusterLevel, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_service::http::media_types;
 use thalweg_service::tasks::{spawn_local, unless};
 use tokio::time::timeout;
 
+use super::event_id::{EventId, Form};
+use super::event_writer::EventWriter;
 use super::instances::choose;
-use super::reader::{Reader, Room};
+use super::reader::{Gap, Reader, Room};
 use super::routing::{self, Start};
 use super::{Place, Positions, render};
 use crate::error::{Code, Error, Result, retrying};
 use crate::formats::{Format, json, parse_time};
 use crate::http::{Call, Outlet, Reply};
-use crate::limits::{PAGE_BYTES_MAX, PAGE_RECORDS_MAX, RETRYING_TIME_MAX, STREAM_PARTITIONS_MAX};
+use crate::limits::{
+    PAGE_BYTES_MAX, PAGE_RECORDS_MAX, RETRY_PAUSE, RETRYING_TIME_MAX, STREAM_PARTITIONS_MAX, UNKNOWN_TOPIC_PATIENCE,
+};
+use crate::routes::{self, Kind};
 
+const MEDIA_TYPE: &str = "text/event-stream";
+const LAST_ID_HEADER: &str = "last-event-id";
 /// It keeps load balancers from closing a quiet stream. The login is checked as often.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const POSITION_TEXT_BYTES_MAX: usize = 31;
+/// Up to this many partitions, an id is short in the form that a person can read.
+const PLAIN_PARTITIONS_MAX: usize = 4;
+/// With fewer partitions, gzip would save little.
+const GZIP_PARTITIONS_MIN: usize = 32;
 
-/// `TOPIC:OFFSET.EPOCH,…`: the start of the topic's id, and each partition's position. An unknown epoch is left out.
-struct EventId {
-    topic: u32,
-    positions: Vec<Position>,
+/// A client that reconnects by itself, but gives up for good at any status other than 200 (HTML standard, 9.2).
+pub(crate) struct EventSource {
+    /// Empty at its first attempt.
+    last_id: String,
 }
 
 struct Stream {
@@ -39,30 +52,33 @@ struct Stream {
     id: EventId,
 }
 
-impl EventId {
-    fn parse(text: &str) -> Option<Self> {
-        let (topic, positions) = text.split_once(':')?;
-        let positions = positions.split(',').map(parse_position).collect::<Option<_>>()?;
-        Some(Self { topic: u32::from_str_radix(topic, 16).ok()?, positions })
-    }
+/// The way of a stream's events to their client.
+struct Sender {
+    outlet: Outlet,
+    /// It has written exactly the parts that were sent.
+    writer: EventWriter,
 }
 
-fn parse_position(text: &str) -> Option<Position> {
-    let (offset, epoch) = match text.split_once('.') {
-        Some((offset, epoch)) => (offset, Some(known(epoch.parse::<i32>().ok()?)?)),
-        None => (text, None),
-    };
-    Some(Position { offset: known(offset.parse::<i64>().ok()?)?, epoch })
-}
-
-impl Display for EventId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:08x}", self.topic)?;
-        for (index, Position { offset, epoch }) in self.positions.iter().enumerate() {
-            write!(f, "{}{offset}", if index == 0 { ':' } else { ',' })?;
-            epoch.map_or(Ok(()), |epoch| write!(f, ".{epoch}"))?;
+impl EventSource {
+    pub(crate) fn of(head: &Parts) -> Option<Self> {
+        let last_id = head.headers.get(LAST_ID_HEADER);
+        let wants_events = media_types(&head.headers, ACCEPT).any(|name| name.eq_ignore_ascii_case(MEDIA_TYPE));
+        if !wants_events && last_id.is_none() {
+            return None;
         }
-        Ok(())
+        let (route, _) = routes::find(head.method.as_str(), head.uri.path()).ok()?;
+        let last_id = last_id.and_then(|id| id.to_str().ok()).unwrap_or_default();
+        (route.kind == Kind::Events).then(|| Self { last_id: last_id.to_owned() })
+    }
+
+    /// A stream that ends with a failure that can pass. `None` for a final one.
+    pub(crate) fn deferral(self, error: &Error) -> Option<Reply> {
+        if !matches!(error.code.status(), 429 | 500..) {
+            return None;
+        }
+        let mut writer = EventWriter::new(self.last_id, false);
+        writer.opening();
+        Some(Reply::bytes(writer.fail(&json::bytes(error))).media_type(MEDIA_TYPE))
     }
 }
 
@@ -70,17 +86,44 @@ pub(crate) async fn get(call: &Rc<Call>) -> Result<Reply> {
     call.require(Operation::Read, ResourceType::Topic, call.named("topic"))?;
     let place = call.proxy.consumers.take(1)?;
     let mut stream = Stream::open(call).await?;
+
+    let uses_gzip = stream.id.positions.len() >= GZIP_PARTITIONS_MIN && accepts_gzip(call);
     let (reply, outlet) = Reply::in_parts(call.wire(), 1);
+    let mut sender = Sender { outlet, writer: EventWriter::new(stream.id.text(stream.id_form()), uses_gzip) };
+    let reply = Reply { is_gzipped: uses_gzip, ..reply.media_type(MEDIA_TYPE) };
     spawn_local(async move {
-        if let Some(Err(error)) = unless(outlet.closed(), stream.run(&outlet)).await {
-            let mut event = b"event: error\ndata: ".to_vec();
-            json::write(&mut event, &error);
-            event.extend_from_slice(b"\n\n");
-            outlet.end_with(event).await;
+        let outlet = sender.outlet.clone();
+        if let Some(Err(error)) = unless(outlet.closed(), stream.run(&mut sender)).await {
+            outlet.end_with(sender.writer.fail(&json::bytes(&error))).await;
         }
         drop(place);
     });
-    Ok(reply.media_type("text/event-stream"))
+    Ok(reply)
+}
+
+/// A weight could be 0, so gzip counts only without one.
+fn accepts_gzip(call: &Call) -> bool {
+    let mut encodings = call.header("accept-encoding").unwrap_or_default().split(',');
+    encodings.any(|encoding| encoding.trim().eq_ignore_ascii_case("gzip"))
+}
+
+impl Sender {
+    async fn send(&mut self, write: impl FnOnce(&mut EventWriter)) -> Result<()> {
+        let mut writer = self.writer.clone();
+        write(&mut writer);
+        self.outlet.send(writer.take()).await?;
+        self.writer = writer;
+        Ok(())
+    }
+}
+
+/// A client may come from the node that has just created the topic.
+async fn await_topic(call: &Call) -> Result<Arc<Topic>> {
+    let began = Instant::now();
+    while topic_of(call).is_err() && began.elapsed() < UNKNOWN_TOPIC_PATIENCE {
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+    topic_of(call)
 }
 
 fn topic_of(call: &Call) -> Result<Arc<Topic>> {
@@ -96,7 +139,7 @@ const fn short_id(topic: &Topic) -> u32 {
 impl Stream {
     /// The start is fixed before the response, so a record that is written after it is delivered.
     async fn open(call: &Rc<Call>) -> Result<Self> {
-        let topic = short_id(&*topic_of(call)?);
+        let topic = short_id(&*await_topic(call).await?);
         let isolation = call.query::<String>("isolation")?;
         let read_committed =
             choose("isolation", isolation.as_deref(), &[("read_committed", true), ("read_uncommitted", false)])?;
@@ -108,11 +151,8 @@ impl Stream {
                 read_committed,
             },
         };
-        let last = call
-            .header("last-event-id")
-            .map(str::to_owned)
-            .or(call.query("last_event_id")?)
-            .filter(|id| !id.is_empty());
+        let last =
+            call.header(LAST_ID_HEADER).map(str::to_owned).or(call.query("last_event_id")?).filter(|id| !id.is_empty());
         let last = last
             .map(|id| {
                 EventId::parse(&id).ok_or_else(|| Code::BadRequest.because("Last-Event-ID is not an event's id."))
@@ -165,57 +205,83 @@ impl Stream {
         if self.reader.places().count() == topic.partitions.len() {
             return Ok(());
         }
-        self.id.positions.resize(topic.partitions.len(), Position { offset: 0, epoch: None });
+        // The id may come from a node that knows more partitions already.
+        let count = self.id.positions.len().max(topic.partitions.len());
+        self.id.positions.resize(count, Position { offset: 0, epoch: None });
         let places: Vec<_> = (0..).take(topic.partitions.len()).map(|index| Place::new(&topic.name, index)).collect();
         self.reader.assign(places.clone(), &Positions::new())?;
         places.iter().zip(&self.id.positions).for_each(|(place, position)| self.reader.resume(place, *position));
         Ok(())
     }
 
-    async fn run(&mut self, outlet: &Outlet) -> Result<()> {
-        // Without data it is no event, but a client that loses the stream resumes there.
-        outlet.send(format!("retry: 1000\nid: {}\n\n", self.id)).await?;
+    /// Below the level, a client could bring its id to a node that knows only the plain form.
+    fn id_form(&self) -> Form {
+        let is_known_everywhere = self.call.proxy.broker.host().image().level >= ClusterLevel::SAFEGUARDS;
+        if self.id.positions.len() > PLAIN_PARTITIONS_MAX && is_known_everywhere { Form::Packed } else { Form::Plain }
+    }
+
+    async fn run(&mut self, sender: &mut Sender) -> Result<()> {
+        sender.send(EventWriter::opening).await?;
         let bell = self.reader.bell();
         let mut checked = Instant::now();
         loop {
             if checked.elapsed() > KEEPALIVE_INTERVAL {
                 checked = Instant::now();
                 self.call.check_login().await?;
-                outlet.send(":\n\n").await?;
+                sender.send(EventWriter::keepalive).await?;
             }
             self.follow_topic()?;
             self.reader.route().await?;
+            for gap in self.reader.take_gaps() {
+                self.send_gap(sender, gap).await?;
+            }
 
             let rung = bell.notified();
-            let events = self.next_events().await?;
-            if events.is_empty() {
+            if self.send_records(sender).await? == 0 {
                 let _ = timeout(routing::PAUSE, rung).await;
-            } else {
-                outlet.send(events).await?;
             }
         }
     }
 
-    async fn next_events(&mut self) -> Result<Vec<u8>> {
+    async fn send_gap(&mut self, sender: &mut Sender, Gap { place, offsets }: Gap) -> Result<()> {
+        let data = json::bytes(&json!({
+            "topic": &*place.topic,
+            "partition": place.partition,
+            "first_offset": offsets.start,
+            "last_offset": offsets.end - 1,
+        }));
+        self.move_id(&place, Position { offset: offsets.end, epoch: None });
+        let id = self.id.text(self.id_form());
+        sender.send(|writer| writer.event(Some("gap"), id, &data)).await
+    }
+
+    /// Returns their number.
+    async fn send_records(&mut self, sender: &mut Sender) -> Result<usize> {
         let records = PAGE_RECORDS_MAX.min(PAGE_BYTES_MAX / (POSITION_TEXT_BYTES_MAX * self.id.positions.len()));
         let page = self.reader.peek(Room { bytes: PAGE_BYTES_MAX / 4, records })?;
-        let outage = self.reader.lasting_hindrance().or_else(|| self.reader.starvation(RETRYING_TIME_MAX));
-        if let Some(error) = outage.filter(|_| page.is_empty()) {
-            return Err(error);
+        if page.is_empty() {
+            let outage = self.reader.lasting_hindrance().or_else(|| self.reader.starvation(RETRYING_TIME_MAX));
+            return outage.map_or(Ok(0), Err);
         }
 
         let lines = render::lines(&self.call, self.format, &page).await?;
-        self.call.proxy.figures.delivered_records.add(lines.len() as u64);
-        let mut events = Vec::new();
-        for (found, line) in page.iter().zip(lines) {
-            self.reader.advance(&found.place, found.next);
-            if let Some(position) = self.id.positions.get_mut(found.place.partition.unsigned_abs() as usize) {
-                *position = found.next;
+        let count = lines.len();
+        let form = self.id_form();
+        let write = |writer: &mut EventWriter| {
+            for (found, line) in page.into_iter().zip(lines) {
+                self.reader.advance(&found.place, found.next);
+                self.move_id(&found.place, found.next);
+                writer.event(None, self.id.text(form), &line);
             }
-            events.extend_from_slice(format!("id: {}\ndata: ", self.id).as_bytes());
-            events.extend_from_slice(&line);
-            events.extend_from_slice(b"\n\n");
+        };
+        sender.send(write).await?;
+        self.call.proxy.figures.delivered_records.add(count as u64);
+        Ok(count)
+    }
+
+    fn move_id(&mut self, place: &Place, next: Position) {
+        if let Some(position) = self.id.positions.get_mut(place.partition.unsigned_abs() as usize) {
+            *position = next;
         }
-        Ok(events)
     }
 }

@@ -3,6 +3,8 @@
 //! **Invariant:** a partition has one position, and it moves only past records that go into a response. Commits take
 //! these positions, so they never cover a record that was only fetched.
 
+mod event_id;
+mod event_writer;
 pub(crate) mod events;
 mod instance;
 pub(crate) mod instances;

@@ -1,6 +1,7 @@
 //! One consumer's positions, and the records after them. Looking at records moves no position.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -59,6 +60,12 @@ pub(super) struct Found {
     pub(super) record: Record,
     /// The position after it, and after the transaction markers that follow it.
     pub(super) next: Position,
+}
+
+/// Offsets that were deleted before the reader reached them.
+pub(super) struct Gap {
+    pub(super) place: Place,
+    pub(super) offsets: Range<i64>,
 }
 
 impl Reader {
@@ -145,6 +152,11 @@ impl Reader {
 
     pub(super) fn take_deleted(&mut self) -> Vec<Place> {
         self.routing.take_deleted(&self.broker.host().image())
+    }
+
+    /// The gaps that [`Self::route`] has moved past after the last call.
+    pub(super) fn take_gaps(&mut self) -> Vec<Gap> {
+        std::mem::take(&mut self.routing.gaps)
     }
 
     fn start_over(&mut self) {
@@ -355,6 +367,7 @@ impl Reader {
             Some(ErrorCode::OffsetOutOfRange) => {
                 // The log may know the offset, and not the epoch.
                 if cursor.epoch.take().is_none() {
+                    cursor.lost = cursor.offset();
                     cursor.start = self.reset;
                 }
                 self.routing.end_pause();

@@ -14,6 +14,7 @@ use thalweg_protocol::ErrorCode;
 use uuid::Uuid;
 
 use super::lane::Lane;
+use super::reader::Gap;
 use super::{Place, by_topic};
 use crate::error::{Code, Result};
 
@@ -38,11 +39,14 @@ pub(super) struct Cursor {
     pub(super) epoch: Option<i32>,
     /// From this moment on, the leader has had records after the offset, and has sent none.
     pub(super) starved: Option<Instant>,
+    /// The offset that was out of range, while its replacement is looked up.
+    pub(super) lost: Option<i64>,
 }
 
 #[derive(Default)]
 pub(super) struct Routing {
     pub(super) cursors: BTreeMap<Place, Cursor>,
+    pub(super) gaps: Vec<Gap>,
     ids: HashMap<Rc<str>, Uuid>,
     names: HashMap<Uuid, Rc<str>>,
     last_run: Option<Instant>,
@@ -52,7 +56,7 @@ pub(super) struct Routing {
 
 impl Cursor {
     pub(super) const fn new(start: Start) -> Self {
-        Self { start, leader: None, epoch: None, starved: None }
+        Self { start, leader: None, epoch: None, starved: None, lost: None }
     }
 
     pub(super) const fn leave_leader(&mut self) {
@@ -189,7 +193,14 @@ impl Routing {
             let mut outcome = Ok(());
             for ((_, partition), found) in offsets_at(client, topic, leader, &alike, moment).await? {
                 match (found, self.cursors.get_mut(&Place::new(&topic.name, partition))) {
-                    (Ok(offset), Some(cursor)) if offset >= 0 => cursor.start = Start::Offset(offset),
+                    (Ok(offset), Some(cursor)) if offset >= 0 => {
+                        cursor.start = Start::Offset(offset);
+                        if let Some(lost) = cursor.lost.take().filter(|lost| *lost < offset) {
+                            let place = Place::new(&topic.name, partition);
+                            self.gaps.retain(|gap| gap.place != place);
+                            self.gaps.push(Gap { place, offsets: lost..offset });
+                        }
+                    }
                     (Ok(_), _) => {}
                     (Err(code), _) => outcome = check(&format!("{}-{partition}", topic.name), code),
                 }

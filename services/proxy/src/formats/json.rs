@@ -8,11 +8,18 @@ use memchr::{memchr, memchr2};
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
+use thalweg_protocol::Quoted;
 
 use crate::limits::LIST_ITEMS_MAX;
 
 pub(crate) fn write(out: &mut Vec<u8>, value: &impl Serialize) {
     serde_json::to_writer(out, value).expect("responses have only text as keys");
+}
+
+pub(crate) fn bytes(value: &impl Serialize) -> Vec<u8> {
+    let mut out = Vec::with_capacity(256);
+    write(&mut out, value);
+    out
 }
 
 /// `None` for another type of value.
@@ -104,7 +111,7 @@ impl<'de, T: std::str::FromStr> Deserialize<'de> for Loose<T> {
         let is_scalar = !value.get().starts_with(['{', '[']);
         match string(value).unwrap_or(value.get().into()).parse() {
             Ok(parsed) if is_scalar => Ok(Self(parsed)),
-            _ => Err(D::Error::custom(format_args!("{:.100} is not valid", value.get()))),
+            _ => Err(D::Error::custom(format_args!("{} is not valid", Quoted(value.get())))),
         }
     }
 }

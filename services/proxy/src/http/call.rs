@@ -12,7 +12,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_e
 use serde::Deserialize;
 use thalweg_client::driver::Client;
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::unicode;
+use thalweg_protocol::{Quoted, unicode};
 use thalweg_service::{Caller, Denial};
 
 use super::Wire;
@@ -62,9 +62,9 @@ impl Call {
 
     pub(crate) fn query<T: FromStr>(&self, name: &str) -> Result<Option<T>> {
         let Some(text) = self.query_values(name).next() else { return Ok(None) };
-        text.parse()
-            .map(Some)
-            .map_err(|_| Code::BadRequest.because(format_args!("{name}={text} is not valid: see /openapi.json.")))
+        text.parse().map(Some).map_err(|_| {
+            Code::BadRequest.because(format_args!("{name}={} is not valid: see /openapi.json.", Quoted(&text)))
+        })
     }
 
     pub(crate) fn header(&self, name: &str) -> Option<&str> {

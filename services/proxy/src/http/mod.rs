@@ -1,6 +1,7 @@
 //! A request's way from the listener to its route, and its response's way back.
 
 mod call;
+mod gzip;
 mod reply;
 mod sending;
 
@@ -14,15 +15,18 @@ use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
 use thalweg_service::http::body::{discard, receive};
+use thalweg_service::http::json::check_values;
 use thalweg_service::http::{Connection, Limits, SMALL_BODY_BYTES, Site, is_from_browser, media_types};
 
 pub(crate) use self::call::{Call, escaped};
-pub(crate) use self::reply::{Body, Outlet, Reply, Wire};
+pub(crate) use self::gzip::Gzip;
+pub(crate) use self::reply::{Body, Outlet, Reply, Reservation, Wire};
 use self::sending::Sending;
 use crate::Proxy;
+use crate::consume::events::EventSource;
 use crate::consume::relay;
 use crate::error::{Code, Result};
-use crate::limits::{BODY_BYTES_MAX, RECORDS_BODY_BYTES_MAX};
+use crate::limits::{BODY_BYTES_MAX, BODY_VALUES_MAX, RECORDS_BODY_BYTES_MAX};
 use crate::routes::{self, Kind};
 
 pub(crate) const V2: &str = "application/vnd.kafka.v2+json";
@@ -38,12 +42,18 @@ impl Site for Proxy {
     async fn answer(self: &Rc<Self>, request: Request<Incoming>, connection: &Connection) -> Response<Sending> {
         let (head, body) = request.into_parts();
         let media_type = if head.uri.path().starts_with("/v3") { JSON } else { V2 };
+        let event_source = EventSource::of(&head);
         let mut unread = Some(body);
 
-        let reply = self.handle(head, &mut unread, connection).await.unwrap_or_else(Reply::from);
+        let outcome = self.handle(head, &mut unread, connection).await;
         if let Some(body) = unread.filter(|body| !body.is_end_stream()) {
             discard(body).await;
         }
+
+        let reply = outcome.unwrap_or_else(|error| {
+            let deferral = event_source.and_then(|source| source.deferral(&error));
+            deferral.unwrap_or_else(|| error.into())
+        });
         self.respond(reply, media_type, Rc::clone(&connection.has_progressed))
     }
 
@@ -89,6 +99,10 @@ impl Proxy {
             call.body = received.bytes.into();
             _memory = received.memory;
         }
+        // Keys and values stay text, and the routes with records pay for their lists.
+        if !route.kind.has_records() {
+            check_values(&call.body, BODY_VALUES_MAX).map_err(|error| Code::TooLarge.because(error))?;
+        }
 
         if route.kind == Kind::Instance || call.body.len() > SMALL_BODY_BYTES {
             call.wire().require_room().await?;
@@ -119,6 +133,9 @@ impl Proxy {
             headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(reply.media_type.unwrap_or(usual_type)));
             headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
             headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        }
+        if reply.is_gzipped {
+            headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
         }
         if is_stream {
             // nginx would hold the parts back.

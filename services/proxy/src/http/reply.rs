@@ -7,7 +7,7 @@ use serde::Serialize;
 use thalweg_messages::relay::OfferId;
 use thalweg_service::Occupant;
 use thalweg_service::http::{BodyMemory, SMALL_BODY_BYTES};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use crate::error::{Code, Error, Result};
 use crate::formats::json;
@@ -17,6 +17,7 @@ pub(crate) struct Reply {
     pub(crate) status: u16,
     /// `None` for the usual one of the API's version.
     pub(crate) media_type: Option<&'static str>,
+    pub(crate) is_gzipped: bool,
     pub(crate) page: Option<u64>,
     pub(crate) location: Option<String>,
     /// For a relayed poll.
@@ -37,20 +38,34 @@ pub(crate) struct Wire {
 }
 
 /// The writing end of a response in parts.
+#[derive(Clone)]
 pub(crate) struct Outlet {
     parts: mpsc::Sender<Bytes>,
     wire: Wire,
 }
 
+/// Room in the budget for a response that is being built. It must be dropped before the response is counted.
+#[derive(Default)]
+pub(crate) struct Reservation {
+    bytes: usize,
+    held: Vec<OwnedSemaphorePermit>,
+}
+
 impl Reply {
     pub(crate) fn bytes(body: impl Into<Bytes>) -> Self {
-        Self { status: 200, media_type: None, page: None, location: None, offer: None, body: Body::Whole(body.into()) }
+        Self {
+            status: 200,
+            media_type: None,
+            is_gzipped: false,
+            page: None,
+            location: None,
+            offer: None,
+            body: Body::Whole(body.into()),
+        }
     }
 
     pub(crate) fn json(value: &impl Serialize) -> Self {
-        let mut body = Vec::with_capacity(256);
-        json::write(&mut body, value);
-        Self::bytes(body)
+        Self::bytes(json::bytes(value))
     }
 
     pub(crate) fn empty(status: u16) -> Self {
@@ -110,6 +125,22 @@ impl Wire {
 
     async fn hold(&self, body: Bytes) -> Result<Bytes> {
         self.memory.transfer(&self.occupant).hold(body).await.ok_or_else(no_room)
+    }
+}
+
+impl Reservation {
+    /// A small response needs no room.
+    pub(crate) async fn grow_to(&mut self, bytes: usize, wire: &Wire) -> Result<()> {
+        if bytes <= self.bytes.max(SMALL_BODY_BYTES) {
+            return Ok(());
+        }
+        let mut transfer = wire.memory.transfer(&wire.occupant);
+        if !transfer.grow(bytes - self.bytes).await {
+            return Err(no_room());
+        }
+        self.held.extend(transfer.finish());
+        self.bytes = bytes;
+        Ok(())
     }
 }
 
