@@ -5,10 +5,10 @@ use serde_json::json;
 use thalweg_client::{Brokers as _, To, check_with_message, text};
 use thalweg_model::limits::ACLS_MAX;
 use thalweg_model::security::acl::{self, Operation, ResourceType, words};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use thalweg_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::listing::{Address, Listing};
 use crate::error::{Code, Result};
@@ -97,9 +97,11 @@ fn filter_in(call: &Call, absent: &str) -> Result<DeleteAclsFilter> {
     // A misspelt field would widen the filter.
     let mut pairs = form_urlencoded::parse(call.head.uri.query().unwrap_or_default().as_bytes());
     if let Some((unknown, _)) = pairs.find(|(field, _)| !FILTER_FIELDS.contains(&&**field)) {
-        return Err(
-            Code::BadRequest.because(format_args!("A filter has {}, but not {unknown}.", FILTER_FIELDS.join(", ")))
-        );
+        return Err(Code::BadRequest.because(format_args!(
+            "A filter has {}, but not {}.",
+            FILTER_FIELDS.join(", "),
+            Quoted(unknown)
+        )));
     }
     let name = |field| -> Option<StrBytes> {
         call.query_values(field).find(|value| !value.is_empty()).map(|value| text(&value))
@@ -224,7 +226,10 @@ pub(crate) async fn delete(call: &Call) -> Result<Reply> {
                 operation: OPERATIONS.word(gone.operation),
                 permission: PERMISSIONS.word(gone.permission_type),
             };
-            acl.add_to(&mut listing, call)?;
+            acl.add_to(&mut listing, call).map_err(|error| {
+                let count = result.matching_acls.len();
+                error.code.because(format_args!("All {count} matching ACLs are deleted, but their list is too long."))
+            })?;
         }
     }
     listing.finish()

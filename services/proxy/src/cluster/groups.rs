@@ -45,18 +45,18 @@ async fn require_coordinators(call: &Call) -> Result<()> {
     Ok(())
 }
 
-/// Those that the caller may describe.
-async fn all_groups(call: &Call, client: &mut Client) -> Result<Vec<Described>> {
+/// Those that the caller may describe. Only one group's members are in memory at a time.
+async fn add_all(listing: &mut Listing<'_>, call: &Call, client: &mut Client) -> Result<()> {
     let all = all(client).await?;
     require_coordinators(call).await?;
-    let mut groups = Vec::new();
     for listed in all {
         match membership::describe(client, &listed).await.map_err(Error::from) {
             Err(error) if matches!(error.code, Code::Denied | Code::NotFound) => {}
-            described => groups.push(described?),
+            described => add(listing, call, &described?)?,
         }
+        listing.pay().await?;
     }
-    Ok(groups)
+    Ok(())
 }
 
 /// `PreparingRebalance` becomes `PREPARING_REBALANCE`.
@@ -69,28 +69,29 @@ fn constant(word: &str) -> String {
 
 pub(crate) async fn get(call: &Call) -> Result<Reply> {
     let client = &mut call.client();
-    let groups = if call.given("group").is_some() {
-        vec![group_in(call, client).await?]
-    } else {
-        all_groups(call, client).await?
-    };
     let mut listing = Listing::new(call, "KafkaConsumerGroup", "group");
-    for group in &groups {
-        let address = address(call, group);
-        let fields = json!({
-            "consumer_group_id": group.group,
-            "is_simple": group.protocol.is_none(),
-            "partition_assignor": group.assignor.as_deref().unwrap_or_default(),
-            "state": constant(&group.state),
-            "type": constant(&group.kind),
-            "is_mixed_consumer_group": false,
-            "coordinator": Address::of_cluster(call).child("broker", group.coordinator).link(),
-            "consumers": address.part("consumers").link(),
-            "lag_summary": address.part("lag-summary").link(),
-        });
-        listing.push(&address, fields)?;
+    if call.given("group").is_some() {
+        add(&mut listing, call, &group_in(call, client).await?)?;
+    } else {
+        add_all(&mut listing, call, client).await?;
     }
     listing.finish()
+}
+
+fn add(listing: &mut Listing<'_>, call: &Call, group: &Described) -> Result<()> {
+    let address = address(call, group);
+    let fields = json!({
+        "consumer_group_id": group.group,
+        "is_simple": group.protocol.is_none(),
+        "partition_assignor": group.assignor.as_deref().unwrap_or_default(),
+        "state": constant(&group.state),
+        "type": constant(&group.kind),
+        "is_mixed_consumer_group": false,
+        "coordinator": Address::of_cluster(call).child("broker", group.coordinator).link(),
+        "consumers": address.part("consumers").link(),
+        "lag_summary": address.part("lag-summary").link(),
+    });
+    listing.push(&address, fields)
 }
 
 pub(crate) async fn members(call: &Call) -> Result<Reply> {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::error::{Code, Error, Result};
 use crate::formats::json;
-use crate::http::{Call, Reply, escaped};
+use crate::http::{Call, Reply, Reservation, escaped};
 use crate::limits::LISTING_BYTES_MAX;
 
 /// A resource's URL, and its name in Confluent's scheme.
@@ -22,6 +22,7 @@ pub(super) struct Listing<'a> {
     kind: &'static str,
     is_single: bool,
     items: Vec<u8>,
+    room: Reservation,
 }
 
 pub(super) fn not_found() -> Error {
@@ -55,8 +56,8 @@ impl<'a> Listing<'a> {
         Self { is_single: call.given(parameter).is_some(), ..Self::list(call, kind) }
     }
 
-    pub(super) const fn list(call: &'a Call, kind: &'static str) -> Self {
-        Self { call, kind, is_single: false, items: Vec::new() }
+    pub(super) fn list(call: &'a Call, kind: &'static str) -> Self {
+        Self { call, kind, is_single: false, items: Vec::new(), room: Reservation::default() }
     }
 
     pub(super) fn single(call: &'a Call, kind: &'static str, address: &Address, fields: Value) -> Result<Reply> {
@@ -83,12 +84,20 @@ impl<'a> Listing<'a> {
         Ok(())
     }
 
-    pub(super) fn finish(self) -> Result<Reply> {
+    /// A list that grows over several requests to the cluster pays after each, since other lists grow meanwhile.
+    pub(super) async fn pay(&mut self) -> Result<()> {
+        self.room.grow_to(self.items.len(), self.call.wire()).await
+    }
+
+    pub(super) fn finish(mut self) -> Result<Reply> {
         if self.is_single {
             return if self.items.is_empty() { Err(not_found()) } else { Ok(Reply::bytes(self.items)) };
         }
         let metadata = json!({"self": format!("{}{}", self.call.base_url(), self.call.head.uri.path()), "next": null});
         let opening = format!(r#"{{"kind":"{}List","metadata":{metadata},"data":["#, self.kind);
-        Ok(Reply::bytes([opening.as_bytes(), &self.items, b"]}"].concat()))
+        self.items.splice(..0, opening.into_bytes());
+        self.items.extend_from_slice(b"]}");
+        self.items.shrink_to_fit();
+        Ok(Reply::bytes(self.items))
     }
 }

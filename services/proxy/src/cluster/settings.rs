@@ -4,11 +4,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use thalweg_client::driver::Client;
 use thalweg_client::{Brokers as _, To, check_with_message, text};
-use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::DescribeConfigsResourceResult as Setting;
 use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use thalweg_protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use thalweg_protocol::{Quoted, StrBytes};
 
 use super::acls::Words;
 use super::await_all_nodes;
@@ -125,7 +125,7 @@ impl<'a> Owner<'a> {
             });
             listing.push(&address, fields)?;
         }
-        Ok(())
+        listing.pay().await
     }
 }
 
@@ -196,7 +196,7 @@ async fn apply(call: &Call, changes: &[Change], is_trial: bool) -> Result<Reply>
     if matches!(owner, Owner::Topic(_)) {
         let known = owner.describe(&mut client).await?;
         if let Some(unknown) = changes.iter().find(|change| known.iter().all(|setting| *setting.name != *change.name)) {
-            return Err(Code::NotFound.because(format_args!("A topic has no setting {}.", unknown.name)));
+            return Err(Code::NotFound.because(format_args!("A topic has no setting {}.", Quoted(&unknown.name))));
         }
     }
 

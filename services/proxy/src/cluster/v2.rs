@@ -1,5 +1,6 @@
 //! The metadata of v2.
 
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 use thalweg_client::Brokers as _;
 use thalweg_client::metadata::Partition;
@@ -9,6 +10,28 @@ use super::{extent_in, topic_in};
 use crate::error::Result;
 use crate::http::{Call, JSON, Reply};
 use crate::routes::OPENAPI;
+
+/// A tree of JSON values would take kilobytes for each partition.
+#[derive(Serialize)]
+struct PartitionView {
+    partition: i32,
+    leader: i32,
+    replicas: Vec<ReplicaView>,
+}
+
+#[derive(Serialize)]
+struct ReplicaView {
+    broker: i32,
+    leader: bool,
+    in_sync: bool,
+}
+
+#[derive(Serialize)]
+struct TopicView<'a> {
+    name: &'a str,
+    configs: Map<String, Value>,
+    partitions: Vec<PartitionView>,
+}
 
 pub(crate) async fn root(_: &Call) -> Result<Reply> {
     Ok(Reply::bytes("{}"))
@@ -34,7 +57,7 @@ pub(crate) async fn topic(call: &Call) -> Result<Reply> {
     let configs: Map<_, _> =
         settings.iter().map(|setting| (setting.name.to_string(), setting.value.as_deref().into())).collect();
     let partitions: Vec<_> = topic.partitions.iter().map(partition).collect();
-    Ok(Reply::json(&json!({"name": topic.name, "configs": configs, "partitions": partitions})))
+    Ok(Reply::json(&TopicView { name: &topic.name, configs, partitions }))
 }
 
 pub(crate) async fn partitions(call: &Call) -> Result<Reply> {
@@ -47,8 +70,8 @@ pub(crate) async fn offsets(call: &Call) -> Result<Reply> {
     Ok(Reply::json(&json!({"beginning_offset": extent.start, "end_offset": extent.end})))
 }
 
-fn partition(Partition { index, leader, replicas, in_sync, .. }: &Partition) -> Value {
+fn partition(Partition { index, leader, replicas, in_sync, .. }: &Partition) -> PartitionView {
     let replica =
-        |node: &i32| json!({"broker": node, "leader": *leader == Some(*node), "in_sync": in_sync.contains(node)});
-    json!({"partition": index, "leader": leader.unwrap_or(-1), "replicas": replicas.iter().map(replica).collect::<Vec<_>>()})
+        |node: &i32| ReplicaView { broker: *node, leader: *leader == Some(*node), in_sync: in_sync.contains(node) };
+    PartitionView { partition: *index, leader: leader.unwrap_or(-1), replicas: replicas.iter().map(replica).collect() }
 }
