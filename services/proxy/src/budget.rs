@@ -25,6 +25,10 @@ impl Budget {
         Self { used: Rc::default(), total, purpose }
     }
 
+    pub(crate) const fn total(&self) -> usize {
+        self.total
+    }
+
     pub(crate) fn used(&self) -> usize {
         self.used.get()
     }

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use serde::{Serialize, Serializer};
 use thalweg_client::Error as ClientError;
-use thalweg_protocol::ErrorCode;
+use thalweg_protocol::{ErrorCode, shorten};
 use thalweg_service::http::LoginError;
 use thalweg_service::http::body::BodyError;
 
@@ -14,7 +14,11 @@ use crate::limits::{RETRY_PAUSE, RETRYING_TIME_MAX};
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// A message may quote the request.
-const MESSAGE_CHARACTERS_MAX: usize = 400;
+const MESSAGE_BYTES_MAX: usize = 600;
+/// The errors of a request's records that keep their whole messages.
+const WHOLE_MESSAGES_MAX: usize = 20;
+/// The size of the further ones.
+pub(crate) const BRIEF_MESSAGE_BYTES: usize = 120;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Code {
@@ -53,9 +57,30 @@ pub(crate) struct Error {
     pub(crate) message: String,
 }
 
+/// Shortens the errors of one request's records. Each of 50 000 records can get the same long message.
+#[derive(Default)]
+pub(crate) struct Brevity {
+    messages: usize,
+}
+
+impl Brevity {
+    pub(crate) fn apply(&mut self, error: Error) -> Error {
+        Error { message: self.apply_to_text(error.message), ..error }
+    }
+
+    pub(crate) fn apply_to_text(&mut self, message: String) -> String {
+        self.messages += 1;
+        if self.messages <= WHOLE_MESSAGES_MAX {
+            return message;
+        }
+        // JSON would take six bytes for a control character.
+        shorten(&message, BRIEF_MESSAGE_BYTES).replace(char::is_control, " ")
+    }
+}
+
 impl Code {
     pub(crate) fn because(self, why: impl Display) -> Error {
-        Error { code: self, message: why.to_string().chars().take(MESSAGE_CHARACTERS_MAX).collect() }
+        Error { code: self, message: shorten(&why.to_string(), MESSAGE_BYTES_MAX).into_owned() }
     }
 
     pub(crate) const fn status(self) -> u16 {

@@ -130,6 +130,38 @@ def test_a_schema_that_is_missing_or_not_met_stores_nothing(api, kafka, topic):
     assert kafka.values(topic) == []
 
 
+@pytest.mark.parametrize(
+    ("form", "schema", "value"),
+    [
+        ("avro", '"long"', 3.0),
+        ("jsonschema", '{"type": "integer"}', 3.0),
+        ("protobuf", 'syntax = "proto3"; message Stock { int64 count = 1; }', {"count": 3.0}),
+    ],
+    ids=["avro", "jsonschema", "protobuf"],
+)
+def test_null_is_stored_only_on_purpose(api, kafka, topic, form, schema, value):
+    both = {"form": form, "key_schema": schema, "value_schema": schema}
+    whole = {"key": value, "value": value}
+    ok(api.produce(topic, whole, **both))
+    for bad in [{"key": value}, {"key": value, "value": None}, {"value": value}]:
+        assert refusal(api.produce(topic, whole, bad, **both)) == 400
+    v3 = f"{api.v3}/topics/{topic}/records"
+    for bad in [{}, {"data": None}, {"type": form.upper(), "schema": schema}]:
+        assert ok(api.post(v3, {"key": {"data": value}, "value": bad}))["error_code"] == 400
+    assert len(kafka.values(topic)) == 1
+
+    ok(api.produce(topic, {"key": value}, form=form, key_schema=schema))
+    assert ok(api.post(v3, {"key": {"data": value}}))["error_code"] == 200
+    assert kafka.values(topic)[1:] == [None, None]
+
+
+def test_null_under_a_schema_that_allows_it_is_a_tombstone(api, kafka):
+    for form, schema in [("avro", '["null", "long"]'), ("jsonschema", '{"type": ["null", "integer"]}')]:
+        topic = api.new_topic()
+        ok(api.produce(topic, {"value": None}, {}, form=form, value_schema=schema))
+        assert kafka.values(topic) == [None, None]
+
+
 def test_a_record_that_is_not_json_holds_up_no_other(api, kafka, topic):
     kafka.store(topic, b"1", b"not JSON", b'"\xff"', b"4")
     records = delivered(api, topic, "json", 4)

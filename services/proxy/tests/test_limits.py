@@ -1,15 +1,18 @@
 """The manual's limits, and the metrics that show their use."""
 
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
-from api import MANUAL_COMMITS, Instance, ok, place, refusal, unique
+from api import MANUAL_COMMITS, Instance, media, ok, place, refusal, unique
 from nodes import single
 from waiting import eventually
 
 MIB = 1 << 20
+JSON = {"Content-Type": "application/json"}
 
 
 @pytest.fixture(scope="module")
@@ -46,6 +49,9 @@ def test_instances_and_streams_share_a_limit_and_give_everything_back(node, api,
         instance.take(1, max_bytes=1)
         for response in [api.post("/consumers/third", {}), api.get(f"/topics/{topic}/events", stream=True)]:
             assert (response.status_code, response.headers["Retry-After"]) == (503, "1")
+        deferral = api.get(f"/topics/{topic}/events", headers={"Accept": "text/event-stream"})
+        assert (deferral.status_code, deferral.headers["Content-Type"]) == (200, "text/event-stream")
+        assert deferral.text.startswith('retry: 1000\n\nevent: error\ndata: {"error_code":50301,')
         eventually(lambda: node.metric("proxy_consumers") == node.metric("proxy_consumers_limit") == 2)
     gauges = ["proxy_consumers", 'proxy_memory_bytes{purpose="unread"}', 'proxy_memory_bytes{purpose="unwritten"}']
     eventually(lambda: not any(map(node.metric, gauges)))
@@ -56,6 +62,48 @@ def test_the_size_of_a_request(node, api, topic):
     assert refusal(api.post("/consumers/any", iter([b" " * MIB, b"{}"]))) == 413
     assert refusal(api.produce(topic, *[{}] * 50_001)) == 400
     assert refusal(api.produce(topic, *[{"headers": [{"key": "a", "value": ""}] * 5}] * 30_000)) == 413
+    assert node.kafka.values(topic) == []
+
+
+def test_extreme_bodies_take_little_memory():
+    def peak_bytes():
+        status = Path(f"/proc/{node.process.pid}/status").read_text()
+        return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) << 10
+
+    def post(route, body):
+        return node.api.post(route, body, {"Content-Type": media("json")})
+
+    with single("127.0.2.4", {}) as node:
+        topic = node.api.new_topic()
+        node.api.fill(topic, [1])
+        v3 = f"{node.api.v3}/topics/{topic}/records"
+        crowded = b'{"id":"%d","headers":[' + b",".join([b'["",null]'] * 50_000) + b"]}"
+        records = [crowded % number for number in range(30)]
+        before = peak_bytes()
+        for route, body in [
+            (f"/topics/{topic}", b'{"records":[%s]}' % re.sub(rb'"id":"\d+",', b"", b",".join(records))),
+            (v3, b"".join(records)),
+            (f"{v3}:batch", b'{"entries":[%s]}' % b",".join(records)),
+            (v3, b"{}" * 4_000_000),
+            (f"{node.api.v3}/topics", b'{"replicas_assignments":[%s0]}' % (b"0," * 500_000)),
+        ]:
+            assert refusal(post(route, body)) == 413, route
+        assert peak_bytes() - before < 100 * MIB
+
+
+def test_errors_that_repeat_a_long_text_are_cut(api, topic):
+    record = b'{"value":{"type":"JSON","%s":1}}' % (b"\\u0001" * 500)
+    lines = api.post(f"{api.v3}/topics/{topic}/records", record * 2000).text.splitlines()
+    assert len(lines) == 2000
+    assert max(map(len, lines[20:])) < 170
+
+
+def test_a_response_that_would_be_too_large_stores_nothing(node, api):
+    topic = api.new_topic(name=unique().ljust(240, "x"))
+    for side in ("key", "value"):
+        ok(node.registry.post(f"/subjects/{topic}-{side}/versions", {"schema": '"int"'}, JSON))
+    record = b'{"key":{"data":1},"value":{"data":1}}'
+    assert refusal(api.post(f"{api.v3}/topics/{topic}/records", record * 50_000)) == 413
     assert node.kafka.values(topic) == []
 
 

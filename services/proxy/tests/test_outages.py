@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from api import LATEST, MANUAL_COMMITS, column, ok, place, refusal
+from api import LATEST, MANUAL_COMMITS, column, ok, place, refusal, unique
 from nodes import three
 from waiting import eventually
 
@@ -131,6 +131,17 @@ def test_a_lasting_outage_holds_up_no_other_partition_and_its_report_ends(api, t
             instance.tell("positions", offsets=place(healthy, offset=0))
             assert instance.values(2, timeout=10_000) == ["old", "next"]
         eventually(lambda: instance.poll(timeout=100).ok)
+
+
+def test_a_record_without_a_key_avoids_partitions_that_went_offline_in_a_pause(api, third):
+    placements = {index: [3 if index else 1] for index in range(20)}
+    topic = ok(api.post(f"{api.v3}/topics", {"topic_name": unique(), "replicas_assignments": placements}), 201)
+    name = topic["topic_name"]
+    api.fill(name, range(20), partitions=20)
+    with third.killed():
+        time.sleep(2)
+        eventually(lambda: set(column(ok(api.get(f"/topics/{name}/partitions")), "leader")) == {1, -1})
+        assert column(ok(api.produce(name, {"value": 1}))["offsets"], "partition") == [0]
 
 
 def test_a_lost_quorum_fails_a_last_commit_the_list_of_groups_and_a_stream(nodes, api):

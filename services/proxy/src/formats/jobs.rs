@@ -3,10 +3,12 @@
 use serde::{Deserialize, Serialize};
 use thalweg_decoder::child::Handler;
 use thalweg_decoder::{Job, Serial, Shelf, Source};
+use thalweg_protocol::Quoted;
 use thalweg_schema::limits::Room;
 use thalweg_schema::wire::{Framed, SchemaKey};
 use thalweg_schema::{Error, Rigor};
 
+use crate::error::Brevity;
 use crate::limits::{PAGE_BYTES_MAX, RECORDS_BODY_BYTES_MAX};
 
 pub const JOBS: &[Handler] = &[Handler::of::<Encode>(), Handler::of::<Decode>(), Handler::of::<NameRecord>()];
@@ -15,6 +17,8 @@ pub const JOBS: &[Handler] = &[Handler::of::<Encode>(), Handler::of::<Decode>(),
 const PAYLOAD_ROOM: Room = Room(256 << 20);
 /// A page ends when its decoded text has this size.
 const DECODED_BYTES_MAX: usize = 8 * PAGE_BYTES_MAX;
+/// A list of doubles is four times as large as its text. Only the padding of a fixed decimal grows further.
+const ENCODED_BYTES_MAX: usize = 4 * RECORDS_BODY_BYTES_MAX;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Payload {
@@ -38,7 +42,16 @@ impl Job for Encode {
             payload.key.put(&mut stored);
             shelf.get(payload.schema)?.encode_standard(&value, &mut stored).map(|()| stored)
         };
-        self.0.iter().map(|payload| encode(payload).map_err(brief)).collect()
+
+        let mut brevity = Brevity::default();
+        let mut total_bytes = 0;
+        let mut outcomes = Vec::with_capacity(self.0.len());
+        for payload in &self.0 {
+            let outcome = if total_bytes > ENCODED_BYTES_MAX { Err(Error::TooLarge) } else { encode(payload) };
+            total_bytes += outcome.as_ref().map_or(0, Vec::len);
+            outcomes.push(outcome.map_err(|error| brevity.apply_to_text(brief(error))));
+        }
+        outcomes
     }
 }
 
@@ -87,5 +100,5 @@ impl Job for NameRecord {
 }
 
 fn brief(error: Error) -> String {
-    format!("{:.300}", error.to_string())
+    Quoted(error.to_string()).to_string()
 }

@@ -25,6 +25,8 @@ use crate::http::escaped;
 const REMEMBERED_FOR: Duration = Duration::from_secs(2);
 const REMEMBERED_MAX: usize = 128;
 const REMEMBERED_TEXT_BYTES_MAX: usize = 64 << 10;
+const NULL_REFUSAL: &str =
+    "It is null or missing, which its schema does not allow. To store null, give no schema for it.";
 
 /// A request's way to name a schema.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -150,8 +152,9 @@ impl Schemas {
         self.run(NameRecord(source), Vec::new(), Vec::new()).await?.map_err(|why| Code::InvalidSchema.because(why))
     }
 
-    /// Replaces each JSON text with its stored bytes, and returns the outcomes in order.
-    pub(crate) async fn encode(&self, texts: Vec<(&Chosen, &mut Vec<u8>)>) -> Result<Vec<Result<()>>> {
+    /// Replaces each JSON text with its stored bytes, and returns the outcomes in order. A missing text stays missing,
+    /// but fails if its schema forbids null: as a value, it would delete its key from a compacted topic.
+    pub(crate) async fn encode(&self, texts: Vec<(&Chosen, &mut Option<Vec<u8>>)>) -> Result<Vec<Result<()>>> {
         if texts.is_empty() {
             return Ok(Vec::new());
         }
@@ -159,6 +162,7 @@ impl Schemas {
         let mut payloads = Vec::new();
         let mut bytes = Vec::new();
         for (chosen, text) in &texts {
+            let text = text.as_deref().unwrap_or(b"null");
             sources.entry(chosen.source.serial).or_insert_with(|| chosen.source.clone());
             payloads.push(Payload { schema: chosen.source.serial, key: SchemaKey::Id(chosen.id), length: text.len() });
             bytes.extend_from_slice(text);
@@ -167,7 +171,12 @@ impl Schemas {
         let encoded = self.run(Encode(payloads), bytes, sources.into_values().collect()).await?;
         assert_eq!(encoded.len(), texts.len(), "no text may be stored as it is");
         let outcomes = texts.into_iter().zip(encoded).map(|((_, text), stored)| {
-            *text = stored.map_err(|why| Code::BadRequest.because(why))?;
+            match (text, stored) {
+                (Some(text), Ok(stored)) => *text = stored,
+                (Some(_), Err(why)) => return Err(Code::BadRequest.because(why)),
+                (None, Ok(_)) => {}
+                (None, Err(_)) => return Err(Code::BadRequest.because(NULL_REFUSAL)),
+            }
             Ok(())
         });
         Ok(outcomes.collect())

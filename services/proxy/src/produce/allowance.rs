@@ -14,8 +14,19 @@ pub(super) struct Allowance {
     /// A topic with an offline partition leaves room for the user's others.
     by_topic: RefCell<HashMap<Uuid, Budget>>,
     topic_bytes: usize,
-    /// A request may exceed its topic's share, but leaves room in the user's.
-    request_bytes_max: usize,
+    node_bytes: usize,
+}
+
+/// A request may exceed its topic's share, but leaves room in the user's. The same limit applies to its response.
+pub(super) fn check_request_size(bytes: usize, node_bytes: usize) -> Result<()> {
+    let bytes_max = node_bytes / 8 * 5;
+    if bytes > bytes_max {
+        return Err(Code::TooLarge.because(format_args!(
+            "These records take {bytes} bytes of memory, and the limit is {bytes_max}. Send fewer records or headers at once, \
+             or raise thalweg.proxy.memory.bytes."
+        )));
+    }
+    Ok(())
 }
 
 impl Allowance {
@@ -24,18 +35,12 @@ impl Allowance {
             whole: Budget::new(node_bytes / 4 * 3, "one user's unwritten records (thalweg.proxy.memory.bytes)"),
             by_topic: RefCell::default(),
             topic_bytes: node_bytes / 2,
-            request_bytes_max: node_bytes / 8 * 5,
+            node_bytes,
         }
     }
 
     pub(super) fn take(&self, topic: Uuid, bytes: usize) -> Result<[Held; 2]> {
-        if bytes > self.request_bytes_max {
-            return Err(Code::TooLarge.because(format_args!(
-                "These records take {bytes} bytes of memory, and the limit is {}. Send fewer records or headers at once, \
-                 or raise thalweg.proxy.memory.bytes.",
-                self.request_bytes_max
-            )));
-        }
+        check_request_size(bytes, self.node_bytes)?;
 
         let purpose = "one user's unwritten records of a topic (thalweg.proxy.memory.bytes)";
         let mut by_topic = self.by_topic.borrow_mut();

@@ -2,30 +2,27 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use thalweg_client::driver::{Delivered, Delivery};
-use thalweg_client::producer::NewRecord;
-use thalweg_client::{Brokers as _, Error as ClientError, To, metadata};
-use thalweg_model::metadata::Topic;
+use thalweg_client::producer::{Layout, NewRecord};
+use thalweg_client::{Brokers as _, Error as ClientError};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::{ErrorCode, TimestampMs};
 use thalweg_service::Caller;
 use thalweg_service::tasks::spawn_local;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use super::Record;
 use super::producers::Shared;
-use crate::error::{Code, Error, Result};
+use crate::error::{Brevity, Code, Error, Result};
 use crate::http::Call;
-use crate::limits::{RETRY_PAUSE, RETRYING_TIME_MAX};
-
-/// A node learns of a topic shortly after the one that has created it.
-const UNKNOWN_TOPIC_PATIENCE: Duration = Duration::from_millis(500);
+use crate::limits::{RETRYING_TIME_MAX, UNKNOWN_TOPIC_PATIENCE};
 
 pub(super) struct Destination<'a> {
     call: &'a Call,
-    topic: Arc<Topic>,
+    name: Arc<str>,
+    layout: Layout,
 }
 
 /// It precedes all work for a request, such as registering its schema.
@@ -37,40 +34,31 @@ impl<'a> Destination<'a> {
     /// Creates a missing topic, if the broker allows that. The caller has passed [`require_right`].
     pub(super) async fn of(call: &'a Call) -> Result<Self> {
         let name = call.named("topic");
-        let find = || Some(Self { call, topic: Arc::clone(call.proxy.broker.host().image().topic(name)?) });
-        if let Some(found) = find() {
-            return Ok(found);
+        let host = call.proxy.broker.host();
+        if let Some(topic) = host.image().topic(name) {
+            let layout = Layout { id: topic.id, partitions: topic.partitions.len() };
+            return Ok(Self { call, name: Arc::clone(&topic.name), layout });
         }
 
+        let may_create = host.config().auto_create_topics_enable;
+        let patience = if may_create { RETRYING_TIME_MAX } else { UNKNOWN_TOPIC_PATIENCE };
+        let not_yet = || Code::Unavailable.because("The topic is not created yet. Try again.");
         let mut client = call.client();
-        let request = metadata::request(Some(&[name])).with_allow_auto_topic_creation(true);
-        let began = Instant::now();
-        loop {
-            let described = client
-                .call(To::Any, &request)
-                .await
-                .and_then(|response| metadata::Topic::from_response(name, &response));
-            if let Some(found) = find() {
-                return Ok(found);
+        match timeout(RETRYING_TIME_MAX, client.topic_or_create(name, patience)).await.map_err(|_| not_yet())? {
+            Ok(topic) => {
+                let layout = Layout { id: topic.id, partitions: topic.partitions.len() };
+                Ok(Self { call, name: name.into(), layout })
             }
-            let is_unknown = |error: &ClientError| error.code() == Some(ErrorCode::UnknownTopicOrPartition);
-            let may_appear =
-                call.proxy.broker.host().config().auto_create_topics_enable || began.elapsed() < UNKNOWN_TOPIC_PATIENCE;
-            match described {
-                Err(error) if is_unknown(&error) && !may_appear => return Err(Error::no_topic(name)),
-                Err(error) if !error.is_retriable() => return Err(error.into()),
-                _ if began.elapsed() > RETRYING_TIME_MAX => {
-                    return Err(Code::Unavailable.because("The topic is not created yet. Try again."));
-                }
-                _ => tokio::time::sleep(RETRY_PAUSE).await,
-            }
+            Err(error) if error.code() != Some(ErrorCode::UnknownTopicOrPartition) => Err(error.into()),
+            Err(_) if may_create => Err(not_yet()),
+            Err(_) => Err(Error::no_topic(name)),
         }
     }
 
     pub(super) fn check_partition(&self, record: &Record) -> Result<()> {
         match record.partition {
-            Some(index) if !usize::try_from(index).is_ok_and(|index| index < self.topic.partitions.len()) => {
-                Err(Error::no_partition(&self.topic.name, index))
+            Some(index) if !usize::try_from(index).is_ok_and(|index| index < self.layout.partitions) => {
+                Err(Error::no_partition(&self.name, index))
             }
             _ => Ok(()),
         }
@@ -79,17 +67,18 @@ impl<'a> Destination<'a> {
     /// The outcome of each record, in order. After an error of its own, nothing was stored.
     pub(super) async fn store(&self, records: Vec<Record>) -> Result<Vec<Result<Delivered>>> {
         let proxy = &self.call.proxy;
-        let shared = proxy.producers.of(&proxy.broker, self.sender(), &self.topic)?;
+        let shared = proxy.producers.of(&proxy.broker, self.sender())?;
         let bytes = records.iter().map(Record::memory_bytes).sum();
-        let users_memory = shared.unwritten.take(self.topic.id, bytes)?;
+        let users_memory = shared.unwritten.take(self.layout.id, bytes)?;
         let nodes_memory = proxy.unwritten.take(bytes)?;
 
         // The records stay in the producer when their client leaves, so a task of their own holds their memory.
         let (reply, replied) = oneshot::channel();
-        let topic = Arc::clone(&self.topic.name);
+        let topic = Arc::clone(&self.name);
+        let layout = self.layout;
         let figures = Arc::clone(&proxy.figures);
         spawn_local(async move {
-            let outcomes = deliver(&shared, &topic, records).await;
+            let outcomes = deliver(&shared, &topic, layout, records).await;
             let stored = outcomes.iter().flatten().count();
             figures.stored_records.add(stored as u64);
             figures.failed_records.add((outcomes.len() - stored) as u64);
@@ -104,30 +93,30 @@ impl<'a> Destination<'a> {
         let caller = &self.call.caller;
         let anywhere = Caller { principal: caller.principal.clone(), address: (Ipv4Addr::UNSPECIFIED, 0).into() };
         let rights = self.call.proxy.broker.rights(&anywhere);
-        if rights.allow(Operation::Write, ResourceType::Topic, &self.topic.name) { anywhere } else { caller.clone() }
+        if rights.allow(Operation::Write, ResourceType::Topic, &self.name) { anywhere } else { caller.clone() }
     }
 }
 
-async fn deliver(shared: &Shared, topic: &str, records: Vec<Record>) -> Vec<Result<Delivered>> {
+async fn deliver(shared: &Shared, topic: &str, layout: Layout, records: Vec<Record>) -> Vec<Result<Delivered>> {
     let count = records.len();
     let mut deliveries = Vec::with_capacity(count);
-    let mut hindrance = None;
-    for record in records {
-        match send(shared, topic, &record).await {
-            Ok(delivery) => deliveries.push(delivery),
-            Err(error) => {
-                hindrance = Some(error);
-                break;
-            }
+    let send_all = async {
+        // All nodes then place a key alike as soon as the topic has grown.
+        shared.producer.follow_layout(topic, layout).await?;
+        for record in records {
+            deliveries.push(send(shared, topic, &record).await?);
         }
-    }
+        Ok::<_, ClientError>(())
+    };
+    let hindrance = send_all.await.err().map(|error| judge(shared, error));
 
+    let mut brevity = Brevity::default();
     let mut outcomes = Vec::with_capacity(count);
     for delivery in deliveries {
-        outcomes.push(delivery.await.map_err(|error| judge(shared, error)));
+        outcomes.push(delivery.await.map_err(|error| brevity.apply(judge(shared, error))));
     }
     if let Some(error) = hindrance {
-        outcomes.resize(count, Err(judge(shared, error)));
+        outcomes.resize_with(count, || Err(brevity.apply(error.clone())));
     }
     outcomes
 }

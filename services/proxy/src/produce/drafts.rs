@@ -8,9 +8,10 @@ use serde_json::value::RawValue;
 use thalweg_schema::wire::Side;
 use thalweg_text::time;
 
-use super::{GivenHeader, Record, read_headers};
-use crate::error::{Code, Result};
-use crate::formats::json::{List, Loose};
+use super::Record;
+use super::headers::GivenHeaders;
+use crate::error::{Brevity, Code, Result};
+use crate::formats::json::Loose;
 use crate::formats::{Choice, Chosen, Format, parse_time};
 use crate::http::Call;
 
@@ -25,7 +26,7 @@ pub(super) struct Given<'a> {
     partition_id: Option<Loose<i32>>,
     timestamp: Option<String>,
     #[serde(borrow, default)]
-    headers: List<GivenHeader<'a>>,
+    pub(super) headers: GivenHeaders<'a>,
     #[serde(borrow)]
     key: Option<Data<'a>>,
     #[serde(borrow)]
@@ -83,8 +84,12 @@ pub(super) struct Draft {
 pub(super) async fn of(call: &Call, given: Vec<Result<Given<'_>>>) -> Result<Vec<Result<Draft>>> {
     let mut drafter = Drafter { call, schemas: HashMap::new() };
     let mut drafts = Vec::with_capacity(given.len());
+    let mut brevity = Brevity::default();
     for one in given {
-        drafts.push(async { drafter.draft(one?).await }.await);
+        drafts.push(match one {
+            Ok(given) => drafter.draft(given).await.map_err(|error| brevity.apply(error)),
+            Err(error) => Err(error),
+        });
     }
     if let Some(passing) = drafts.iter().filter_map(|draft| draft.as_ref().err()).find(|error| error.is_passing()) {
         return Err(passing.clone());
@@ -99,9 +104,9 @@ async fn encode(call: &Call, drafts: &mut [Result<Draft>]) -> Result<()> {
     let mut texts = Vec::new();
     for (index, draft) in drafts.iter_mut().enumerate() {
         for part in draft.iter_mut().flat_map(|draft| [&mut draft.key, &mut draft.value]).flatten() {
-            if let Some(text) = part.schema.as_deref().zip(part.bytes.as_mut()) {
+            if let Some(schema) = part.schema.as_deref() {
                 indexes.push(index);
-                texts.push(text);
+                texts.push((schema, &mut part.bytes));
             }
         }
     }
@@ -125,7 +130,7 @@ impl Drafter<'_> {
             None => time::now_ms(),
         };
         let record = Record {
-            headers: read_headers(given.headers)?,
+            headers: given.headers.read()?,
             partition: given.partition_id.map(|index| index.0),
             timestamp_ms: Some(timestamp_ms),
             ..Record::default()

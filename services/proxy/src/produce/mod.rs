@@ -3,20 +3,19 @@
 mod allowance;
 mod destination;
 mod drafts;
+mod headers;
 mod producers;
 pub(crate) mod raw;
 pub(crate) mod stream;
 pub(crate) mod v2;
 pub(crate) mod v3;
 
-use serde::Deserialize;
-use serde_json::value::RawValue;
-
+use self::allowance::check_request_size;
 use self::destination::Destination;
 pub(crate) use self::producers::Producers;
+use crate::budget::Held;
 use crate::error::Result;
-use crate::formats::Format;
-use crate::formats::json::List;
+use crate::http::{Call, Reservation};
 
 /// The memory of a record or a header on its way, beside its bytes.
 const OVERHEAD_BYTES: usize = 256;
@@ -41,20 +40,19 @@ impl Record {
     }
 }
 
-/// v2 has `key`, and v3 `name`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct GivenHeader<'a> {
-    #[serde(alias = "name")]
-    key: String,
-    #[serde(borrow)]
-    value: Option<&'a RawValue>,
+/// Pays for the conversion of a request's text, before its records and headers are built. The amount must be dropped
+/// before [`Destination::store`], which pays for the result.
+fn pay_for_conversion(call: &Call, records_and_headers: usize, text_bytes: usize) -> Result<Held> {
+    let budget = &call.proxy.unwritten;
+    let overhead_bytes = records_and_headers * OVERHEAD_BYTES;
+    check_request_size(overhead_bytes, budget.total())?;
+    budget.take(overhead_bytes + text_bytes)
 }
 
-fn read_headers(given: List<GivenHeader<'_>>) -> Result<Vec<Header>> {
-    let read = |GivenHeader { key, value }| match value.map(|text| Format::Binary.to_bytes(text)).transpose() {
-        Ok(value) => Ok((key, value)),
-        Err(error) => Err(error.within(format_args!("header {key}"))),
-    };
-    given.0.into_iter().map(read).collect()
+/// A request whose records are stored cannot be refused any more, so its response gets room before.
+async fn reserve_response(call: &Call, bytes: usize) -> Result<Reservation> {
+    check_request_size(bytes, call.proxy.unwritten.total())?;
+    let mut reservation = Reservation::default();
+    reservation.grow_to(bytes, call.wire()).await?;
+    Ok(reservation)
 }

@@ -4,15 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use thalweg_client::driver::Producer;
 use thalweg_client::producer::Config;
-use thalweg_model::metadata::Topic;
 use thalweg_model::security::Principal;
 use thalweg_service::{Broker, Caller};
-use uuid::Uuid;
 
 use super::allowance::Allowance;
 use crate::NAME;
@@ -37,14 +34,7 @@ pub(super) struct Shared {
     pub(super) unwritten: Rc<Allowance>,
     /// Later requests get a fresh producer.
     pub(super) is_retired: Cell<bool>,
-    topics: RefCell<HashMap<Arc<str>, Shape>>,
     used: Cell<Instant>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Shape {
-    id: Uuid,
-    partitions: usize,
 }
 
 impl Producers {
@@ -52,11 +42,14 @@ impl Producers {
         Self { by_user: RefCell::default(), unwritten_bytes }
     }
 
-    pub(super) fn of(&self, broker: &Broker, caller: Caller, topic: &Topic) -> Result<Rc<Shared>> {
+    pub(super) fn of(&self, broker: &Broker, caller: Caller) -> Result<Rc<Shared>> {
         let key = (caller.principal, caller.address.ip());
         let known = self.by_user.borrow().get(&key).cloned();
         let unwritten = match known {
-            Some(known) if known.takes(topic) => return Ok(known),
+            Some(known) if known.is_usable() => {
+                known.used.set(Instant::now());
+                return Ok(known);
+            }
             Some(outdated) => Rc::clone(&outdated.unwritten),
             None => {
                 self.make_room(broker)?;
@@ -70,7 +63,6 @@ impl Producers {
             producer: Producer::start(&client, config()),
             unwritten,
             is_retired: Cell::new(false),
-            topics: RefCell::new(HashMap::from([(Arc::clone(&topic.name), Shape::of(topic))])),
             used: Cell::new(Instant::now()),
         });
         self.by_user.borrow_mut().insert(key, Rc::clone(&fresh));
@@ -102,19 +94,9 @@ impl Producers {
     }
 }
 
-impl Shape {
-    fn of(topic: &Topic) -> Self {
-        Self { id: topic.id, partitions: topic.partitions.len() }
-    }
-}
-
 impl Shared {
-    /// False if the topic has grown or was created again. All nodes then place a key alike at once.
-    fn takes(&self, topic: &Topic) -> bool {
-        self.used.set(Instant::now());
-        let mut topics = self.topics.borrow_mut();
-        let known = *topics.entry(Arc::clone(&topic.name)).or_insert(Shape::of(topic));
-        known == Shape::of(topic) && topics.len() <= TOPICS_MAX && !self.is_retired.get()
+    fn is_usable(&self) -> bool {
+        !self.is_retired.get() && self.producer.topics_count() <= TOPICS_MAX
     }
 }
 

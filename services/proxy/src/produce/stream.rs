@@ -13,8 +13,8 @@ use thalweg_service::tasks::{spawn_local, unless};
 use tokio::time::timeout;
 
 use super::destination::require_final;
-use super::v3::{self, Receipt};
-use crate::error::{Code, Result};
+use super::v3::{self, Outcomes, Receipt, Sizes};
+use crate::error::{Brevity, Code, Result};
 use crate::formats::json;
 use crate::http::{Call, Outlet, Reply};
 use crate::limits::{LIST_ITEMS_MAX, RECORDS_BODY_BYTES_MAX};
@@ -22,15 +22,13 @@ use crate::limits::{LIST_ITEMS_MAX, RECORDS_BODY_BYTES_MAX};
 /// Many clients read no response until they have sent everything. The parts count against the budget.
 const BACKLOG_PARTS: usize = 4096;
 
-type Outcomes<'a> = Vec<Result<Receipt<'a>>>;
-
 pub(crate) async fn post(call: &Rc<Call>) -> Result<Reply> {
     let Some(body) = call.stream.take() else {
-        return first_lines(&store(call, call.text()?.as_bytes()).await?).map(Reply::bytes);
+        return first_lines(store(call, call.text()?.as_bytes()).await?).map(Reply::bytes);
     };
 
     let mut source = Source { body, buffer: Vec::new(), splitter: Splitter::default(), memory: None };
-    let first = first_lines(&store(call, &source.next(call).await?).await?)?;
+    let first = first_lines(store(call, &source.next(call).await?).await?)?;
     let (reply, outlet) = Reply::in_parts(call.wire(), BACKLOG_PARTS);
     let call = Rc::clone(call);
     spawn_local(async move {
@@ -42,12 +40,12 @@ pub(crate) async fn post(call: &Rc<Call>) -> Result<Reply> {
 }
 
 /// These can still decide the status.
-fn first_lines(outcomes: &Outcomes<'_>) -> Result<Vec<u8>> {
-    if outcomes.is_empty() {
+fn first_lines(outcomes: Outcomes<'_>) -> Result<Vec<u8>> {
+    if outcomes.list.is_empty() {
         return Err(Code::InvalidPayload.because("The request has no records."));
     }
-    require_final(outcomes)?;
-    Ok(lines(outcomes))
+    require_final(&outcomes.list)?;
+    Ok(lines(&outcomes.list))
 }
 
 async fn continue_after(first: Vec<u8>, call: &Call, mut source: Source, outlet: &Outlet) -> Result<()> {
@@ -58,12 +56,14 @@ async fn continue_after(first: Vec<u8>, call: &Call, mut source: Source, outlet:
             return Ok(());
         }
         call.check_login().await?;
-        outlet.send(lines(&store(call, &text).await?)).await?;
+        let part = lines(&store(call, &text).await?.list);
+        outlet.send(part).await?;
     }
 }
 
 async fn store<'a>(call: &'a Call, text: &[u8]) -> Result<Outcomes<'a>> {
     let mut given = Vec::new();
+    let mut brevity = Brevity::default();
     let mut rest = text.trim_ascii();
     while !rest.is_empty() {
         if given.len() == LIST_ITEMS_MAX {
@@ -71,10 +71,10 @@ async fn store<'a>(call: &'a Call, text: &[u8]) -> Result<Outcomes<'a>> {
                 .because(format_args!("More than {LIST_ITEMS_MAX} records need Transfer-Encoding: chunked.")));
         }
         let (one, after) = rest.split_at(Splitter::default().ends_in(rest).next().unwrap_or(rest.len()));
-        given.push(serde_json::from_slice(one).map_err(Into::into));
+        given.push(serde_json::from_slice(one).map_err(|error| brevity.apply(error.into())));
         rest = after;
     }
-    v3::store(call, given).await
+    v3::store(call, given, Sizes { text_bytes: text.len(), ids_bytes: 0 }).await
 }
 
 fn lines(outcomes: &[Result<Receipt<'_>>]) -> Vec<u8> {

@@ -8,11 +8,15 @@ use thalweg_schema::wire::Side;
 use thalweg_service::http::media_types;
 
 use super::destination::{require_final, require_right};
-use super::{Destination, GivenHeader, Record, read_headers};
-use crate::error::{Code, Result};
+use super::headers::GivenHeaders;
+use super::{Destination, Record, pay_for_conversion, reserve_response};
+use crate::error::{BRIEF_MESSAGE_BYTES, Code, Result};
 use crate::formats::json::{List, Loose};
 use crate::formats::{Choice, Format};
 use crate::http::{Call, Reply};
+
+/// One record's part of the response.
+const OUTCOME_BYTES: usize = 68 + BRIEF_MESSAGE_BYTES;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -34,7 +38,7 @@ struct Given<'a> {
     value: Option<&'a RawValue>,
     partition: Option<Loose<i32>>,
     #[serde(borrow, default)]
-    headers: List<GivenHeader<'a>>,
+    headers: GivenHeaders<'a>,
 }
 
 #[derive(Default, Serialize)]
@@ -61,7 +65,10 @@ pub(crate) async fn post(call: &Call) -> Result<Reply> {
     })?;
     require_right(call)?;
     let request: Request<'_> = call.json()?;
-    let mut records = read_records(request.records.0, format, call.number("partition")?)?;
+    let given = request.records.0;
+    let headers: usize = given.iter().map(|record| record.headers.count()).sum();
+    let conversion = pay_for_conversion(call, given.len() + headers, call.body.len())?;
+    let mut records = read_records(given, format, call.number("partition")?)?;
 
     let mut response = Response::default();
     if let Format::Schema(kind) = format {
@@ -82,6 +89,8 @@ pub(crate) async fn post(call: &Call) -> Result<Reply> {
 
     let destination = Destination::of(call).await?;
     records.iter().try_for_each(|record| destination.check_partition(record))?;
+    let _room = reserve_response(call, records.len() * OUTCOME_BYTES).await?;
+    drop(conversion);
     let outcomes = destination.store(records).await?;
     require_final(&outcomes)?;
     require_some_success(&outcomes)?;
@@ -98,7 +107,7 @@ fn read_records(given: Vec<Given<'_>>, format: Format, partition: Option<i32>) -
         Ok(Record {
             key: given.key.map(|data| format.to_bytes(data)).transpose()?,
             value: given.value.map(|data| format.to_bytes(data)).transpose()?,
-            headers: read_headers(given.headers)?,
+            headers: given.headers.read()?,
             partition: given.partition.map(|index| index.0).or(partition),
             timestamp_ms: None,
         })
@@ -129,15 +138,9 @@ async fn encode(
         )));
     }
 
-    let mut indexes = Vec::new();
-    let mut texts = Vec::new();
-    for (index, record) in records.iter_mut().enumerate() {
-        if let Some(text) = if side == Side::Key { &mut record.key } else { &mut record.value } {
-            indexes.push(index);
-            texts.push((&*chosen, text));
-        }
-    }
-    for (outcome, index) in schemas.encode(texts).await?.into_iter().zip(indexes) {
+    let texts = records.iter_mut().map(|record| if side == Side::Key { &mut record.key } else { &mut record.value });
+    let outcomes = schemas.encode(texts.map(|text| (&*chosen, text)).collect()).await?;
+    for (index, outcome) in outcomes.into_iter().enumerate() {
         outcome.map_err(|error| error.within(format_args!("records[{index}].{side}")))?;
     }
     Ok(Some(chosen.id))

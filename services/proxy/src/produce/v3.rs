@@ -1,19 +1,40 @@
 //! The records of v3, and `records:batch`. Each record has its own format and its own outcome.
 
 use std::collections::HashSet;
+use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize, Serializer};
 use thalweg_text::time;
 
 use super::destination::{require_final, require_right};
 use super::drafts::{self, Draft, Given, Part};
-use super::{Destination, Record};
-use crate::error::{Code, Error, Result};
+use super::{Destination, Record, pay_for_conversion, reserve_response};
+use crate::error::{Brevity, Code, Error, Result};
 use crate::formats::Chosen;
 use crate::formats::json::List;
-use crate::http::{Call, Reply};
+use crate::http::{Call, Reply, Reservation};
 
 const ID_BYTES_MAX: usize = 80;
+/// A record's receipt or its brief error, apart from the names in it.
+const OUTCOME_BYTES: usize = 170;
+/// The receipt of a key or value.
+const PART_BYTES: usize = 40;
+/// The schema in such a receipt, apart from its subject.
+const SCHEMA_BYTES: usize = 60;
+
+/// The outcome of each record, in order.
+pub(super) struct Outcomes<'a> {
+    pub(super) list: Vec<Result<Receipt<'a>>>,
+    _room_for_response: Reservation,
+}
+
+/// The sizes in a request's text that its records do not show.
+pub(super) struct Sizes {
+    pub(super) text_bytes: usize,
+    /// The response of a batch repeats its entries' ids.
+    pub(super) ids_bytes: usize,
+}
 
 #[derive(Serialize)]
 pub(super) struct Receipt<'a> {
@@ -37,11 +58,17 @@ struct PartReceipt {
     size: usize,
 }
 
-#[derive(Serialize)]
-struct SchemaReceipt {
-    subject: String,
-    schema_id: i32,
-    schema_version: Option<i32>,
+/// All records with one schema share its subject.
+struct SchemaReceipt(Rc<Chosen>);
+
+impl Serialize for SchemaReceipt {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = serializer.serialize_struct("SchemaReceipt", 3)?;
+        fields.serialize_field("subject", &self.0.subject)?;
+        fields.serialize_field("schema_id", &self.0.id)?;
+        fields.serialize_field("schema_version", &self.0.version)?;
+        fields.end()
+    }
 }
 
 pub(crate) async fn post_batch(call: &Call) -> Result<Reply> {
@@ -71,10 +98,11 @@ pub(crate) async fn post_batch(call: &Call) -> Result<Reply> {
             .because(format_args!("A batch needs entries, each with its own id of at most {ID_BYTES_MAX} bytes.")));
     }
 
-    let outcomes = store(call, entries.into_iter().map(Ok).collect()).await?;
-    require_final(&outcomes)?;
+    let sizes = Sizes { text_bytes: call.body.len(), ids_bytes: ids.iter().map(String::len).sum() };
+    let outcomes = store(call, entries.into_iter().map(Ok).collect(), sizes).await?;
+    require_final(&outcomes.list)?;
     let mut response = Response::default();
-    for (id, outcome) in ids.into_iter().zip(outcomes) {
+    for (id, outcome) in ids.into_iter().zip(outcomes.list) {
         match outcome {
             Ok(outcome) => response.successes.push(Entry { id, outcome }),
             Err(outcome) => response.failures.push(Entry { id, outcome }),
@@ -83,18 +111,26 @@ pub(crate) async fn post_batch(call: &Call) -> Result<Reply> {
     Ok(Reply::json(&response).status(207))
 }
 
-/// The outcome of each record, in order. After an error of its own, nothing was stored.
-pub(super) async fn store<'a>(call: &'a Call, given: Vec<Result<Given<'_>>>) -> Result<Vec<Result<Receipt<'a>>>> {
+/// After an error of its own, nothing was stored.
+pub(super) async fn store<'a>(call: &'a Call, given: Vec<Result<Given<'_>>>, sizes: Sizes) -> Result<Outcomes<'a>> {
     require_right(call)?;
+    let headers: usize = given.iter().flatten().map(|record| record.headers.count()).sum();
+    let conversion = pay_for_conversion(call, given.len() + headers, sizes.text_bytes)?;
     let drafts = drafts::of(call, given).await?;
+
+    let topic = call.named("topic");
+    let further_bytes: usize = drafts.iter().flatten().map(|draft| draft.further_bytes(topic)).sum();
+    let room = reserve_response(call, drafts.len() * OUTCOME_BYTES + further_bytes + sizes.ids_bytes).await?;
     if drafts.iter().all(Result::is_err) {
-        return Ok(drafts.into_iter().filter_map(Result::err).map(Err).collect());
+        let list = drafts.into_iter().filter_map(Result::err).map(Err).collect();
+        return Ok(Outcomes { list, _room_for_response: room });
     }
 
     let destination = Destination::of(call).await?;
     let mut records = Vec::new();
+    let mut brevity = Brevity::default();
     let mut finish = |draft: Draft| {
-        destination.check_partition(&draft.record)?;
+        destination.check_partition(&draft.record).map_err(|error| brevity.apply(error))?;
         let receipt = draft.receipt(call);
         records.push(Record {
             key: draft.key.and_then(|key| key.bytes),
@@ -105,6 +141,7 @@ pub(super) async fn store<'a>(call: &'a Call, given: Vec<Result<Given<'_>>>) -> 
     };
     let receipts: Vec<_> = drafts.into_iter().map(|draft| draft.and_then(&mut finish)).collect();
 
+    drop(conversion);
     let mut outcomes = destination.store(records).await?.into_iter();
     let mut complete = |receipt: Receipt<'a>| {
         let stored = outcomes.next().expect("each receipt has a record")?;
@@ -115,20 +152,23 @@ pub(super) async fn store<'a>(call: &'a Call, given: Vec<Result<Given<'_>>>) -> 
             ..receipt
         })
     };
-    Ok(receipts.into_iter().map(|receipt| receipt.and_then(&mut complete)).collect())
+    let list = receipts.into_iter().map(|receipt| receipt.and_then(&mut complete)).collect();
+    Ok(Outcomes { list, _room_for_response: room })
 }
 
 impl Draft {
+    /// The size of its receipt, without [`OUTCOME_BYTES`].
+    fn further_bytes(&self, topic: &str) -> usize {
+        let of_schema = |schema: &Rc<Chosen>| SCHEMA_BYTES + schema.subject.len();
+        let of_part = |part: &Part| PART_BYTES + part.schema.as_ref().map_or(0, of_schema);
+        topic.len() + self.key.iter().chain(&self.value).map(of_part).sum::<usize>()
+    }
+
     /// Without the record's place.
     fn receipt<'a>(&self, call: &'a Call) -> Receipt<'a> {
-        let of_schema = |schema: &Chosen| SchemaReceipt {
-            subject: schema.subject.clone(),
-            schema_id: schema.id,
-            schema_version: schema.version,
-        };
         let of_part = |part: &Part| PartReceipt {
             format: part.format.name(),
-            schema: part.schema.as_deref().map(of_schema),
+            schema: part.schema.clone().map(SchemaReceipt),
             size: part.bytes.as_ref().map_or(0, Vec::len),
         };
         Receipt {
