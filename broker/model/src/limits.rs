@@ -53,6 +53,10 @@ pub const SOCKET_LEASE: Duration = Duration::from_millis(100);
 /// The same for bytes that cannot be given back, if the budget of slow clients has no room for them.
 pub const SLOW_CLIENT_GRACE: Duration = Duration::from_secs(2);
 
+/// The largest record batch, whatever the settings permit. Every node takes it from a peer, and it is the largest that
+/// fits a fetch of a link, of the registry or of `thalweg`.
+pub const BATCH_MAX_BYTES: usize = 100 * 1024 * 1024;
+
 /// Timeout for SASL authentication.
 pub const AUTHENTICATION_TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -150,8 +154,8 @@ pub const PEER_ANSWERING_MAX: usize = 4096;
 
 /// Size of a request on a connection that is not a lane.
 pub const PEER_QUESTION_MAX_BYTES: usize = 1024 * 1024;
-/// Size of a response.
-pub const PEER_ANSWER_MAX_BYTES: usize = 32 * 1024 * 1024;
+/// Size of a response. One for a repair holds at least a whole batch.
+pub const PEER_ANSWER_MAX_BYTES: usize = BATCH_MAX_BYTES + PEER_FRAME_EXTRA_BYTES;
 /// Unsent responses per connection.
 pub const PEER_REPLIES_MAX_BYTES: usize = 64 * 1024 * 1024;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use thalweg_model::config::{Config, Listener, TopicConfig};
-use thalweg_model::limits::{PEER_MESSAGE_ENTRIES_MAX, PEER_SNAPSHOT_OFFER_MAX_BYTES};
+use thalweg_model::limits::{BATCH_MAX_BYTES, PEER_MESSAGE_ENTRIES_MAX, PEER_SNAPSHOT_OFFER_MAX_BYTES};
 use thalweg_model::metadata::Endpoint;
 use thalweg_raft::{MessageLimits, RaftConfig};
 use thalweg_storage::log::LocalRetention;
@@ -90,11 +90,13 @@ pub fn log_config_unattached(config: &Config) -> LogConfig {
     LogConfig { delete_enabled: false, compact_enabled: false, ..log_config(&config.topic_config_default()) }
 }
 
+const _: () = assert!(BATCH_MAX_BYTES <= thalweg_storage::wal::RECORD_LEN_MAX / 2);
+
 /// Limits on a Raft message from a peer.
 pub fn message_limits(config: &Config) -> MessageLimits {
     MessageLimits {
         entries_max: PEER_MESSAGE_ENTRIES_MAX,
-        entry_size_max_bytes: config.socket_request_max_bytes,
+        entry_size_max_bytes: config.peer_entry_max_bytes(),
         snapshot_size_max_bytes: PEER_SNAPSHOT_OFFER_MAX_BYTES,
     }
 }

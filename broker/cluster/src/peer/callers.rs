@@ -209,7 +209,8 @@ impl Caller {
 
 /// The size charged for a queued response, including overhead.
 pub(super) fn size_of_reply(pieces: &[Bytes]) -> usize {
-    REPLY_BYTES + pieces.iter().map(Bytes::len).sum::<usize>()
+    // One batch for a repair can exceed the whole limit, and must not close the connection.
+    REPLY_BYTES + pieces.iter().map(Bytes::len).sum::<usize>().min(PEER_REPLIES_MAX_BYTES / 4)
 }
 
 #[cfg(test)]

@@ -104,6 +104,8 @@ impl TopicConfig {
         let mut config = Self::read(from)?;
         // Every negative size means "no limit".
         config.retention_bytes = config.retention_bytes.max(-1);
+        // Higher values are valid in Kafka, and tools set them to mean "no limit".
+        config.max_message_bytes = config.max_message_bytes.min(crate::limits::BATCH_MAX_BYTES);
         // As in Kafka's `LogConfig`, whose tests create tiny segments with it.
         if let Some(Value::Integer(bytes)) = from.value("internal.segment.bytes")? {
             config.segment_bytes = Field::new(bytes);

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use thalweg_messages::link::{End, Stage, Stop};
+use thalweg_model::limits::BATCH_MAX_BYTES;
 use thalweg_protocol::records::{BatchHeader, batches};
 use thalweg_protocol::{KafkaOffset, LeaderEpoch};
 use thalweg_raft_types::{EntryKind, GroupId, Limit, LogEntry, Rewind, Term};
 use thalweg_storage::log::{LogRef, read};
-use thalweg_storage::wal::RECORD_LEN_MAX;
 
 use super::{ReplicaHost, log_start, pace};
 use crate::orders::mirror::{Append, Done, Order, Position};
@@ -143,7 +143,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
     }
 
     async fn append(&self, Append { at, batches, fill_to, log_start, may_yield }: Append) -> Result<End> {
-        let size_max_bytes = self.host.settings().socket_request_max_bytes.min(RECORD_LEN_MAX / 2);
+        let size_max_bytes = self.host.settings().socket_request_max_bytes.min(BATCH_MAX_BYTES);
         let may_yield = may_yield && batches.iter().map(Bytes::len).sum::<usize>() > pace::SLICE_BYTES;
         let (mut end, mut batches) = (KafkaOffset(at), batches.into_iter());
         loop {
@@ -162,7 +162,7 @@ impl<H: ReplicaHost> Leading<'_, H> {
                 {
                     let header = BatchHeader::parse(&batch).map_err(|_| OrderError::Moved)?;
                     if batch.len() > size_max_bytes {
-                        let problem = format!("its {} bytes exceed socket.request.max.bytes", batch.len());
+                        let problem = format!("its {} bytes exceed socket.request.max.bytes or 100 MiB", batch.len());
                         return Err(Stop::Invalid { offset: header.base_offset.0, problem }.into());
                     }
                     if header.leader_epoch >= self.epoch {

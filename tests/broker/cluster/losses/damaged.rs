@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::messages::elect_leaders_request::TopicPartitions;
 use thalweg_protocol::messages::{ElectLeadersRequest, TopicName};
-use thalweg_testkit::{Broker, Cluster, Options};
+use thalweg_testkit::{Broker, Cluster, Options, eventually, operate};
 
 use crate::cluster::client::{PATIENCE, create_topic, leader, producer, read, send};
 use crate::cluster::moves::reassign::{await_replicas_of, replicas};
+use crate::records::{batch, produce};
 use crate::wire::Client;
 
 const SEGMENT_BYTES: usize = 1 << 20;
@@ -63,6 +64,30 @@ fn a_replica_with_damaged_files_is_made_again_and_nobody_misses_a_record() {
     for node in 1..=3 {
         cluster.node(node).stop();
     }
+}
+
+#[test]
+fn a_large_batch_reaches_a_follower_with_a_lower_limit_of_requests_and_is_repaired_there() {
+    let options = Options::default().cores(1).property("message.max.bytes", i32::MAX);
+    let limit = |id| vec![format!("socket.request.max.bytes={}", if id == 1 { 100 << 20 } else { 1 << 20 })];
+    let mut cluster = Cluster::start_with::<2>(options.property("thalweg.scrub.interval.ms", 500), limit);
+    let bootstrap = cluster.get(1).bootstrap().to_owned();
+    operate(&bootstrap, "topic create large -p 1 -r 2 -c retention.ms=-1");
+    operate(&bootstrap, "reassign start --topic large:0 --replicas 1,2");
+    eventually(|| if replicas(cluster.get(1), "large").0 == [1, 2] { Ok(()) } else { Err("not reordered".to_owned()) });
+    lead(cluster.get(1), &bootstrap, "large");
+
+    let request = produce("large", batch(&vec![7; 65 << 20])).with_timeout_ms(60_000);
+    eventually(|| match Client::connect(&bootstrap).ask(9, &request).responses[0].partition_responses[0].error_code {
+        0 => Ok(()),
+        code => Err(format!("error {code}")),
+    });
+
+    let follower = cluster.node(2);
+    follower.stop();
+    rotten(&follower.data_dir().join("large-0"));
+    follower.restart();
+    await_repaired(follower, "large");
 }
 
 /// Asks for the preferred replica, until it has led or its files were found damaged.

@@ -116,7 +116,7 @@ topic_settings! {
         defaults &[same("max.decompressed.message.bytes")];
         field max_decompressed_message_bytes: usize;
     "max.message.bytes": Int = Is("1048588"), AtLeast(0), Medium, ClusterWide, Used;
-        "Largest record batch accepted, after compression."
+        "Largest record batch accepted, after compression. A value above 100 MiB counts as 100 MiB."
         defaults &[same("message.max.bytes")];
         field max_message_bytes: usize;
     "message.timestamp.type": String = Is("CreateTime"), OneOf(&["CreateTime", "LogAppendTime"]), Medium, ClusterWide, Used;
