@@ -8,12 +8,14 @@ use thalweg_messages::topics::SCHEMAS_TOPIC;
 use crate::config::topic::CleanupPolicy;
 use crate::config::{Overrides, TopicConfig};
 use crate::internal_topics::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
-use crate::limits::FAULT_TOLERANT_COPIES;
+use crate::limits::{BATCH_MAX_BYTES, FAULT_TOLERANT_COPIES};
 use crate::metadata::{CUTS_TOPIC, ClusterImage, PartitionInfo, Topic};
 
 const POLICY: &str = "cleanup.policy";
 /// Kafka's default. A replica or a reader that misses a tombstone keeps a deleted group or schema.
 const DELETE_RETENTION_MS_MIN: i64 = 86_400_000;
+/// Kafka's default. The clocks of the nodes that write may differ by this much.
+const TIMESTAMP_AFTER_MS_MIN: i64 = 3_600_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OwnTopic {
@@ -43,6 +45,8 @@ enum Change {
     SeveralPartitions,
     #[error("its {0} cannot be loosened")]
     Setting(&'static str),
+    #[error("its max.message.bytes cannot be below {0}")]
+    BatchSize(usize),
     #[error("it keeps {0} replicas; to shrink the cluster, first put the leaving nodes into maintenance")]
     Replicas(usize),
 }
@@ -88,6 +92,15 @@ impl OwnTopic {
         !matches!(self, Self::ShareState | Self::Audit)
     }
 
+    /// The size of the batches that the topic's writers rely on.
+    const fn batch_bytes_min(self) -> usize {
+        match self {
+            Self::Offsets | Self::Transactions | Self::ShareState | Self::Audit => 1_048_588,
+            Self::Schemas => 16 << 20,
+            Self::Links => 64 << 20,
+        }
+    }
+
     const fn policy(self) -> CleanupPolicy {
         CleanupPolicy { compact: self.is_compacted(), delete: !self.is_compacted() }
     }
@@ -118,6 +131,10 @@ impl OwnTopic {
 
     /// Compares the effective settings. Tuning passes, and so does each step towards safety.
     pub fn check_settings(self, before: &TopicConfig, after: &TopicConfig) -> Result<(), Forbidden> {
+        if after.max_message_bytes < before.max_message_bytes.min(self.batch_bytes_min()) {
+            return Err(self.forbid(Change::BatchSize(self.batch_bytes_min())));
+        }
+
         let is_other_policy = after.cleanup_policy != before.cleanup_policy && after.cleanup_policy != self.policy();
         let loosened = [
             (POLICY, is_other_policy),
@@ -148,6 +165,12 @@ impl OwnTopic {
     pub fn enforce(self, config: &mut TopicConfig) {
         config.write_caching = false;
         config.delete_retention_ms = config.delete_retention_ms.max(DELETE_RETENTION_MS_MIN);
+
+        config.max_message_bytes = config.max_message_bytes.max(self.batch_bytes_min());
+        config.max_decompressed_message_bytes = config.max_decompressed_message_bytes.max(BATCH_MAX_BYTES);
+        config.timestamp_before_max_ms = i64::MAX;
+        config.timestamp_after_max_ms = config.timestamp_after_max_ms.max(TIMESTAMP_AFTER_MS_MIN);
+
         match self {
             // Its retention has broker settings of its own.
             Self::Audit => return,

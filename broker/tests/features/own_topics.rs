@@ -48,12 +48,30 @@ fn requests_that_would_lose_the_clusters_state_are_refused() {
         for setting in ["cleanup.policy=compact,delete", "retention.ms=1", "retention.bytes=1"] {
             assert_refused(bootstrap, &format!("config set topic {topic} {setting}"), "cannot be loosened");
         }
+        assert_refused(bootstrap, &format!("config set topic {topic} max.message.bytes=10"), "cannot be below");
         operate(bootstrap, &format!("config set topic {topic} segment.ms=60000"));
     }
     assert_refused(bootstrap, "produce _schemas text", "only a registry");
 
     assert_eq!(client.ask(9, &MetadataRequest::default().with_topics(None)).topics.len(), OWN_TOPICS.len());
     assert_eq!(get(&broker, "/subjects"), serde_json::json!(["s"]));
+}
+
+#[test]
+fn no_default_of_the_brokers_keeps_the_clusters_state_from_being_written() {
+    let defaults = [
+        "message.max.bytes=100",
+        "log.message.timestamp.before.max.ms=0",
+        "offsets.topic.num.partitions=1",
+        "group.initial.rebalance.delay.ms=0",
+    ];
+    let broker = Broker::start(options().settings(&defaults));
+    let bootstrap = broker.bootstrap();
+    operate(bootstrap, "topic create t -p 1 -c message.timestamp.before.max.ms=3600000");
+    operate(bootstrap, "produce t text");
+
+    operate(bootstrap, "consume t -g hydrologists -n 1");
+    register(&broker, "s", &record("R", ""));
 }
 
 #[test]
