@@ -10,6 +10,7 @@ mod clients;
 mod cluster;
 mod durability;
 mod fetches;
+mod filled_state;
 mod host;
 mod links;
 mod metrics;

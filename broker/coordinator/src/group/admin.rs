@@ -82,7 +82,7 @@ impl GroupShard {
         if changes.is_empty() {
             self.cx.reply(caller.token, results);
         } else {
-            self.cx.append(changes, Completion::Reply(caller.token.with(results)));
+            self.cx.append_removals(changes, Completion::Reply(caller.token.with(results)));
         }
         self.finish()
     }

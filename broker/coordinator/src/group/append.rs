@@ -6,6 +6,7 @@ use bytes::Bytes;
 use thalweg_protocol::transaction::EndRequest;
 use thalweg_protocol::{ProducerEpoch, ProducerId, StrBytes, TimestampMs};
 
+use super::batch::BatchLimits;
 use super::classic::member::Member;
 use super::classic::static_member::Replaced;
 use super::classic::sync::Assigned;
@@ -65,7 +66,32 @@ impl Change {
         Self::Group { group: group.id.clone(), record }
     }
 
-    fn to_record(&self) -> Record {
+    /// Whether the record holds a client's input. The coordinator derives the others from what it has accepted.
+    pub(crate) const fn is_from_client(&self) -> bool {
+        matches!(
+            self,
+            Self::Offset { value: Some(_), .. }
+                | Self::HeldOffset { .. }
+                | Self::Group { .. }
+                | Self::Modern { record: ConsumerRecord::Member(_, Some(_)), .. }
+                | Self::Streams { record: StreamsRecord::Member(_, Some(_)) | StreamsRecord::Topology(Some(_)), .. }
+        )
+    }
+
+    /// The id of the record's group. It is empty for the end of a transaction, which concerns all groups.
+    pub(super) fn group(&self) -> &str {
+        match self {
+            Self::Offset { key, .. } | Self::HeldOffset { key, .. } => &key.group,
+            Self::Group { group, .. }
+            | Self::GroupGone { group }
+            | Self::ClassicEnds { group }
+            | Self::Modern { group, .. }
+            | Self::Streams { group, .. } => group,
+            Self::TransactionEnd { .. } => "",
+        }
+    }
+
+    pub(super) fn to_record(&self) -> Record {
         match self {
             Self::Offset { key, value } => Record::Offset(key.clone(), value.clone()),
             Self::Group { group, record } => Record::Group(group.clone(), Some(record.clone())),
@@ -90,6 +116,8 @@ pub(crate) struct Transaction {
 #[derive(Debug)]
 pub(crate) enum Completion {
     Nothing,
+    /// The next write continues this one, and its response fails if this one does.
+    Part,
     Reply(Reply),
     Assignment(Box<Assigned>),
     StaticMember(Box<Replaced>),
@@ -121,10 +149,10 @@ impl Appends {
         &mut self,
         changes: Vec<Change>,
         completion: Completion,
-        size_max_bytes: usize,
+        limits: BatchLimits,
         now: TimestampMs,
     ) -> Option<Effect> {
-        self.open_for(None, changes, completion, size_max_bytes, now)
+        self.open_for(None, changes, completion, limits, now)
     }
 
     /// Like [`Self::open`], optionally within a transaction.
@@ -133,11 +161,11 @@ impl Appends {
         transaction: Option<Transaction>,
         mut changes: Vec<Change>,
         completion: Completion,
-        size_max_bytes: usize,
+        limits: BatchLimits,
         now: TimestampMs,
     ) -> Option<Effect> {
         let producer = transaction.map(|transaction| (transaction.producer, transaction.epoch));
-        let batch = batch::build(producer, changes.iter().map(Change::to_record), size_max_bytes, now);
+        let batch = batch::of_changes(producer, &changes, limits, now);
         // These can be large, and there is nothing to apply.
         changes.retain(|change| !matches!(change, Change::Group { .. }));
         let pending = PendingAppend { changes, completion, fetches: Vec::new(), replies: Vec::new() };
@@ -161,6 +189,18 @@ impl Appends {
         self.token_next += 1;
         self.pending.insert(token, pending);
         token
+    }
+
+    /// Fails the response of the write whose earlier part has just failed. Writes complete in order, so its last part is
+    /// the oldest one that is no [`Completion::Part`].
+    fn fail_last_part(&mut self, error: ErrorCode) {
+        let last = self.pending.values_mut().find(|pending| !matches!(pending.completion, Completion::Part));
+        let Some(last) = last else { return };
+
+        last.completion = match std::mem::replace(&mut last.completion, Completion::Nothing) {
+            Completion::Reply(reply) => Completion::Reply(reply.map(|response| response.failed(error))),
+            other => other,
+        };
     }
 
     /// Starts the write of a transaction marker.
@@ -248,6 +288,11 @@ impl GroupShard {
         undone.iter().for_each(|group| self.undo_modern(group));
         match pending.completion {
             Completion::Nothing => {}
+            Completion::Part => {
+                if let Err(error) = result {
+                    self.cx.appends.fail_last_part(error);
+                }
+            }
             Completion::Reply(reply) => {
                 let reply = match result {
                     Ok(()) => reply,

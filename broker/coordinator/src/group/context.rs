@@ -8,6 +8,7 @@ use thalweg_protocol::TimestampMs;
 use thalweg_protocol::transaction::EndRequest;
 
 use super::append::{Appends, Completion};
+use super::batch::{self, BatchLimits};
 use super::consumer::{Cluster, ConsumerConfig};
 use super::effect::{Effect, Reply, Response};
 use super::limits::{GROUP_MEMBERS_MAX, STRING_LENGTH_MAX};
@@ -34,11 +35,11 @@ pub struct GroupConfig {
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`
     pub offsets_retention_check_interval_ms: i64,
-    /// `max.message.bytes` of `__consumer_offsets`
+    /// `max.message.bytes` of `__consumer_offsets`. It limits the records that hold a client's input.
     pub batch_size_max_bytes: usize,
-    /// The limit for a consumer group with regular expressions, if it is higher. The cluster's topics decide the size of
-    /// such a group's records, and a topic's creation must not stop the group.
-    pub regex_batch_size_max_bytes: usize,
+    /// The limit for a batch with the records that the coordinator derives, if it is higher. The cluster's topics and the
+    /// other members decide their size, so neither a topic's creation nor a member's departure may fail over it.
+    pub derived_batch_size_max_bytes: usize,
     /// How long a new member may wait in JoinGroup. It replaces the session timeout, because the member cannot send
     /// heartbeats yet. Kafka's `CLASSIC_GROUP_NEW_MEMBER_JOIN_TIMEOUT_MS`.
     pub new_member_join_timeout_ms: i32,
@@ -63,7 +64,7 @@ impl Default for GroupConfig {
             offsets_retention_ms: 7 * 24 * 60 * 60 * 1000,
             offsets_retention_check_interval_ms: 600_000,
             batch_size_max_bytes: 1_048_588,
-            regex_batch_size_max_bytes: 64 << 20,
+            derived_batch_size_max_bytes: 64 << 20,
             new_member_join_timeout_ms: 5 * 60 * 1000,
             consumer: ConsumerConfig::default(),
             share: ShareConfig::default(),
@@ -74,6 +75,10 @@ impl Default for GroupConfig {
 }
 
 impl GroupConfig {
+    const fn batch_limits(&self) -> BatchLimits {
+        BatchLimits { from_client_bytes: self.batch_size_max_bytes, derived_bytes: self.derived_batch_size_max_bytes }
+    }
+
     pub(crate) fn members_max(&self) -> usize {
         self.group_size_max.min(GROUP_MEMBERS_MAX)
     }
@@ -137,29 +142,24 @@ impl Context {
     /// Writes `changes`; see [`Appends::open`]. Returns `false` if the batch is rejected at once, as an oversized one
     /// is.
     pub(crate) fn append(&mut self, changes: Vec<super::append::Change>, completion: Completion) -> bool {
-        self.append_up_to(self.config.batch_size_max_bytes, changes, completion)
-    }
-
-    /// The largest batch that a change of this group may write.
-    pub(crate) fn batch_size_max_bytes(&self, group: &super::consumer::ConsumerGroup) -> usize {
-        let for_regexes = if group.resolved.is_empty() { 0 } else { self.config.regex_batch_size_max_bytes };
-        self.config.batch_size_max_bytes.max(for_regexes)
-    }
-
-    /// Like [`Self::append`], with another limit than `max.message.bytes`.
-    pub(crate) fn append_up_to(
-        &mut self,
-        size_max_bytes: usize,
-        changes: Vec<super::append::Change>,
-        completion: Completion,
-    ) -> bool {
-        let effect = self.appends.open(changes, completion, size_max_bytes, self.date());
+        let effect = self.appends.open(changes, completion, self.config.batch_limits(), self.date());
         if let Some(Effect::Append { batch, .. }) = &effect {
             self.added_bytes += batch.len();
         }
         let taken = effect.is_some();
         self.effects.extend(effect);
         taken
+    }
+
+    /// Writes tombstones in as many batches as they need. `completion` fails if any of them fails.
+    pub(crate) fn append_removals(&mut self, changes: Vec<super::append::Change>, completion: Completion) {
+        let mut parts = batch::split_removals(changes, self.config.batch_size_max_bytes);
+        let Some(last) = parts.pop() else { return };
+
+        for part in parts {
+            self.append(part, Completion::Part);
+        }
+        self.append(last, completion);
     }
 
     /// Like [`Self::append`], within a transaction.
@@ -169,13 +169,8 @@ impl Context {
         transaction: super::append::Transaction,
         completion: Completion,
     ) {
-        let opened = self.appends.open_for(
-            Some(transaction),
-            changes,
-            completion,
-            self.config.batch_size_max_bytes,
-            self.date(),
-        );
+        let opened =
+            self.appends.open_for(Some(transaction), changes, completion, self.config.batch_limits(), self.date());
         self.effects.extend(opened);
     }
 

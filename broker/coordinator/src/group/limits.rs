@@ -41,9 +41,6 @@ pub(crate) const EXPIRY_GROUPS_PER_TICK_MAX: usize = 10_000;
 #[cfg(test)]
 pub(crate) const EXPIRY_GROUPS_PER_TICK_MAX: usize = 2;
 
-/// Tombstones per batch, when they need not be written atomically.
-pub(crate) const TOMBSTONES_PER_BATCH_MAX: usize = 1000;
-
 /// Decompressed size of one `__consumer_offsets` batch during loading.
 pub(crate) const LOAD_BATCH_SIZE_MAX_BYTES: usize = 256 * 1024 * 1024;
 

@@ -86,7 +86,9 @@ impl Group {
             (self.weight.members, self.weight.changes, self.weight.added_bytes) = (members, 0, 0);
         }
         let members_bytes = self.weight.members.bytes + self.weight.added_bytes;
-        let bytes = GROUP_BYTES + self.id.len() + members_bytes + self.offsets.size_bytes() + self.pending.size_bytes();
+        // Each offset's tombstone repeats the id, and a deletion or an expiry builds all of them at once.
+        let ids_bytes = self.id.len() * (1 + self.offsets.count() + self.pending.count());
+        let bytes = GROUP_BYTES + ids_bytes + members_bytes + self.offsets.size_bytes() + self.pending.size_bytes();
         self.weight.held.set(memory, Kind::Groups, bytes);
     }
 
@@ -179,7 +181,7 @@ impl super::context::Context {
         if group.offsets.of(topic, partition).is_some_and(|known| known.metadata.len() >= metadata.len()) {
             return Ok(());
         }
-        let more_bytes = Offsets::size_of_new(topic, metadata);
+        let more_bytes = Offsets::size_of_new(topic, metadata) + group.id.len();
         self.check_memory(group.weight.held.bytes(), more_bytes, ErrorCode::InvalidCommitOffsetSize)
     }
 }

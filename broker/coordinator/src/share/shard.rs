@@ -30,8 +30,6 @@ pub(super) const UNINITIALIZED: i64 = -1;
 /// The leader epoch of a state that no leader has read yet (Kafka's `UNINITIALIZED_EPOCH`).
 pub(super) const UNINITIALIZED_EPOCH: i32 = 0;
 
-const TOMBSTONES_PER_BATCH_MAX: usize = 1_000;
-
 /// Kafka's settings of the share coordinator, with its defaults.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ShareStateConfig {
@@ -298,8 +296,10 @@ impl ShareStateShard {
                 None => self.reply_written(token, Ok(())),
             }
         }
-        let count = gone.len().div_ceil(TOMBSTONES_PER_BATCH_MAX);
-        for (index, chunk) in gone.chunks(TOMBSTONES_PER_BATCH_MAX).enumerate() {
+        let names_bytes = gone.iter().map(|key| key.group.len());
+        let per_batch = batch::tombstones_per_batch(names_bytes, self.config.batch_size_max_bytes);
+        let count = gone.len().div_ceil(per_batch);
+        for (index, chunk) in gone.chunks(per_batch).enumerate() {
             let records = chunk.iter().map(|key| Record::Snapshot(key.clone(), None)).collect();
             self.append(records, if index + 1 == count { token } else { None }, now);
         }

@@ -421,3 +421,20 @@ fn what_is_kept_counts_against_the_memory_for_state() {
     }
     assert_eq!(memory.used_bytes(Kind::ShareGroups), 0);
 }
+
+#[test]
+fn the_partitions_of_a_group_with_the_longest_id_are_deleted() {
+    let (mut shard, mut end) = (ShareStateShard::new(config()), 0);
+    shard.loaded();
+    let group = StrBytes::from_string("g".repeat(32_767));
+    for partition in 0..40 {
+        let key = StateKey { group: group.clone(), ..key(partition) };
+        let effects = shard.initialize(&key, None, 0, 0, ReplyToken(0).into(), NOW);
+        settle(&mut shard, effects, &mut end);
+    }
+    assert_eq!(shard.of_group(&group).count(), 40);
+
+    let effects = shard.delete(|_| true, None, NOW);
+    settle(&mut shard, effects, &mut end);
+    assert_eq!(shard.of_group(&group).count(), 0);
+}

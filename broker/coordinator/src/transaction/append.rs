@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_model::limits::BATCH_MAX_BYTES;
 use thalweg_protocol::StrBytes;
 use thalweg_protocol::records::BatchBuilder;
 
@@ -99,7 +100,8 @@ impl TransactionShard {
             Change::Next { id, next } => vec![record_codec::encode(id, Some(next), version)],
             Change::Gone(ids) => ids.iter().map(|id| record_codec::encode(id, None, version)).collect(),
         };
-        batch::build(BatchBuilder::new(), records.into_iter(), self.config.batch_size_max_bytes, self.now.date)
+        // `max.message.bytes` limits a transaction when it grows. It must still end after that setting is lowered.
+        batch::build(BatchBuilder::new(), records.into_iter(), BATCH_MAX_BYTES, self.now.date)
     }
 
     /// Reports the result of an [`Effect::Append`]. Results must arrive in token order, which is log order. Ignores

@@ -8,8 +8,7 @@ use super::limits::EXPIRY_IDS_PER_TICK_MAX;
 use super::metadata::Transaction;
 use super::shard::TransactionShard;
 use super::state::State;
-
-const TOMBSTONES_PER_BATCH_MAX: usize = 1000;
+use crate::batch::tombstones_per_batch;
 
 /// The delay between the steps of one expiry round.
 const ROUND_CONTINUES_MS: i64 = 1;
@@ -31,7 +30,8 @@ impl TransactionShard {
                 gone.push(id.clone());
             }
         }
-        for ids in gone.chunks(TOMBSTONES_PER_BATCH_MAX) {
+        let per_batch = tombstones_per_batch(gone.iter().map(|id| id.len()), self.config.batch_size_max_bytes);
+        for ids in gone.chunks(per_batch) {
             self.append(Change::Gone(ids.to_vec()), Completion::Expired);
         }
         if begin > 0 {

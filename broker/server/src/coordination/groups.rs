@@ -10,6 +10,7 @@ use thalweg_coordinator::group::{
 use thalweg_model::config::broker::GroupConsumerConfig;
 use thalweg_model::config::group::share::ShareSettings;
 use thalweg_model::config::group::streams::StreamsSettings;
+use thalweg_model::limits::BATCH_MAX_BYTES;
 use thalweg_model::metadata::{ClusterImage, Topic};
 use thalweg_protocol::StrBytes;
 use thalweg_raft_types::GroupId;
@@ -79,8 +80,11 @@ impl Core {
             offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
             offsets_retention_check_interval_ms: config.offsets_retention_check_interval_ms,
             batch_size_max_bytes: self.batch_size_max_bytes(group),
-            // Followers refuse an entry above the first, and the write-ahead log always has room for the second.
-            regex_batch_size_max_bytes: config.socket_request_max_bytes.min(config.wal_file_bytes as usize),
+            // Followers of 0.4.0 refuse an entry above the first, and the write-ahead log always has room for the second.
+            derived_batch_size_max_bytes: config
+                .socket_request_max_bytes
+                .min(config.wal_file_bytes as usize)
+                .min(BATCH_MAX_BYTES),
             consumer: consumer_config(&config.group_consumer),
             share: share_config(&config.share),
             streams: streams_config(&config.streams),

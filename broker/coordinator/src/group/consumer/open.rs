@@ -88,9 +88,6 @@ impl GroupShard {
         self.create_group(id);
         let (group, cx) = self.group_and_context(id);
         let Some(group) = group else { return };
-        // A member that drops the last expression still has its partitions to revoke.
-        let size_max_bytes = cx.batch_size_max_bytes(group.modern.current().unwrap_or(&next));
-        let size_max_bytes = size_max_bytes.max(cx.batch_size_max_bytes(&next));
         group.modern.advance((!erased).then_some(next), records.len());
         let mut changes = Vec::with_capacity(records.len() + 1);
         if ends_classic && group.recorded {
@@ -102,7 +99,7 @@ impl GroupShard {
         let completion = reply.map_or(Completion::Nothing, Completion::Reply);
         if !changes.is_empty() {
             // A batch rejected as too large leaves the classic group unchanged.
-            if cx.append_up_to(size_max_bytes, changes, completion) && ends_classic {
+            if cx.append(changes, completion) && ends_classic {
                 group.end_classic(cx);
                 self.restart_sessions(id);
             }

@@ -211,14 +211,18 @@ impl Group {
         cx.check_memory_for_offset(self, topic, partition, metadata)
     }
 
-    /// Writes offset changes of this group in one batch.
+    /// Writes offset changes of this group. Commits go into one batch.
     pub(crate) fn write(&mut self, changes: Vec<Change>, completion: Completion, cx: &mut Context) {
         for change in &changes {
             if let Change::Offset { key, .. } = change {
                 *self.offsets_in_flight.entry((key.topic.clone(), key.partition)).or_default() += 1;
             }
         }
-        cx.append(changes, completion);
+        if changes.iter().any(Change::is_from_client) {
+            cx.append(changes, completion);
+        } else {
+            cx.append_removals(changes, completion);
+        }
     }
 
     /// The counterpart of [`Self::write`], for each offset.

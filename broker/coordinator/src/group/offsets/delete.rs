@@ -10,6 +10,7 @@ use thalweg_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use uuid::Uuid;
 
 use crate::Now;
+use crate::batch::TOMBSTONES_PER_BATCH_MAX;
 use crate::group::ErrorCode;
 use crate::group::append::{Change, Completion};
 use crate::group::caller::Caller;
@@ -17,7 +18,6 @@ use crate::group::classic::Group;
 use crate::group::classic::state::GroupState;
 use crate::group::context::Context;
 use crate::group::effect::{Effect, replies};
-use crate::group::limits::TOMBSTONES_PER_BATCH_MAX;
 use crate::group::record::OffsetKey;
 use crate::group::shard::GroupShard;
 

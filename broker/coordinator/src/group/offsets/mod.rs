@@ -24,6 +24,7 @@ const OFFSET_BYTES: usize = 2 * size_of::<CommittedOffset>();
 pub(crate) struct Offsets {
     by_topic: BTreeMap<StrBytes, BTreeMap<i32, CommittedOffset>>,
     size_bytes: usize,
+    count: usize,
 }
 
 impl Offsets {
@@ -36,19 +37,24 @@ impl Offsets {
         self.size_bytes
     }
 
+    pub(crate) const fn count(&self) -> usize {
+        self.count
+    }
+
     pub(crate) fn of(&self, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.by_topic.get(topic.as_bytes())?.get(&partition)
     }
 
     pub(crate) fn insert(&mut self, topic: &StrBytes, partition: i32, value: CommittedOffset) {
-        let Self { by_topic, size_bytes } = self;
+        let Self { by_topic, size_bytes, count } = self;
         let partitions = by_topic.entry(topic.clone()).or_insert_with(|| {
             *size_bytes += TOPIC_BYTES + topic.len();
             BTreeMap::new()
         });
         *size_bytes += OFFSET_BYTES + value.metadata.len();
-        if let Some(before) = partitions.insert(partition, value) {
-            *size_bytes -= OFFSET_BYTES + before.metadata.len();
+        match partitions.insert(partition, value) {
+            Some(before) => *size_bytes -= OFFSET_BYTES + before.metadata.len(),
+            None => *count += 1,
         }
     }
 
@@ -56,6 +62,7 @@ impl Offsets {
         let Some(partitions) = self.by_topic.get_mut(topic) else { return };
         if let Some(gone) = partitions.remove(&partition) {
             self.size_bytes -= OFFSET_BYTES + gone.metadata.len();
+            self.count -= 1;
         }
         if partitions.is_empty() {
             self.by_topic.remove(topic);

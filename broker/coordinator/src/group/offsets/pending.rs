@@ -49,6 +49,10 @@ impl PendingOffsets {
         self.by_producer.values().flat_map(BTreeMap::keys)
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.by_producer.values().map(BTreeMap::len).sum()
+    }
+
     pub(crate) fn size_bytes(&self) -> usize {
         self.size_bytes
     }

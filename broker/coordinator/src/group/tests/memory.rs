@@ -112,3 +112,11 @@ fn members_of_the_newer_kinds_count_too() {
     );
     assert!((4..7).contains(&joined), "{joined}");
 }
+
+#[test]
+fn each_offset_counts_the_id_of_its_group() {
+    let mut limited = Limited::new();
+    limited.tell("topics t=100");
+    let id = "g".repeat(20_000);
+    assert_eq!(limited.until("INVALID_COMMIT_OFFSET_SIZE", &format!("commit group={id} offsets=#:1")), 8);
+}

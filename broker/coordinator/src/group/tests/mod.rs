@@ -8,6 +8,7 @@ mod consumer;
 mod consumer_print;
 mod consumer_walk;
 mod golden;
+mod large_writes;
 mod limits;
 mod memory;
 mod mixed_walk;
