@@ -4,11 +4,12 @@ use std::fmt::Display;
 
 use serde::{Serialize, Serializer};
 use thalweg_decoder::Failure;
+use thalweg_protocol::shorten;
 use thalweg_service::Denial;
 use thalweg_service::http::LoginError;
 use thalweg_service::http::body::BodyError;
 
-use crate::limits::BODY_BYTES_MAX;
+use crate::limits::{BODY_BYTES_MAX, MESSAGE_BYTES_MAX};
 use crate::model::Subject;
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
@@ -66,7 +67,8 @@ impl Code {
     }
 
     pub(crate) fn because(self, message: impl Display) -> Error {
-        Error { code: self, message: message.to_string(), denial: None }
+        let message = shorten(&message.to_string(), MESSAGE_BYTES_MAX).into_owned();
+        Error { code: self, message, denial: None }
     }
 }
 

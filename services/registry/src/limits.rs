@@ -18,10 +18,18 @@ pub(crate) const BATCH_ENTRIES_MAX: usize = 1000;
 pub(crate) const PAGE_ENTRIES_MAX: usize = 1000;
 /// A decoder's job ends after this much text of schemas, or this many bytes of payloads.
 pub(crate) const JOB_BYTES_MAX: usize = 1 << 20;
-/// The refusal of a batch names this many records.
+/// A refusal names this many records of a batch, or reserved fields of a schema.
 pub(crate) const REASONS_MAX: usize = 100;
 
 pub(crate) const BODY_BYTES_MAX: usize = 2 * SCHEMA_BYTES_MAX;
+/// The values in a request or a record. Metadata and rules within [`SCHEMA_BYTES_MAX`] have at most 140 000.
+pub(crate) const JSON_VALUES_MAX: usize = 200_000;
+/// The records of one request, if it registers schemas. Each can inherit megabytes that the request does not hold.
+pub(crate) const CHANGE_BYTES_MAX: usize = 32 << 20;
+/// The associations in the response of a batch endpoint.
+pub(crate) const BATCH_RESULTS_MAX: usize = 100_000;
+/// An error's message. It can quote a request or a stored schema, once for each entry of a batch.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 10;
 /// All requests' bodies in memory.
 pub(crate) const BODIES_BYTES_MAX: usize = 64 << 20;
 pub(crate) const RESPONSE_BYTES_MAX: usize = 64 << 20;

@@ -8,6 +8,7 @@ use thalweg_messages::spared::SparedItem;
 use thalweg_protocol::ErrorCode;
 use thalweg_service::figures::RegistryFigures;
 use thalweg_service::figures::{Figure, HttpRequests};
+use thalweg_service::http::SMALL_BODY_BYTES;
 use thalweg_service::workers::Workers;
 use thalweg_service::{Broker, Caller, Event};
 
@@ -146,6 +147,10 @@ impl Service {
             (Err(denied), _) if denied.code == Code::Denied => return Err(denied),
             (_, Err(_)) => None,
         };
+        // A small request can inherit a large schema. No budget covers that, so it is decided again in its turn.
+        let covered_bytes = SMALL_BODY_BYTES + 2 * asked.request.body.len();
+        outcome.take_if(|outcome| outcome.change.size_bytes.max(outcome.response.body.len()) > covered_bytes);
+
         let mut writer = self.store.writer(deadline).await?;
         loop {
             writer.prepare(deadline).await?;

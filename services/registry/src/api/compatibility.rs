@@ -9,7 +9,7 @@ use super::lookup::Submitted;
 use super::{Call, Response};
 use crate::error::{Code, Error, Result, refuse};
 use crate::jobs::{Compare, Conflict, ListFields};
-use crate::limits::{COMPARED_BYTES_MAX, JOB_BYTES_MAX};
+use crate::limits::{COMPARED_BYTES_MAX, JOB_BYTES_MAX, REASONS_MAX};
 use crate::model::{Config, Contract, Deleted, Subject, Version, Wanted};
 use crate::sources;
 
@@ -139,5 +139,6 @@ fn reserved_fields(fields: &[String], contract: &Contract, latest: Option<&&Vers
     let used = fields.iter().map(String::as_str).filter(|name| reserved.contains(name));
     removed
         .chain(used.map(|name| format!("The new schema has field that conflicts with the reserved field {name}.")))
+        .take(REASONS_MAX)
         .collect()
 }

@@ -54,6 +54,8 @@ pub(crate) struct Outcome {
 #[derive(Default)]
 pub(crate) struct Change {
     pub(crate) records: Vec<Encoded>,
+    /// The size of the records.
+    pub(crate) size_bytes: usize,
     /// A version is deleted, softly or for good.
     pub(crate) deletes: bool,
     /// For the audit log.
@@ -110,7 +112,10 @@ impl<'a> Call<'a> {
             record,
             Record::HardDelete(_) | Record::DeleteSubject(_) | Record::Version(_, Version { is_deleted: true, .. })
         );
-        self.change.records.extend(self.state.encode(&record));
+        for encoded in self.state.encode(&record) {
+            self.change.size_bytes += encoded.key.len() + encoded.value.as_ref().map_or(0, Vec::len);
+            self.change.records.push(encoded);
+        }
         self.state.to_mut().apply(record);
     }
 
@@ -122,9 +127,11 @@ impl<'a> Call<'a> {
     fn attempt<T>(&mut self, keeps: bool, part: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let (state, records, details) = (self.state.clone(), self.change.records.len(), self.change.details.len());
         let deletes = self.change.deletes;
+        let size_bytes = self.change.size_bytes;
         let result = part(self);
         if !keeps || result.is_err() {
             (self.state, self.change.deletes) = (state, deletes);
+            self.change.size_bytes = size_bytes;
             self.change.records.truncate(records);
             self.change.details.truncate(details);
         }

@@ -1,7 +1,9 @@
 //! The routes that read schemas, subjects and contexts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
+use serde::Serialize;
 use serde_json::json;
 use thalweg_model::security::acl::Operation;
 use uuid::Uuid;
@@ -14,6 +16,18 @@ use crate::limits::PAGE_ENTRIES_MAX;
 use crate::model::{Deleted, Subject, Version};
 
 type Found<'a> = (&'a Subject, &'a Version);
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct ContextId<'a> {
+    context: &'a str,
+    id: i32,
+}
+
+#[derive(Serialize)]
+struct SubjectVersion<'a> {
+    subject: &'a Subject,
+    version: i32,
+}
 
 impl Call<'_> {
     /// The subject, and if it names no context, its namesakes in all other contexts.
@@ -137,8 +151,9 @@ pub(super) fn by_guid(call: &mut Call<'_>) -> Result<Response> {
 
 pub(super) fn ids_of_guid(call: &mut Call<'_>) -> Result<Response> {
     let uses = uses_of_guid(call).filter(|(subject, _)| call.may_see(subject));
-    let ids: BTreeSet<_> = uses.map(|(subject, version)| (subject.context_name(), version.id)).collect();
-    Response::json(&ids.iter().map(|(context, id)| json!({ "context": context, "id": id })).collect::<Vec<_>>())
+    let ids: BTreeSet<_> =
+        uses.map(|(subject, version)| ContextId { context: subject.context_name(), id: version.id }).collect();
+    Response::json(&ids)
 }
 
 pub(super) fn subjects_of_id(call: &mut Call<'_>) -> Result<Response> {
@@ -147,7 +162,7 @@ pub(super) fn subjects_of_id(call: &mut Call<'_>) -> Result<Response> {
 }
 
 pub(super) fn versions_of_id(call: &mut Call<'_>) -> Result<Response> {
-    let uses = call.visible_uses()?.map(|(subject, version)| json!({ "subject": subject, "version": version.number }));
+    let uses = call.visible_uses()?.map(|(subject, version)| SubjectVersion { subject, version: version.number });
     Response::json(&call.request.page(uses, usize::MAX)?)
 }
 
@@ -224,6 +239,7 @@ pub(super) fn schemas(call: &mut Call<'_>) -> Result<Response> {
         let has_rule = |version: &Version| {
             request.value("ruleType").is_none_or(|executor| version.definition.contract.has_rule_of_type(executor))
         };
+        let associations: Option<Rc<[_]>> = (!associations.is_empty()).then(|| associations.into());
         let aliases = aliases.get(subject).map_or(&[][..], Vec::as_slice);
         versions.iter().skip(first).filter(move |version| admitted(version) && has_rule(version)).map(move |version| {
             let mut view = View::of(subject, version);

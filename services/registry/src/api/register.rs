@@ -9,7 +9,7 @@ use super::access::described;
 use super::lookup::{Submitted, too_large};
 use super::{Call, Response};
 use crate::error::{Code, Result, refuse};
-use crate::limits::{SCHEMA_BYTES_MAX, VERSIONS_MAX};
+use crate::limits::{CHANGE_BYTES_MAX, SCHEMA_BYTES_MAX, VERSIONS_MAX};
 use crate::model::{Config, Definition, Deleted, Record, Subject, Version, Wanted};
 
 pub(super) fn answer(call: &mut Call<'_>) -> Result<Response> {
@@ -50,6 +50,9 @@ impl Call<'_> {
             return Ok(existing.clone());
         }
         self.check_mode(subject, &sent)?;
+        if self.change.size_bytes > CHANGE_BYTES_MAX {
+            refuse!(SchemaTooLarge, "The request's earlier schemas exceed {} MiB.", CHANGE_BYTES_MAX >> 20);
+        }
         let next = self.next_number(subject)?;
         let imports = sent.id.is_some();
         if !imports {

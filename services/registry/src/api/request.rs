@@ -6,10 +6,12 @@ use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use thalweg_protocol::unicode;
+use thalweg_service::http::json::check_values;
 
 use super::Class;
 use super::routes::{ROUTES, Route};
 use crate::error::{Code, Result, refuse};
+use crate::limits::JSON_VALUES_MAX;
 use crate::model::{Deleted, Subject, Wanted};
 
 /// A prefix of subjects that stands for all contexts.
@@ -153,6 +155,9 @@ impl Request {
         }
         if !body.starts_with(b"{") {
             refuse!(BadRequest, "The request's body must be a JSON object.");
+        }
+        if let Err(error) = check_values(body, JSON_VALUES_MAX) {
+            refuse!(SchemaTooLarge, "The request is too large: {error}.");
         }
         serde_json::from_slice(body)
             .map_err(|error| Code::BadRequest.because(format_args!("Invalid body: {error:.500}")))

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::io;
+use std::rc::Rc;
 
 use serde::Serialize;
 use uuid::Uuid;
@@ -82,8 +83,9 @@ pub(super) struct View<'a> {
     deleted: bool,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(super) aliases: &'a [&'a Subject],
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) associations: Vec<&'a Association>,
+    /// All versions of a subject share the list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) associations: Option<Rc<[&'a Association]>>,
 }
 
 impl<'a> View<'a> {
@@ -102,7 +104,7 @@ impl<'a> View<'a> {
             ts: version.written_ms,
             deleted: version.is_deleted,
             aliases: &[],
-            associations: Vec::new(),
+            associations: None,
         }
     }
 }

@@ -121,16 +121,23 @@ impl Contract {
     /// Whether a request with this contract finds `stored`, the contract of `version`. Either may omit the version.
     pub(crate) fn finds(&self, stored: &Self, version: i32) -> bool {
         match (self.version(), stored.version()) {
-            (None, Some(_)) => self.without_version() == stored.without_version(),
-            (Some(named), None) => named.parse() == Ok(version) && self.without_version() == stored.without_version(),
+            (None, Some(_)) => self.equals_without_version(stored),
+            (Some(named), None) => named.parse() == Ok(version) && self.equals_without_version(stored),
             _ => self == stored,
         }
     }
 
-    fn without_version(&self) -> Self {
-        let mut contract = self.clone();
-        contract.metadata.get_or_insert_default().properties.remove(VERSION_PROPERTY);
-        contract
+    /// It copies nothing, because a request is compared with each version of its subject.
+    fn equals_without_version(&self, other: &Self) -> bool {
+        let none = Metadata::default();
+        let [ours, theirs] = [self, other].map(|contract| contract.metadata.as_deref().unwrap_or(&none));
+        let [our_properties, their_properties] =
+            [ours, theirs].map(|metadata| metadata.properties.iter().filter(|(name, _)| *name != VERSION_PROPERTY));
+
+        self.rule_set == other.rule_set
+            && ours.tags == theirs.tags
+            && ours.sensitive == theirs.sensitive
+            && our_properties.eq(their_properties)
     }
 
     /// The names that no field may have.

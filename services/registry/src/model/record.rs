@@ -10,12 +10,14 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Error, json};
 use thalweg_schema::Format;
+use thalweg_service::http::json::check_values;
 use uuid::Uuid;
 
 use super::{
     Association, AssociationKey, Config, Contract, Definition, Metadata, Mode, Place, Reference, RuleSet, Subject,
     Version, lenient,
 };
+use crate::limits::JSON_VALUES_MAX;
 
 const TENANT: &str = "default";
 
@@ -85,10 +87,24 @@ struct SchemaValue<'a> {
     deleted: bool,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct NoopValue {
+    highest_ids: BTreeMap<Subject, i32>,
+}
+
 impl Record {
     /// `None` for a record without an effect.
     pub(crate) fn decode(key_bytes: &[u8], value: Option<&[u8]>, written_ms: i64) -> Result<Option<Self>, Error> {
+        check_values(key_bytes, JSON_VALUES_MAX).map_err(Error::custom)?;
         let key: Key<'_> = serde_json::from_slice(key_bytes)?;
+        if key.keytype == "NOOP" {
+            // It has a value for each context, and takes little more memory than its text.
+            let noop = value.and_then(|value| serde_json::from_slice::<NoopValue>(value).ok());
+            return Ok(noop.map(|noop| Self::HighestIds(noop.highest_ids)));
+        }
+        check_values(value.unwrap_or_default(), JSON_VALUES_MAX).map_err(Error::custom)?;
+
         let subject = key.subject.unwrap_or_default();
         Ok(match &*key.keytype {
             "SCHEMA" => {
@@ -108,7 +124,6 @@ impl Record {
                 let association = association.map(|it| Association { update_ts: Some(written_ms), ..it });
                 Some(Self::Association(serde_json::from_slice(key_bytes)?, association))
             }
-            "NOOP" => member(value, "highestIds").ok().flatten().map(Self::HighestIds),
             other => return Err(Error::custom(format_args!("unknown keytype {other:.40}"))),
         })
     }

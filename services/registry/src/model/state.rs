@@ -8,6 +8,7 @@ use imbl::{OrdMap, OrdSet};
 use uuid::Uuid;
 
 use super::{Association, AssociationKey, Config, Encoded, Mode, Record, Subject, Version};
+use crate::limits::SCHEMA_BYTES_MAX;
 
 /// The memory of an entry in the maps, besides its text.
 const ENTRY_BYTES: usize = 400;
@@ -85,8 +86,13 @@ impl State {
         let Some(mut record) = Record::decode(key, value, written_ms).map_err(|error| error.to_string())? else {
             return Ok(());
         };
-        if let Record::Version(_, version) = &mut record {
+        if let Record::Version(subject, version) = &mut record {
             version.offset = offset;
+            // The state holds the name of the context once for each reference.
+            let names_bytes = subject.context_name().len() * version.definition.references.len();
+            if names_bytes > SCHEMA_BYTES_MAX {
+                return Err("its context's name is too long for its references".to_owned());
+            }
         }
         if let Record::Version(subject, version) = &record
             && self

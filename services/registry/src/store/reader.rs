@@ -62,7 +62,7 @@ impl Store {
             let visit = |_: Origin<'_>, record: &Record| {
                 has_gap |= record.offset.0 != next.end;
                 self.take(&mut next, record);
-                ControlFlow::Continue(())
+                if self.is_overfull(&next) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             };
             consumer.poll(TOPIC_CHECK, visit).await?;
             if let Some(notice) = consumer.take_notices().pop() {
@@ -71,8 +71,7 @@ impl Store {
             if has_gap && progressed.elapsed() > TOMBSTONES_LAST {
                 return Err("compaction may have removed deletes that this node has not seen".into());
             }
-            // Writes through the API stop at the limit, but anybody who may write to the topic could go on.
-            if next.state.size_bytes() / 2 > self.state_bytes_max {
+            if self.is_overfull(&next) {
                 tracing::error!("{TOPIC} holds more than twice thalweg.registry.memory.bytes; raise it and restart");
                 self.publish(next);
                 return std::future::pending().await;
@@ -86,6 +85,11 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    /// Writes through the API stop at the limit, but anybody who may write to the topic could go on.
+    const fn is_overfull(&self, snapshot: &Snapshot) -> bool {
+        snapshot.state.size_bytes() / 2 > self.state_bytes_max
     }
 
     fn take(&self, snapshot: &mut Snapshot, record: &Record) {

@@ -4,6 +4,7 @@
 
 mod associations;
 mod damage;
+mod growth;
 mod records;
 mod rules;
 mod simulation;

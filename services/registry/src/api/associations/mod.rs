@@ -2,15 +2,15 @@
 
 mod change;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::change::{create, delete, mutate_batch, upsert};
 use super::view::View;
 use super::{Call, Response};
-use crate::error::{Code, Error, Result};
-use crate::limits::{BATCH_ENTRIES_MAX, PAGE_ENTRIES_MAX};
+use crate::error::{Code, Error, Result, refuse};
+use crate::limits::{BATCH_ENTRIES_MAX, BATCH_RESULTS_MAX, PAGE_ENTRIES_MAX};
 use crate::model::lenient::or_default;
 use crate::model::{Association, AssociationKey, Lifecycle, Subject, Version};
 
@@ -45,7 +45,7 @@ struct Query {
     #[serde(flatten)]
     resource: Resource,
     #[serde(deserialize_with = "or_default")]
-    association_types: Vec<String>,
+    association_types: BTreeSet<String>,
     lifecycle: Option<Lifecycle>,
 }
 
@@ -163,6 +163,7 @@ fn invalid(property: &str, why: &str) -> Error {
 
 pub(super) fn get_batch(call: &mut Call<'_>) -> Result<Response> {
     let with_schemas = call.request.flag("includeSchemas");
+    let mut results = 0;
     answer_batch(call.request.json()?, |query: Query| {
         let mut resource = Resource { kind: query.resource.kind().to_owned(), ..query.resource.clone() };
         if resource.id.is_empty() && (resource.name.is_empty() || resource.namespace.is_empty()) {
@@ -171,7 +172,11 @@ pub(super) fn get_batch(call: &mut Call<'_>) -> Result<Response> {
                 "either resourceId, or resourceName and resourceNamespace, must be specified",
             ));
         }
+        if results >= BATCH_RESULTS_MAX {
+            refuse!(BadRequest, "The earlier entries have {BATCH_RESULTS_MAX} associations: send fewer.");
+        }
         let found: Vec<_> = query.run(call).take(PAGE_ENTRIES_MAX).collect();
+        results += found.len();
         if let Some(Association { key, resource_id, .. }) = found.first() {
             (resource.name, resource.namespace) = (key.resource_name.clone(), key.resource_namespace.clone());
             resource.id.clone_from(resource_id);
@@ -186,19 +191,19 @@ pub(super) struct Filter<'a> {
     /// The associations of the requested types. `None` if nothing is filtered.
     by_subject: Option<BTreeMap<&'a Subject, Vec<&'a Association>>>,
     /// `NONE` asks for subjects without associations.
-    lifecycles: Vec<&'a str>,
+    lifecycles: BTreeSet<&'a str>,
 }
 
 impl<'a> Filter<'a> {
     pub(super) fn of(call: &'a Call<'_>) -> Self {
         let (kind, types) =
-            (call.request.value("resourceType"), call.request.values("associationType").collect::<Vec<_>>());
-        let lifecycles: Vec<_> = call.request.values("lifecycle").collect();
+            (call.request.value("resourceType"), call.request.values("associationType").collect::<BTreeSet<_>>());
+        let lifecycles: BTreeSet<_> = call.request.values("lifecycle").collect();
         let by_subject = (kind.is_some() || !types.is_empty() || !lifecycles.is_empty()).then(|| {
             let mut by_subject = BTreeMap::<_, Vec<_>>::new();
             for (key, association) in call.state.associations() {
                 if kind.is_none_or(|kind| kind == key.resource_type)
-                    && (types.is_empty() || types.contains(&&*key.association_type))
+                    && (types.is_empty() || types.contains(key.association_type.as_str()))
                 {
                     by_subject.entry(&key.subject).or_default().push(&**association);
                 }
@@ -211,9 +216,10 @@ impl<'a> Filter<'a> {
     /// The associations to show with a subject, or `None` if it is left out.
     pub(super) fn of_subject(&self, subject: &Subject) -> Option<Vec<&'a Association>> {
         let Some(by_subject) = &self.by_subject else { return Some(Vec::new()) };
-        let Some(all) = by_subject.get(subject) else { return self.lifecycles.contains(&"NONE").then(Vec::new) };
-        let is_wanted =
-            |it: &&Association| self.lifecycles.is_empty() || self.lifecycles.contains(&&*it.lifecycle.to_string());
+        let Some(all) = by_subject.get(subject) else { return self.lifecycles.contains("NONE").then(Vec::new) };
+        let is_wanted = |it: &&Association| {
+            self.lifecycles.is_empty() || self.lifecycles.contains(it.lifecycle.to_string().as_str())
+        };
         Some(all.iter().copied().filter(is_wanted).collect::<Vec<_>>()).filter(|wanted| !wanted.is_empty())
     }
 }

@@ -1,0 +1,71 @@
+//! Requests and records that would take far more memory than their size.
+
+use super::*;
+use crate::limits::{JSON_VALUES_MAX, MESSAGE_BYTES_MAX};
+
+fn batch_of(count: usize, association: &Value) -> Value {
+    let entry = |number: usize| {
+        let topic = format!("t{number}");
+        json!({ "resourceName": topic, "resourceNamespace": "n", "resourceId": topic, "associations": [association] })
+    };
+    json!({ "requests": (0..count).map(entry).collect::<Vec<_>>() })
+}
+
+#[test]
+fn no_list_is_parsed_beyond_the_limit_of_values() {
+    let mut registry = Registry::default();
+    let many = json!(vec![json!({}); JSON_VALUES_MAX / 2]);
+    for (line, body) in [
+        ("POST /subjects/s/versions", json!({ "ruleSet": { "domainRules": many } })),
+        ("POST /subjects/s", json!({ "references": many })),
+        ("POST /compatibility/subjects/s/versions", json!({ "unknown": many })),
+        ("PUT /config", json!({ "defaultRuleSet": { "domainRules": many } })),
+        ("POST /associations:batchGet", json!({ "requests": many })),
+    ] {
+        registry.refuses(42209, line, body);
+    }
+
+    let key = br#"{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}"#;
+    let value = json!({ "id": 1, "schema": "\"int\"", "ruleSet": { "domainRules": many } }).to_string();
+    let skipped = registry.state.read(key, Some(value.as_bytes()), NOW_MS, 0).unwrap_err();
+    assert!(skipped.contains("values"), "{skipped}");
+}
+
+#[test]
+fn the_metadata_with_the_most_values_is_stored_and_read_again() {
+    let mut registry = Registry::default();
+    let tags = |count: usize| (0..count).map(|path| (path.to_string(), [""; 0])).collect::<BTreeMap<_, _>>();
+    registry.refuses(
+        42209,
+        "POST /subjects/s/versions",
+        with(sized(0), json!({ "metadata": { "tags": tags(61_000) } })),
+    );
+    registry.register("s", with(sized(0), json!({ "metadata": { "tags": tags(60_000) } })));
+
+    registry.compact_and_restart();
+    assert_eq!(registry.get("/subjects/s/versions/1")["metadata"]["tags"], json!(tags(60_000)));
+}
+
+#[test]
+fn a_batch_stops_registering_when_its_schemas_have_inherited_too_much() {
+    let mut registry = Registry::default();
+    // Each of these characters takes six bytes in a record.
+    let inherited = json!({ "properties": { "p": "\u{1}".repeat(1 << 20) } });
+    registry.ok("PUT /config/:.n:", json!({ "defaultMetadata": inherited }));
+
+    let batch = batch_of(1000, &json!({ "opType": "UPSERT", "schema": sized(0) }));
+    let results = &registry.ok("POST /associations:batchMutate", batch)["results"];
+    assert_eq!(results[5]["result"]["resourceName"], "t5");
+    assert_eq!(results[6]["error"]["error_code"], 42209);
+    assert_eq!(registry.state.counts().0, 6);
+}
+
+#[test]
+fn an_error_quotes_only_the_beginning_of_a_long_text() {
+    let mut registry = Registry::default();
+    let reference = json!({ "name": "n", "subject": "s".repeat(1 << 20), "version": 1 });
+    let refusal = registry.ask("POST /subjects/s/versions", with(sized(0), json!({ "references": [reference] })));
+
+    assert_eq!(refusal["error_code"], 42201);
+    assert_eq!(refusal["message"].as_str().unwrap().len(), MESSAGE_BYTES_MAX + "…".len());
+}
