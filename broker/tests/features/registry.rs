@@ -1,5 +1,6 @@
 //! The schema registry of real processes. Its rules have tests in `services/registry/`.
 
+mod bodies;
 mod cluster;
 mod decoders;
 mod http;

@@ -8,6 +8,11 @@ use thalweg_service::http::BodyMemory;
 use tokio::sync::Semaphore;
 
 pub(crate) const BODY_BYTES_MAX: usize = 16 << 20;
+/// The text of a form's fields. It fits the largest schema. A page repeats it, escaped to five times its size.
+pub(crate) const FORM_BYTES_MAX: usize = 5 << 20;
+/// The lines or words of a field that holds a list.
+pub(crate) const LIST_ITEMS_MAX: usize = 10_000;
+const RESPONSES_BYTES_MAX: usize = 64 << 20;
 
 /// The threads that wait for decoders.
 pub(crate) const WORKERS: usize = 2;
@@ -36,6 +41,8 @@ pub(crate) const UPLOADED_RECORDS_MAX: usize = 200_000;
 pub(crate) struct Budgets {
     /// Bytes of request bodies. Refused.
     pub(crate) bodies: Arc<BodyMemory>,
+    /// Bytes of pages that their browsers have yet to read. Refused.
+    pub(crate) responses: Arc<BodyMemory>,
     /// Pages that are being made.
     pub(crate) pages: Semaphore,
     /// Steps of searches and live views. They have places of their own, so that they cannot hold up other pages.
@@ -54,6 +61,7 @@ impl Budgets {
     pub(crate) fn new() -> Self {
         Self {
             bodies: BodyMemory::new(2 * BODY_BYTES_MAX),
+            responses: BodyMemory::new(RESPONSES_BYTES_MAX),
             pages: Semaphore::new(16),
             steps: Semaphore::new(32),
             fetches: Arc::new(Semaphore::new(FETCH_PLACES as usize)),

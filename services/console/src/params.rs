@@ -4,6 +4,7 @@ use std::str::FromStr;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
+use crate::limits::LIST_ITEMS_MAX;
 use crate::problem::{Problem, Result};
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
@@ -42,6 +43,10 @@ impl Params {
         Self(pairs.map(|(name, value)| (name.into_owned(), value.replace("\r\n", "\n"))).collect())
     }
 
+    pub(crate) fn size_bytes(&self) -> usize {
+        self.0.iter().map(|(name, value)| name.len() + value.len()).sum()
+    }
+
     /// As it was sent.
     pub(crate) fn raw(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(other, _)| other == name).map(|(_, value)| value.as_str())
@@ -77,12 +82,16 @@ impl Params {
     /// The lines `KEY=VALUE` of a text area.
     pub(crate) fn pairs(&self, name: &str) -> Result<Vec<(&str, &str)>> {
         let lines = self.raw(name).unwrap_or_default().lines().filter(|line| !line.trim().is_empty());
-        let pairs = lines.map(|line| {
+        let pairs = list(name, lines)?.into_iter().map(|line| {
             let pair = line.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
             pair.filter(|(key, _)| !key.is_empty())
                 .ok_or_else(|| Problem::invalid(format!("`{line}` is not KEY=VALUE.")))
         });
         pairs.collect()
+    }
+
+    pub(crate) fn words(&self, name: &str) -> Result<Vec<&str>> {
+        list(name, self.raw(name).unwrap_or_default().split_whitespace())
     }
 
     /// With these values replaced.
@@ -102,6 +111,15 @@ impl Params {
         let path = if path.is_empty() { "./" } else { path };
         if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
     }
+}
+
+/// The items of the field `name`. Each takes many times its two bytes on its way to a page.
+fn list<'a>(name: &str, items: impl Iterator<Item = &'a str>) -> Result<Vec<&'a str>> {
+    let items: Vec<_> = items.take(LIST_ITEMS_MAX + 1).collect();
+    if items.len() > LIST_ITEMS_MAX {
+        return Err(Problem::invalid(format!("The form has more than {LIST_ITEMS_MAX} {name}.")));
+    }
+    Ok(items)
 }
 
 #[cfg(test)]

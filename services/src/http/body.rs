@@ -6,7 +6,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::Transfer;
-use super::limits::{BODY_TIME_MAX, DISCARDED_BYTES_MAX, SMALL_BODY_BYTES};
+use super::limits::{BODY_TIME_MAX, DISCARD_TIME_MAX, SMALL_BODY_BYTES};
 
 pub struct Received {
     pub bytes: Vec<u8>,
@@ -26,14 +26,17 @@ pub enum BodyError {
     NoMemory,
 }
 
+/// Refuses a body by its `Content-Length`, without waiting for any of it.
+pub fn check_announced(body: &Incoming, bytes_max: usize) -> Result<(), BodyError> {
+    if body.size_hint().lower() > bytes_max as u64 { Err(BodyError::TooLarge) } else { Ok(()) }
+}
+
 /// Only bytes that have arrived are counted, so a slow sender holds little.
 pub async fn receive(body: &mut Incoming, bytes_max: usize, mut transfer: Transfer) -> Result<Received, BodyError> {
     let read = async {
         let mut bytes = Vec::new();
         loop {
-            if body.size_hint().lower().saturating_add(bytes.len() as u64) > bytes_max as u64 {
-                return Err(BodyError::TooLarge);
-            }
+            check_announced(body, bytes_max.checked_sub(bytes.len()).ok_or(BodyError::TooLarge)?)?;
             let Some(frame) = body.frame().await else { return Ok(Received { bytes, memory: transfer.finish() }) };
             let Ok(data) = frame.map_err(BodyError::Broken)?.into_data() else { continue };
             if bytes.len() + data.len() > SMALL_BODY_BYTES && !transfer.grow(data.len()).await {
@@ -45,15 +48,18 @@ pub async fn receive(body: &mut Incoming, bytes_max: usize, mut transfer: Transf
     timeout(BODY_TIME_MAX, read).await.unwrap_or(Err(BodyError::TooSlow))
 }
 
-/// Reads the rest of a refused request.
-pub async fn discard(mut body: Incoming) {
+/// Reads the rest of a body if that is small and at hand. Returns whether the body has ended.
+pub(super) async fn skip(mut body: Incoming) -> bool {
+    if body.is_end_stream() {
+        return true;
+    }
     let read = async {
-        let mut bytes = 0;
-        while bytes < DISCARDED_BYTES_MAX
-            && let Some(Ok(frame)) = body.frame().await
-        {
-            bytes += frame.data_ref().map_or(0, bytes::Bytes::len);
+        let mut room_bytes = SMALL_BODY_BYTES;
+        loop {
+            check_announced(&body, room_bytes).ok()?;
+            let Some(frame) = body.frame().await else { return Some(()) };
+            room_bytes = room_bytes.checked_sub(frame.ok()?.data_ref().map_or(0, bytes::Bytes::len))?;
         }
     };
-    let _ = timeout(BODY_TIME_MAX, read).await;
+    timeout(DISCARD_TIME_MAX, read).await == Ok(Some(()))
 }

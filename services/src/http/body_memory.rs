@@ -10,12 +10,14 @@ use thalweg_model::limits::SLOW_CLIENT_GRACE;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use super::limits::SMALL_BODY_BYTES;
 use crate::places::{Occupant, lock};
 
 /// The time for an evicted connection's task to drop its body.
 const RELEASE_TIME: Duration = Duration::from_millis(10);
 
 pub struct BodyMemory {
+    total_bytes: usize,
     free: Arc<Semaphore>,
     /// The transfers that hold memory, oldest first.
     holders: Mutex<BTreeMap<u64, Holder>>,
@@ -49,12 +51,28 @@ impl AsRef<[u8]> for Counted {
 
 impl BodyMemory {
     pub fn new(bytes: usize) -> Arc<Self> {
-        Arc::new(Self { free: Arc::new(Semaphore::new(bytes)), holders: Mutex::default(), next_id: 0.into() })
+        Arc::new(Self {
+            total_bytes: bytes,
+            free: Arc::new(Semaphore::new(bytes)),
+            holders: Mutex::default(),
+            next_id: 0.into(),
+        })
     }
 
     pub fn transfer(self: &Arc<Self>, connection: &Arc<Occupant>) -> Transfer {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         Transfer { memory: Arc::clone(self), connection: Arc::clone(connection), id, held: None }
+    }
+
+    /// Counts a large response's body until it is sent. `None` if there is no room. A body above the whole budget takes
+    /// all of it.
+    pub async fn hold_response(self: &Arc<Self>, body: Bytes, connection: &Arc<Occupant>) -> Option<Bytes> {
+        if body.len() <= SMALL_BODY_BYTES {
+            return Some(body);
+        }
+        let mut transfer = self.transfer(connection);
+        let has_room = transfer.grow(body.len().min(self.total_bytes)).await;
+        has_room.then(|| Bytes::from_owner(Counted { body, _memory: transfer }))
     }
 
     async fn take(&self, bytes: u32, taker: u64) -> Option<OwnedSemaphorePermit> {

@@ -8,8 +8,8 @@ pub(super) const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(30);
 pub const BODY_TIME_MAX: Duration = Duration::from_secs(60);
 /// Smaller bodies count against no budget, so large ones cannot keep them out.
 pub const SMALL_BODY_BYTES: usize = 16 << 10;
-/// This much of a refused request's body is read, because many clients see no response until they have sent it all.
-pub(super) const DISCARDED_BYTES_MAX: usize = 64 << 20;
+/// A response waits this long for the rest of a small body that it does not need, so that its connection can stay open.
+pub(super) const DISCARD_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// The differences between the listeners.
 #[derive(Clone, Copy)]

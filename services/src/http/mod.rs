@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::{Body, Incoming};
-use hyper::header::{HeaderMap, HeaderName};
+use hyper::header::{CONNECTION, HeaderMap, HeaderName, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
@@ -28,7 +28,7 @@ use hyper_util::rt::TokioIo;
 use thalweg_model::config::Config;
 use thalweg_model::security::LoadBalancers;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub use self::body_memory::{BodyMemory, Transfer};
 pub use self::brake::Brake;
@@ -42,6 +42,9 @@ use crate::tasks::{spawn_local, unless};
 use crate::{Caller, Occupant, Place, Places};
 
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+
+/// A response's body that is sent in one piece.
+pub type WholeBody = http_body_util::Full<bytes::Bytes>;
 
 /// The pages or the API of one listener.
 pub trait Site: 'static {
@@ -68,6 +71,15 @@ pub struct Connection {
     pub occupant: Arc<Occupant>,
     /// A response that is sent in parts sets it for each.
     pub has_progressed: Rc<Cell<bool>>,
+    /// The client may still be sending a body that nobody reads, so no further request can follow.
+    has_unread_body: Cell<bool>,
+}
+
+impl Connection {
+    /// Must precede each response. It does not wait for a large body, and closes the connection after the response.
+    pub async fn discard(&self, rest: Incoming) {
+        self.has_unread_body.set(!body::skip(rest).await);
+    }
 }
 
 pub struct HttpServer {
@@ -128,18 +140,24 @@ impl HttpServer {
         }
         let (stream, peer) = tls::secure(self.tls.as_ref(), S::NAME, stream, address).await?;
         let stream = &WatchedStream::new(stream);
-        let connection = &Connection { peer, occupant, has_progressed: Rc::default() };
+        let connection =
+            &Connection { peer, occupant, has_progressed: Rc::default(), has_unread_body: Cell::new(false) };
 
         let is_working = &Cell::new(false);
         let exchange = |request: Request<Incoming>| async move {
             stream.begin_request(request.method()).await?;
-            if !self.hosts.admits(request.headers()) {
-                return Ok(site.forbid(hosts::REFUSAL));
-            }
             is_working.set(true);
-            let response = site.answer(request, connection).await;
+            let mut response = if self.hosts.admits(request.headers()) {
+                site.answer(request, connection).await
+            } else {
+                connection.discard(request.into_body()).await;
+                site.forbid(hosts::REFUSAL)
+            };
             is_working.set(false);
             connection.has_progressed.set(true);
+            if connection.has_unread_body.get() {
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            }
             Ok::<_, Departed>(response)
         };
         // One timer ends connections that are idle, and those that send a head or read a response too slowly.
@@ -155,8 +173,17 @@ impl HttpServer {
         builder.half_close(true);
         let serving = builder.serve_connection(TokioIo::new(stream), service_fn(exchange));
         let served = unless(idleness, stream.while_present(serving)).await.flatten();
+        if connection.has_unread_body.get() && matches!(served, Some(Ok(()))) {
+            linger(stream).await;
+        }
         served.unwrap_or(Ok(())).map_err(|error| error.to_string())
     }
+}
+
+/// Reads on after the last response. Many clients send their whole body before they read, and closing a socket with
+/// unread bytes resets the connection, which would take the response from them.
+async fn linger(mut stream: &WatchedStream) {
+    let _ended = timeout(BODY_TIME_MAX, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
 }
 
 /// The media types in a header, without their parameters.

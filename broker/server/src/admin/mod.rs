@@ -9,14 +9,22 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
+use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
-use thalweg_service::http::{Connection, HttpServer, Limits, OpenTo, Site};
+use thalweg_service::http::body::check_announced;
+use thalweg_service::http::{BodyMemory, Connection, HttpServer, Limits, OpenTo, SMALL_BODY_BYTES, Site, WholeBody};
 use tokio::task::LocalSet;
 
 use crate::cores::Shared;
 use crate::scrape::{Query, scrape};
 
-struct Admin(Arc<Shared>);
+/// The pages of metrics that their scrapers have yet to read.
+const RESPONSES_BYTES_MAX: usize = 128 << 20;
+
+struct Admin {
+    shared: Arc<Shared>,
+    responses: Arc<BodyMemory>,
+}
 
 /// Serves until the process ends. The listener is bound already.
 pub fn start(shared: Arc<Shared>, listener: TcpListener) -> std::io::Result<()> {
@@ -24,7 +32,8 @@ pub fn start(shared: Arc<Shared>, listener: TcpListener) -> std::io::Result<()> 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build()?;
     let socket = runtime.block_on(async { tokio::net::TcpListener::from_std(listener) })?;
     let server = HttpServer::new(socket, &shared.services.sockets.admin, &shared.config, OpenTo::Programs);
-    let serve = move || LocalSet::new().block_on(&runtime, server.serve(Rc::new(Admin(shared))));
+    let admin = Admin { shared, responses: BodyMemory::new(RESPONSES_BYTES_MAX) };
+    let serve = move || LocalSet::new().block_on(&runtime, server.serve(Rc::new(admin)));
     std::thread::Builder::new().name("admin".to_owned()).spawn(serve).map(drop)
 }
 
@@ -32,23 +41,35 @@ impl Site for Admin {
     const NAME: &'static str = "admin listener";
     const LIMITS: Limits = Limits::ADMIN;
     const CAPITALIZES_HEADERS: bool = false;
-    type Body = String;
+    type Body = WholeBody;
 
-    async fn answer(self: &Rc<Self>, request: Request<Incoming>, _: &Connection) -> Response<String> {
-        answer(Arc::clone(&self.0), request).await
+    async fn answer(self: &Rc<Self>, request: Request<Incoming>, connection: &Connection) -> Response<WholeBody> {
+        let (head, body) = request.into_parts();
+        let announced = check_announced(&body, SMALL_BODY_BYTES);
+        connection.discard(body).await;
+        let response = match announced {
+            Ok(()) => answer(Arc::clone(&self.shared), &head).await,
+            Err(error) => text(StatusCode::PAYLOAD_TOO_LARGE, format!("{error}\n")),
+        };
+
+        let (head, page) = response.into_parts();
+        match self.responses.hold_response(page.into(), &connection.occupant).await {
+            Some(page) => Response::from_parts(head, page.into()),
+            None => text(StatusCode::SERVICE_UNAVAILABLE, "too many scrapes at once\n").map(WholeBody::from),
+        }
     }
 
-    fn forbid(&self, why: &'static str) -> Response<String> {
-        text(StatusCode::FORBIDDEN, format!("{why}\n"))
+    fn forbid(&self, why: &'static str) -> Response<WholeBody> {
+        text(StatusCode::FORBIDDEN, format!("{why}\n")).map(WholeBody::from)
     }
 }
 
-async fn answer(shared: Arc<Shared>, request: Request<Incoming>) -> Response<String> {
-    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    match request.uri().path() {
+async fn answer(shared: Arc<Shared>, request: &Parts) -> Response<String> {
+    let is_read = matches!(request.method, Method::GET | Method::HEAD);
+    match request.uri.path() {
         "/ready" if is_read => ready(&shared),
         "/in-sync" if is_read => in_sync(&shared),
-        "/metrics" if is_read => metrics(shared, request.uri().query().unwrap_or_default()).await,
+        "/metrics" if is_read => metrics(shared, request.uri.query().unwrap_or_default()).await,
         "/ready" | "/in-sync" | "/metrics" => {
             let mut response = empty(StatusCode::METHOD_NOT_ALLOWED);
             response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET,HEAD"));

@@ -39,7 +39,7 @@ fn bad_requests_are_refused_and_silent_ones_hold_up_nobody() {
         (post, b"[]", "400"),
         (post, b"{\"schema\":\"\xff\"}", "400"),
         (post, &deep, "400"),
-        (post, &vec![b' '; 9 << 20], "422"),
+        (post, &vec![b' '; 9 << 20], "413"),
         ("POST /subjects/s/versions HTTP/1.1\r\nContent-Type: text/plain", &good, "415"),
         ("POST /subjects/s/versions HTTP/1.1\r\nHost: localhost\r\nOrigin: null", &good, "415"),
         ("GET /subjects HTTP/1.1\r\nAccept: text/html", b"", "406"),

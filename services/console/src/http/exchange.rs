@@ -5,14 +5,15 @@ use std::rc::Rc;
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, RETRY_AFTER};
-use hyper::{Method, Request, StatusCode};
-use thalweg_service::http::body::{BodyError, Received, receive};
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
+use thalweg_service::http::body::{BodyError, Received, check_announced, receive};
 use thalweg_service::http::{Connection, SMALL_BODY_BYTES, Transfer};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::cookies::Cookie;
 use super::{Reply, assets, guards};
-use crate::limits::BODY_BYTES_MAX;
+use crate::limits::{BODY_BYTES_MAX, FORM_BYTES_MAX};
 use crate::login::Identity;
 use crate::params::Params;
 use crate::problem::{Problem, Result};
@@ -21,8 +22,7 @@ use crate::ui::{Page, Review};
 use crate::visit::Visit;
 use crate::{Console, login};
 
-pub(super) async fn answer(console: &Rc<Console>, request: Request<Incoming>, connection: &Connection) -> Reply {
-    let (head, body) = request.into_parts();
+pub(super) async fn answer(console: &Rc<Console>, head: Parts, body: &mut Incoming, connection: &Connection) -> Reply {
     if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) {
         return Reply::text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed").header(ALLOW, "GET, HEAD, POST");
     }
@@ -78,7 +78,10 @@ fn without_base<'a>(path: &'a str, base: &str) -> &'a str {
     rest.unwrap_or(path).trim_start_matches('/')
 }
 
-async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming, transfer: Transfer) -> Reply {
+async fn admit(mut visit: Visit, route: Option<&'static Route>, body: &mut Incoming, transfer: Transfer) -> Reply {
+    if let Err(error) = check_announced(body, BODY_BYTES_MAX) {
+        return Page::problem(&visit, &refusal(&error, BODY_BYTES_MAX));
+    }
     let needs_login = !visit.identity.is_admitted() && route.is_none_or(|route| route.class != Class::Login);
     let has_typed = visit.is_post && matches!(visit.identity, Identity::Lapsed(_));
     if needs_login && !has_typed {
@@ -104,7 +107,7 @@ async fn admit(mut visit: Visit, route: Option<&'static Route>, body: Incoming, 
 async fn prepare(
     visit: &mut Visit,
     class: Class,
-    mut body: Incoming,
+    body: &mut Incoming,
     transfer: Transfer,
 ) -> Result<Option<OwnedSemaphorePermit>> {
     if matches!(class, Class::Change | Class::Upload) && visit.console.settings.is_read_only {
@@ -118,11 +121,15 @@ async fn prepare(
     }
     let bytes_max = if class == Class::Login { SMALL_BODY_BYTES } else { BODY_BYTES_MAX };
     let Received { bytes, memory } =
-        receive(&mut body, bytes_max, transfer).await.map_err(|error| refusal(&error, bytes_max))?;
+        receive(body, bytes_max, transfer).await.map_err(|error| refusal(&error, bytes_max))?;
     if class == Class::Upload && visit.query.raw("step").is_some() {
         (visit.form, visit.file) = (std::mem::take(&mut visit.query), bytes.into());
     } else {
-        visit.form = Params::parse(&bytes);
+        let form = Params::parse(&bytes);
+        if form.size_bytes() > FORM_BYTES_MAX {
+            return Err(refusal(&BodyError::TooLarge, FORM_BYTES_MAX));
+        }
+        visit.form = form;
     }
     visit.review = Review::of(&visit.form);
     guards::check_post(visit).map(|()| memory)

@@ -21,7 +21,12 @@ impl Site for Console {
     type Body = reply::Body;
 
     async fn answer(self: &Rc<Self>, request: Request<Incoming>, connection: &Connection) -> Response<Self::Body> {
-        exchange::answer(self, request, connection).await.into_response(Rc::clone(&connection.has_progressed))
+        let (head, mut body) = request.into_parts();
+        let reply = exchange::answer(self, head, &mut body, connection).await;
+        connection.discard(body).await;
+
+        let reply = reply.counted(&self.budgets.responses, &connection.occupant).await;
+        reply.into_response(Rc::clone(&connection.has_progressed))
     }
 
     fn forbid(&self, why: &'static str) -> Response<Self::Body> {

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::LocalBoxStream;
@@ -11,6 +12,8 @@ use http_body_util::{Either, Full, StreamBody};
 use hyper::body::Frame;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
+use thalweg_service::Occupant;
+use thalweg_service::http::BodyMemory;
 
 use crate::ui::Html;
 
@@ -80,6 +83,15 @@ impl Reply {
 
     pub(super) fn is_html(&self) -> bool {
         self.headers.get(header::CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"text/html"))
+    }
+
+    /// Counts a large page against the budget until it is sent.
+    pub(super) async fn counted(self, budget: &Arc<BodyMemory>, connection: &Arc<Occupant>) -> Self {
+        let Either::Left(page) = self.content else { return self };
+        match budget.hold_response(page, connection).await {
+            Some(page) => Self { content: Either::Left(page), ..self },
+            None => Self::text(StatusCode::SERVICE_UNAVAILABLE, "This node holds too many large pages. Try again."),
+        }
     }
 
     pub(super) fn into_response(self, has_progressed: Rc<Cell<bool>>) -> Response<Body> {

@@ -14,7 +14,7 @@ use hyper::body::{Body as _, Incoming};
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
-use thalweg_service::http::body::{discard, receive};
+use thalweg_service::http::body::receive;
 use thalweg_service::http::json::check_values;
 use thalweg_service::http::{Connection, Limits, SMALL_BODY_BYTES, Site, is_from_browser, media_types};
 
@@ -46,8 +46,8 @@ impl Site for Proxy {
         let mut unread = Some(body);
 
         let outcome = self.handle(head, &mut unread, connection).await;
-        if let Some(body) = unread.filter(|body| !body.is_end_stream()) {
-            discard(body).await;
+        if let Some(body) = unread {
+            connection.discard(body).await;
         }
 
         let reply = outcome.unwrap_or_else(|error| {

@@ -9,12 +9,12 @@ use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, StatusCode};
 use thalweg_service::Occupant;
-use thalweg_service::http::body::{discard, receive};
-use thalweg_service::http::{Connection, Limits, SMALL_BODY_BYTES, Site, media_types};
+use thalweg_service::http::body::{BodyError, check_announced, receive};
+use thalweg_service::http::{Connection, Limits, Site, media_types};
 
 use super::Server;
 use crate::api::{Request, Response};
-use crate::error::{Code, Result, refuse};
+use crate::error::{Code, Error, Result, refuse};
 use crate::limits::BODY_BYTES_MAX;
 use crate::service::Asked;
 
@@ -36,7 +36,13 @@ impl Site for Server {
         let Connection { peer, occupant, .. } = connection;
         let (head, mut body) = request.into_parts();
         let media_type = accepted(&head.headers);
+        let mut is_too_large = false;
+        let mut refusal = |error: BodyError| {
+            is_too_large = matches!(error, BodyError::TooLarge);
+            Error::from(error)
+        };
         let answered = async {
+            check_announced(&body, BODY_BYTES_MAX).map_err(&mut refusal)?;
             let caller = self.logins.authenticate(&head.headers, peer).await?;
             let mut request =
                 Request::new(head.method.as_str(), head.uri.path(), head.uri.query().unwrap_or_default())?;
@@ -46,7 +52,8 @@ impl Site for Server {
             let mut memory = None;
             if matches!(head.method, Method::POST | Method::PUT) {
                 check_body_type(&head.headers)?;
-                let received = receive(&mut body, BODY_BYTES_MAX, self.bodies.transfer(occupant)).await?;
+                let received =
+                    receive(&mut body, BODY_BYTES_MAX, self.bodies.transfer(occupant)).await.map_err(&mut refusal)?;
                 request.body = received.bytes.into();
                 memory = received.memory;
             }
@@ -61,7 +68,9 @@ impl Site for Server {
                 (status, self.counted(body, occupant).await.unwrap_or_else(|busy| Response::from(&busy).body.into()))
             }
         };
-        discard(body).await;
+        connection.discard(body).await;
+        // Its error code is that of a large schema, and would give 422.
+        let status = if is_too_large { StatusCode::PAYLOAD_TOO_LARGE.as_u16() } else { status };
         self.respond(status, content, media_type)
     }
 
@@ -86,10 +95,7 @@ impl Server {
     }
 
     async fn counted(&self, body: Vec<u8>, connection: &Arc<Occupant>) -> Result<Bytes> {
-        if body.len() <= SMALL_BODY_BYTES {
-            return Ok(body.into());
-        }
-        let held = self.responses.transfer(connection).hold(body.into()).await;
+        let held = self.responses.hold_response(body.into(), connection).await;
         held.ok_or_else(|| Code::Busy.because("The registry holds too many large responses. Try again."))
     }
 }

@@ -46,7 +46,7 @@ pub(crate) async fn reset(visit: &Visit) -> Result<Reply> {
     let name = group.group.as_str();
     let plan = async {
         visit.require(Operation::Read, On::Group(name))?;
-        let named: Vec<_> = visit.form.get("topics").unwrap_or_default().split_whitespace().collect();
+        let named = visit.form.words("topics")?;
         let scopes = named.iter().map(|text| scope::parse(text)).collect::<Result<_, _>>().map_err(Problem::invalid)?;
         let command = Command::new("group reset-offsets")
             .operand(name)
