@@ -123,6 +123,16 @@ pub(crate) enum Completion {
     StaticMember(Box<Replaced>),
 }
 
+impl Completion {
+    /// Its response reports the error, whatever becomes of its own write.
+    pub(super) fn failed(self, error: ErrorCode) -> Self {
+        match self {
+            Self::Reply(reply) => Self::Reply(reply.map(|response| response.failed(error))),
+            other => other,
+        }
+    }
+}
+
 /// One write in flight.
 #[derive(Debug)]
 pub(crate) struct PendingAppend {
@@ -197,10 +207,7 @@ impl Appends {
         let last = self.pending.values_mut().find(|pending| !matches!(pending.completion, Completion::Part));
         let Some(last) = last else { return };
 
-        last.completion = match std::mem::replace(&mut last.completion, Completion::Nothing) {
-            Completion::Reply(reply) => Completion::Reply(reply.map(|response| response.failed(error))),
-            other => other,
-        };
+        last.completion = std::mem::replace(&mut last.completion, Completion::Nothing).failed(error);
     }
 
     /// Starts the write of a transaction marker.
@@ -258,7 +265,11 @@ impl GroupShard {
         self.begin(now);
         debug_assert!(self.cx.appends.pending.first_key_value().is_none_or(|(first, _)| *first >= token));
         if let Some(pending) = self.cx.appends.pending.remove(&token) {
-            self.complete(pending, result.map_err(append_error));
+            let result = result.map_err(append_error);
+            if let (Completion::Part, Err(error)) = (&pending.completion, result) {
+                self.cx.appends.fail_last_part(error);
+            }
+            self.complete(pending, result);
         }
         self.finish()
     }
@@ -287,12 +298,7 @@ impl GroupShard {
         }
         undone.iter().for_each(|group| self.undo_modern(group));
         match pending.completion {
-            Completion::Nothing => {}
-            Completion::Part => {
-                if let Err(error) = result {
-                    self.cx.appends.fail_last_part(error);
-                }
-            }
+            Completion::Nothing | Completion::Part => {}
             Completion::Reply(reply) => {
                 let reply = match result {
                     Ok(()) => reply,

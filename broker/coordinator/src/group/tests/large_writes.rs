@@ -58,12 +58,12 @@ fn members_join_and_leave_although_their_assignments_exceed_max_message_bytes() 
 #[test]
 fn a_classic_group_is_stored_although_its_members_together_exceed_max_message_bytes() {
     let bench = &mut Bench::new();
-    run(bench, "config batch=1000");
+    run(bench, "config batch=1000 delay=0");
     let topic = "t".repeat(400);
     for instance in 0..5 {
         run(bench, &format!("join instance=i{instance} protocols=range:{topic}"));
     }
-    run(bench, "advance ms=6000");
+    run(bench, "advance ms=0");
     assert!(!run(bench, "sync member=M1 instance=i0 generation=1").contains("UNKNOWN"));
 
     run(bench, "restart");
