@@ -78,6 +78,11 @@ impl Gather {
         self.queue.front().map(|waiting| waiting.sequence)
     }
 
+    /// The whole size of that record, or 0.
+    pub(crate) fn first_len(&self) -> usize {
+        self.queue.front().map_or(0, Waiting::len)
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }

@@ -55,7 +55,8 @@ use wait::Bell;
 pub struct WalConfig {
     pub dir: PathBuf,
     pub file_size_bytes: u64,
-    /// The limit on used and spare files together. At the limit, records gather until [`Wal::trim`] frees a file.
+    /// The limit on used and spare files together. At the limit, records gather until [`Wal::trim`] frees a file. Only
+    /// a record that needs more files by itself exceeds it.
     pub files_max: usize,
     pub writes_in_flight_max: usize,
     /// The minimum time between the starts of two writes.

@@ -307,7 +307,15 @@ impl State {
     }
 
     fn may_grow(&self, config: &WalConfig) -> bool {
-        !Limit::WalFiles.is_reached(self.files_total, self.files_allowed(config))
+        self.lacks_files_for_next_record(config)
+            || !Limit::WalFiles.is_reached(self.files_total, self.files_allowed(config))
+    }
+
+    /// No file of a record can be freed before the record is complete, so it gets its files even beyond the limit.
+    fn lacks_files_for_next_record(&self, config: &WalConfig) -> bool {
+        // Headers and padding at most double a record, and it can begin at the end of a file.
+        let whole_files = 2 * self.gather.first_len() as u64 / config.file_size_bytes;
+        whole_files > 0 && (self.files_total as u64) < whole_files + 2
     }
 
     /// The limit on files. It is at least two, because only a sealed file can be freed.

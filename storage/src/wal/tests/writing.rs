@@ -105,6 +105,25 @@ fn a_record_larger_than_a_file_is_split_and_replayed() {
 }
 
 #[test]
+fn a_record_larger_than_all_files_gets_more_of_them_until_it_is_trimmed() {
+    let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
+    let (wal, _) = start(&mut pool, &disk, config(), 0).unwrap();
+    write(&mut pool, &wal, &record(1, 600_000));
+    close(&mut pool, &wal);
+
+    let (wal, replayed) = start(&mut pool, &disk, config(), 0).unwrap();
+    assert_eq!(replayed, [(WalSequence(1), record(1, 600_000))]);
+    wal.trim(WalSequence(1));
+    for (number, len) in [(2, 600_000), (3, 600_000), (4, 10)] {
+        let sequence = write(&mut pool, &wal, &record(number, len));
+        wal.trim(sequence);
+    }
+    pool.run_until_stalled();
+    let files = pool.run_until(disk.disk().read_dir(Path::new("/wal"))).unwrap();
+    assert!(files.len() <= config().files_max, "{files:?}");
+}
+
+#[test]
 fn files_are_recycled_and_never_more_than_allowed() {
     let (mut pool, disk) = (LocalPool::new(), SimDisk::new(1));
     let (wal, _) = start(&mut pool, &disk, config(), 0).unwrap();
