@@ -20,29 +20,29 @@ pub(super) fn note_in_rules(cluster: &mut Cluster, rules: &Rules) {
         literal.map(|resource| resource.name.as_str()).filter(|name| *name != "*").collect()
     };
     let (topics, groups) = (names(ResourceType::Topic), names(ResourceType::Group));
-    if let Some(Ok(known)) = (!topics.is_empty()).then(|| cluster.topics()) {
-        topics
-            .iter()
-            .for_each(|name| note_unknown("topic", name, known.iter().map(|it| it.name.as_str()), CONSEQUENCE));
+    let stems = dotted_denials(rules);
+    if let Some(Ok(known)) = (!topics.is_empty() || !stems.is_empty()).then(|| cluster.topics()) {
+        let known = || known.iter().map(|topic| topic.name.as_str());
+        topics.iter().for_each(|name| note_unknown("topic", name, known(), CONSEQUENCE));
+        stems.iter().for_each(|stem| note_missed_topic(stem, known()));
     }
-    note_dotted_denials(cluster, rules);
     if let Some(Ok(known)) = (!groups.is_empty()).then(|| find::all(cluster)) {
         groups.iter().for_each(|name| find::note_if_unknown(&known, name, CONSEQUENCE));
     }
 }
 
-/// `secret.*` is the prefix `secret.`, although as a regular expression it would match `secret-a`.
-fn note_dotted_denials(cluster: &mut Cluster, rules: &Rules) {
+/// The denied prefixes of topics that end with a dot, without it.
+fn dotted_denials(rules: &Rules) -> BTreeSet<&str> {
     let denied = rules.iter().filter(|rule| rule.permission == Permission::Deny).map(|rule| &rule.resource);
     let prefixes = denied.filter(|it| it.kind == ResourceType::Topic && it.pattern == Pattern::Prefixed);
-    let stems: BTreeSet<&str> = prefixes.filter_map(|resource| resource.name.strip_suffix('.')).collect();
-    let Some(Ok(known)) = (!stems.is_empty()).then(|| cluster.topics()) else { return };
+    prefixes.filter_map(|resource| resource.name.strip_suffix('.')).collect()
+}
 
-    for stem in stems {
-        let is_missed = |name: &str| name.strip_prefix(stem).is_some_and(|rest| !rest.starts_with('.'));
-        if let Some(missed) = known.iter().find(|topic| is_missed(&topic.name)) {
-            progress::note(format!("note: `{stem}.*` does not deny topic `{}`, but `{stem}*` would", missed.name));
-        }
+/// `secret.*` is the prefix `secret.`, although as a regular expression it would match `secret-a`.
+fn note_missed_topic<'a>(stem: &str, mut topics: impl Iterator<Item = &'a str>) {
+    let is_missed = |name: &&str| name.strip_prefix(stem).is_some_and(|rest| !rest.starts_with('.'));
+    if let Some(missed) = topics.find(is_missed) {
+        progress::note(format!("note: `{stem}.*` does not deny topic `{missed}`, but `{stem}*` would"));
     }
 }
 

@@ -114,7 +114,7 @@ fn compare(sides: &[Side], file: Option<&files::Pairs>) -> Differences {
         None => entries().map(|entry| entry.key.as_str()).collect(),
     };
     let known: BTreeMap<&str, &Entry> = entries().map(|entry| (entry.key.as_str(), entry)).collect();
-    let is_secret = |key: &str| known.iter().any(|(known, entry)| entry.sensitive && key.ends_with(known));
+    let is_secret = |key: &str| known.values().any(|entry| entry.is_password_of(key));
     let differences = keys.into_iter().filter(|key| !is_secret(key)).filter_map(|key| {
         let of_side = |(_, entries): &Side| entries.iter().find(|entry| entry.key == key)?.value.clone();
         let mut values: Vec<_> = sides.iter().map(of_side).collect();

@@ -148,6 +148,11 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    /// Whether `key` is this password, also with a listener's prefix.
+    fn is_password_of(&self, key: &str) -> bool {
+        self.sensitive && key.ends_with(&self.key)
+    }
+
     pub(crate) fn is_set_on_topic(&self) -> bool {
         self.source == "DYNAMIC_TOPIC_CONFIG"
     }
@@ -335,7 +340,7 @@ fn without_passwords(cluster: &mut Cluster, resource: &Resource, changes: &[Chan
     }
     let known = describe(cluster, resource, &[]).ok();
     let hide = |change: &Change| {
-        let is_its_password = |entry: &Entry| entry.sensitive && change.key.ends_with(&entry.key);
+        let is_its_password = |entry: &Entry| entry.is_password_of(&change.key);
         let may_be_password = known.as_ref().is_none_or(|known| known.iter().any(is_its_password));
         if may_be_password && change.value.is_some() { Change::set(&change.key, HIDDEN) } else { change.clone() }
     };
