@@ -4,6 +4,10 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+/// The member id of an OffsetCommit that only keeps offsets from expiring. The coordinator leaves out each partition
+/// whose stored offset differs.
+pub const RENEWING_MEMBER: &str = "thalweg-renewal";
+
 /// Each user has names of its own.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct InstanceName {

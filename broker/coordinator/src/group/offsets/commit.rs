@@ -1,5 +1,6 @@
 //! OffsetCommit, from group members and from standalone consumers and tools.
 
+use thalweg_messages::relay::RENEWING_MEMBER;
 use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use thalweg_protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use thalweg_protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
@@ -90,7 +91,12 @@ impl GroupShard {
             Err(ErrorCode::UnknownMemberId) if committer == Committer::Restore && !group.reads_any_of(request) => {}
             checked => checked?,
         }
-        group.commit(request, caller, cx);
+        if request.member_id.as_str() == RENEWING_MEMBER {
+            let unchanged = group.unchanged_part_of(request);
+            group.commit(&unchanged, caller, cx);
+        } else {
+            group.commit(request, caller, cx);
+        }
         Ok(())
     }
 
@@ -114,6 +120,22 @@ impl GroupShard {
 impl Group {
     fn reads_any_of(&self, request: &OffsetCommitRequest) -> bool {
         request.topics.iter().any(|topic| self.is_subscribed_to(&topic.name))
+    }
+
+    /// A renewal must not undo a commit that its sender has not seen, such as a reset.
+    fn unchanged_part_of(&self, renewal: &OffsetCommitRequest) -> OffsetCommitRequest {
+        let mut unchanged = renewal.clone();
+        for topic in &mut unchanged.topics {
+            let name = &topic.name.0;
+            topic.partitions.retain(|partition| {
+                let index = partition.partition_index;
+                let is_changing =
+                    self.offsets_in_flight.contains_key(&(name.clone(), index)) || self.pending.has(name, index);
+                let stored = self.offsets.of(name, index).map(|stored| stored.offset);
+                !is_changing && stored == Some(partition.committed_offset)
+            });
+        }
+        unchanged
     }
 
     /// Kafka's `ClassicGroup.validateOffsetCommit`.
