@@ -29,6 +29,9 @@ use crate::refused::Refused;
 use crate::request::{Answer, Context};
 use crate::scrape::{Query, scrape};
 
+/// A worker encodes a larger response of the HTTP proxy.
+const RELAYED_ON_CORE_BYTES_MAX: usize = 64 << 10;
+
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {
         Self::Refused { code: refused.code.code(), message: refused.message }
@@ -41,7 +44,15 @@ pub async fn answer(context: Context, body: Bytes) -> Answer {
         // A newer `thalweg` may send a request that this release does not know.
         Err(error) => Refused::new(ErrorCode::InvalidRequest, format!("unreadable admin request: {error}")).into(),
     };
-    match encode(context.correlation_id, &reply) {
+    let correlation_id = context.correlation_id;
+    let frame = match reply {
+        // A page of records can have 100 MB.
+        AdminReply::Relayed(Relayed::Response(ref response)) if response.body.len() > RELAYED_ON_CORE_BYTES_MAX => {
+            unblock(move || encode(correlation_id, &reply)).await
+        }
+        _ => encode(correlation_id, &reply),
+    };
+    match frame {
         Some(frame) => Answer::Send([frame].into()),
         None => Answer::Close("an admin response could not be encoded".to_owned()),
     }
