@@ -8,8 +8,8 @@ use thalweg_protocol::ErrorCode;
 use thalweg_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use thalweg_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
 
-use crate::fetch::FetchedTopic;
-use crate::metadata::Topic;
+use crate::fetch::{FetchedTopic, Position};
+use crate::metadata::{Topic, known};
 use crate::{Brokers, Connection, Error, Result, To};
 
 /// Version 2 added the isolation level. Versions after 7 are for tiered storage.
@@ -32,7 +32,7 @@ pub enum Moment {
 }
 
 /// A partition, as the position of its topic and its index, with its offset or error code.
-pub type Found = ((usize, i32), Result<i64, i16>);
+pub type Found<T = i64> = ((usize, i32), Result<T, i16>);
 
 /// The result of a lookup in each partition of a topic.
 #[derive(Debug, Default)]
@@ -81,7 +81,7 @@ pub fn list_offsets(
     partitions: &[(usize, i32)],
     moment: Moment,
 ) -> Result<Vec<Found>> {
-    Ok(read(&connection.call_within(&request(topics, partitions, moment), VERSIONS)?, topics))
+    Ok(without_epochs(read(&connection.call_within(&request(topics, partitions, moment), VERSIONS)?, topics)))
 }
 
 /// Like [`list_offsets`], for a leader's id.
@@ -92,7 +92,22 @@ pub async fn on_leader(
     partitions: &[(usize, i32)],
     moment: Moment,
 ) -> Result<Vec<Found>> {
+    positions_on_leader(brokers, leader, topics, partitions, moment).await.map(without_epochs)
+}
+
+/// Like [`on_leader`]. An end comes with its leader's epoch.
+pub(crate) async fn positions_on_leader(
+    brokers: &mut impl Brokers,
+    leader: i32,
+    topics: &[FetchedTopic],
+    partitions: &[(usize, i32)],
+    moment: Moment,
+) -> Result<Vec<Found<Position>>> {
     Ok(read(&brokers.call_within(To::Node(leader), &request(topics, partitions, moment), VERSIONS).await?, topics))
+}
+
+fn without_epochs(found: Vec<Found<Position>>) -> Vec<Found> {
+    found.into_iter().map(|(place, position)| (place, position.map(|position| position.offset))).collect()
 }
 
 fn request(topics: &[FetchedTopic], partitions: &[(usize, i32)], moment: Moment) -> ListOffsetsRequest {
@@ -116,13 +131,14 @@ fn request(topics: &[FetchedTopic], partitions: &[(usize, i32)], moment: Moment)
         .with_topics(asked.collect())
 }
 
-fn read(response: &ListOffsetsResponse, topics: &[FetchedTopic]) -> Vec<Found> {
+fn read(response: &ListOffsetsResponse, topics: &[FetchedTopic]) -> Vec<Found<Position>> {
     let mut offsets = Vec::new();
     for topic in &response.topics {
         let Some(number) = topics.iter().position(|known| known.name == topic.name) else { continue };
         offsets.extend(topic.partitions.iter().map(|partition| {
-            let offset = if partition.error_code == 0 { Ok(partition.offset) } else { Err(partition.error_code) };
-            ((number, partition.partition_index), offset)
+            let position = Position { offset: partition.offset, epoch: known(partition.leader_epoch) };
+            let found = if partition.error_code == 0 { Ok(position) } else { Err(partition.error_code) };
+            ((number, partition.partition_index), found)
         }));
     }
     offsets

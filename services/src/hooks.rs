@@ -56,6 +56,8 @@ pub trait StoreHook: Send + Sync {
 pub trait ProxyHook: Send + Sync {
     /// The caller has checked that another node's service asks.
     fn ask(&self, relay: Relay) -> LocalBoxFuture<'_, Relayed>;
+    /// Commits for the consumer instances, and ends them. Each core waits for it before it gives up its leaderships.
+    fn stop(&self) -> LocalBoxFuture<'_, ()>;
     fn figures(&self) -> &ProxyFigures;
 }
 

@@ -1,7 +1,10 @@
-//! A consumer's progress in one partition. Sans-IO.
+//! A consumer's progress in one partition. Sans-IO. The HTTP proxy's reader uses it too.
+
+use std::ops::Range;
 
 use super::{Config, Start};
 use crate::fetch::Position;
+use crate::metadata::known;
 use crate::offsets::Moment;
 
 /// Metadata with an older leader epoch is ignored this many times in a row. A topic that was created again starts with
@@ -9,7 +12,7 @@ use crate::offsets::Moment;
 const STALE_ROUTINGS_MAX: u32 = 100;
 
 /// The partition has no offset to continue at.
-pub(super) struct NoOffset;
+pub struct NoOffset;
 
 /// A partition's ends in the latest response.
 #[derive(Clone, Copy, Default)]
@@ -19,11 +22,15 @@ pub(super) struct Ends {
     pub(super) high_watermark: Option<i64>,
 }
 
-pub(super) struct Cursor {
+pub struct Cursor {
     /// The partition can be fetched once this is an offset.
     start: Start,
-    /// The leader epoch of the record before the offset.
+    /// The record before the offset has this leader epoch, or an earlier one.
     last_epoch: Option<i32>,
+    /// The leader's log does not know `last_epoch`, so it would not know the leader's own epoch either.
+    has_dropped_epoch: bool,
+    /// The partition's end before the search for a time.
+    end_before_search: Option<Position>,
     /// The lowest offset that a lookup may yield.
     floor: Option<i64>,
     /// The caller chose the offset, and no fetch has confirmed it.
@@ -37,20 +44,19 @@ pub(super) struct Cursor {
     stop: Option<i64>,
     /// `stop` includes an end of the partition.
     stops_at_end: bool,
-    /// The broker whose fetch session has the partition.
-    pub(super) leader: Option<i32>,
-    pub(super) leader_epoch: Option<i32>,
+    /// The broker that the partition is fetched from.
+    pub leader: Option<i32>,
+    pub leader_epoch: Option<i32>,
     stale_routings: u32,
 }
 
 impl Cursor {
-    /// `Tail` needs the end and the beginning. `Time` may fall back to the end.
-    pub(super) const LOOKUPS_MAX: usize = 2;
-
-    pub(super) const fn new(start: Start, config: &Config) -> Self {
+    pub const fn new(start: Start, config: &Config) -> Self {
         Self {
             start,
             last_epoch: None,
+            has_dropped_epoch: false,
+            end_before_search: None,
             floor: None,
             is_given: matches!(start, Start::Offset(_)),
             lost: None,
@@ -65,11 +71,7 @@ impl Cursor {
     }
 
     /// The cursor of a partition that a group assigns. `earlier` is from the last time that this member had it.
-    pub(super) fn assigned(
-        committed: Option<Position>,
-        earlier: Option<Self>,
-        config: &Config,
-    ) -> Result<Self, NoOffset> {
+    pub fn assigned(committed: Option<Position>, earlier: Option<Self>, config: &Config) -> Result<Self, NoOffset> {
         // Without a committed offset, a second reset to the end would skip the records written meanwhile.
         let position = committed.or_else(|| earlier.as_ref()?.position());
         let start = position.map(|position| Start::Offset(position.offset)).or(config.reset).ok_or(NoOffset)?;
@@ -78,7 +80,35 @@ impl Cursor {
         Ok(Self { last_epoch, is_given: false, stop, stops_at_end, ..Self::new(start, config) })
     }
 
-    pub(super) const fn position(&self) -> Option<Position> {
+    pub const fn start(&self) -> Start {
+        self.start
+    }
+
+    /// Moves the cursor at its caller's wish. Earlier progress still counts as such.
+    pub const fn seek(&mut self, start: Start, config: &Config) {
+        *self = Self { has_advanced: self.has_advanced, ..Self::new(start, config) };
+    }
+
+    pub const fn move_to(&mut self, position: Position) {
+        self.start = Start::Offset(position.offset);
+        // No record comes before the first one.
+        self.last_epoch = if position.offset > 0 { position.epoch } else { None };
+    }
+
+    /// Moves past records that the caller has consumed some time after their fetch.
+    pub fn advance(&mut self, next: Position) {
+        let Some(position) = self.position().filter(|position| position.offset < next.offset) else { return };
+        // As in the log, a batch with a lower epoch or none counts as part of the epoch before it.
+        self.move_to(Position { epoch: next.epoch.max(position.epoch), ..next });
+        self.has_advanced = true;
+    }
+
+    /// Whether records were read. A position that was only looked up or set is no progress.
+    pub const fn has_advanced(&self) -> bool {
+        self.has_advanced
+    }
+
+    pub const fn position(&self) -> Option<Position> {
         match self.start {
             Start::Offset(offset) => Some(Position { offset, epoch: self.last_epoch }),
             _ => None,
@@ -130,7 +160,37 @@ impl Cursor {
             (Start::Offset(position.offset), position.epoch, ends, false);
     }
 
-    pub(super) fn handle_out_of_range(&mut self, config: &Config) -> Result<(), NoOffset> {
+    /// The leader has accepted the offset in `leader_epoch`, so no record before it has a later epoch. The cursor then
+    /// notices lost records before it has read any.
+    pub fn confirm_offset(&mut self) {
+        if let Some(Position { offset, epoch: None }) = self.position()
+            && !self.has_dropped_epoch
+        {
+            self.move_to(Position { offset, epoch: self.leader_epoch });
+        }
+    }
+
+    /// For a log that may know the offset, and not the epoch. Returns whether there was one.
+    pub const fn drop_epoch(&mut self) -> bool {
+        let had_epoch = self.last_epoch.take().is_some();
+        self.has_dropped_epoch |= had_epoch;
+        had_epoch
+    }
+
+    /// The partition has no leader. Its end is then that of `leader_epoch`, since further records need a later one.
+    /// The check for a truncation takes the cursor back there from the end that it finds later.
+    pub fn note_outage(&mut self) {
+        if self.start == Start::End {
+            self.last_epoch = self.last_epoch.or(self.leader_epoch);
+        }
+    }
+
+    /// Whether a record that is written now would be skipped.
+    pub fn awaits_end(&self) -> bool {
+        self.start == Start::End && self.last_epoch.is_none()
+    }
+
+    pub fn handle_out_of_range(&mut self, config: &Config) -> Result<(), NoOffset> {
         let after_deletion = (config.skips_deleted && !self.is_given).then_some(Start::Beginning);
         self.lost = self.position().map(|position| position.offset);
         (self.start, self.last_epoch, self.floor) = (config.reset.or(after_deletion).ok_or(NoOffset)?, None, None);
@@ -138,7 +198,7 @@ impl Cursor {
     }
 
     /// Whether the metadata's leader is as recent as any that this cursor has seen (KIP-320).
-    pub(super) fn accept_leader_epoch(&mut self, epoch: Option<i32>) -> bool {
+    pub fn accept_leader_epoch(&mut self, epoch: Option<i32>) -> bool {
         let is_stale = epoch.is_some() && epoch < self.leader_epoch && self.stale_routings < STALE_ROUTINGS_MAX;
         (self.stale_routings, self.leader_epoch) =
             if is_stale { (self.stale_routings + 1, self.leader_epoch) } else { (0, epoch) };
@@ -151,9 +211,12 @@ impl Cursor {
     }
 
     /// Handles the end of the last record's epoch in the leader's log. Returns the former offset if that was after it.
-    pub(super) fn handle_epoch_end(&mut self, end: Position) -> Option<i64> {
-        let former = self.position().filter(|position| (0..position.offset).contains(&end.offset))?;
-        (self.start, self.last_epoch) = (Start::Offset(end.offset), end.epoch);
+    pub fn handle_epoch_end(&mut self, end: Position) -> Option<i64> {
+        let former = self.position()?;
+        self.move_to(Position { offset: known(end.offset)?.min(former.offset), epoch: end.epoch });
+        if end.offset >= former.offset {
+            return None;
+        }
         if self.stops_at_end {
             self.stop_at(end.offset);
         }
@@ -165,25 +228,28 @@ impl Cursor {
         match self.start {
             Start::Offset(_) => None,
             Start::Beginning => Some(Moment::Earliest),
-            Start::End | Start::Tail(_) => Some(Moment::Latest { read_committed }),
-            Start::Time(unix_ms) => Some(Moment::Time { unix_ms, read_committed }),
+            Start::Time(unix_ms) if self.end_before_search.is_some() => Some(Moment::Time { unix_ms, read_committed }),
+            // A time after the last record means the end. That is looked up first, so no record can come between.
+            Start::End | Start::Tail(_) | Start::Time(_) => Some(Moment::Latest { read_committed }),
         }
     }
 
-    /// Returns the offset that was out of range and its replacement, if the lookup was for that.
-    pub(super) fn handle_lookup(&mut self, found: i64, config: &Config) -> Result<Option<(i64, i64)>, NoOffset> {
-        self.start = match self.start {
-            Start::Tail(count) => {
-                self.floor = Some(found.saturating_sub(count));
-                Start::Beginning
+    /// Returns the range from the offset that was out of range to its replacement, if the lookup was for that.
+    pub(super) fn handle_lookup(&mut self, found: Position, config: &Config) -> Result<Option<Range<i64>>, NoOffset> {
+        match (self.start, self.end_before_search.take()) {
+            (Start::Tail(count), _) => {
+                self.floor = Some(found.offset.saturating_sub(count));
+                self.start = Start::Beginning;
             }
-            Start::Time(_) if found < 0 => Start::End,
-            _ => Start::Offset(self.floor.map_or(found, |floor| floor.max(found))),
-        };
-        match self.position().and_then(|position| Some((self.lost.take()?, position.offset))) {
+            (Start::Time(_), None) => self.end_before_search = Some(found),
+            (Start::Time(_), Some(end)) if found.offset < 0 => self.move_to(end),
+            (Start::End, _) => self.move_to(Position { epoch: self.last_epoch.or(found.epoch), ..found }),
+            _ => self.start = Start::Offset(self.floor.map_or(found.offset, |floor| floor.max(found.offset))),
+        }
+        match self.position().and_then(|position| Some(self.lost.take()?..position.offset)) {
             // The offset was after the end, not deleted.
-            Some((lost, offset)) if offset < lost && config.reset.is_none() => Err(NoOffset),
-            moved => Ok(moved.filter(|(lost, offset)| lost != offset)),
+            Some(moved) if moved.end < moved.start && config.reset.is_none() => Err(NoOffset),
+            moved => Ok(moved.filter(|moved| moved.start != moved.end)),
         }
     }
 }
@@ -218,11 +284,36 @@ mod tests {
     fn deleted_records_are_skipped_but_an_offset_after_the_end_is_an_error() {
         let config = Config { skips_deleted: true, ..Config::default() };
         assert!(Cursor::new(Start::Offset(5), &config).handle_out_of_range(&config).is_err());
-        for (earliest, expected) in [(40, Some(Some((10, 40)))), (0, None)] {
+        for (earliest, expected) in [(40, Some(Some(10..40))), (0, None)] {
             let mut cursor = read_up_to(10, 1, &config);
             assert!(cursor.handle_out_of_range(&config).is_ok());
-            assert_eq!(cursor.handle_lookup(earliest, &config).ok(), expected);
+            assert_eq!(cursor.handle_lookup(Position { offset: earliest, epoch: None }, &config).ok(), expected);
         }
+    }
+
+    #[test]
+    fn a_time_after_the_last_record_means_the_end_before_the_search() {
+        let config = Config::default();
+        let end = Position { offset: 10, epoch: Some(3) };
+        let mut cursor = Cursor::new(Start::Time(5), &config);
+        assert_eq!(cursor.lookup(false), Some(Moment::Latest { read_committed: false }));
+        assert!(cursor.handle_lookup(end, &config).is_ok());
+        assert_eq!(cursor.lookup(false), Some(Moment::Time { unix_ms: 5, read_committed: false }));
+        assert!(cursor.handle_lookup(Position { offset: -1, epoch: None }, &config).is_ok());
+        assert_eq!(cursor.position(), Some(end));
+        assert!(!cursor.has_advanced());
+    }
+
+    #[test]
+    fn a_given_offset_takes_its_leaders_epoch_unless_the_log_has_refused_one() {
+        let mut cursor = Cursor::new(Start::Offset(10), &Config::default());
+        assert!(cursor.accept_leader_epoch(Some(3)));
+        cursor.confirm_offset();
+        assert_eq!(cursor.position(), Some(Position { offset: 10, epoch: Some(3) }));
+
+        assert!(cursor.drop_epoch());
+        cursor.confirm_offset();
+        assert!(!cursor.drop_epoch());
     }
 
     #[test]

@@ -9,6 +9,7 @@ use thalweg_protocol::records::Record;
 use thalweg_protocol::{ErrorCode, FetchView, FetchedPartition, Request as _};
 
 use super::cursor::Ends;
+use super::lookup::check_partition;
 use super::reader::Cursors;
 use super::{Config, Origin, Place, no_offset};
 use crate::error::unless_retriable;
@@ -111,7 +112,7 @@ impl<C> Leader<C> {
             if fetched.error_code == ErrorCode::OffsetOutOfRange.code() {
                 cursor.handle_out_of_range(&self.config).map_err(|_| no_offset(origin))?;
             } else {
-                check_partition(partition, fetched.error_code)?;
+                unless_retriable(check_partition(origin, fetched.error_code))?;
             }
             return Ok(ControlFlow::Continue(()));
         };
@@ -125,6 +126,7 @@ impl<C> Leader<C> {
         let end = if self.config.limits.read_committed { fetched.last_stable_offset } else { fetched.high_watermark };
         let ends = Ends { readable: known(end.0), high_watermark: known(fetched.high_watermark.0) };
         cursor.handle_fetch(position, ends);
+        cursor.confirm_offset();
         if matches!(last, Ok(Visit::Leave)) {
             cursor.stop_at(position.offset);
         }
@@ -135,12 +137,4 @@ impl<C> Leader<C> {
         }
         Ok(if last? == Visit::Last { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
     }
-}
-
-/// CORRUPT_MESSAGE is retriable for producers only: a damaged log stays damaged.
-pub(super) fn check_partition(index: i32, code: i16) -> Result<()> {
-    if code == ErrorCode::CorruptMessage.code() {
-        return Err(Error::CorruptLog { partition: index });
-    }
-    unless_retriable(check(&format!("partition {index}"), code)).map(drop)
 }

@@ -6,6 +6,7 @@
 mod blocking;
 mod cursor;
 mod leader;
+mod lookup;
 mod reader;
 mod routing;
 mod topics;
@@ -15,15 +16,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::blocking::Consumer;
-use self::cursor::Cursor;
+pub use self::cursor::{Cursor, NoOffset};
 pub(crate) use self::leader::Leader;
+pub use self::lookup::{Lookups, Outcome};
 pub(crate) use self::reader::{Reader, Turn};
 use crate::fetch::FetchLimits;
 use crate::metadata::Topic;
 use crate::{Error, wall_clock};
 
 /// A partition: its topic's number, and its index.
-pub(crate) type Place = (usize, i32);
+pub type Place = (usize, i32);
 
 /// Selects topics.
 pub type Pattern = Arc<dyn Fn(&Topic) -> bool + Send + Sync>;

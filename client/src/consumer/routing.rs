@@ -8,11 +8,11 @@ use std::time::Instant;
 use thalweg_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use thalweg_protocol::messages::{BrokerId, OffsetForLeaderEpochRequest};
 
-use super::{Cursor, Leader, Notice, Place, Reader, no_offset};
+use super::{Leader, Lookups, Notice, Outcome, Place, Reader};
 use crate::error::unless_retriable;
 use crate::fetch::Position;
 use crate::metadata::known;
-use crate::{Brokers, Error, Result, To, check, offsets};
+use crate::{Brokers, Error, Result, To, check};
 
 /// From version 3 on, a consumer's right to describe the topic suffices.
 const EPOCH_END_VERSIONS: RangeInclusive<i16> = 3..=4;
@@ -44,9 +44,7 @@ impl<C> Reader<C> {
     }
 
     async fn route_to(&mut self, brokers: &mut impl Brokers, id: i32, mut places: Vec<Place>) -> Result<()> {
-        for _ in 0..Cursor::LOOKUPS_MAX {
-            self.look_up_offsets(brokers, id, &places).await?;
-        }
+        self.look_up_offsets(brokers, id, &places).await?;
         let unchecked = self.check_for_truncation(brokers, id, &places).await?;
         places.retain(|place| !unchecked.contains(place));
         let leader = self.leaders.entry(id).or_insert_with(|| Leader::new(Arc::clone(&self.topics.all), &self.config));
@@ -61,24 +59,21 @@ impl<C> Reader<C> {
         Ok(())
     }
 
-    /// Sends one ListOffsets request, for the partitions that need the same lookup as the first.
     async fn look_up_offsets(&mut self, brokers: &mut impl Brokers, leader: i32, places: &[Place]) -> Result<()> {
-        let lookup = |place: &Place| self.cursors.get(place)?.lookup(self.config.limits.read_committed);
-        let Some(moment) = places.iter().find_map(lookup) else { return Ok(()) };
-        let wanted: Vec<_> = places.iter().copied().filter(|place| lookup(place) == Some(moment)).collect();
-        for (place, found) in offsets::on_leader(brokers, leader, &self.topics.all, &wanted, moment).await? {
-            let origin = self.topics.origin(place);
-            match (self.cursors.get_mut(&place), found) {
-                (Some(cursor), Ok(offset)) => {
-                    let moved = cursor.handle_lookup(offset, &self.config).map_err(|_| no_offset(origin))?;
-                    self.notices.extend(moved.map(|(from, to)| Notice::OutOfRange {
-                        partition: origin.to_string(),
-                        from,
-                        to,
-                    }));
+        let wanted: BTreeSet<Place> = places.iter().copied().collect();
+        let mut lookups = Lookups::new(&self.topics.all, &self.config);
+        for (place, cursor) in &mut self.cursors {
+            if wanted.contains(place) {
+                lookups.add(*place, cursor);
+            }
+        }
+
+        while !lookups.is_done() {
+            for Outcome { place, reset } in lookups.step(brokers, leader).await? {
+                if let Some(moved) = unless_retriable(reset)?.flatten() {
+                    let partition = self.topics.origin(place).to_string();
+                    self.notices.push(Notice::OutOfRange { partition, from: moved.start, to: moved.end });
                 }
-                (_, Err(code)) => super::leader::check_partition(origin.partition, code)?,
-                (None, Ok(_)) => {}
             }
         }
         Ok(())

@@ -61,7 +61,7 @@ impl Membership {
     }
 
     fn send_join(&mut self, assignors: &[Assignor]) -> Result<JoinGroupResponse> {
-        let request = round::join_request(&self.topic_names(), assignors)?
+        let request = round::join_request(&self.topic_names(), assignors, None)?
             .with_group_id(self.group_id())
             .with_session_timeout_ms(millis(self.config.session_timeout))
             .with_rebalance_timeout_ms(millis(self.config.poll_interval_max))

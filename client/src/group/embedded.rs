@@ -14,8 +14,9 @@ use crate::{Error, Result, topic_name};
 /// The first version with owned partitions. Later versions only append fields.
 const VERSION: i16 = 1;
 
-pub(super) fn encode_subscription(topics: &[TopicName]) -> Result<Bytes> {
-    encode(&ConsumerProtocolSubscription::default().with_topics(topics.iter().map(|topic| topic.0.clone()).collect()))
+pub(super) fn encode_subscription(topics: &[TopicName], user_data: Option<Bytes>) -> Result<Bytes> {
+    let topics = topics.iter().map(|topic| topic.0.clone()).collect();
+    encode(&ConsumerProtocolSubscription::default().with_topics(topics).with_user_data(user_data))
 }
 
 pub(super) fn encode_assignment(partitions: Partitions) -> Result<Bytes> {
@@ -33,6 +34,14 @@ pub(super) fn decode_subscription(mut bytes: &[u8]) -> Option<Subscription> {
     }
     let user_data_bytes = usize::try_from(bytes.try_get_i32().ok()?).unwrap_or(0);
     Some(Subscription { topics, owned: partitions(bytes.get(user_data_bytes..)?)? })
+}
+
+/// `None` if the subscription has none, or is damaged.
+pub(super) fn decode_user_data(bytes: &[u8]) -> Option<&[u8]> {
+    let mut rest = bytes.get(size_of::<i16>()..)?;
+    let _topics: Vec<String> = array(&mut rest, string)?;
+    let length = usize::try_from(rest.try_get_i32().ok()?).ok()?;
+    rest.get(..length)
 }
 
 /// The topics of a subscription. `None` if the bytes are damaged.

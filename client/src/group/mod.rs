@@ -5,6 +5,7 @@
 
 mod assignor;
 mod classic;
+mod commits;
 mod embedded;
 mod incremental;
 mod membership;
@@ -18,9 +19,10 @@ use std::thread;
 use std::time::Duration;
 
 pub use self::assignor::{Assignor, Partitions, Subscription};
+pub use self::commits::Commit;
 pub use self::embedded::{decode_assignment, decode_subscribed_topics};
 use self::membership::Membership;
-pub use self::participant::{Commit, Joined, Participant};
+pub use self::participant::{Joined, Participant};
 use crate::consumer::Place;
 use crate::fetch::{FetchedTopic, Position};
 use crate::{Cluster, Result};

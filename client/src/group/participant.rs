@@ -3,21 +3,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
+use thalweg_messages::relay::RENEWING_MEMBER;
 use thalweg_protocol::messages::leave_group_request::MemberIdentity;
-use thalweg_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use thalweg_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
-use thalweg_protocol::messages::{
-    GroupId, HeartbeatRequest, LeaveGroupRequest, OffsetCommitRequest, OffsetFetchRequest,
-};
+use thalweg_protocol::messages::{DescribeGroupsRequest, GroupId, HeartbeatRequest, LeaveGroupRequest};
 use thalweg_protocol::{ErrorCode, Request, StrBytes};
 
-use super::offsets::FETCH_VERSION_STABLE;
+use super::commits::{self, FETCH_VERSION_STABLE};
 use super::round::{self, Roster};
-use super::{Assignor, Partitions};
+use super::{Assignor, Commit, Partitions, embedded};
 use crate::coordinator::Key;
 use crate::driver::{Client, Connection};
 use crate::{Brokers as _, Result, To, check, millis, text, topic_name};
 
+const ASSIGNORS: [Assignor; 3] = [Assignor::Range, Assignor::RoundRobin, Assignor::CooperativeSticky];
 const REBALANCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The generation of a commit from outside the group.
 const NO_GENERATION: i32 = -1;
@@ -39,29 +38,25 @@ pub struct Joined {
     pub counts: BTreeMap<String, i32>,
 }
 
-#[derive(Clone)]
-pub struct Commit {
-    pub topic: String,
-    pub partition: i32,
-    /// The next one to read.
-    pub offset: i64,
-    pub metadata: String,
-}
-
 impl Participant {
     pub fn new(client: Client, group: &str) -> Self {
         Self { client, group: GroupId(text(group)), member: StrBytes::default(), generation: NO_GENERATION }
     }
 
+    /// The same member, with another client's connections and rights.
+    #[must_use]
+    pub fn through(&self, client: Client) -> Self {
+        Self { client, ..self.clone() }
+    }
+
     /// A rebalance may outlast the client's timeout. The next call then continues to wait for it.
-    pub async fn join(&mut self, topics: &[String], session_timeout: Duration) -> Result<Joined> {
+    pub async fn join(&mut self, topics: &[String], user_data: Bytes, session_timeout: Duration) -> Result<Joined> {
         let topics: Vec<_> = topics.iter().map(|name| topic_name(name)).collect();
-        let request =
-            round::join_request(&topics, &[Assignor::Range, Assignor::RoundRobin, Assignor::CooperativeSticky])?
-                .with_group_id(self.group.clone())
-                .with_session_timeout_ms(millis(session_timeout))
-                .with_rebalance_timeout_ms(millis(REBALANCE_TIMEOUT))
-                .with_member_id(self.member.clone());
+        let request = round::join_request(&topics, &ASSIGNORS, Some(user_data))?
+            .with_group_id(self.group.clone())
+            .with_session_timeout_ms(millis(session_timeout))
+            .with_rebalance_timeout_ms(millis(REBALANCE_TIMEOUT))
+            .with_member_id(self.member.clone());
         let mut joined = self.call(&request).await?;
         if joined.error_code == ErrorCode::MemberIdRequired.code() {
             self.member = joined.member_id;
@@ -88,6 +83,26 @@ impl Participant {
         })
     }
 
+    /// The user data that the members have joined with. A group that cannot be described has none.
+    pub async fn user_data_of_members(&self) -> Result<Vec<Bytes>> {
+        let response = self.call(&DescribeGroupsRequest::default().with_groups(vec![self.group.clone()])).await?;
+        let mut all = Vec::new();
+        for group in &response.groups {
+            if let Err(error) = self.check(group.error_code)
+                && error.is_retriable()
+            {
+                return Err(error);
+            }
+            // Only a stable group shows its subscriptions.
+            if group.group_state.ends_with("Rebalance") {
+                self.check(ErrorCode::RebalanceInProgress.code())?;
+            }
+            let found = group.members.iter().filter_map(|member| embedded::decode_user_data(&member.member_metadata));
+            all.extend(found.map(Bytes::copy_from_slice));
+        }
+        Ok(all)
+    }
+
     pub async fn heartbeat(&self) -> Result<()> {
         let request = HeartbeatRequest::default()
             .with_group_id(self.group.clone())
@@ -108,51 +123,24 @@ impl Participant {
         if commits.is_empty() {
             return Ok(());
         }
-        let mut by_topic = BTreeMap::<&str, Vec<_>>::new();
-        for Commit { topic, partition, offset, metadata } in commits {
-            let entry =
-                OffsetCommitRequestPartition::default().with_partition_index(*partition).with_committed_offset(*offset);
-            by_topic.entry(topic).or_default().push(entry.with_committed_metadata(Some(text(metadata))));
-        }
-        let topics = by_topic.into_iter().map(|(name, partitions)| {
-            OffsetCommitRequestTopic::default().with_name(topic_name(name)).with_partitions(partitions)
-        });
-        let request = OffsetCommitRequest::default()
+        let request = commits::commit_request(commits)
             .with_group_id(self.group.clone())
             .with_generation_id_or_member_epoch(self.generation)
-            .with_member_id(self.member.clone())
-            .with_topics(topics.collect());
-        let response = self.call(&request).await?;
-        response
-            .topics
-            .iter()
-            .flat_map(|topic| &topic.partitions)
-            .try_for_each(|partition| self.check(partition.error_code))
+            .with_member_id(self.member.clone());
+        self.check(commits::commit_error(&self.call(&request).await?))
+    }
+
+    /// Keeps stored offsets from expiring, from outside the group. Thalweg leaves out those that have changed meanwhile.
+    pub async fn renew(&self, stored: &[Commit]) -> Result<()> {
+        Self { member: text(RENEWING_MEMBER), generation: NO_GENERATION, ..self.clone() }.commit(stored).await
     }
 
     /// A partition without a commit is left out. One with a transaction's pending commit gives a retriable error.
     pub async fn committed(&self, partitions: &Partitions) -> Result<Vec<Commit>> {
-        let topics = partitions.iter().map(|(name, indexes)| {
-            OffsetFetchRequestTopic::default().with_name(topic_name(name)).with_partition_indexes(indexes.clone())
-        });
-        let request = OffsetFetchRequest::default()
-            .with_group_id(self.group.clone())
-            .with_topics(Some(topics.collect()))
-            .with_require_stable(true);
+        let request = commits::fetch_request(partitions, FETCH_VERSION_STABLE).with_group_id(self.group.clone());
         let response = self.coordinator().await?.call_in(&request, FETCH_VERSION_STABLE).await?;
-        self.check(response.error_code)?;
-
-        let mut commits = Vec::new();
-        for topic in &response.topics {
-            topic.partitions.iter().try_for_each(|found| self.check(found.error_code))?;
-            commits.extend(topic.partitions.iter().filter(|found| found.committed_offset >= 0).map(|found| Commit {
-                topic: topic.name.to_string(),
-                partition: found.partition_index,
-                offset: found.committed_offset,
-                metadata: found.metadata.as_deref().unwrap_or_default().to_owned(),
-            }));
-        }
-        Ok(commits)
+        self.check(commits::fetch_error(&response))?;
+        Ok(commits::fetched(&response))
     }
 
     async fn coordinator(&self) -> Result<Connection> {

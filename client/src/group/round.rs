@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use thalweg_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use thalweg_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
 use thalweg_protocol::messages::{
@@ -15,14 +16,20 @@ use crate::{Error, Result, text};
 const PROTOCOL_TYPE: &str = "consumer";
 
 /// Without the group, the member and its timeouts.
-pub(super) fn join_request(topics: &[TopicName], assignors: &[Assignor]) -> Result<JoinGroupRequest> {
-    let subscription = embedded::encode_subscription(topics)?;
-    let protocol = |assignor: &Assignor| {
-        JoinGroupRequestProtocol::default().with_name(text(assignor.name())).with_metadata(subscription.clone())
-    };
-    Ok(JoinGroupRequest::default()
-        .with_protocol_type(text(PROTOCOL_TYPE))
-        .with_protocols(assignors.iter().map(protocol).collect()))
+pub(super) fn join_request(
+    topics: &[TopicName],
+    assignors: &[Assignor],
+    user_data: Option<Bytes>,
+) -> Result<JoinGroupRequest> {
+    let mut protocols = Vec::new();
+    for assignor in assignors {
+        // Other clients' sticky assignors read the user data as their own.
+        let user_data = if *assignor == Assignor::CooperativeSticky { None } else { user_data.clone() };
+        let subscription = embedded::encode_subscription(topics, user_data)?;
+        protocols
+            .push(JoinGroupRequestProtocol::default().with_name(text(assignor.name())).with_metadata(subscription));
+    }
+    Ok(JoinGroupRequest::default().with_protocol_type(text(PROTOCOL_TYPE)).with_protocols(protocols))
 }
 
 /// Without the group.

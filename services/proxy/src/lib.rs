@@ -35,7 +35,7 @@ use thalweg_service::figures::ProxyFigures;
 use thalweg_service::hooks::ProxyHook;
 use thalweg_service::http::{BodyMemory, HttpServer, Logins, OpenTo, SharedTls};
 use thalweg_service::{Broker, Start, bind, workers};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::task::LocalSet;
 
 use self::budget::Budget;
@@ -71,6 +71,9 @@ struct Proxy {
 struct Hook {
     /// Each connection from another node has one in flight.
     arrivals: mpsc::UnboundedSender<Arrival>,
+    stop: Arc<Notify>,
+    /// Its sender is dropped when the instances have ended.
+    has_stopped: watch::Receiver<()>,
     figures: Arc<ProxyFigures>,
 }
 
@@ -79,6 +82,14 @@ impl ProxyHook for Hook {
         let (reply, replied) = oneshot::channel();
         drop(self.arrivals.send(Arrival { relay, reply }));
         Box::pin(async { replied.await.unwrap_or(Relayed::Absent) })
+    }
+
+    fn stop(&self) -> LocalBoxFuture<'_, ()> {
+        self.stop.notify_one();
+        let mut has_stopped = self.has_stopped.clone();
+        Box::pin(async move {
+            let _ = has_stopped.changed().await;
+        })
     }
 
     fn figures(&self) -> &ProxyFigures {
@@ -115,12 +126,20 @@ fn start(broker: Broker, socket: TcpListener) -> io::Result<()> {
     let consumers_max = config.service::<ProxySettings>().consumers_max;
     let figures = Arc::new(ProxyFigures { consumers_max, ..ProxyFigures::default() });
     let (arrivals, arrived) = mpsc::unbounded_channel();
-    host.hooks().proxy.get_or_init(|| Box::new(Hook { arrivals, figures: Arc::clone(&figures) }));
+    let stop = Arc::new(Notify::new());
+    let (stopping, has_stopped) = watch::channel(());
+    let hook = Hook { arrivals, stop: Arc::clone(&stop), has_stopped, figures: Arc::clone(&figures) };
+    host.hooks().proxy.get_or_init(|| Box::new(hook));
 
     let run = move || {
         LocalSet::new().block_on(&runtime, async {
             let proxy = Rc::new(Proxy::new(broker, figures));
-            tokio::join!(server.serve(Rc::clone(&proxy)), relay::serve(&proxy, arrived), proxy.tend());
+            let end_instances = async {
+                stop.notified().await;
+                proxy.instances.stop().await;
+                drop(stopping);
+            };
+            tokio::join!(server.serve(Rc::clone(&proxy)), relay::serve(&proxy, arrived), proxy.tend(), end_instances);
         });
     };
     // It is on a record's path, so it keeps the priority of the cores.

@@ -29,6 +29,12 @@ def test_an_instance_answers_through_every_node(api, nodes, nine):
     assert [refusal(view.poll()) for view in views] == [40403] * 3
 
 
+def test_a_large_page_comes_through_another_node(nodes, kafka, topic):
+    kafka.store(topic, bytes(500_000))
+    with nodes[0].api.instance(topic, {"format": "string"}) as instance:
+        assert instance.through(nodes[1].api).values(1) == ["\0" * 500_000]
+
+
 def test_a_name_moves_from_node_to_node(nodes):
     group = unique()
     views = [Instance(node.api, group, "one") for node in nodes]

@@ -6,10 +6,11 @@ import signal
 from pathlib import Path
 
 import pytest
+from confluent_kafka import TopicPartition
 
-from api import MANUAL_COMMITS, place, refusal
+from api import LATEST, MANUAL_COMMITS, place, refusal
 from nodes import single
-from waiting import eventually
+from waiting import PATIENCE_SECONDS, eventually
 
 
 @pytest.fixture(scope="module")
@@ -55,6 +56,33 @@ def test_a_stream_resumes_where_the_log_has_lost_its_end(tmp_path):
             api.fill(topic, later)
             with api.events(topic, last_id=last_ids[topic]) as events:
                 assert events.values(1) == [1]
+
+
+def test_a_start_at_the_end_and_a_groups_offset_notice_lost_records(tmp_path):
+    data, snapshot = tmp_path / "data", tmp_path / "snapshot"
+    with single("127.0.10.1", {"log.dirs": data}) as node:
+        api = node.api
+        topic = api.new_topic()
+        api.fill(topic, ["kept"])
+        node.process.send_signal(signal.SIGSTOP)
+        shutil.copytree(data, snapshot)
+        node.process.send_signal(signal.SIGCONT)
+
+        api.fill(topic, ["lost"] * 2)
+        with api.events(topic) as events, api.instance(settings=LATEST) as instance:
+            instance.tell("assignments", partitions=place(topic))
+        with node.kafka.consumer(instance.group) as consumer:
+            start = consumer.committed([TopicPartition(topic, 0)], PATIENCE_SECONDS)
+        with node.killed():
+            shutil.rmtree(data)
+            snapshot.rename(data)
+
+        # In a cluster, the group's offsets can outlive the records.
+        with node.kafka.consumer(instance.group) as consumer:
+            consumer.commit(offsets=start, asynchronous=False)
+        api.fill(topic, [1, 2, 3])
+        with api.events(topic, last_id=events.last_id) as events, api.instance(topic, group=instance.group) as later:
+            assert events.values(3) == later.values(3) == [1, 2, 3]
 
 
 def test_a_stream_resumes_at_its_offset_after_an_unknown_epoch(api, topic):

@@ -71,6 +71,20 @@ def test_a_start_at_the_end_waits_for_the_leader(api, third, settings, begin):
         assert await_records(instance) == ["next"]
 
 
+def test_a_partition_without_a_leader_holds_up_no_records_and_starts_where_its_outage_began(nodes, api, third):
+    healthy = api.new_topic_on(1)
+    offline = api.new_topic_on(3)
+    with api.instance(settings=LATEST) as instance:
+        ok(api.get(f"{instance.path}/offsets", {"partitions": place(healthy)}))
+        with third.killed():
+            eventually(lambda: nodes[0].kafka.metadata().topics[offline].partitions[0].leader == -1)
+            instance.tell("assignments", partitions=place(healthy) + place(offline))
+            api.fill(healthy, ["next"])
+            assert instance.values(1, timeout=10_000) == ["next"]
+        api.fill(offline, ["after the outage"])
+        assert await_records(instance) == ["after the outage"]
+
+
 def test_a_start_at_the_end_waits_for_the_group(nodes, api):
     topic = api.new_topic_on(1)
     with api.instance(settings=LATEST) as instance:
@@ -154,6 +168,8 @@ def test_a_lost_quorum_fails_a_last_commit_the_list_of_groups_and_a_stream(nodes
             assert refusal(api.delete(instance.path)) == 50301
 
             eventually(lambda: "no coordinator" in api.get(f"{api.v3}/consumer-groups").text)
+            # The other nodes may be running, with an instance of this name.
+            assert refusal(api.get(f"/consumers/{instance.group}/instances/other/records")) == 50301
             # The former leader still answers the stream's fetches.
             assert "has no leader" in events.next("error")["message"]
         finally:

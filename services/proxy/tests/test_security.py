@@ -7,7 +7,7 @@ import time
 import pytest
 import requests
 
-from api import Api, ok, place, refusal, unique
+from api import LATEST, Api, ok, place, refusal, unique
 from nodes import run, single, three
 from waiting import eventually
 
@@ -53,6 +53,7 @@ def nodes(keys):
         "sasl.enabled.mechanisms": "SCRAM-SHA-512,OAUTHBEARER",
         "listener.name.sasl_ssl.oauthbearer.sasl.server.callback.handler.class": UNSIGNED,
         "quota.window.num": 2,
+        "thalweg.oauth.groups.claim": "groups",
     }
     with three("127.0.3", secured(keys, "SASL_SSL") | logins) as nodes:
         nodes[0].thalweg("acl grant alice --topic test-* --group test-* --operation all")
@@ -78,8 +79,9 @@ def topic(alice):
     return alice.new_topic()
 
 
-def bearer(user, lifetime_seconds):
-    parts = [{"alg": "none"}, {"sub": user, "iat": int(time.time()) - 7200, "exp": int(time.time()) + lifetime_seconds}]
+def bearer(user, lifetime_seconds, **claims):
+    now = int(time.time())
+    parts = [{"alg": "none"}, {"sub": user, "iat": now - 7200, "exp": now + lifetime_seconds, **claims}]
     encoded = [base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") for part in parts]
     return {"Authorization": f"Bearer {'.'.join(encoded)}."}
 
@@ -163,6 +165,39 @@ def test_a_denial_also_stops_records_that_were_read_ahead(nodes, alice, topic):
         assert refusal(instance.poll()) == 40301
         nodes[0].kafka.store(topic, b"3")
         assert events.next("error")["error_code"] == 40301
+
+
+def test_an_instance_has_the_groups_of_its_latest_token(nodes, keys, alice, topic):
+    alice.fill(topic, [1, 2])
+    nodes[0].thalweg(f"acl grant Group:readers --topic {topic} --operation read")
+
+    def bob_in(*groups):
+        def log_in(request):
+            request.headers.update(bearer("bob", 3600, groups=groups))
+            return request
+
+        return over_tls(nodes[0], keys, auth=log_in)
+
+    with bob_in("others").instance() as outsider:
+        reader = outsider.through(bob_in("readers"))
+        eventually(lambda: topic in ok(reader.api.get("/topics")))
+        reader.tell("subscription", topics=[topic])
+        assert reader.values(2) == [1, 2]
+        reader.commit()
+        assert refusal(outsider.api.post(f"{outsider.path}/offsets", {"offsets": place(topic, offset=0)})) == 40301
+    assert nodes[0].kafka.committed(reader.group, topic) == 2
+
+
+def test_a_pattern_leaves_out_a_topic_that_its_user_may_only_see(nodes, alice, bob, topic):
+    visible = alice.new_topic(name=f"{topic}-visible")
+    nodes[0].thalweg(f"acl grant bob --topic {topic} --operation read")
+    nodes[0].thalweg(f"acl grant bob --topic {visible} --operation describe")
+    eventually(lambda: visible in ok(bob.get("/topics")))
+    with bob.instance(settings=LATEST) as instance:
+        instance.tell("subscription", topic_pattern=f"{topic}.*")
+        assert ok(instance.poll(timeout=1)) == []
+        alice.fill(topic, [1])
+        assert instance.values(1) == [1]
 
 
 def test_an_instance_belongs_to_its_user_on_every_node(nodes, keys, alice, topic):

@@ -22,11 +22,18 @@ const HAND_OVER_TIME_MAX: Duration = Duration::from_secs(3);
 const SUCCESSION_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The pause between rounds of transfers, and between checks on the other cores.
+/// The time limit for the last commits of the HTTP proxy's instances.
+const PROXY_STOP_TIME_MAX: Duration = Duration::from_secs(3);
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
     /// Transfers this core's leaderships, waits for the other cores, and sets `stopping`.
     pub(crate) async fn leave(&self) {
+        // The commits need this node's connections, and may need its coordinators.
+        if let Some(proxy) = self.shared.services.hooks.proxy.get() {
+            let _ = thalweg_reactor::within(PROXY_STOP_TIME_MAX, proxy.stop()).await;
+        }
+
         let began = Instant::now();
         self.hand_over(began).await;
         self.shared.left_cores.fetch_add(1, Ordering::AcqRel);

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
 use serde_json::json;
+use thalweg_client::consumer::Start;
 use thalweg_client::fetch::Position;
-use thalweg_client::offsets::Moment;
 use thalweg_model::metadata::{ClusterLevel, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_service::http::media_types;
@@ -19,8 +19,7 @@ use super::event_id::{EventId, Form};
 use super::event_writer::EventWriter;
 use super::instances::choose;
 use super::reader::{Gap, Reader, Room};
-use super::routing::{self, Start};
-use super::{Place, Positions, render};
+use super::{Place, Positions, render, routing};
 use crate::error::{Code, Error, Result, retrying};
 use crate::formats::{Format, json, parse_time};
 use crate::http::{Call, Outlet, Reply};
@@ -144,12 +143,11 @@ impl Stream {
         let read_committed =
             choose("isolation", isolation.as_deref(), &[("read_committed", true), ("read_uncommitted", false)])?;
         let from = match call.query::<String>("from")?.as_deref() {
-            None | Some("latest") => Moment::Latest { read_committed },
-            Some("earliest") => Moment::Earliest,
-            Some(time) => Moment::Time {
-                unix_ms: parse_time(time).map_err(|error| error.within("from is earliest, latest or a time"))?,
-                read_committed,
-            },
+            None | Some("latest") => Start::End,
+            Some("earliest") => Start::Beginning,
+            Some(time) => {
+                Start::Time(parse_time(time).map_err(|error| error.within("from is earliest, latest or a time"))?)
+            }
         };
         let last =
             call.header(LAST_ID_HEADER).map(str::to_owned).or(call.query("last_event_id")?).filter(|id| !id.is_empty());
@@ -163,7 +161,7 @@ impl Stream {
         let mut stream = Self {
             call: Rc::clone(call),
             format: call.query("format")?.unwrap_or(Format::Json),
-            reader: Reader::new(&call.proxy, &call.caller, Start::At(Moment::Earliest), read_committed),
+            reader: Reader::new(&call.proxy, &call.caller, Some(Start::Beginning), read_committed),
             // All records of a topic that was created again are unread.
             id: last.filter(|last| last.topic == topic).unwrap_or(EventId { topic, positions: Vec::new() }),
         };
@@ -174,9 +172,9 @@ impl Stream {
         Ok(stream)
     }
 
-    async fn begin_at(&mut self, moment: Moment) -> Result<()> {
+    async fn begin_at(&mut self, start: Start) -> Result<()> {
         let places: Vec<_> = self.reader.places().cloned().collect();
-        places.iter().for_each(|place| self.reader.seek(place, Start::At(moment)));
+        places.iter().for_each(|place| self.reader.seek(place, start));
         let look_up = async || {
             self.reader.route().await?;
             let found = self.reader.positions();
@@ -186,8 +184,7 @@ impl Stream {
             let unknown = || Code::Unavailable.because("No leader has reported a partition's offset. Try again.");
             Err(self.reader.hindrance().unwrap_or_else(unknown))
         };
-        let offsets = retrying(look_up).await?.into_values();
-        self.id.positions = offsets.map(|offset| Position { offset, epoch: None }).collect();
+        self.id.positions = retrying(look_up).await?.into_values().collect();
         Ok(())
     }
 
@@ -210,6 +207,7 @@ impl Stream {
         self.id.positions.resize(count, Position { offset: 0, epoch: None });
         let places: Vec<_> = (0..).take(topic.partitions.len()).map(|index| Place::new(&topic.name, index)).collect();
         self.reader.assign(places.clone(), &Positions::new())?;
+        self.reader.adopt(&topic);
         places.iter().zip(&self.id.positions).for_each(|(place, position)| self.reader.resume(place, *position));
         Ok(())
     }

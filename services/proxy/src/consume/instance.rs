@@ -1,27 +1,26 @@
-//! A consumer instance: its partitions, the pages that it has delivered, and its commits.
+//! A consumer instance: its partitions, and the pages that it has delivered.
 
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use thalweg_client::fetch::Position;
-use thalweg_client::group::{Commit, Participant};
-use thalweg_client::offsets::Moment;
+use bytes::Bytes;
+use thalweg_client::consumer::Start;
+use thalweg_client::group::Participant;
 use thalweg_messages::relay::{Birth, OfferId};
 use tokio::sync::{Mutex, MutexGuard, Notify};
 
+use super::access::Access;
+use super::commits::{Commits, Cover, committed_positions};
+use super::horizon::Horizon;
 use super::membership::Membership;
 use super::pages::Pages;
 use super::reader::{Found, Reader};
-use super::routing::Start;
-use super::{Place, Positions, by_topic};
+use super::{Place, Positions, by_topic, is_being_restored};
 use crate::budget::Held;
 use crate::error::{Code, Error, Result};
 use crate::formats::Format;
-
-/// Offsets that no member subscribes to expire after `offsets.retention.minutes`, which is at least 1.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
 
 pub(super) struct Settings {
     pub(super) birth: Birth,
@@ -34,6 +33,8 @@ pub(super) struct Settings {
 pub(super) struct Instance {
     pub(super) group: String,
     pub(super) settings: Settings,
+    pub(super) access: Rc<Access>,
+    pub(super) horizon: RefCell<Horizon>,
     pub(super) used: Cell<Instant>,
     /// The number of the latest poll. An earlier one that still waits has lost its client.
     pub(super) polls: Cell<u64>,
@@ -51,9 +52,9 @@ pub(super) struct State {
     pub(super) pages: Pages,
     /// The client names the last page that it has received.
     confirms_pages: bool,
-    committed: Positions,
-    /// The last renewal of the group's offsets.
-    renewed: Instant,
+    /// The body of each page has a clone, until its connection has taken all of it.
+    unsent_pages: Arc<()>,
+    pub(super) commits: Commits,
 }
 
 pub(super) enum Standing {
@@ -69,16 +70,18 @@ pub(super) enum Standing {
 struct Offer {
     /// Its page's number, so a late acceptance for an earlier instance matches no offer.
     id: OfferId,
-    ends: BTreeMap<Place, Position>,
+    ends: Positions,
 }
 
-/// The pages that a commit covers.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cover {
-    Sent,
-    Confirmed,
-    /// Another instance may have taken over.
-    Nothing,
+struct PageBody {
+    bytes: Vec<u8>,
+    _unsent: Arc<()>,
+}
+
+impl AsRef<[u8]> for PageBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 pub(super) fn absent() -> Error {
@@ -92,18 +95,20 @@ impl Instance {
         Self {
             group: group.to_owned(),
             settings,
+            access: Rc::clone(reader.access()),
+            horizon: RefCell::default(),
             used: Cell::new(Instant::now()),
             polls: Cell::new(0),
             bell: reader.bell(),
             state: Mutex::new(State {
-                standing: Standing::Settled(Participant::new(reader.client(), group)),
+                standing: Standing::Settled(Participant::new(reader.access().client(), group)),
                 reader,
                 membership: None,
                 offer: None,
                 pages,
                 confirms_pages: false,
-                committed: Positions::new(),
-                renewed: Instant::now(),
+                unsent_pages: Arc::default(),
+                commits: Commits::new(),
             }),
             _place: place,
         }
@@ -115,60 +120,53 @@ impl Instance {
         if matches!(state.standing, Standing::Closed) { Err(absent()) } else { Ok(state) }
     }
 
-    const fn may_commit_itself(&self, state: &State) -> bool {
-        self.settings.commits_itself && matches!(state.standing, Standing::Settled(_))
+    /// The partitions of the subscription or the assignment that were created after it.
+    pub(super) fn new_partitions(&self, state: &State) -> Vec<Place> {
+        let image = self.access.image();
+        let mut places = match &state.membership {
+            Some(membership) => membership.subscription.borrow().partitions(&self.access),
+            None => state.reader.places().filter(|place| place.find_in(&image).is_some()).cloned().collect(),
+        };
+        let horizon = self.horizon.borrow();
+        places.retain(|place| horizon.is_new(place, &image));
+        places.retain(|place| image.topic(&place.topic).is_some_and(|topic| !is_being_restored(topic, &image)));
+        places
     }
 
-    pub(super) async fn commit_before_poll(&self, state: &mut State) -> Result<()> {
-        let may_expire = state.membership.is_none();
-        if self.may_commit_itself(state) && may_expire && state.renewed.elapsed() >= RENEWAL_INTERVAL {
-            state.renew_offsets().await?;
-        }
-        self.commit_if_automatic(state, Cover::Confirmed).await
+    /// Precedes a change of the subscription or the assignment.
+    pub(super) fn move_horizon(&self, state: &State) {
+        let horizon = Horizon::new(&self.access.image(), &self.new_partitions(state));
+        self.horizon.replace(horizon);
     }
 
-    /// Commits the positions of partitions without a valid offset, if a successor would start at their ends.
-    pub(super) async fn commit_starts(&self, state: &mut State) -> Result<()> {
-        if !self.may_commit_itself(state) || !state.reader.resets_to_end() {
-            return Ok(());
+    /// Replaces the partitions. One that stays keeps its position, unless `committed` has it.
+    pub(super) fn take_over(&self, state: &mut State, places: Vec<Place>, committed: Positions) -> Result<()> {
+        let image = self.access.image();
+        let horizon = self.horizon.borrow();
+        let starts_anew = |place: &&Place| !state.reader.has(place) && !committed.contains_key(place);
+        let new: Vec<_> =
+            places.iter().filter(starts_anew).filter(|place| horizon.is_new(place, &image)).cloned().collect();
+
+        state.reader.assign(places, &committed)?;
+        if state.reader.resets_to_end() {
+            new.iter().for_each(|place| state.reader.seek(place, Start::Beginning));
         }
-        let mut starts = state.positions(Cover::Confirmed);
-        // A partition whose offset was out of range has no position until its next lookup.
-        state.committed.retain(|place, _| starts.contains_key(place));
-        starts.retain(|place, _| !state.committed.contains_key(place));
-        state.commit(starts).await
+
+        state.offer = None;
+        let is_kept = |place: &Place| state.reader.has(place) && !committed.contains_key(place);
+        for place in state.pages.unconfirmed_starts().keys().filter(|place| !is_kept(place)) {
+            state.pages.forget_start(place);
+        }
+        state.commits.sought.retain(is_kept);
+        state.commits.known.retain(|place, _| is_kept(place));
+        state.note_stored(committed);
+        Ok(())
     }
 
     /// For partitions that were just taken over: `latest` means this moment. The next poll meets a failure again.
     pub(super) async fn fix_starts(&self, state: &mut State) {
-        drop(state.reader.route().await);
+        drop(state.route().await);
         drop(self.commit_starts(state).await);
-    }
-
-    async fn commit_if_automatic(&self, state: &mut State, cover: Cover) -> Result<()> {
-        if !self.may_commit_itself(state) {
-            return Ok(());
-        }
-        let mut positions = state.positions(cover);
-        positions.retain(|place, offset| state.committed.get(place) != Some(offset));
-        state.commit(positions).await
-    }
-
-    /// For partitions that are given up. A failure leaves their records to be read again.
-    pub(super) async fn commit_at_end(&self, state: &mut State, cover: Cover) -> Result<()> {
-        let Err(error) = self.commit_if_automatic(state, cover).await else { return Ok(()) };
-        tracing::warn!(
-            group = self.group,
-            why = error.message,
-            "the proxy cannot commit, so records will be read again"
-        );
-        // In a rebalance, clients must expect that.
-        if error.code == Code::WrongState {
-            return Ok(());
-        }
-        Err(error.within(
-            "The partitions are given up, but their last records will come again, because the commit has failed",
-        ))
     }
 
     /// Until the member has joined again.
@@ -186,17 +184,25 @@ impl Instance {
 
     /// Gives up all partitions, and leaves the group, also if the commit fails.
     pub(super) async fn release(&self, state: &mut State, cover: Cover) -> Result<()> {
+        let is_joining = state.participant().is_err();
+        let new = self.new_partitions(state);
         let committed = self.commit_at_end(state, cover).await;
-        drop(state.take_over(Vec::new(), &Positions::new()));
-        state.standing = Standing::Settled(Participant::new(state.reader.client(), &self.group));
+
+        drop(self.take_over(state, Vec::new(), Positions::new()));
+        state.standing = Standing::Settled(Participant::new(self.access.client(), &self.group));
         if let Some(membership) = state.membership.take() {
             membership.leave().await;
+        }
+        if is_joining {
+            // It succeeds if no member is left.
+            drop(self.commit_beginnings(state, &new).await);
         }
         committed
     }
 
-    pub(super) async fn close(&self, cover: Cover) -> Result<()> {
+    pub(super) async fn close(&self, cover_of: fn(&State) -> Cover) -> Result<()> {
         let Ok(mut state) = self.lock().await else { return Ok(()) };
+        let cover = cover_of(&state);
         let committed = self.release(&mut state, cover).await;
         state.standing = Standing::Closed;
         self.bell.notify_waiters();
@@ -205,9 +211,9 @@ impl Instance {
 }
 
 impl State {
-    pub(super) fn participant(&self) -> Result<&Participant> {
+    pub(super) fn participant(&self) -> Result<Participant> {
         match &self.standing {
-            Standing::Settled(participant) => Ok(participant),
+            Standing::Settled(participant) => Ok(participant.through(self.reader.access().client())),
             Standing::Joining | Standing::Rebalancing => {
                 Err(Code::Unavailable.because("The group is rebalancing. Try again."))
             }
@@ -219,73 +225,61 @@ impl State {
     /// Their offsets must not be committed to a later topic of the same name.
     fn forget_deleted_topics(&mut self) {
         for place in self.reader.take_deleted() {
-            self.seek(&place, Start::At(Moment::Earliest));
-            self.committed.remove(&place);
+            self.offer = None;
+            self.pages.forget_start(&place);
+            self.commits.known.remove(&place);
+            self.commits.sought.remove(&place);
         }
     }
 
-    pub(super) fn positions(&self, cover: Cover) -> Positions {
-        let mut positions = self.reader.positions();
-        match cover {
-            Cover::Sent => {}
-            Cover::Confirmed => positions.extend(self.pages.unconfirmed_starts()),
-            Cover::Nothing => positions.clear(),
+    /// Finds the missing topics, leaders and offsets. A failure that can pass is only noted.
+    pub(super) async fn route(&mut self) -> Result<()> {
+        if let Err(error) = self.adopt_topics().await {
+            self.reader.note(error)?;
         }
-        positions
+        self.reader.route().await
+    }
+
+    async fn adopt_topics(&mut self) -> Result<()> {
+        let image = self.reader.access().image();
+        let awaited = by_topic(self.reader.places().filter(|place| !self.reader.is_adopted(place)));
+        for (name, indexes) in awaited {
+            let Some(topic) = image.topic(&name).filter(|topic| !is_being_restored(topic, &image)) else { continue };
+
+            // A restore or a link brings the group's offsets along.
+            if topic.origin.is_some() || topic.mirror.is_some() {
+                let places = indexes.into_iter().map(|index| Place::new(&name, index));
+                let places: Vec<_> = places.filter(|place| !self.commits.sought.contains(place)).collect();
+                let committed = committed_positions(&self.participant()?, &places).await?;
+                committed.iter().for_each(|(place, position)| self.reader.resume(place, *position));
+                self.note_stored(committed);
+            }
+            self.reader.adopt(topic);
+        }
+        Ok(())
     }
 
     /// For a commit that names no offsets.
-    pub(super) const fn usual_cover(&self) -> Cover {
-        if self.confirms_pages { Cover::Confirmed } else { Cover::Sent }
+    pub(super) fn usual_cover(&self) -> Cover {
+        let is_sending = Arc::strong_count(&self.unsent_pages) > 1;
+        if self.confirms_pages || is_sending { Cover::Confirmed } else { Cover::Sent }
     }
 
-    pub(super) async fn commit(&mut self, positions: Positions) -> Result<()> {
-        let commits: Vec<_> = positions.iter().map(|(place, offset)| commit_at(place, *offset)).collect();
-        self.participant()?.commit(&commits).await?;
-        self.committed.extend(positions);
-        Ok(())
-    }
-
-    /// Commits the stored offsets again, because they may be an operator's or a successor's.
-    async fn renew_offsets(&mut self) -> Result<()> {
-        self.renewed = Instant::now();
-        if self.committed.is_empty() {
-            return Ok(());
-        }
-        let participant = self.participant()?;
-        let stored = participant.committed(&by_topic(self.committed.keys())).await?;
-        participant.commit(&stored).await?;
-
-        // The next automatic commit replaces those that have expired.
-        let stored = positions_of(stored);
-        self.committed.retain(|place, _| stored.contains_key(place));
-        Ok(())
-    }
-
-    /// Replaces the partitions. One that stays keeps its position, unless `committed` has it.
-    pub(super) fn take_over(&mut self, places: Vec<Place>, committed: &Positions) -> Result<()> {
-        self.reader.assign(places, committed)?;
-        self.offer = None;
-        for place in self.pages.unconfirmed_starts().keys() {
-            if !self.reader.has(place) || committed.contains_key(place) {
-                self.pages.forget_start(place);
-            }
-        }
-        self.committed.retain(|place, _| self.reader.has(place));
-        self.committed.extend(committed.clone());
-        Ok(())
+    pub(super) fn page_body(&self, bytes: Vec<u8>) -> Bytes {
+        Bytes::from_owner(PageBody { bytes, _unsent: Arc::clone(&self.unsent_pages) })
     }
 
     pub(super) fn seek(&mut self, place: &Place, start: Start) {
         self.offer = None;
         self.pages.forget_start(place);
+        self.commits.sought.insert(place.clone());
         self.reader.seek(place, start);
     }
 
     /// `received` is the last page that has reached the client, if it says so. A lost page is read again.
     pub(super) fn begin_poll(&mut self, received: Option<u64>) -> Result<()> {
-        for (place, offset) in self.pages.settle(received)? {
-            self.reader.seek(&place, Start::Offset(offset));
+        for (place, position) in self.pages.settle(received)? {
+            self.reader.resume(&place, position);
         }
         self.offer = None;
         self.confirms_pages = received.is_some();
@@ -314,16 +308,4 @@ impl State {
         ends.iter().for_each(|(place, next)| self.reader.advance(place, *next));
         true
     }
-}
-
-fn commit_at(place: &Place, offset: i64) -> Commit {
-    Commit { topic: place.topic.to_string(), partition: place.partition, offset, metadata: String::new() }
-}
-
-pub(super) async fn committed_positions(participant: &Participant, places: &[Place]) -> Result<Positions> {
-    Ok(positions_of(participant.committed(&by_topic(places)).await?))
-}
-
-fn positions_of(commits: Vec<Commit>) -> Positions {
-    commits.into_iter().map(|commit| (Place::new(&commit.topic, commit.partition), commit.offset)).collect()
 }

@@ -1,30 +1,34 @@
 //! This node's consumer instances, from their creation to their end.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use serde::Deserialize;
 use serde_json::json;
-use thalweg_client::offsets::Moment;
+use thalweg_client::consumer::Start;
 use thalweg_messages::relay::{Birth, InstanceName};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_service::tasks::spawn_local;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-use super::instance::{Cover, Instance, Settings, absent};
+use super::commits::Cover;
+use super::instance::{Instance, Settings, State, absent};
 use super::reader::Reader;
 use super::relay;
-use super::routing::Start;
 use crate::error::{Code, Result};
 use crate::formats::json::Loose;
 use crate::http::{Call, Reply, escaped};
 use crate::limits::NAME_BYTES_MAX;
 
 #[derive(Default)]
-pub(crate) struct Instances(RefCell<HashMap<InstanceName, Rc<Instance>>>);
+pub(crate) struct Instances {
+    all: RefCell<HashMap<InstanceName, Rc<Instance>>>,
+    is_stopping: Cell<bool>,
+}
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -48,24 +52,35 @@ struct Request {
 
 impl Instances {
     pub(super) fn get(&self, name: &InstanceName) -> Option<Rc<Instance>> {
-        self.0.borrow().get(name).cloned()
+        self.all.borrow().get(name).cloned()
     }
 
     pub(super) fn close_replaced(&self, name: &InstanceName) {
         if let Some(earlier) = self.remove(name) {
-            spawn_local(async move { drop(earlier.close(Cover::Nothing).await) });
+            spawn_local(async move { drop(earlier.close(|_| Cover::Nothing).await) });
         }
     }
 
     fn remove(&self, name: &InstanceName) -> Option<Rc<Instance>> {
-        self.0.borrow_mut().remove(name)
+        self.all.borrow_mut().remove(name)
     }
 
     pub(crate) fn close_idle(&self, timeout: Duration) {
-        for (_, idle) in self.0.borrow_mut().extract_if(|_, instance| instance.used.get().elapsed() > timeout) {
+        for (_, idle) in self.all.borrow_mut().extract_if(|_, instance| instance.used.get().elapsed() > timeout) {
             // Its polls have committed the confirmed pages. A further commit could set a successor's offsets back.
-            spawn_local(async move { drop(idle.close(Cover::Nothing).await) });
+            spawn_local(async move { drop(idle.close(|_| Cover::Nothing).await) });
         }
+    }
+
+    /// Ends each instance as its deletion would. Its requests wait for that, so a successor starts after the commit.
+    pub(crate) async fn stop(&self) {
+        self.is_stopping.set(true);
+        let all = self.all.borrow().clone();
+        let end = async |(name, instance): (InstanceName, Rc<Instance>)| {
+            drop(instance.close(State::usual_cover).await);
+            self.remove(&name);
+        };
+        join_all(all.into_iter().map(&end)).await;
     }
 }
 
@@ -80,6 +95,7 @@ pub(super) fn name_in(call: &Call) -> InstanceName {
 /// The instance in the path. The caller's host or groups may differ from those of its creation.
 pub(super) fn of(call: &Call) -> Result<Rc<Instance>> {
     let instance = call.proxy.instances.get(&name_in(call)).ok_or_else(absent)?;
+    instance.access.follow(&call.caller);
     call.require(Operation::Read, ResourceType::Group, &instance.group)?;
     instance.used.set(Instant::now());
     Ok(instance)
@@ -113,11 +129,7 @@ impl Request {
             self.isolation.as_deref(),
             &[("read_uncommitted", false), ("read_committed", true)],
         )?;
-        let resets = [
-            ("latest", Start::At(Moment::Latest { read_committed })),
-            ("earliest", Start::At(Moment::Earliest)),
-            ("none", Start::Nowhere),
-        ];
+        let resets = [("latest", Some(Start::End)), ("earliest", Some(Start::Beginning)), ("none", None)];
         let reset = choose("auto.offset.reset", self.reset.as_deref(), &resets)?;
 
         let reader = Reader::new(&call.proxy, &call.caller, reset, read_committed);
@@ -138,11 +150,14 @@ pub(crate) async fn create(call: &Call) -> Result<Reply> {
         ..name_in(call)
     };
 
-    let all = &call.proxy.instances.0;
+    let all = &call.proxy.instances.all;
     // A silent node must not keep its clients from beginning again.
     let is_elsewhere = chosen.is_some() && matches!(call.proxy.peers.search(&name).await, Ok(Some(_)));
     if is_elsewhere || all.borrow().contains_key(&name) {
         return Err(Code::NameTaken.because("This group has an instance of that name. Use it, or delete it."));
+    }
+    if call.proxy.instances.is_stopping.get() {
+        return Err(Code::Unavailable.because("This node is stopping. Try another one."));
     }
     let birth = instance.settings.birth;
     all.borrow_mut().insert(name.clone(), Rc::new(instance));
@@ -157,11 +172,9 @@ pub(crate) async fn create(call: &Call) -> Result<Reply> {
 /// It goes on if the client leaves.
 pub(crate) async fn delete(call: &Call) -> Result<Reply> {
     let instance = call.proxy.instances.remove(&name_in(call)).ok_or_else(absent)?;
+    instance.access.follow(&call.caller);
     let (ending, has_ended) = oneshot::channel();
-    spawn_local(async move {
-        let cover = instance.lock().await.map_or(Cover::Confirmed, |state| state.usual_cover());
-        drop(ending.send(instance.close(cover).await));
-    });
+    spawn_local(async move { drop(ending.send(instance.close(State::usual_cover).await)) });
     has_ended.await.map_err(|_| absent())??;
     Ok(Reply::empty(204))
 }

@@ -4,11 +4,12 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use thalweg_client::driver::{Client, Connection, Fetched};
+use thalweg_client::driver::{Connection, Fetched};
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_service::tasks::Task;
 use tokio::sync::Notify;
 
+use super::access::Access;
 use super::routing::PAUSE;
 use crate::budget::{Budget, Held};
 use crate::error::{Error, Result};
@@ -50,7 +51,7 @@ struct NoRoom(Error);
 
 /// The parts of a reader that its lanes use.
 pub(super) struct Means {
-    pub(super) client: Client,
+    pub(super) access: Rc<Access>,
     pub(super) memory: Budget,
     /// Rings when a fetch ends.
     pub(super) bell: Rc<Notify>,
@@ -133,7 +134,7 @@ impl Shared {
         request.max_bytes = i32::try_from(bytes_max).unwrap_or(i32::MAX);
         let connection = match self.connection.take().filter(|open| !open.is_closed()) {
             Some(open) => open,
-            None => means.client.open(leader).await?,
+            None => means.access.client().open(leader).await?,
         };
         if !connection.throttled_for().is_zero() {
             tokio::time::sleep(connection.throttled_for()).await;

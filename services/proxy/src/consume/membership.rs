@@ -1,24 +1,24 @@
 //! A subscribed instance's task. It sends the heartbeats and rebalances, so a slow client holds up no other member.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use thalweg_client::group::Participant;
+use thalweg_client::group::{Joined, Participant};
 use thalweg_model::java_pattern::WholePattern;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::ErrorCode;
 use thalweg_service::tasks::{spawn_local, unless};
-use thalweg_service::{Broker, Caller};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::Place;
-use super::instance::{Instance, Standing, committed_positions};
+use super::access::Access;
+use super::commits::committed_positions;
+use super::instance::{Instance, Standing};
+use super::{Place, is_being_restored};
 use crate::budget::Held;
 use crate::error::{Code, Error, Result, retrying};
-use crate::http::Call;
 use crate::limits::{INSTANCE_PARTITIONS_MAX, RETRY_PAUSE};
 
 /// The partitions of a dead node's instances move after this.
@@ -34,6 +34,8 @@ pub(super) enum Wanted {
 
 pub(super) struct Subscription {
     pub(super) wanted: Wanted,
+    /// A hash of the topics or the pattern.
+    pub(super) digest: u64,
     pub(super) _memory: Held,
 }
 
@@ -48,31 +50,39 @@ struct Member {
     instance: Rc<Instance>,
     subscription: Rc<RefCell<Subscription>>,
     participant: Participant,
-    broker: Broker,
-    caller: Caller,
+    /// The instance has taken over the partitions of the last generation that it has joined.
+    has_taken_over: Cell<bool>,
 }
 
-/// The facts that the present assignment rests on.
-struct Basis {
-    topics: Vec<String>,
-    partition_counts: BTreeMap<String, i32>,
-}
+impl Subscription {
+    /// Those that exist.
+    pub(super) fn partitions(&self, access: &Access) -> Vec<Place> {
+        let image = access.image();
+        let mut places = Vec::new();
+        for name in self.topics(access).unwrap_or_default() {
+            let count = image.topic(&name).map_or(0, |topic| topic.partitions.len());
+            places.extend((0..).take(count).map(|index| Place::new(&name, index)));
+        }
+        places
+    }
 
-impl Wanted {
-    pub(super) fn topics(&self, broker: &Broker, caller: &Caller) -> Result<Vec<String>> {
-        let pattern = match self {
-            Self::Topics(names) => return Ok(names.clone()),
-            Self::Pattern(pattern) => pattern,
+    /// A pattern matches the topics that the user may read. A member would keep a restore from setting its offsets.
+    pub(super) fn topics(&self, access: &Access) -> Result<Vec<String>> {
+        let pattern = match &self.wanted {
+            Wanted::Topics(names) => return Ok(names.clone()),
+            Wanted::Pattern(pattern) => pattern,
         };
-        let rights = broker.rights(caller);
+        let rights = access.rights();
+        let image = access.image();
         let began = Instant::now();
         let mut names = Vec::new();
-        for topic in broker.host().image().topics.values().filter(|topic| !topic.internal) {
+        for topic in image.topics.values().filter(|topic| !topic.internal && !is_being_restored(topic, &image)) {
             let is_cheap = began.elapsed() < MATCHING_TIME_MAX && names.len() <= INSTANCE_PARTITIONS_MAX;
             let verdict = pattern.matches(&topic.name).ok().filter(|_| is_cheap);
             if verdict
                 .ok_or_else(|| Code::Unprocessable.because("The pattern takes too long, or matches too many topics."))?
                 && rights.allow(Operation::Describe, ResourceType::Topic, &topic.name)
+                && rights.allow(Operation::Read, ResourceType::Topic, &topic.name)
             {
                 names.push(topic.name.to_string());
             }
@@ -82,27 +92,17 @@ impl Wanted {
 }
 
 impl Membership {
-    pub(super) fn start(
-        call: &Call,
-        instance: Rc<Instance>,
-        participant: Participant,
-        subscription: Subscription,
-    ) -> Self {
+    pub(super) fn start(instance: Rc<Instance>, participant: Participant, subscription: Subscription) -> Self {
         let subscription = Rc::new(RefCell::new(subscription));
-        let mut member = Member {
-            instance,
-            subscription: Rc::clone(&subscription),
-            participant,
-            broker: call.proxy.broker.clone(),
-            caller: call.caller.clone(),
-        };
+        let mut member =
+            Member { instance, subscription: Rc::clone(&subscription), participant, has_taken_over: Cell::new(false) };
         let (stop, stopped) = oneshot::channel();
         let (leaving, has_left) = oneshot::channel();
         spawn_local(async move {
             // The stop is looked at first, so the member never touches the instance after it.
             unless(member.run(), stopped).await;
             // Otherwise its session times out.
-            drop(member.participant.leave().await);
+            drop(member.participant().leave().await);
             drop(leaving);
         });
         Self { subscription, stop, has_left }
@@ -117,8 +117,8 @@ impl Membership {
 impl Member {
     async fn run(&mut self) {
         loop {
-            match self.join().await {
-                Ok(basis) => self.stay(&basis).await,
+            match self.take_part().await {
+                Ok(()) => {}
                 Err(error) if error.code == Code::WrongState => sleep(RETRY_PAUSE).await,
                 Err(error) => self.report(error).await,
             }
@@ -136,64 +136,107 @@ impl Member {
     }
 
     fn topics(&self) -> Result<Vec<String>> {
-        self.subscription.borrow().wanted.topics(&self.broker, &self.caller)
+        self.subscription.borrow().topics(&self.instance.access)
+    }
+
+    fn participant(&self) -> Participant {
+        self.participant.through(self.instance.access.client())
     }
 
     fn session_timeout(&self) -> Duration {
-        let config = self.broker.host().config();
+        let config = self.instance.access.broker.host().config();
         let allowed_ms =
             SESSION_TIMEOUT_MS.max(config.group_min_session_timeout_ms).min(config.group_max_session_timeout_ms);
         Duration::from_millis(allowed_ms.unsigned_abs().into())
     }
 
-    async fn join(&mut self) -> Result<Basis> {
+    /// Takes part in one generation. Returns when the member must join again, and has stopped reading.
+    async fn take_part(&mut self) -> Result<()> {
         let topics = self.topics()?;
-        let joined = self.participant.join(&topics, self.session_timeout()).await?;
+        let session_timeout = self.session_timeout();
+        let user_data = self.instance.horizon.borrow().user_data(self.subscription.borrow().digest);
+        self.participant = self.participant();
+        let joined = self.participant.join(&topics, user_data, session_timeout).await?;
+
+        // The offsets can take long, for example while a transaction commits them.
+        let serve = async {
+            self.take_over(&joined, &topics).await?;
+            self.await_change(&joined.counts, &topics).await;
+            Ok::<_, Error>(())
+        };
+        unless(self.send_heartbeats(), serve).await.transpose()?;
+
+        let mut state = self.instance.lock().await?;
+        self.instance.stop_reading(&mut state, Standing::Rebalancing).await;
+        Ok(())
+    }
+
+    async fn take_over(&self, joined: &Joined, topics: &[String]) -> Result<()> {
+        let is_seamless = self.has_taken_over.take() && joined.is_seamless;
         let places =
             joined.partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| Place::new(topic, *index)));
         let places: Vec<_> = places.collect();
-        let mut committed = retrying(async || committed_positions(&self.participant, &places).await).await?;
+        if self.instance.lock().await?.reader.resets_to_end() {
+            retrying(async || self.merge_horizons().await).await?;
+        }
+        let mut committed = retrying(async || committed_positions(&self.participant(), &places).await).await?;
 
         let mut state = self.instance.lock().await?;
-        committed.retain(|place, _| !(joined.is_seamless && state.reader.has(place)));
-        state.take_over(places, &committed)?;
+        committed.retain(|place, _| !(is_seamless && state.reader.has(place)));
+        self.instance.take_over(&mut state, places, committed)?;
+        self.has_taken_over.set(true);
         if self.topics()? != topics {
             return Err(Code::WrongState.because("The subscription has changed."));
         }
-        state.standing = Standing::Settled(self.participant.clone());
+        state.standing = Standing::Settled(self.participant());
         self.instance.fix_starts(&mut state).await;
-        Ok(Basis { topics, partition_counts: joined.counts })
+        Ok(())
     }
 
-    /// Returns when the member must join again, and has stopped reading.
-    async fn stay(&self, basis: &Basis) {
+    async fn merge_horizons(&self) -> Result<()> {
+        for user_data in self.participant().user_data_of_members().await? {
+            self.instance.horizon.borrow_mut().merge(self.subscription.borrow().digest, &user_data);
+        }
+        Ok(())
+    }
+
+    /// Returns when the generation has ended, or may have.
+    async fn send_heartbeats(&self) {
         let mut confirmed = Instant::now();
-        let mut checked_version = None;
         while confirmed.elapsed() < self.session_timeout() {
             sleep(HEARTBEAT_INTERVAL).await;
-            match self.participant.heartbeat().await {
+            match self.participant().heartbeat().await {
                 Ok(()) => confirmed = Instant::now(),
                 Err(error) if error.is_retriable() && error.code() != Some(ErrorCode::RebalanceInProgress) => {}
-                Err(_) => break,
-            }
-            let version = self.broker.host().image().version;
-            if self.instance.awaits_join()
-                || checked_version.replace(version) != Some(version) && self.has_changed(basis)
-            {
-                break;
+                Err(_) => return,
             }
         }
-
-        let Ok(mut state) = self.instance.lock().await else { return };
-        self.instance.stop_reading(&mut state, Standing::Rebalancing).await;
     }
 
-    fn has_changed(&self, basis: &Basis) -> bool {
-        let image = self.broker.host().image();
-        let rights = self.broker.rights(&self.caller);
+    /// Returns when the topics or their numbers of partitions differ from those that the assignment rests on.
+    async fn await_change(&self, partition_counts: &BTreeMap<String, i32>, topics: &[String]) {
+        let access = &self.instance.access;
+        let mut checked_version = None;
+        let mut checked_groups = Vec::new();
+        loop {
+            sleep(HEARTBEAT_INTERVAL).await;
+            let version = Some(access.image().version);
+            let user_groups = access.user_groups();
+            let may_differ = version != checked_version || user_groups != checked_groups;
+            if self.instance.awaits_join() || may_differ && self.has_changed(partition_counts, topics) {
+                return;
+            }
+            checked_version = version;
+            checked_groups = user_groups;
+        }
+    }
+
+    fn has_changed(&self, partition_counts: &BTreeMap<String, i32>, topics: &[String]) -> bool {
+        let image = self.instance.access.image();
+        let rights = self.instance.access.rights();
         let visible = |name| image.topic(name).filter(|_| rights.allow(Operation::Describe, ResourceType::Topic, name));
         let count_of = |name| visible(name).map_or(0, |topic| topic.partitions.len());
-        basis.partition_counts.iter().any(|(name, count)| usize::try_from(*count) != Ok(count_of(name)))
-            || !self.topics().is_ok_and(|topics| topics == basis.topics)
+        partition_counts.iter().any(|(name, count)| usize::try_from(*count) != Ok(count_of(name)))
+            || !self.topics().is_ok_and(|present| present == topics)
     }
 }

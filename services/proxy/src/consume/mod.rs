@@ -3,9 +3,12 @@
 //! **Invariant:** a partition has one position, and it moves only past records that go into a response. Commits take
 //! these positions, so they never cover a record that was only fetched.
 
+mod access;
+mod commits;
 mod event_id;
 mod event_writer;
 pub(crate) mod events;
+mod horizon;
 mod instance;
 pub(crate) mod instances;
 mod lane;
@@ -21,7 +24,10 @@ mod routing;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use thalweg_client::fetch::Position;
 use thalweg_client::group::Partitions;
+use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
+use thalweg_protocol::PartitionIndex;
 
 pub(crate) use self::instances::Instances;
 
@@ -31,13 +37,21 @@ struct Place {
     partition: i32,
 }
 
-/// The next offset to read in each partition.
-type Positions = BTreeMap<Place, i64>;
+type Positions = BTreeMap<Place, Position>;
 
 impl Place {
     fn new(topic: &str, partition: i32) -> Self {
         Self { topic: topic.into(), partition }
     }
+
+    fn find_in<'a>(&self, image: &'a ClusterImage) -> Option<&'a PartitionInfo> {
+        image.topic(&self.topic)?.partition(PartitionIndex(self.partition))
+    }
+}
+
+/// A restore creates its topics before it gives the groups their offsets.
+fn is_being_restored(topic: &Topic, image: &ClusterImage) -> bool {
+    topic.origin.as_ref().is_some_and(|origin| image.remote.restoring == Some(origin.seed))
 }
 
 fn by_topic<'a>(places: impl IntoIterator<Item = &'a Place>) -> Partitions {

@@ -18,6 +18,8 @@ pub(super) struct Pages {
     issued: Range<u64>,
     /// The last page that the client has received, or 0.
     received: u64,
+    /// The latest run of pages that commits cover. A page that a later poll has replaced is not among them.
+    covered: Range<u64>,
     /// A later page, which the positions have moved past.
     unconfirmed: Option<Sent>,
 }
@@ -31,7 +33,7 @@ struct Sent {
 impl Pages {
     pub(super) const fn new(birth: Birth) -> Self {
         let first = birth.unix_ms.unsigned_abs() * NUMBERS_PER_MS + 1;
-        Self { issued: first..first, received: 0, unconfirmed: None }
+        Self { issued: first..first, received: 0, covered: first..first, unconfirmed: None }
     }
 
     pub(super) const fn received(&self) -> u64 {
@@ -53,10 +55,10 @@ impl Pages {
     pub(super) fn confirm(&mut self, number: u64) -> Result<()> {
         if self.unconfirmed.take_if(|sent| sent.number == number).is_some() {
             self.received = number;
+            self.cover(number);
         }
 
-        let is_covered = number == 0 || (self.issued.start..=self.received).contains(&number);
-        if !is_covered {
+        if number != 0 && !self.covered.contains(&number) {
             return Err(Code::WrongState
                 .because(format_args!("Page {number} is unknown, or a later poll has replaced it. Poll again.")));
         }
@@ -80,8 +82,15 @@ impl Pages {
         }
 
         self.received = received;
-        let lost = self.unconfirmed.take().filter(|sent| sent.number != received);
-        Ok(lost.map(|sent| sent.starts).unwrap_or_default())
+        if self.unconfirmed.take_if(|sent| sent.number == received).is_some() {
+            self.cover(received);
+        }
+        Ok(self.unconfirmed.take().map(|lost| lost.starts).unwrap_or_default())
+    }
+
+    const fn cover(&mut self, number: u64) {
+        let first = if number == self.covered.end { self.covered.start } else { number };
+        self.covered = first..number + 1;
     }
 
     pub(super) fn unconfirmed_starts(&self) -> Positions {

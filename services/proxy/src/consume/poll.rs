@@ -44,7 +44,7 @@ pub(crate) async fn get(call: &Call) -> Result<Reply> {
     while instance.polls.get() == number {
         instance.used.set(Instant::now());
         let page = look(&mut state, Room { bytes, records: PAGE_RECORDS_MAX }).await?;
-        delay = unsettled_start(&instance, &mut state).await?;
+        delay = unsettled_start(&instance, &mut state, !page.is_empty()).await?;
         if delay.is_none() && !page.is_empty() {
             return deliver(call, &mut state, format, page).await;
         }
@@ -68,7 +68,7 @@ pub(crate) async fn get(call: &Call) -> Result<Reply> {
 }
 
 /// The reason why the poll may not succeed yet: a start at a partition's end is not committed, or not known.
-async fn unsettled_start(instance: &Instance, state: &mut State) -> Result<Option<Error>> {
+async fn unsettled_start(instance: &Instance, state: &mut State, has_records: bool) -> Result<Option<Error>> {
     if let Err(error) = instance.commit_starts(state).await {
         require_passing(&error, state)?;
         return Ok(Some(Code::Unavailable.because(format_args!("The automatic commit has failed: {}", error.message))));
@@ -82,7 +82,8 @@ async fn unsettled_start(instance: &Instance, state: &mut State) -> Result<Optio
     if state.reader.lasting_hindrance().is_some() {
         return Ok(None);
     }
-    Ok(state.reader.require_known_ends(|_| true).err())
+    // A partition without a leader holds up no records, since it will start where its outage began.
+    Ok(state.reader.require_known_ends(|_, cursor| !has_records || cursor.awaits_end()).err())
 }
 
 /// Fails if an automatic commit is refused for good.
@@ -111,7 +112,7 @@ async fn look(state: &mut State, room: Room) -> Result<Vec<Found>> {
     if state.membership.is_none() && state.reader.places().next().is_none() {
         return Err(Code::WrongState.because("The instance has no subscription and no assignments."));
     }
-    state.reader.route().await?;
+    state.route().await?;
     state.reader.peek(room)
 }
 
@@ -120,6 +121,7 @@ async fn deliver(call: &Call, state: &mut State, format: Format, mut page: Vec<F
     page.truncate(lines.len());
     call.proxy.figures.delivered_records.add(lines.len() as u64);
     let body = [b"[".as_slice(), &lines.join(&b','), b"]"].concat();
+    let body = state.page_body(body);
 
     let id @ OfferId(number) = state.offer(page);
     let mut reply = Reply { page: Some(number), ..Reply::bytes(body).media_type(format.media_type()) };

@@ -7,24 +7,25 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use thalweg_client::check;
-use thalweg_client::driver::Client;
+use thalweg_client::consumer::{Config, Cursor, Start};
 use thalweg_client::fetch::{Position, Reading, Visit};
 use thalweg_client::metadata::known;
-use thalweg_client::offsets::Moment;
+use thalweg_model::metadata::Topic;
 use thalweg_protocol::messages::FetchRequest;
 use thalweg_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use thalweg_protocol::records::{BatchView, Record, batches};
 use thalweg_protocol::{ErrorCode, FetchedPartition, TopicView};
-use thalweg_service::{Broker, Caller};
+use thalweg_service::Caller;
 use tokio::sync::Notify;
 
+use super::access::Access;
 use super::lane::{Fetch, Lane, Means, Pace, Response};
-use super::routing::{Cursor, Routing, Start};
+use super::routing::Routing;
 use super::{Place, Positions};
+use crate::Proxy;
 use crate::budget::Held;
 use crate::error::{Code, Error, Result};
-use crate::limits::{INSTANCE_PARTITIONS_MAX, NODE_TIMEOUT, RETRYING_TIME_MAX};
-use crate::{NAME, Proxy};
+use crate::limits::{INSTANCE_PARTITIONS_MAX, RETRYING_TIME_MAX};
 
 /// A cursor, and its copies in commits and fetches.
 const PARTITION_MEMORY_BYTES: usize = 512;
@@ -32,14 +33,12 @@ const PARTITION_MEMORY_BYTES: usize = 512;
 const HEADER_BYTES_MIN: usize = 16;
 
 pub(super) struct Reader {
-    broker: Broker,
     means: Rc<Means>,
     routing: Routing,
     /// By leader. A lane's response begins at or before the positions, so whatever moves one back drops the lanes.
     lanes: BTreeMap<i32, Lane>,
-    /// The place of a partition whose offset is missing or out of range.
-    reset: Start,
-    read_committed: bool,
+    /// From these moments on, the leaders have had records after the positions, and have sent none.
+    starved: BTreeMap<Place, Instant>,
     /// Leaders and partitions take turns in coming first.
     turn: usize,
     /// The reason why some partition cannot be read, and the start of that.
@@ -69,23 +68,24 @@ pub(super) struct Gap {
 }
 
 impl Reader {
-    pub(super) fn new(proxy: &Proxy, caller: &Caller, reset: Start, read_committed: bool) -> Self {
-        let client = proxy.broker.client_with(NAME, caller.clone(), NODE_TIMEOUT);
+    /// `reset` is the place of a partition whose offset is missing or out of range. `None` makes both an error.
+    pub(super) fn new(proxy: &Proxy, caller: &Caller, reset: Option<Start>, read_committed: bool) -> Self {
+        let mut config = Config { reset, ..Config::default() };
+        config.limits.read_committed = read_committed;
+        let access = Rc::new(Access::new(&proxy.broker, caller));
         Self {
-            broker: proxy.broker.clone(),
-            means: Rc::new(Means { client, memory: proxy.unread.clone(), bell: Rc::default() }),
-            routing: Routing::default(),
+            means: Rc::new(Means { access, memory: proxy.unread.clone(), bell: Rc::default() }),
+            routing: Routing::new(config),
             lanes: BTreeMap::new(),
-            reset,
-            read_committed,
+            starved: BTreeMap::new(),
             turn: 0,
             hindrance: None,
             memory: None,
         }
     }
 
-    pub(super) fn client(&self) -> Client {
-        self.means.client.clone()
+    pub(super) fn access(&self) -> &Rc<Access> {
+        &self.means.access
     }
 
     /// Rings when [`Self::peek`] may find more.
@@ -93,12 +93,12 @@ impl Reader {
         Rc::clone(&self.means.bell)
     }
 
-    pub(super) const fn end(&self) -> Start {
-        Start::At(Moment::Latest { read_committed: self.read_committed })
+    const fn reads_committed(&self) -> bool {
+        self.routing.config.limits.read_committed
     }
 
     pub(super) fn resets_to_end(&self) -> bool {
-        self.reset == self.end()
+        self.routing.config.reset == Some(Start::End)
     }
 
     pub(super) fn places(&self) -> impl Iterator<Item = &Place> {
@@ -109,9 +109,15 @@ impl Reader {
         self.routing.cursors.contains_key(place)
     }
 
-    /// Those that are known.
+    pub(super) fn cursor(&self, place: &Place) -> Option<&Cursor> {
+        self.routing.cursor(place)
+    }
+
+    /// Those that are known, in the partitions that exist.
     pub(super) fn positions(&self) -> Positions {
-        self.routing.cursors.iter().filter_map(|(place, cursor)| Some((place.clone(), cursor.offset()?))).collect()
+        let image = self.access().image();
+        let read = self.routing.all().filter(|(place, _)| self.is_adopted(place) && place.find_in(&image).is_some());
+        read.filter_map(|(place, cursor)| Some((place.clone(), cursor.position()?))).collect()
     }
 
     /// Replaces the partitions. One that stays keeps its position, unless `starts` has another.
@@ -123,23 +129,35 @@ impl Reader {
         }
         self.memory =
             (!places.is_empty()).then(|| self.means.memory.take(places.len() * PARTITION_MEMORY_BYTES)).transpose()?;
-        let before = std::mem::take(&mut self.routing.cursors);
-        for place in places {
-            let cursor = match (starts.get(&place), before.get(&place)) {
-                (Some(offset), _) => Cursor::new(Start::Offset(*offset)),
-                (None, Some(kept)) => Cursor { epoch: kept.epoch, ..Cursor::new(kept.start) },
-                (None, None) => Cursor::new(self.reset),
+
+        let mut before = std::mem::take(&mut self.routing.cursors);
+        for place in BTreeSet::from_iter(places) {
+            let cursor = match (starts.get(&place), before.remove(&place)) {
+                (None, Some(kept)) => kept,
+                (start, _) => Cursor::assigned(start.copied(), None, &self.routing.config).ok(),
             };
             self.routing.cursors.insert(place, cursor);
         }
+        self.routing.cursors.values_mut().flatten().for_each(|cursor| cursor.leader = None);
+        self.routing.prune();
         self.hindrance = None;
         self.start_over();
         Ok(())
     }
 
+    /// Begins to read a topic's assigned partitions. Their positions then belong to it, and to no later one of its name.
+    pub(super) fn adopt(&mut self, topic: &Topic) {
+        self.routing.adopt(&topic.name, topic.id);
+    }
+
+    pub(super) fn is_adopted(&self, place: &Place) -> bool {
+        self.routing.id_of(&place.topic).is_some()
+    }
+
     pub(super) fn seek(&mut self, place: &Place, start: Start) {
-        if let Some(cursor) = self.routing.cursors.get_mut(place) {
-            *cursor = Cursor::new(start);
+        let config = &self.routing.config;
+        if let Some(slot) = self.routing.cursors.get_mut(place) {
+            slot.get_or_insert_with(|| Cursor::new(start, config)).seek(start, config);
         }
         self.start_over();
     }
@@ -147,48 +165,53 @@ impl Reader {
     /// Continues after a record that was delivered.
     pub(super) fn resume(&mut self, place: &Place, position: Position) {
         self.seek(place, Start::Offset(position.offset));
-        self.advance(place, position);
+        if let Some(cursor) = self.routing.cursor_mut(place) {
+            cursor.move_to(position);
+        }
     }
 
     pub(super) fn take_deleted(&mut self) -> Vec<Place> {
-        self.routing.take_deleted(&self.broker.host().image())
+        self.routing.take_deleted(&self.means.access.image())
     }
 
     /// The gaps that [`Self::route`] has moved past after the last call.
     pub(super) fn take_gaps(&mut self) -> Vec<Gap> {
-        std::mem::take(&mut self.routing.gaps)
+        let resets = std::mem::take(&mut self.routing.resets).into_iter();
+        resets.filter(|(_, offsets)| !offsets.is_empty()).map(|(place, offsets)| Gap { place, offsets }).collect()
+    }
+
+    /// Whether the partition's offset was out of range after the last [`Self::take_gaps`].
+    pub(super) fn was_reset(&self, place: &Place) -> bool {
+        self.routing.resets.contains_key(place)
     }
 
     fn start_over(&mut self) {
         self.lanes.clear();
+        self.starved.clear();
         self.routing.end_pause();
         self.means.bell.notify_waiters();
     }
 
     /// Moves past records that go into a response.
     pub(super) fn advance(&mut self, place: &Place, next: Position) {
-        if let Some(cursor) = self.routing.cursors.get_mut(place)
-            && cursor.offset().is_some_and(|offset| offset <= next.offset)
-        {
-            // As in the log, a batch with a lower epoch or none counts as part of the epoch before it.
-            cursor.move_to(Position { epoch: next.epoch.max(cursor.epoch), ..next });
+        if let Some(cursor) = self.routing.cursor_mut(place) {
+            cursor.advance(next);
         }
     }
 
     /// Finds the missing leaders and offsets. A failure that can pass is only noted.
     pub(super) async fn route(&mut self) -> Result<()> {
-        match self.routing.run(&self.means.client, &mut self.lanes).await {
+        match self.routing.run(&self.means.access.client(), &mut self.lanes).await {
             Ok(()) => Ok(()),
             Err(error) => self.note(error),
         }
     }
 
-    /// Fails while a chosen partition is to begin at its end, and that is not known. A record that is written
-    /// meanwhile would be skipped.
-    pub(super) fn require_known_ends(&self, is_chosen: impl Fn(&Place) -> bool) -> Result<()> {
-        let image = self.broker.host().image();
-        for (place @ Place { topic, partition }, cursor) in self.routing.unrouted(&image) {
-            if matches!(cursor.start, Start::At(Moment::Latest { .. })) && is_chosen(place) {
+    /// Fails while a chosen partition is to begin at its end, and that is not known.
+    pub(super) fn require_known_ends(&self, is_chosen: impl Fn(&Place, &Cursor) -> bool) -> Result<()> {
+        let image = self.access().image();
+        for (place @ Place { topic, partition }, cursor) in self.routing.all() {
+            if cursor.start() == Start::End && place.find_in(&image).is_some() && is_chosen(place, cursor) {
                 return Err(Code::Unavailable
                     .because(format_args!("No leader has reported the end of {topic}-{partition}. Try again.")));
             }
@@ -205,7 +228,8 @@ impl Reader {
     }
 
     fn end_hindrance_if_routed(&mut self) {
-        if self.hindrance.is_some() && self.routing.unrouted(&self.broker.host().image()).next().is_none() {
+        let image = self.access().image();
+        if self.hindrance.is_some() && self.routing.unrouted().all(|place| place.find_in(&image).is_none()) {
             self.hindrance = None;
         }
     }
@@ -222,7 +246,7 @@ impl Reader {
     /// Whether records that are stored already may be on their way.
     pub(super) fn is_catching_up(&self) -> bool {
         self.lanes.values().any(|lane| matches!(lane.fetch(), Fetch::Running(Pace::Prompt) | Fetch::Crowded(_)))
-            || self.routing.cursors.values().any(|cursor| cursor.starved.is_some())
+            || !self.starved.is_empty()
     }
 
     /// The budget's refusal, while a fetch waits for memory.
@@ -234,8 +258,7 @@ impl Reader {
 
     /// Names a partition whose stored records have not come for this long.
     pub(super) fn starvation(&self, time: Duration) -> Option<Error> {
-        let is_starved = |cursor: &Cursor| cursor.starved.is_some_and(|began| began.elapsed() >= time);
-        let (Place { topic, partition }, _) = self.routing.cursors.iter().find(|(_, cursor)| is_starved(cursor))?;
+        let (Place { topic, partition }, _) = self.starved.iter().find(|(_, began)| began.elapsed() >= time)?;
         Some(Code::Unavailable.because(format_args!(
             "The leader of {topic}-{partition} cannot read its records yet, as when the remote store is slow. Try again."
         )))
@@ -243,7 +266,8 @@ impl Reader {
 
     /// The fetched records after the positions. Leaders that have none left get their next fetch.
     pub(super) fn peek(&mut self, mut room: Room) -> Result<Vec<Found>> {
-        let leaders: BTreeSet<_> = self.routing.cursors.values().filter_map(|cursor| cursor.leader).collect();
+        let leaders: BTreeSet<_> = self.routing.all().filter_map(|(_, cursor)| cursor.leader).collect();
+        self.starved.retain(|place, _| self.routing.cursor(place).is_some_and(|cursor| cursor.leader.is_some()));
         self.lanes.retain(|leader, _| leaders.contains(leader));
         if leaders.is_empty() {
             // If all partitions are absent, no response will end it.
@@ -284,21 +308,23 @@ impl Reader {
     }
 
     fn fetch(&mut self, leader: i32, pace: Pace, bytes_max: usize) {
-        let led = self.routing.cursors.iter().filter(|(_, cursor)| cursor.leader == Some(leader));
-        let led = self.in_turn(led.filter_map(|(place, cursor)| Some((place, cursor.position()?))).collect());
-        let partition = |(place, position): &(&Place, Position)| {
-            FetchPartition::default()
+        let led = self.in_turn(self.routing.all().filter(|(_, cursor)| cursor.leader == Some(leader)).collect());
+        let partition = |(place, cursor): &(&Place, &Cursor)| {
+            let position = cursor.position()?;
+            let partition = FetchPartition::default()
                 .with_partition(place.partition)
+                .with_current_leader_epoch(cursor.leader_epoch.unwrap_or(-1))
                 .with_fetch_offset(position.offset)
                 .with_last_fetched_epoch(position.epoch.unwrap_or(-1))
-                .with_partition_max_bytes(i32::MAX)
+                .with_partition_max_bytes(i32::MAX);
+            Some(partition)
         };
         let topics = led.chunk_by(|one, next| one.0.topic == next.0.topic).filter_map(|run| {
             let id = self.routing.id_of(&run.first()?.0.topic)?;
-            Some(FetchTopic::default().with_topic_id(id).with_partitions(run.iter().map(partition).collect()))
+            Some(FetchTopic::default().with_topic_id(id).with_partitions(run.iter().filter_map(partition).collect()))
         });
         let request =
-            FetchRequest::default().with_isolation_level(self.read_committed.into()).with_topics(topics.collect());
+            FetchRequest::default().with_isolation_level(self.reads_committed().into()).with_topics(topics.collect());
         self.lanes.entry(leader).or_default().start(&self.means, leader, request, pace, bytes_max);
     }
 
@@ -319,17 +345,23 @@ impl Reader {
         for fetched in view.partitions() {
             let fetched = fetched.map_err(|error| Code::Failed.because(error))?;
             let TopicView::Id(id) = fetched.topic else { continue };
-            let Some((place, position)) = self.routing.find(id, fetched.index.0, leader) else { continue };
+            let Some(place) = self.routing.find(id, fetched.index.0, leader) else { continue };
             if fetched.error_code != 0 {
                 self.handle_refusal(&place, fetched.error_code)?;
                 continue;
             }
+            let Some(cursor) = self.routing.cursor_mut(&place) else { continue };
             if let Some((epoch, end)) = fetched.divergence {
-                self.rewind(&place, Position { offset: end.0.min(position.offset), epoch: known(epoch.0) });
+                // The log may have lost records that were delivered, and others may have their offsets.
+                cursor.handle_epoch_end(Position { offset: end.0, epoch: known(epoch.0) });
                 pace = Pace::Prompt;
                 continue;
             }
-            let end = if self.read_committed { fetched.last_stable_offset } else { fetched.high_watermark };
+            if fetched.records.is_empty() {
+                cursor.confirm_offset();
+            }
+            let Some(position) = cursor.position() else { continue };
+            let end = if self.reads_committed() { fetched.last_stable_offset } else { fetched.high_watermark };
             let is_behind = self.read_partition(&fetched, &place, position, room, page)? < end.0;
             let is_starved = is_behind && had_room;
             if is_starved || !is_behind || !fetched.records.is_empty() {
@@ -347,28 +379,22 @@ impl Reader {
         Ok((page.len() == records_before).then_some(pace))
     }
 
-    /// The log has lost records that were delivered, and others may have their offsets.
-    fn rewind(&mut self, place: &Place, fork: Position) {
-        if let Some(cursor) = self.routing.cursors.get_mut(place) {
-            cursor.move_to(fork);
-        }
-    }
-
     fn note_starvation(&mut self, place: &Place, is_starved: bool) {
-        if let Some(cursor) = self.routing.cursors.get_mut(place) {
-            cursor.starved = is_starved.then(|| cursor.starved.unwrap_or_else(Instant::now));
+        if is_starved {
+            self.starved.entry(place.clone()).or_insert_with(Instant::now);
+        } else {
+            self.starved.remove(place);
         }
     }
 
     fn handle_refusal(&mut self, place: &Place, code: i16) -> Result<()> {
-        let Some(cursor) = self.routing.cursors.get_mut(place) else { return Ok(()) };
-        cursor.leave_leader();
+        let Some(slot) = self.routing.cursors.get_mut(place) else { return Ok(()) };
+        let Some(cursor) = slot.as_mut() else { return Ok(()) };
+        cursor.leader = None;
         match ErrorCode::from_code(code) {
             Some(ErrorCode::OffsetOutOfRange) => {
-                // The log may know the offset, and not the epoch.
-                if cursor.epoch.take().is_none() {
-                    cursor.lost = cursor.offset();
-                    cursor.start = self.reset;
+                if !cursor.drop_epoch() && cursor.handle_out_of_range(&self.routing.config).is_err() {
+                    *slot = None;
                 }
                 self.routing.end_pause();
                 Ok(())
@@ -388,7 +414,7 @@ impl Reader {
         page: &mut Vec<Found>,
     ) -> Result<i64> {
         let records_before = page.len();
-        Reading::new(self.read_committed).records(fetched, &mut position, |record| {
+        Reading::new(self.reads_committed()).records(fetched, &mut position, |record| {
             let bytes = size_bytes(record);
             if room.records == 0 || bytes > room.bytes && !page.is_empty() {
                 room.records = 0;

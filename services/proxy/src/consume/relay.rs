@@ -40,7 +40,7 @@ pub(crate) struct Arrival {
 }
 
 pub(crate) struct Peers {
-    own_node: i32,
+    broker: Broker,
     client: Client,
     /// A poll waits, so each errand has a connection to itself.
     idle: RefCell<HashMap<i32, Vec<Connection>>>,
@@ -51,18 +51,24 @@ fn unreachable(node: i32) -> Error {
     Code::Unavailable.because(format_args!("Node {node} may have this instance, and does not answer. Try again."))
 }
 
+fn cut_off() -> Error {
+    Code::Unavailable.because("This node cannot reach most of the others, which may have this instance. Try again.")
+}
+
 impl Peers {
     pub(crate) fn new(broker: &Broker) -> Self {
         let client = broker.own_client(NAME, POLL_TIME_MAX + RETRYING_TIME_MAX);
-        Self { own_node: broker.node(), client, idle: RefCell::default(), homes: RefCell::default() }
+        Self { broker: broker.clone(), client, idle: RefCell::default(), homes: RefCell::default() }
     }
 
     /// The other node that has an instance.
     pub(super) async fn search(&self, name: &InstanceName) -> Result<Option<i32>> {
-        let others = self.client.clone().running_nodes().await?.into_iter().filter(|node| *node != self.own_node);
+        let running = self.client.clone().running_nodes().await?;
+        let is_cut_off = running.len() * 2 < self.broker.host().image().brokers.len();
+        let others = running.into_iter().filter(|node| *node != self.broker.node());
         let ask = async |node| (node, timeout(SEARCH_TIME_MAX, self.send(node, name, Errand::Find)).await);
         let mut answers: FuturesUnordered<_> = others.map(ask).collect();
-        let mut outcome = Ok(None);
+        let mut outcome = if is_cut_off { Err(cut_off()) } else { Ok(None) };
         while let Some((node, answer)) = answers.next().await {
             match answer {
                 Ok(Ok(Relayed::Done)) => return Ok(Some(node)),
@@ -76,7 +82,7 @@ impl Peers {
     /// Whether a node that answers has a later instance of this name.
     async fn know_later(&self, name: &InstanceName, birth: Birth) -> bool {
         let running = self.client.clone().running_nodes().await.unwrap_or_default();
-        let others = running.into_iter().filter(|node| *node != self.own_node);
+        let others = running.into_iter().filter(|node| *node != self.broker.node());
         let ask = |node| timeout(SEARCH_TIME_MAX, self.send(node, name, Errand::Replace(birth)));
         join_all(others.map(ask)).await.iter().any(|answer| matches!(answer, Ok(Ok(Relayed::Done))))
     }
@@ -140,7 +146,8 @@ impl Peers {
             && matches!(self.send(node, name, Errand::Accept(offer)).await, Ok(Relayed::Absent))
         {
             // The page was withdrawn, so its number confirms no records.
-            return Ok(Some(Reply { body: Body::Whole("[]".into()), ..reply }));
+            let page = call.query("after")?.or(reply.page);
+            return Ok(Some(Reply { body: Body::Whole("[]".into()), page, ..reply }));
         }
         Ok(Some(reply))
     }

@@ -1,20 +1,22 @@
 //! An instance's subscription, assignments, positions and offsets.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::rc::Rc;
 
 use serde::Deserialize;
 use serde_json::json;
+use thalweg_client::consumer::Start;
+use thalweg_client::fetch::Position;
 use thalweg_client::group::{Commit, Participant};
-use thalweg_client::offsets::Moment;
 use thalweg_model::java_pattern::WholePattern;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::check_topic_name;
 
-use super::instance::{Standing, committed_positions};
+use super::commits::committed_positions;
+use super::instance::Standing;
 use super::membership::{Membership, Subscription, Wanted};
 use super::reader::Reader;
-use super::routing::Start;
 use super::{Place, by_topic, instances};
 use crate::error::{Code, Error, Result, retrying};
 use crate::formats::json::{List, Loose};
@@ -76,12 +78,18 @@ fn subscription_in(call: &Call) -> Result<Option<Subscription>> {
         topic_pattern: Option<String>,
     }
 
-    let request: Request = call.json()?;
+    let mut request: Request = call.json()?;
+    if let Some(List(names)) = &mut request.topics {
+        names.sort_unstable();
+        names.dedup();
+    }
+    // All nodes of a build have the same hash.
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    let digest = hasher.hash_one((request.topics.as_ref().map(|names| &names.0), &request.topic_pattern));
+
     let (bytes, wanted) = match (request.topics, request.topic_pattern) {
         (Some(List(names)), None) if names.is_empty() => return Ok(None),
-        (Some(List(mut names)), None) if names.len() <= INSTANCE_PARTITIONS_MAX => {
-            names.sort_unstable();
-            names.dedup();
+        (Some(List(names)), None) if names.len() <= INSTANCE_PARTITIONS_MAX => {
             for name in &names {
                 require_topic_name(name)?;
                 call.require(Operation::Read, ResourceType::Topic, name)?;
@@ -99,21 +107,23 @@ fn subscription_in(call: &Call) -> Result<Option<Subscription>> {
             )));
         }
     };
-    wanted.topics(&call.proxy.broker, &call.caller)?;
-    Ok(Some(Subscription { wanted, _memory: call.proxy.unread.take(bytes)? }))
+    Ok(Some(Subscription { wanted, digest, _memory: call.proxy.unread.take(bytes)? }))
 }
 
 pub(crate) async fn subscribe(call: &Call) -> Result<Reply> {
     let instance = instances::of(call)?;
     let Some(subscription) = subscription_in(call)? else { return unsubscribe(call).await };
+    let topics = subscription.topics(&instance.access)?;
     let mut state = instance.lock().await?;
     match &state.membership {
         Some(membership) => {
             let present = Rc::clone(&membership.subscription);
-            let topics = |of: &Subscription| of.wanted.topics(&call.proxy.broker, &call.caller).ok();
-            let is_change = topics(&subscription) != topics(&present.borrow());
+            let is_change = !present.borrow().topics(&instance.access).is_ok_and(|present| present == topics);
             if is_change {
                 instance.stop_reading(&mut state, Standing::Joining).await;
+            }
+            if present.borrow().digest != subscription.digest {
+                instance.move_horizon(&state);
             }
             // The request ends at any wait if its client leaves. The client's retry must then still be a change.
             present.replace(subscription);
@@ -122,8 +132,8 @@ pub(crate) async fn subscribe(call: &Call) -> Result<Reply> {
             return Err(Code::WrongState.because("The instance has assignments. DELETE its subscription first."));
         }
         None => {
-            state.membership =
-                Some(Membership::start(call, Rc::clone(&instance), state.participant()?.clone(), subscription));
+            instance.move_horizon(&state);
+            state.membership = Some(Membership::start(Rc::clone(&instance), state.participant()?, subscription));
             state.standing = Standing::Joining;
         }
     }
@@ -133,7 +143,7 @@ pub(crate) async fn subscribe(call: &Call) -> Result<Reply> {
 pub(crate) async fn subscription(call: &Call) -> Result<Reply> {
     let instance = instances::of(call)?;
     let topics = match &instance.lock().await?.membership {
-        Some(membership) => membership.subscription.borrow().wanted.topics(&call.proxy.broker, &call.caller)?,
+        Some(membership) => membership.subscription.borrow().topics(&instance.access)?,
         None => Vec::new(),
     };
     Ok(Reply::json(&json!({"topics": topics})))
@@ -156,11 +166,12 @@ pub(crate) async fn assign(call: &Call) -> Result<Reply> {
         return Err(Code::WrongState.because("The instance has a subscription. DELETE it first."));
     }
 
+    instance.move_horizon(&state);
     let cover = state.usual_cover();
     drop(instance.commit_at_end(&mut state, cover).await);
-    let mut committed = retrying(async || committed_positions(state.participant()?, &places).await).await?;
+    let mut committed = retrying(async || committed_positions(&state.participant()?, &places).await).await?;
     committed.retain(|place, _| !state.reader.has(place));
-    state.take_over(places, &committed)?;
+    instance.take_over(&mut state, places, committed)?;
     instance.fix_starts(&mut state).await;
     Ok(Reply::empty(204))
 }
@@ -188,19 +199,19 @@ pub(crate) async fn seek(call: &Call) -> Result<Reply> {
     }
     for entry in request.timestamps.0 {
         let unix_ms = crate::formats::parse_time(entry.timestamp.as_ref().map_or("", |text| &text.0))?;
-        starts.push((entry.place()?, Start::At(Moment::Time { unix_ms, read_committed: false })));
+        starts.push((entry.place()?, Start::Time(unix_ms)));
     }
     move_to(call, |_| starts.clone()).await
 }
 
 pub(crate) async fn seek_beginning(call: &Call) -> Result<Reply> {
     let Some(places) = places_in(call)? else { return Ok(Reply::empty(204)) };
-    move_to(call, |reader| each_at(Start::At(Moment::Earliest), &places, reader)).await
+    move_to(call, |reader| each_at(Start::Beginning, &places, reader)).await
 }
 
 pub(crate) async fn seek_end(call: &Call) -> Result<Reply> {
     let Some(places) = places_in(call)? else { return Ok(Reply::empty(204)) };
-    move_to(call, |reader| each_at(reader.end(), &places, reader)).await
+    move_to(call, |reader| each_at(Start::End, &places, reader)).await
 }
 
 /// As in Java's consumer, an empty list stands for all partitions.
@@ -224,8 +235,8 @@ async fn move_to(call: &Call, starts: impl Fn(&Reader) -> Vec<(Place, Start)>) -
     let moved: BTreeSet<_> = starts.into_iter().map(|(place, _)| place).collect();
     let find_ends = async || {
         let mut state = instance.lock().await?;
-        let routed = state.reader.route().await;
-        let Err(unknown) = state.reader.require_known_ends(|place| moved.contains(place)) else { return Ok(()) };
+        let routed = state.route().await;
+        let Err(unknown) = state.reader.require_known_ends(|place, _| moved.contains(place)) else { return Ok(()) };
         match routed {
             // Another partition may lack an offset, which hinders no lookup.
             Err(error) if error.code != Code::WrongState => Err(error),
@@ -247,12 +258,8 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
     let instance = instances::of(call)?;
     let read = |entry: Entry| -> Result<Commit> {
         let partition = entry.place()?.partition;
-        Ok(Commit {
-            offset: entry.offset_from(-1)? + 1,
-            topic: entry.topic,
-            partition,
-            metadata: entry.metadata.unwrap_or_default(),
-        })
+        let position = Position { offset: entry.offset_from(-1)? + 1, epoch: None };
+        Ok(Commit { topic: entry.topic, partition, position, metadata: entry.metadata.unwrap_or_default() })
     };
     let given = call
         .json::<Request>()?
@@ -266,10 +273,9 @@ pub(crate) async fn commit(call: &Call) -> Result<Reply> {
 
     let attempt = async || {
         let mut state = instance.lock().await?;
-        let delivered = state.positions(state.usual_cover());
         let outcome = match &given {
-            Some(commits) => state.participant()?.commit(commits).await.map_err(Error::from),
-            None => state.commit(delivered).await,
+            Some(commits) => state.commit_given(commits.clone()).await,
+            None => state.commit_delivered().await,
         };
         match outcome {
             // Its task is about to notice the rebalance.
@@ -287,6 +293,6 @@ pub(crate) async fn committed(call: &Call) -> Result<Reply> {
     let outsider = Participant::new(call.client(), &instances::of(call)?.group);
     let partitions = by_topic(&places_in(call)?.unwrap_or_default());
     let commits = retrying(async || Ok(outsider.committed(&partitions).await?)).await?;
-    let shown = |commit: Commit| json!({"topic": commit.topic, "partition": commit.partition, "offset": commit.offset, "metadata": commit.metadata});
+    let shown = |commit: Commit| json!({"topic": commit.topic, "partition": commit.partition, "offset": commit.position.offset, "metadata": commit.metadata});
     Ok(Reply::json(&json!({"offsets": commits.into_iter().map(shown).collect::<Vec<_>>()})))
 }

@@ -1,0 +1,212 @@
+//! An instance's commits (ADR 0075).
+//!
+//! **Invariant:** an automatic commit stores progress, or a start that the group lacks. A position that was only looked
+//! up or set replaces no offset.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use thalweg_client::consumer::Cursor;
+use thalweg_client::fetch::Position;
+use thalweg_client::group::{Commit, Participant};
+
+use super::instance::{Instance, Standing, State};
+use super::{Place, Positions, by_topic};
+use crate::error::{Code, Result};
+
+/// Offsets that no member subscribes to expire after `offsets.retention.minutes`, which is at least 1.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
+const FIRST_POSITION: Position = Position { offset: 0, epoch: None };
+
+pub(super) struct Commits {
+    /// The group's offsets in the instance's partitions, as it has last read or written them.
+    pub(super) known: Positions,
+    /// The partitions whose positions the client has set.
+    pub(super) sought: BTreeSet<Place>,
+    renewed: Instant,
+}
+
+/// The pages that a commit covers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cover {
+    Sent,
+    Confirmed,
+    /// Another instance may have taken over.
+    Nothing,
+}
+
+impl Commits {
+    pub(super) fn new() -> Self {
+        Self { known: Positions::new(), sought: BTreeSet::new(), renewed: Instant::now() }
+    }
+}
+
+impl Instance {
+    const fn may_commit_itself(&self, state: &State) -> bool {
+        self.settings.commits_itself && matches!(state.standing, Standing::Settled(_))
+    }
+
+    pub(super) async fn commit_before_poll(&self, state: &mut State) -> Result<()> {
+        if !self.may_commit_itself(state) {
+            return Ok(());
+        }
+        state.renew_offsets().await?;
+        state.commit(state.progress(Cover::Confirmed)).await
+    }
+
+    pub(super) async fn commit_starts(&self, state: &mut State) -> Result<()> {
+        if self.may_commit_itself(state) { state.commit_starts().await } else { Ok(()) }
+    }
+
+    /// Another instance may get a new partition, and not know that it is new.
+    pub(super) async fn commit_beginnings(&self, state: &mut State, new: &[Place]) -> Result<()> {
+        if !self.may_commit_itself(state) || !state.reader.resets_to_end() {
+            return Ok(());
+        }
+        let lacking = new.iter().filter(|place| !state.commits.known.contains_key(place));
+        let beginnings = lacking.map(|place| (place.clone(), FIRST_POSITION)).collect();
+        state.commit_unless_changed(beginnings).await
+    }
+
+    /// For partitions that are given up. A failure leaves their records to be read again.
+    pub(super) async fn commit_at_end(&self, state: &mut State, cover: Cover) -> Result<()> {
+        let Err(error) = self.try_commit_at_end(state, cover).await else { return Ok(()) };
+        tracing::warn!(
+            group = self.group,
+            why = error.message,
+            "the proxy cannot commit, so records will be read again"
+        );
+        // In a rebalance, clients must expect that.
+        if error.code == Code::WrongState {
+            return Ok(());
+        }
+        Err(error.within(
+            "The partitions are given up, but their last records will come again, because the commit has failed",
+        ))
+    }
+
+    async fn try_commit_at_end(&self, state: &mut State, cover: Cover) -> Result<()> {
+        if !self.may_commit_itself(state) {
+            return Ok(());
+        }
+        let progress = state.progress(cover);
+        if state.membership.is_some() {
+            state.commit(progress).await?;
+        } else {
+            // No generation keeps an abandoned instance from setting its successor back.
+            state.commit_unless_changed(progress).await?;
+        }
+        let new = self.new_partitions(state);
+        self.commit_beginnings(state, &new).await
+    }
+}
+
+impl State {
+    fn positions(&self, cover: Cover) -> Positions {
+        let mut positions = self.reader.positions();
+        match cover {
+            Cover::Sent => {}
+            Cover::Confirmed => positions.extend(self.pages.unconfirmed_starts()),
+            Cover::Nothing => positions.clear(),
+        }
+        positions
+    }
+
+    fn has_advanced(&self, place: &Place) -> bool {
+        self.reader.cursor(place).is_some_and(Cursor::has_advanced)
+    }
+
+    /// The positions after records that were read, and are not committed.
+    fn progress(&self, cover: Cover) -> Positions {
+        let mut positions = self.positions(cover);
+        positions.retain(|place, position| self.has_advanced(place) && self.commits.known.get(place) != Some(position));
+        positions
+    }
+
+    /// For a client's commit that names no offsets.
+    pub(super) async fn commit_delivered(&mut self) -> Result<()> {
+        let mut positions = self.positions(self.usual_cover());
+        positions.retain(|place, _| self.has_advanced(place) || self.commits.sought.contains(place));
+        self.commit(positions).await?;
+        self.commit_starts().await?;
+        self.renew_offsets().await
+    }
+
+    /// For a client's commit of offsets. No record up to a position has a later epoch than the position.
+    pub(super) async fn commit_given(&mut self, mut commits: Vec<Commit>) -> Result<()> {
+        for commit in &mut commits {
+            let position = self.reader.cursor(&place_of(commit)).and_then(Cursor::position);
+            let later = position.filter(|position| position.offset >= commit.position.offset);
+            commit.position.epoch = later.and_then(|position| position.epoch);
+        }
+        self.participant()?.commit(&commits).await?;
+        self.note_stored(positions_of(&commits));
+        Ok(())
+    }
+
+    /// Commits the positions of partitions without a valid offset, if a successor would start at their ends.
+    async fn commit_starts(&mut self) -> Result<()> {
+        if !self.reader.resets_to_end() {
+            return Ok(());
+        }
+        let mut starts = self.positions(Cover::Confirmed);
+        starts.retain(|place, _| !self.commits.known.contains_key(place) || self.reader.was_reset(place));
+        self.commit_unless_changed(starts).await?;
+        self.reader.take_gaps();
+        Ok(())
+    }
+
+    async fn commit(&mut self, positions: Positions) -> Result<()> {
+        let commit_at = |(place, position): (&Place, &Position)| Commit::new(&place.topic, place.partition, *position);
+        self.participant()?.commit(&positions.iter().map(commit_at).collect::<Vec<_>>()).await?;
+        self.note_stored(positions);
+        Ok(())
+    }
+
+    /// Leaves out the partitions in which an operator or another consumer has committed meanwhile.
+    async fn commit_unless_changed(&mut self, mut positions: Positions) -> Result<()> {
+        if positions.is_empty() {
+            return Ok(());
+        }
+        let places: Vec<_> = positions.keys().cloned().collect();
+        let mut changed = committed_positions(&self.participant()?, &places).await?;
+        changed.retain(|place, stored| self.commits.known.get(place).is_none_or(|known| known.offset != stored.offset));
+
+        positions.retain(|place, _| !changed.contains_key(place));
+        self.note_stored(changed);
+        self.commit(positions).await
+    }
+
+    /// Renews the stored offsets, which may be an operator's or a successor's.
+    async fn renew_offsets(&mut self) -> Result<()> {
+        let may_expire = self.membership.is_none() && !self.commits.known.is_empty();
+        if !may_expire || self.commits.renewed.elapsed() < RENEWAL_INTERVAL {
+            return Ok(());
+        }
+        self.commits.renewed = Instant::now();
+        let participant = self.participant()?;
+        let stored = participant.committed(&by_topic(self.commits.known.keys())).await?;
+        participant.renew(&stored).await?;
+
+        // The next automatic commit replaces those that have expired.
+        let stored = positions_of(&stored);
+        self.commits.known.retain(|place, _| stored.contains_key(place));
+        Ok(())
+    }
+
+    pub(super) fn note_stored(&mut self, positions: Positions) {
+        self.commits.known.extend(positions.into_iter().filter(|(place, _)| self.reader.has(place)));
+    }
+}
+
+pub(super) async fn committed_positions(participant: &Participant, places: &[Place]) -> Result<Positions> {
+    Ok(positions_of(&participant.committed(&by_topic(places)).await?))
+}
+
+fn place_of(commit: &Commit) -> Place {
+    Place::new(&commit.topic, commit.partition)
+}
+
+fn positions_of(commits: &[Commit]) -> Positions {
+    commits.iter().map(|commit| (place_of(commit), commit.position)).collect()
+}

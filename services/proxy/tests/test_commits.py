@@ -1,0 +1,138 @@
+"""Commits beside a successor, a transaction, a restore and a node's stop."""
+
+import time
+
+import pytest
+from confluent_kafka import TopicPartition
+
+from api import MANUAL_COMMITS, column, ok, page_of, place, refusal, unique
+from nodes import single
+from waiting import PATIENCE_SECONDS, eventually
+
+SESSION_SECONDS = 3
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    settings = {
+        "group.min.session.timeout.ms": SESSION_SECONDS * 1000,
+        "group.max.session.timeout.ms": SESSION_SECONDS * 1000,
+        "remote.log.storage.system.enable": "true",
+        "thalweg.remote.url": f"file://{tmp_path_factory.mktemp('store')}",
+        "thalweg.remote.upload.interval.ms": 1000,
+    }
+    with single("127.0.13.1", settings) as node:
+        yield node
+
+
+@pytest.fixture
+def api(node):
+    return node.api
+
+
+@pytest.fixture
+def kafka(node):
+    return node.kafka
+
+
+@pytest.fixture
+def three(api, topic):
+    """A topic with three records."""
+    api.fill(topic, [0, 1, 2])
+    return topic
+
+
+def members_of(api, group):
+    return column(ok(api.get(f"{api.v3}/consumer-groups/{group}/consumers"))["data"], "consumer_id")
+
+
+@pytest.mark.parametrize("has_done", ["nothing", "a seek", "a poll"])
+def test_an_abandoned_instances_deletion_does_not_set_its_successor_back(api, kafka, three, has_done):
+    with api.instance() as abandoned:
+        abandoned.tell("assignments", partitions=place(three))
+        if has_done == "a seek":
+            abandoned.tell("positions", offsets=place(three, offset=1))
+        if has_done == "a poll":
+            assert abandoned.values(1, max_bytes=1) == [0]
+
+        with api.instance(group=abandoned.group) as successor:
+            successor.tell("assignments", partitions=place(three))
+            successor.take(3)
+    assert kafka.committed(abandoned.group, three) == 3
+
+
+def test_a_commit_without_a_body_stores_a_set_position_and_no_other(api, kafka, three):
+    with api.instance(settings=MANUAL_COMMITS) as instance:
+        instance.tell("assignments", partitions=place(three))
+        kafka.commit(instance.group, three, 2)
+        instance.commit()
+        assert kafka.committed(instance.group, three) == 2
+
+        instance.tell("positions", offsets=place(three, offset=1))
+        instance.commit()
+        assert kafka.committed(instance.group, three) == 1
+
+
+def test_a_replaced_page_is_not_covered_by_a_later_confirmation(api, three):
+    with api.instance(three, MANUAL_COMMITS) as instance:
+        replaced = instance.poll(after=0)
+        shorter = instance.poll(after=0, max_bytes=1)
+        assert (len(ok(replaced)), len(ok(shorter))) == (3, 1)
+        ok(api.post(f"{instance.path}/offsets", params={"after": page_of(shorter)}))
+        assert refusal(api.post(f"{instance.path}/offsets", params={"after": page_of(replaced)})) == 40903
+
+
+def test_a_position_in_a_missing_partition_waits_for_it(api, three):
+    later = unique()
+    with api.instance() as instance:
+        instance.tell("assignments", partitions=place(three) + place(later))
+        instance.tell("positions", offsets=place(later, offset=1))
+        assert instance.values(3) + ok(instance.poll(timeout=1)) == [0, 1, 2]
+        api.fill(later, ["skipped", "wanted"])
+        assert instance.values(1) == ["wanted"]
+
+
+def test_a_member_stays_in_its_group_while_a_transaction_commits_its_offsets(api, kafka, three):
+    group = unique()
+    producer = kafka.producer({"transactional.id": unique()})
+    producer.init_transactions(PATIENCE_SECONDS)
+    producer.begin_transaction()
+    with kafka.consumer(group) as consumer:
+        offsets = [TopicPartition(three, 0, 2)]
+        producer.send_offsets_to_transaction(offsets, consumer.consumer_group_metadata(), PATIENCE_SECONDS)
+
+    with api.instance(three, group=group) as instance:
+        members = eventually(lambda: members_of(api, group))
+        time.sleep(SESSION_SECONDS + 1)
+        assert members_of(api, group) == members
+        producer.commit_transaction(PATIENCE_SECONDS)
+        assert instance.values(1) == [2]
+
+
+@pytest.mark.parametrize("route", ["subscription", "assignments"])
+def test_a_restored_topic_is_read_from_the_groups_restored_offset(node, api, kafka, three, route):
+    backup = unique()
+    body = {"topic_pattern": three} if route == "subscription" else {"partitions": place(three)}
+    with api.instance() as instance:
+        instance.tell(route, **body)
+        assert instance.values(3, max_bytes=1) == [0, 1, 2]
+        node.thalweg(f"backup create {backup}")
+
+        ok(api.delete(f"{api.v3}/topics/{three}"), 204)
+        eventually(lambda: route == "assignments" or not instance.partitions())
+        node.thalweg(f"topic restore {three} --backup {backup}")
+        assert instance.values(1) == [2]
+    assert kafka.committed(instance.group, three) == 3
+
+
+def test_a_node_that_stops_commits_for_its_instances_and_leaves_their_groups(node, api, kafka, three):
+    with api.instance(three) as member, api.instance() as assigned, api.instance(three) as confirming:
+        assigned.tell("assignments", partitions=place(three))
+        assert member.values(3) == assigned.values(3) == confirming.values(3, after=0)
+        node.process.terminate()
+        assert node.process.wait(PATIENCE_SECONDS) == 0
+        node.start()
+        node.await_ready()
+
+        assert members_of(api, member.group) == []
+        assert [kafka.committed(instance.group, three) for instance in (member, assigned, confirming)] == [3, 3, 0]
