@@ -42,6 +42,7 @@ const SERVER: &[&str] = &[
 ];
 
 const CLUSTER: &[&str] = &[
+    "test_images",
     "concerns",
     "compatibility",
     "gate",

@@ -33,6 +33,8 @@ pub mod membership;
 pub mod node;
 pub mod peer;
 pub mod question;
+#[cfg(test)]
+mod test_images;
 
 pub use self::accepting::accept_in_turns;
 pub use self::concerns::Concerns;

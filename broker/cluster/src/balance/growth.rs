@@ -124,19 +124,7 @@ pub(super) mod tests {
 
     use super::*;
     use crate::census::Census;
-
-    pub(in crate::balance) fn cluster(racks: &[&str]) -> ClusterImage {
-        let mut image = ClusterImage::default();
-        image.level = ClusterLevel::SAFEGUARDS;
-        for (node_id, rack) in (1..).zip(racks) {
-            let rack = Some((*rack).to_owned());
-            let directory_id = Uuid::nil();
-            image
-                .apply(Command::RegisterBroker { node_id, endpoints: Vec::new(), rack, rpc: None, directory_id })
-                .unwrap();
-        }
-        image
-    }
+    use crate::test_images::cluster;
 
     pub(in crate::balance) fn create(image: &mut ClusterImage, name: &str, assignments: Vec<Vec<i32>>) -> Uuid {
         let id = Uuid::from_u128(image.version.into());

@@ -59,7 +59,8 @@ mod tests {
     use thalweg_model::metadata::Command;
 
     use super::*;
-    use crate::balance::growth::tests::{cluster, config, create, move_by_hand};
+    use crate::balance::growth::tests::{config, create, move_by_hand};
+    use crate::test_images::cluster;
 
     #[test]
     fn a_single_copy_is_named_unless_it_was_chosen_or_is_the_default() {

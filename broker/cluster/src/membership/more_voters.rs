@@ -67,22 +67,9 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     use thalweg_model::metadata::Command;
-    use uuid::Uuid;
 
     use super::*;
-
-    fn cluster(racks: &[&str]) -> ClusterImage {
-        let mut image = ClusterImage::default();
-        image.level = ClusterLevel::SAFEGUARDS;
-        for (node_id, rack) in (1..).zip(racks) {
-            let rack = Some((*rack).to_owned());
-            let directory_id = Uuid::nil();
-            image
-                .apply(Command::RegisterBroker { node_id, endpoints: Vec::new(), rack, rpc: None, directory_id })
-                .unwrap();
-        }
-        image
-    }
+    use crate::test_images::cluster;
 
     fn next(image: &ClusterImage, voters: &[i32], down: &[i32]) -> Option<i32> {
         let voters: Vec<NodeId> = voters.iter().copied().map(NodeId).collect();
