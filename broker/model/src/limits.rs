@@ -22,6 +22,11 @@ pub const PARTITIONS_PER_REQUEST_MAX: usize = 20_000;
 /// Settings in one DescribeConfigs response. Further resources get an error.
 pub const SETTINGS_PER_ANSWER_MAX: usize = 500_000;
 
+/// Length of a setting's value, as in Kafka.
+pub const SETTING_VALUE_MAX_BYTES: usize = i16::MAX as usize;
+/// The names and values of all settings of one topic, group, broker or subscription.
+pub const RESOURCE_SETTINGS_MAX_BYTES: usize = 1024 * 1024;
+
 /// Smallest possible request: API key, version and correlation id.
 pub const REQUEST_SIZE_MIN_BYTES: usize = 8;
 

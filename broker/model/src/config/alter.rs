@@ -13,6 +13,7 @@ use super::schema::{Check, ConfigKey, UpdateMode, Use};
 use super::scope::{self, Scope};
 use super::value::split_list;
 use super::{BrokerTable, TopicConfig, tables};
+use crate::limits::{RESOURCE_SETTINGS_MAX_BYTES, SETTING_VALUE_MAX_BYTES};
 
 /// The operation on one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -120,6 +121,7 @@ pub fn new_topic(entries: &[(String, Option<String>)], layers: &BrokerLayers) ->
     for (name, value) in entries {
         match value {
             Some(value) => {
+                check_length(value)?;
                 if let Some(key) = tables::topic_key(name) {
                     check_elements(key, value).map_err(AlterError::InvalidConfig)?;
                 }
@@ -131,6 +133,7 @@ pub fn new_topic(entries: &[(String, Option<String>)], layers: &BrokerLayers) ->
     if !nulls.is_empty() {
         return Err(AlterError::config(format!("Null value not supported for topic configs: {}", nulls.join(","))));
     }
+    check_total(&Overrides::new(), &overrides)?;
     check_topic(&Overrides::new(), &overrides, layers)?;
     Ok(overrides)
 }
@@ -212,7 +215,7 @@ pub(super) enum Of {
     ClientMetrics,
 }
 
-/// Returns the settings after `alterations`. Only the form of the request is validated.
+/// Returns the settings after `alterations`. Only the form of the request and the sizes are validated.
 pub(super) fn apply(current: &Overrides, alterations: &[Alteration], of: Of) -> Result<Overrides, AlterError> {
     check_form(alterations)?;
     let lookup = |name: &str| match of {
@@ -225,6 +228,7 @@ pub(super) fn apply(current: &Overrides, alterations: &[Alteration], of: Of) -> 
     let mut after = current.clone();
     for alteration in alterations {
         let (name, value) = (&alteration.name, alteration.value.as_deref().unwrap_or_default());
+        check_length(value)?;
         match alteration.op {
             AlterOp::Set => drop(after.insert(name.clone(), set_value(lookup(name), value, of)?)),
             AlterOp::Delete => drop(after.remove(name)),
@@ -233,11 +237,38 @@ pub(super) fn apply(current: &Overrides, alterations: &[Alteration], of: Of) -> 
                     return Err(AlterError::config(not_a_list(op, name, of)));
                 };
                 let old = after.get(name).map(String::as_str).or(key.default.text()).unwrap_or_default();
-                after.insert(name.clone(), change_list(old, op, value));
+                let list = change_list(old, op, value);
+                if list.len() > old.len() {
+                    check_length(&list)?;
+                }
+                after.insert(name.clone(), list);
             }
         }
     }
+    check_total(current, &after)?;
     Ok(after)
+}
+
+fn check_length(value: &str) -> Result<(), AlterError> {
+    if value.len() <= SETTING_VALUE_MAX_BYTES {
+        return Ok(());
+    }
+    Err(AlterError::config(format!(
+        "The configuration value cannot be added because it exceeds the maximum value size of \
+         {SETTING_VALUE_MAX_BYTES} bytes."
+    )))
+}
+
+/// Larger settings that an older release has stored may stay, and may shrink.
+fn check_total(before: &Overrides, after: &Overrides) -> Result<(), AlterError> {
+    let size_bytes =
+        |settings: &Overrides| settings.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
+    if size_bytes(after) <= size_bytes(before).max(RESOURCE_SETTINGS_MAX_BYTES) {
+        return Ok(());
+    }
+    Err(AlterError::config(format!(
+        "The settings of one resource can have at most {RESOURCE_SETTINGS_MAX_BYTES} bytes: delete unused ones."
+    )))
 }
 
 /// The text to store for a value. Kafka removes duplicates from a topic's list, but rejects them in a broker's.
@@ -294,12 +325,12 @@ pub(super) fn check_form(alterations: &[Alteration]) -> Result<(), AlterError> {
 fn change_list(old: &str, op: AlterOp, value: &str) -> String {
     let parts = |text: &str| split_list(text).into_iter().filter(|part| !part.is_empty());
     let mut list: Vec<String> = parts(old).collect();
-    for part in parts(value) {
-        match op {
-            AlterOp::Subtract => list.retain(|element| *element != part),
-            _ if !list.contains(&part) => list.push(part),
-            _ => {}
-        }
+    if op == AlterOp::Subtract {
+        let removed: BTreeSet<String> = parts(value).collect();
+        list.retain(|element| !removed.contains(element));
+    } else {
+        let mut present: BTreeSet<String> = list.iter().cloned().collect();
+        list.extend(parts(value).filter(|part| present.insert(part.clone())));
     }
     list.join(",")
 }

@@ -1,6 +1,7 @@
 //! Creates, alters and deletes links, and resumes their partitions.
 
 use thalweg_messages::link::{Alteration, LinkSpec, LinkState, Login, Plan, Stage, Stop};
+use thalweg_model::limits::RESOURCE_SETTINGS_MAX_BYTES;
 use thalweg_model::metadata::{ClusterImage, Link, LinkChange, OWN_PRODUCER_IDS};
 use thalweg_model::selection::Selection;
 
@@ -31,6 +32,7 @@ fn check(spec: &LinkSpec) -> Result<()> {
             spec.from.len() > ADDRESSES_BYTES_MAX || spec.bandwidth == Some(0) || spec.replication_factor == Some(0),
             Refusal::Bounds,
         ),
+        (spec.topics.len() + spec.groups.len() > RESOURCE_SETTINGS_MAX_BYTES, Refusal::LongSelection),
     ];
     if let Some((_, refusal)) = flaws.into_iter().find(|(applies, _)| *applies) {
         return Err(refusal.into());

@@ -28,6 +28,8 @@ pub(crate) enum Refusal {
     PrefixedRules,
     #[error("the addresses exceed 4096 bytes, or the bandwidth or the replication factor is 0")]
     Bounds,
+    #[error("the expressions for the topics and the groups exceed 1 MiB")]
+    LongSelection,
     #[error("link `{0}` already exists")]
     Exists(String),
     #[error("a cluster has at most {LINKS_MAX} links")]

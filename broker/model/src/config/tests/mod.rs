@@ -9,6 +9,7 @@ mod kafka_tables;
 mod loading;
 mod peer_port;
 mod property_syntax;
+mod sizes;
 mod topics;
 
 use std::sync::Arc;
