@@ -172,6 +172,10 @@ pub const PEER_LANE_MAX_BYTES: usize = 128 * 1024 * 1024;
 /// Bytes queued for a disconnected lane.
 pub const PEER_LANE_UNCONNECTED_MAX_BYTES: usize = 1024 * 1024;
 
+/// Size of an entry from a peer, unless `socket.request.max.bytes` is higher. A command's JSON can be larger than the
+/// request that caused it, and release 0.4.0 stored any that fitted the write-ahead log.
+pub const PEER_ENTRY_MAX_BYTES: usize = 255 * 1024 * 1024;
+
 /// Space in a peer frame in addition to one entry of the maximum size.
 pub const PEER_FRAME_EXTRA_BYTES: usize = 16 * 1024 * 1024;
 
@@ -367,6 +371,7 @@ const _: () = {
     assert!(VOTER_TIME_MAX.as_millis() < PEER_ANSWER_TIME_MAX.as_millis());
     assert!(ELECTION_TIME_MAX.as_millis() < PEER_ANSWER_TIME_MAX.as_millis());
     assert!(PEER_LANE_UNCONNECTED_MAX_BYTES < PEER_LANE_MAX_BYTES);
+    assert!(BATCH_MAX_BYTES <= PEER_ENTRY_MAX_BYTES);
     assert!(PEER_QUESTION_MAX_BYTES <= LARGE_FRAME_BYTES);
     assert!(PEER_SNAPSHOT_OFFER_MAX_BYTES <= PEER_FRAME_EXTRA_BYTES);
     assert!(PIECES_AT_ONCE_MAX * PIECE_BYTES as usize <= PEER_REPLIES_MAX_BYTES / 2);

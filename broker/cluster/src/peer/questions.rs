@@ -106,9 +106,16 @@ pub async fn ask_core(
     request: PeerRequest,
     time_max: Duration,
 ) -> Result<PeerResponse, AskError> {
+    // The peer would close the lane, with all other messages on it.
+    let body = request.encode();
+    let size_bytes: usize = body.iter().map(Bytes::len).sum();
+    if size_bytes > host.node().config.peer_frame_max_bytes() {
+        return Err(AskError::Refused(format!("the request of {size_bytes} bytes exceeds the limit between nodes")));
+    }
+
     let lane = host.peers().lane(to, target.0).ok_or(AskError::Busy)?;
     let (id, answer) = lane.questions.expect().ok_or(AskError::Busy)?;
-    if lane.post(frame::plain(Kind::Request, id, request.encode())).is_err() {
+    if lane.post(frame::plain(Kind::Request, id, body)).is_err() {
         lane.questions.forget(id);
         return Err(AskError::Unreached(lane.complaint()));
     }

@@ -1,6 +1,7 @@
 //! The encoding of peer requests and responses.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use thalweg_model::limits::PEER_ANSWER_MAX_BYTES;
 use thalweg_raft_types::{GroupId, Incarnation};
 use thalweg_replica::replication::Request;
 use thalweg_replica::replication::repair::RangeRequest;
@@ -10,6 +11,9 @@ use super::frame::FrameError;
 
 /// A file's name in a request: relative to a replica's directory.
 const FILE_NAME_MAX_BYTES: usize = 255;
+
+/// The type that begins each body.
+const TAG_BYTES: usize = 1;
 
 /// The fixed fields of a request for a piece.
 const PIECE_HEAD_BYTES: usize = 8 + 8 + 8 + 4;
@@ -114,8 +118,14 @@ fn is_plain(name: &str) -> bool {
 }
 
 impl PeerResponse {
+    /// An answer that exceeds a frame becomes a refusal. The asker would otherwise close its lane.
     pub(super) fn encode(self) -> Vec<Bytes> {
         match self {
+            Self::Answer(body) if TAG_BYTES + body.len() > PEER_ANSWER_MAX_BYTES => {
+                let size_bytes = body.len();
+                let why = format!("the response of {size_bytes} bytes exceeds the limit between nodes");
+                Self::Refused(why).encode()
+            }
             Self::Answer(body) => tagged(1, body),
             Self::Refused(why) => tagged(2, Bytes::from(why)),
             Self::Busy => tagged(3, Bytes::new()),
@@ -177,6 +187,17 @@ mod tests {
         for response in [PeerResponse::Answer(text), PeerResponse::Refused("no".into()), PeerResponse::Busy] {
             assert_eq!(PeerResponse::decode(response.clone().encode().concat().into()).unwrap(), response);
         }
+    }
+
+    #[test]
+    fn an_answer_that_exceeds_a_frame_arrives_as_a_refusal() {
+        let arrival = |size_bytes| {
+            let body = PeerResponse::Answer(vec![0; size_bytes].into()).encode().concat();
+            assert!(body.len() <= PEER_ANSWER_MAX_BYTES);
+            PeerResponse::decode(body.into()).unwrap()
+        };
+        assert!(matches!(arrival(PEER_ANSWER_MAX_BYTES - 1), PeerResponse::Answer(_)));
+        assert!(matches!(arrival(PEER_ANSWER_MAX_BYTES), PeerResponse::Refused(why) if why.contains("exceeds")));
     }
 
     #[test]

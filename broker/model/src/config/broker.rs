@@ -24,7 +24,7 @@ use super::services::{DecoderSettings, HttpSettings, RemoteUse, ServiceValues};
 use super::transactions::TransactionSettings;
 use crate::internal_topics::{CUTS_TOPIC, OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::limits::FAULT_TOLERANT_COPIES;
-use crate::limits::{BATCH_MAX_BYTES, FileNeeds, FileShares, PEER_FRAME_EXTRA_BYTES};
+use crate::limits::{FileNeeds, FileShares, PEER_ENTRY_MAX_BYTES, PEER_FRAME_EXTRA_BYTES};
 use crate::security::LoadBalancers;
 use crate::security::acl::Authorizer;
 use crate::security::sasl::SaslSettings;
@@ -328,7 +328,7 @@ impl Config {
     /// The largest entry accepted from a peer. A lower `socket.request.max.bytes` than its leader has, or once had, must
     /// not stop a follower. A higher one admits the batches that releases up to 0.4.0 have stored.
     pub fn peer_entry_max_bytes(&self) -> usize {
-        self.socket_request_max_bytes.max(BATCH_MAX_BYTES)
+        self.socket_request_max_bytes.max(PEER_ENTRY_MAX_BYTES)
     }
 
     /// The largest frame accepted from a peer.
