@@ -64,6 +64,10 @@ impl SnapshotFiles {
         self.disk.read_file(path).await
     }
 
+    pub(super) async fn read_back(&self, point: LogPoint) -> io::Result<Bytes> {
+        self.read(&self.dir.join(name_of(point))).await
+    }
+
     /// Removes a snapshot durably.
     pub(super) async fn remove(&self, point: LogPoint) -> io::Result<()> {
         self.disk.remove_file(&self.dir.join(name_of(point))).await?;

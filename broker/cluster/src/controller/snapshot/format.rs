@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
-use thalweg_model::metadata::{ClusterImage, ClusterLevel, KnownLevels, json};
+use thalweg_model::metadata::{ClusterImage, ClusterLevel, ImageRecord, KnownLevels, json};
 use thalweg_protocol::records::{BatchBuilder, Compression, RecordError, batches};
 use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_raft_types::{RaftIndex, Term};
@@ -16,8 +16,8 @@ const FORMAT: u16 = 1;
 /// A batch is closed at this uncompressed size.
 const BATCH_BYTES: usize = 1024 * 1024;
 
-/// A topic with 100 000 partitions needs half of this. A larger batch is corrupt.
-const BATCH_SIZE_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// The limit of the batch format itself. A topic is one record of any size, and the checksum has ruled out damage.
+const BATCH_SIZE_MAX_BYTES: usize = i32::MAX as usize;
 
 /// The cluster's metadata at one point of the controller's log. It replaces all entries up to that point.
 #[derive(Clone)]
@@ -89,50 +89,71 @@ impl Snapshot {
     }
 
     pub(in crate::controller) fn decode(bytes: &[u8]) -> Result<Self, SnapshotError> {
-        let mut values = Vec::new();
-        let mut views = batches(bytes);
-        let (mut expected, mut epochs) = (KafkaOffset::ZERO, BTreeSet::new());
-        for view in &mut views {
-            let view = view?;
-            view.check_crc()?;
-            let found = view.header.base_offset;
-            if found != expected {
-                return Err(SnapshotError::Order { expected, found });
-            }
-            expected = view.header.next_offset();
-            epochs.insert(view.header.leader_epoch);
-            for record in view.records(BATCH_SIZE_MAX_BYTES)? {
-                values.push(record?.value.unwrap_or_default());
-            }
-        }
-        let (Some(first), Some(last), true) = (values.first(), values.last(), views.rest().is_empty()) else {
-            return Err(SnapshotError::Cut);
-        };
-        let Format { format, level } = read(0, first)?;
-        if format != FORMAT {
-            return Err(SnapshotError::Format(format));
-        }
-        if !KnownLevels::OURS.contains(level) {
-            return Err(SnapshotError::Level(level));
-        }
-        let head: Head = read(0, first)?;
-        let records = values.get(1..values.len() - 1).ok_or(SnapshotError::Cut)?;
-        let end = serde_json::from_slice::<End>(last).map_err(|_| SnapshotError::Cut)?;
-        if end.records != records.len() as u64 {
-            return Err(SnapshotError::Cut);
-        }
         let mut image = ClusterImage::default();
-        for (at, value) in (1..).zip(records) {
-            image.restore(json::record(value).map_err(|source| SnapshotError::Record { at, source })?);
-        }
-        let Head { index, term, next_offset, .. } = head;
-        let point = LogPoint { index: RaftIndex(index), term: Term(term), next_offset: KafkaOffset(next_offset) };
-        // The batch checksum does not cover the leader epoch.
-        if !epochs.iter().eq([&point.term.leader_epoch()]) {
-            return Err(SnapshotError::Epochs);
-        }
+        let point = read_records(bytes, &mut |record| image.restore(record))?;
         Ok(Self { point, image })
     }
+
+    /// Succeeds if [`Self::decode`] would, without the memory for an image.
+    pub(in crate::controller) fn verify(bytes: &[u8]) -> Result<(), SnapshotError> {
+        read_records(bytes, &mut drop).map(drop)
+    }
+}
+
+/// Passes the image's records to `take`, and returns the snapshot's position. It holds one batch at a time.
+fn read_records(bytes: &[u8], take: &mut dyn FnMut(ImageRecord)) -> Result<LogPoint, SnapshotError> {
+    let mut head = None;
+    // A record belongs to the image only if another one follows it.
+    let mut last = None;
+    let mut count = 0;
+    let mut expected = KafkaOffset::ZERO;
+    let mut epochs = BTreeSet::new();
+
+    let mut views = batches(bytes);
+    for view in &mut views {
+        let view = view?;
+        view.check_crc()?;
+        let found = view.header.base_offset;
+        if found != expected {
+            return Err(SnapshotError::Order { expected, found });
+        }
+        expected = view.header.next_offset();
+        epochs.insert(view.header.leader_epoch);
+
+        for record in view.records(BATCH_SIZE_MAX_BYTES)? {
+            let value = record?.value.unwrap_or_default();
+            if head.is_none() {
+                head = Some(read_head(&value)?);
+            } else if let Some(previous) = last.replace(value) {
+                count += 1;
+                take(json::record(&previous).map_err(|source| SnapshotError::Record { at: count, source })?);
+            }
+        }
+    }
+
+    let (Some(point), Some(last)) = (head, last) else { return Err(SnapshotError::Cut) };
+    let end = serde_json::from_slice::<End>(&last).map_err(|_| SnapshotError::Cut)?;
+    if end.records != count || !views.rest().is_empty() {
+        return Err(SnapshotError::Cut);
+    }
+    // The batch checksum does not cover the leader epoch.
+    if !epochs.iter().eq([&point.term.leader_epoch()]) {
+        return Err(SnapshotError::Epochs);
+    }
+    Ok(point)
+}
+
+fn read_head(value: &[u8]) -> Result<LogPoint, SnapshotError> {
+    let Format { format, level } = read(0, value)?;
+    if format != FORMAT {
+        return Err(SnapshotError::Format(format));
+    }
+    if !KnownLevels::OURS.contains(level) {
+        return Err(SnapshotError::Level(level));
+    }
+
+    let Head { index, term, next_offset, .. } = read(0, value)?;
+    Ok(LogPoint { index: RaftIndex(index), term: Term(term), next_offset: KafkaOffset(next_offset) })
 }
 
 fn read<'a, T: Deserialize<'a>>(at: u64, value: &'a [u8]) -> Result<T, SnapshotError> {

@@ -1,6 +1,7 @@
 //! Takes snapshots, and trims the log.
 
-use thalweg_protocol::KafkaOffset;
+use bytes::Bytes;
+use thalweg_protocol::{KafkaOffset, TimestampMs};
 use thalweg_storage::StorageError;
 
 use super::format::SnapshotError;
@@ -12,6 +13,8 @@ use crate::controller::GROUP;
 enum TakeError {
     #[error(transparent)]
     Format(#[from] SnapshotError),
+    #[error("the file differs from what was written")]
+    Altered,
     #[error(transparent)]
     Io(#[from] std::io::Error),
     #[error(transparent)]
@@ -49,19 +52,32 @@ async fn save(host: &impl SnapshotHost, snapshot: Snapshot) -> Result<(), TakeEr
     let Some(files) = host.store().log(GROUP).map(|log| files_beside(host, &log)) else { return Ok(()) };
     let point = snapshot.point;
     let now = host.timestamp();
-    let bytes = host.compute(move || snapshot.encode(now)).await?;
+    let (bytes, checksum) = host.compute(move || encode_verified(&snapshot, now)).await?;
 
     // The snapshot must not be ahead of the log after a power cut.
     host.store().sync().await?;
     let size = bytes.len();
     files.write(point, bytes).await?;
+
+    let stored = files.read_back(point).await?;
+    if host.compute(move || crc32c::crc32c(&stored)).await != checksum {
+        return Err(TakeError::Altered);
+    }
     tracing::info!(next_offset = %point.next_offset, bytes = size, "a snapshot of the cluster's metadata was taken");
 
     if let Some(start) = files.prune(point).await? {
-        assert!(start < point.next_offset, "the log is cut only before a durable snapshot");
+        assert!(start < point.next_offset, "the log is cut only before a durable and readable snapshot");
         cut_log(host, start).await?;
     }
     Ok(())
+}
+
+/// Returns bytes that a start can decode, and their checksum. Others never reach the drive.
+fn encode_verified(snapshot: &Snapshot, now: TimestampMs) -> Result<(Bytes, u32), SnapshotError> {
+    let bytes = snapshot.encode(now)?;
+    Snapshot::verify(&bytes)?;
+    let checksum = crc32c::crc32c(&bytes);
+    Ok((bytes, checksum))
 }
 
 /// Deletes the whole segments before `start`.

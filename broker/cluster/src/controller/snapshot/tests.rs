@@ -152,8 +152,21 @@ fn nothing_damaged_is_taken_for_a_snapshot() {
         let mut damaged = golden.clone();
         damaged[at] ^= 1 << (at % 8);
         assert!(Snapshot::decode(&damaged).is_err(), "another byte at {at}");
+        assert!(Snapshot::verify(&damaged).is_err(), "another byte at {at}");
     }
     assert!(Snapshot::decode(&[golden.as_slice(), &golden].concat()).is_err(), "twice");
+}
+
+/// Release 0.4.0 wrote such snapshots, and could not read them.
+#[test]
+fn a_record_of_more_than_64_mib_is_read() {
+    let racks = set("thalweg.leader.racks", &"r".repeat(65 << 20));
+    let mut commands = history();
+    commands.push(Command::SetBrokerConfigs { node_id: Some(1), set: racks, unset: Vec::new() });
+    let snapshot = Snapshot { point: point(19), image: image_of(commands) };
+
+    let read = Snapshot::decode(&snapshot.encode(NOW).unwrap()).unwrap();
+    assert!(read.image.broker_configs == snapshot.image.broker_configs);
 }
 
 #[test]
