@@ -40,9 +40,8 @@ impl Payload {
         match self {
             Self::Raft(group, ..) => Subject::of(*group),
             Self::Question(_, Question::Commands(_)) => Subject::Metadata,
-            Self::Question(_, Question::Replica(_) | Question::Holding(_)) | Self::Notices(_) | Self::Mark(_) => {
-                Subject::Partitions
-            }
+            Self::Question(_, Question::Replica(request)) => Subject::of(request.group()),
+            Self::Question(_, Question::Holding(_)) | Self::Notices(_) | Self::Mark(_) => Subject::Partitions,
             _ => Subject::Cluster,
         }
     }

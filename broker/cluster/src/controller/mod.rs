@@ -61,6 +61,8 @@ pub struct Controller {
     saving: Cell<bool>,
     /// Whether a snapshot is being encoded for a follower.
     offering: Cell<bool>,
+    /// The snapshot whose pieces followers may request.
+    offered: RefCell<Option<snapshot::Offered>>,
     /// The image of a discarded log, which the cores still use.
     former: RefCell<Option<ClusterImage>>,
     /// Raised when this node starts a metadata recovery or learns that it missed one.
@@ -85,6 +87,7 @@ impl Controller {
             received: RefCell::default(),
             saving: Cell::default(),
             offering: Cell::default(),
+            offered: RefCell::default(),
             former: RefCell::default(),
             generation: Signal::default(),
             is_beginning: Cell::default(),

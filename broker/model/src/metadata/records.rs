@@ -360,20 +360,17 @@ impl ClusterImage {
 
     /// Carries leaders and in-sync replicas over into a restored image, because the controller's log lacks them.
     pub fn keep_leadership_of(&mut self, known: &Self) {
-        let kept = |topic: &Arc<Topic>| {
-            let mut topic = Topic::clone(topic);
-            // Another line of the metadata may have given the same group ids to another topic.
-            let known = known.topic_by_id(topic.id).into_iter().flat_map(|known| &known.partitions);
-            for (info, known) in topic.partitions.iter_mut().zip(known) {
+        for known in known.topics.values() {
+            // Another line of the metadata may have given the same name and group ids to another topic.
+            let Some(topic) = self.topics.get_mut(&known.name).filter(|topic| topic.id == known.id) else { continue };
+            for (info, known) in Arc::make_mut(topic).partitions.iter_mut().zip(&known.partitions) {
                 let is_same_recovery = known.recovery.incarnation == info.recovery.incarnation
                     && known.recovery.term == info.recovery.term;
                 if known.group == info.group && known.founders == info.founders && is_same_recovery {
                     info.leadership = Arc::clone(&known.leadership);
                 }
             }
-            (Arc::clone(&topic.name), Arc::new(topic))
-        };
-        self.topics = self.topics.values().map(kept).collect();
+        }
     }
 }
 

@@ -71,6 +71,8 @@ pub trait ReplicaHost: Host + Clone + 'static {
     fn probe_drive(&self, dir: PathBuf) -> impl Future<Output = ()>;
     /// Offers the controller's snapshot to a follower.
     fn offer_controller_snapshot(&self, follower: u64);
+    /// Serves a piece of that snapshot, or gives the reason for a refusal.
+    fn read_controller_snapshot(&self, piece: &PieceRequest) -> Result<Bytes, String>;
     /// Replaces the controller's image with a snapshot, and returns the offset at which its log continues.
     fn install_controller_snapshot(&self, snapshot: &GroupSnapshot) -> KafkaOffset;
     /// Reports that this core has [screened](super::screening) its replicas with an image of this generation.
@@ -133,6 +135,7 @@ impl Request {
             return Err("this node's replica belongs to metadata that a recovery has lost".to_owned());
         }
         match self {
+            Self::Piece(piece) if piece.group == GroupId::CONTROLLER => host.read_controller_snapshot(&piece),
             Self::Piece(piece) => super::shipments::read_piece(host, asker, piece).await,
             Self::Range(range) => super::repair::read_range(host, range).await,
         }

@@ -29,8 +29,8 @@ pub enum Offer {
 /// The id of a shipment, and the size of its table of contents.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ShipmentOffer {
-    pub(super) id: u64,
-    pub(super) contents_bytes: u64,
+    pub id: u64,
+    pub contents_bytes: u64,
 }
 
 const EMPTY: u8 = 1;

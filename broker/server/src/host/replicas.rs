@@ -20,6 +20,7 @@ use thalweg_raft::{GroupSnapshot, Membership, PeerMessage, ProposeError, RoleCha
 use thalweg_raft_types::{GroupId, RaftIndex, Term};
 use thalweg_replica::partition::{Host, Proof};
 use thalweg_replica::replication::recovery::Holding;
+use thalweg_replica::replication::shipments::PieceRequest;
 use thalweg_replica::replication::{Event, ReplicaHost, ReplicaSet, Request, Transfer, Unanswered};
 use thalweg_storage::StorageError;
 use thalweg_storage::log::LogDescriptor;
@@ -197,6 +198,10 @@ impl ReplicaHost for Core {
 
     fn offer_controller_snapshot(&self, follower: u64) {
         snapshot::offer(self, follower);
+    }
+
+    fn read_controller_snapshot(&self, piece: &PieceRequest) -> Result<Bytes, String> {
+        snapshot::read_piece(self, piece)
     }
 
     fn install_controller_snapshot(&self, installed: &GroupSnapshot) -> KafkaOffset {

@@ -91,11 +91,15 @@ impl PeerHost for Core {
 
     /// Handles a peer's request on the core that received it.
     async fn answer(&self, asker: Asker, request: PeerRequest) -> PeerResponse {
+        let subject = match &request {
+            PeerRequest::Replica(request) => Subject::of(request.group()),
+            _ => Subject::Partitions,
+        };
         match request {
             PeerRequest::Hello(_) | PeerRequest::Join(_) | PeerRequest::Question(_) => {
                 self.answer_request(&request, asker.generation).await
             }
-            _ if !self.shared.generations.accepts(Subject::Partitions, asker.generation) => PeerResponse::Busy,
+            _ if !self.shared.generations.accepts(subject, asker.generation) => PeerResponse::Busy,
             PeerRequest::Replica(request) => self.answer_for_replica(asker.node, request).await,
             PeerRequest::Kafka(request) => own::answer(self, request).await,
         }

@@ -1,23 +1,29 @@
 //! Snapshot transfer: the controller's leader sends its image to a node that needs deleted log entries.
 
-use thalweg_model::limits::PEER_SNAPSHOT_OFFER_MAX_BYTES;
+use std::time::Duration;
+
+use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::KafkaOffset;
 use thalweg_raft::{GroupSnapshot, PeerMessage, RaftError, node_id};
 use thalweg_raft_types::RaftIndex;
 use thalweg_replica::errors::fatal;
-use thalweg_replica::replication::{forgetting, snapshots};
+use thalweg_replica::replication::snapshots::{self, Offer, ShipmentOffer};
+use thalweg_replica::replication::{Unanswered, forgetting};
 use thalweg_storage::StorageError;
 
 use super::format::SnapshotError;
-use super::{Snapshot, SnapshotHost, capture, files_beside, reaches};
+use super::{Snapshot, SnapshotHost, capture, files_beside, pieces, reaches};
 use crate::controller::recovery::is_recovering;
 use crate::controller::{Controller, GROUP};
+
+/// The cores have adopted a new image well within this time.
+const ADOPTION_TIME: Duration = Duration::from_secs(5);
 
 /// The cause of a failed transfer. The leader repeats it.
 #[derive(Debug, thiserror::Error)]
 enum TransferError {
-    #[error("its {0} bytes are too many to send to a peer")]
-    TooLarge(usize),
+    #[error(transparent)]
+    Unanswered(#[from] Unanswered),
     #[error("it ends at entry {found}, but the offer names entry {offered}")]
     Position { found: RaftIndex, offered: RaftIndex },
     #[error(transparent)]
@@ -50,17 +56,28 @@ pub fn offer(host: &impl SnapshotHost, follower: u64) {
 async fn offer_image(host: &impl SnapshotHost, controller: &Controller, node: i32) -> Result<(), TransferError> {
     let Some(snapshot) = capture(host, controller) else { return Ok(()) };
     let point = snapshot.point;
+    let level = snapshot.image.level;
     let now = host.timestamp();
     let bytes = host.compute(move || snapshot.encode(now)).await?;
-    if bytes.len() > PEER_SNAPSHOT_OFFER_MAX_BYTES {
-        return Err(TransferError::TooLarge(bytes.len()));
-    }
 
     // A log that was cut past the snapshot meanwhile has forgotten its members.
     let log = host.store().log(GROUP).filter(|log| log.borrow().term_at(point.index).is_some());
     let Some(members) = log.map(|log| log.borrow().members_at(point.index)) else { return Ok(()) };
-    if snapshots::offer(host, GROUP, point, members, bytes) {
-        tracing::info!(node, index = %point.index, "sending a snapshot of the cluster's metadata to a peer");
+
+    let size_bytes = bytes.len();
+    let is_offered = if pieces::fits_message(size_bytes, level) {
+        snapshots::offer(host, GROUP, point, members, bytes)
+    } else {
+        let id = host.unique_id();
+        let offer = Offer::Shipment(ShipmentOffer { id, contents_bytes: size_bytes as u64 });
+        let is_offered = snapshots::offer(host, GROUP, point, members, offer.encode());
+        if is_offered {
+            pieces::hold(host, controller, id, bytes);
+        }
+        is_offered
+    };
+    if is_offered {
+        tracing::info!(node, index = %point.index, size_bytes, "sending a snapshot of the cluster's metadata to a peer");
     }
     Ok(())
 }
@@ -92,19 +109,33 @@ async fn take_in(host: &impl SnapshotHost, controller: &Controller, message: Pee
     let Some(offer) = message.snapshot.clone() else { return Ok(()) };
     let Some(files) = host.store().log(GROUP).map(|log| files_beside(host, &log)) else { return Ok(()) };
 
-    let bytes = offer.data.clone();
-    let snapshot = host.compute(move || Snapshot::decode(&bytes)).await?;
+    let mut bytes = offer.data;
+    if let (Some(Offer::Shipment(named)), Some(source)) = (Offer::decode(bytes.clone()), node_id(message.from)) {
+        // The leader repeats its offer until the response arrives. Raft responds with this node's position.
+        let status = host.replicas().raft.borrow().status(GROUP);
+        if status.is_none_or(|status| status.commit >= offer.index) {
+            host.replicas().raft.borrow_mut().step(GROUP, message)?;
+            host.take_turn_now();
+            return Ok(());
+        }
+        bytes = pieces::download(host, source, named).await?;
+    }
+
+    let encoded = bytes.clone();
+    let snapshot = host.compute(move || Snapshot::decode(&encoded)).await?;
     let point = snapshot.point;
     if point.index != offer.index || point.term != offer.term {
         return Err(TransferError::Position { found: point.index, offered: offer.index });
     }
-    files.write(point, offer.data).await?;
+    files.write(point, bytes).await?;
 
     // Run the turn without yielding, so that Raft installs exactly this snapshot.
     controller.received.replace(Some(snapshot));
     let stepped = host.replicas().raft.borrow_mut().step(GROUP, message);
     host.take_turn_now();
-    controller.received.take();
+    if let Some(unused) = controller.received.take() {
+        free_later(host, unused.image);
+    }
 
     // Raft ignores a deposed leader's snapshot. A recovery from this node would give its offsets to other commands.
     let is_reached = host.store().log(GROUP).is_none_or(|log| reaches(&log, point));
@@ -127,9 +158,18 @@ pub fn adopt(host: &impl SnapshotHost, installed: &GroupSnapshot) -> KafkaOffset
 
     if controller.applied.get().is_some_and(|applied| applied < point.next_offset) {
         image.keep_leadership_of(&controller.image.borrow());
-        controller.image.replace(image);
+        free_later(host, controller.image.replace(image));
         controller.applied.set(Some(point.next_offset));
         controller.changed.raise();
     }
     point.next_offset
+}
+
+/// Holds an image until no core does, and then frees it off the core.
+fn free_later(host: &impl SnapshotHost, image: ClusterImage) {
+    let task_host = host.clone();
+    host.spawn(async move {
+        task_host.sleep(ADOPTION_TIME).await;
+        task_host.compute(move || drop(image)).await;
+    });
 }

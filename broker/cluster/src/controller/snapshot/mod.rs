@@ -1,12 +1,13 @@
 //! Controller snapshots: complete copies of the image that allow old log entries to be deleted (docs/adr/0019).
 //!
 //! `format` encodes them and `files` stores them. `take` writes one when the log has grown enough, and trims the log up
-//! to the previous one. `hand_over` sends one to a lagging node, and `start` loads one. They act through a
-//! [`SnapshotHost`], which the broker and the simulation implement.
+//! to the previous one. `hand_over` sends one to a lagging node, a large one in `pieces`, and `start` loads one. They
+//! act through a [`SnapshotHost`], which the broker and the simulation implement.
 
 mod files;
 mod format;
 mod hand_over;
+mod pieces;
 mod start;
 mod take;
 #[cfg(test)]
@@ -20,6 +21,8 @@ use thalweg_storage::log::{LogPoint, LogRef};
 use self::files::SnapshotFiles;
 pub(super) use self::format::Snapshot;
 pub use self::hand_over::{adopt, offer, receive};
+pub(super) use self::pieces::Offered;
+pub use self::pieces::read_piece;
 pub(super) use self::start::is_ahead_of_log;
 pub use self::start::{LoadError, load};
 pub use self::take::run;
