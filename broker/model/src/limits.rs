@@ -101,6 +101,13 @@ pub const TLS_LOOK_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between checks whether an OAuth provider's keys are due for a refresh.
 pub const PROVIDER_KEYS_LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The JSON of one command in the controller's log. The largest are a link's switches, which must be one step, and have
+/// about 130 bytes for each partition.
+pub const COMMAND_MAX_BYTES: usize = 64 * 1024 * 1024;
+/// The commands that are proposed together, and their JSON. A larger command goes alone.
+pub const PROPOSAL_COMMANDS_MAX: usize = 512;
+pub const PROPOSAL_MAX_BYTES: usize = 256 * 1024;
+
 /// How long a handler waits for all cores to apply a metadata change.
 pub const METADATA_SETTLE_TIME_MAX: Duration = Duration::from_secs(30);
 

@@ -104,11 +104,12 @@ pub fn message_limits(config: &Config) -> MessageLimits {
 pub fn raft_config(config: &Config, core: usize) -> RaftConfig {
     // A random seed per start keeps nodes that start together from always calling elections at the same time.
     let seed = uuid::Uuid::new_v4().as_u64_pair().1 ^ core as u64;
+    let entry_max_bytes = config.socket_request_max_bytes.max(config.command_max_bytes());
     RaftConfig {
         election_ticks: ELECTION_TICKS,
         heartbeat_ticks: HEARTBEAT_TICKS,
         // Producers wait for the core's budget before they reach this limit, which would refuse them.
-        uncommitted_size_max_bytes: config.unwritten_bytes_max_per_core() + config.socket_request_max_bytes,
+        uncommitted_size_max_bytes: config.unwritten_bytes_max_per_core() + entry_max_bytes,
         ..RaftConfig::new(config.node_id, seed)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! It runs on the first core, with group 0. Other cores reach it through the mesh.
 
+mod capacity;
 mod host;
 pub mod log;
 pub mod propose;
@@ -41,6 +42,7 @@ type Applied = Result<Outcome, Rejection>;
 /// Owned by the first core.
 pub struct Controller {
     image: RefCell<ClusterImage>,
+    capacity: capacity::Capacity,
     /// The offset after the last applied batch; `None` until the log is loaded.
     applied: Cell<Option<KafkaOffset>>,
     waiting: RefCell<BTreeMap<RaftIndex, (Term, oneshot::Sender<Applied>)>>,
@@ -77,6 +79,7 @@ impl Controller {
         Self {
             me: (node, known),
             image: RefCell::default(),
+            capacity: capacity::Capacity::default(),
             applied: Cell::new(None),
             waiting: RefCell::default(),
             watched: RefCell::default(),
@@ -136,6 +139,7 @@ impl Controller {
             {
                 self.added.borrow_mut().push(*id);
             }
+            self.capacity.add(self.image.borrow().growth_bytes(&command));
             let outcome = self.image.borrow_mut().apply(command);
             if let Some((index, term)) = position {
                 self.answer(index, term, outcome);

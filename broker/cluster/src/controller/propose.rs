@@ -7,18 +7,21 @@ use futures::channel::oneshot;
 use thalweg_model::CoreId;
 use thalweg_model::limits::{
     CONTROLLER_SEARCH_INTERVAL, CONTROLLER_SEARCH_TIME_MAX, METADATA_SETTLE_TIME_MAX, PEER_ANSWER_TIME_MAX,
+    PROPOSAL_COMMANDS_MAX, PROPOSAL_MAX_BYTES,
 };
-use thalweg_model::metadata::{ClusterImage, Command, Outcome, Rejection};
+use thalweg_model::metadata::{ClusterImage, Command, Generation, Outcome, Rejection};
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::ProposeError;
-use thalweg_reactor::within;
-use thalweg_replica::partition::{AppendError, Host, Partition};
+use thalweg_reactor::{within, yield_if_due};
+use thalweg_replica::partition::{AppendError, Partition};
+use thalweg_replica::replication::ReplicaHost;
 
 use super::{Applied, Controller, GROUP, log, recovery, secrets};
 use crate::controller::ClusterHost;
 use crate::gate;
 use crate::host::Stopping;
 use crate::peer::{AskError, ask_question};
+use crate::question::metadata::Excess;
 use crate::question::{Question, Reply};
 
 /// Why a change failed or has an unknown outcome.
@@ -26,6 +29,10 @@ use crate::question::{Question, Reply};
 pub enum ControllerError {
     #[error(transparent)]
     Rejected(#[from] Rejection),
+    #[error(transparent)]
+    Exceeded(#[from] Excess),
+    #[error("only the first {applied} commands are known to be applied: {cause}")]
+    Interrupted { applied: usize, cause: Box<ControllerError> },
     #[error("this node is not the controller")]
     NotController,
     #[error("the controller did not respond; the change may or may not have been applied")]
@@ -44,7 +51,7 @@ pub async fn change(host: &impl ClusterHost, command: Command) -> Result<Outcome
     outcomes.pop().ok_or(ControllerError::NotController)?.map_err(ControllerError::from)
 }
 
-/// Like [`change`], for several commands that are written together. The outcomes are in command order.
+/// Like [`change`], for several commands. They share writes, but are not atomic. The outcomes are in command order.
 pub async fn change_all(host: &impl ClusterHost, commands: Vec<Command>) -> Result<Vec<Applied>, ControllerError> {
     let (outcomes, version) = commit_commands(host, commands).await?;
     let settled = host.settle(version);
@@ -72,7 +79,57 @@ pub async fn commit_commands(
     if !host.node().is_past_gate() {
         return Err(ControllerError::NotController);
     }
-    host.on(CoreId::FIRST, move |host| async move { propose_or_forward(&host, commands).await }).await?
+    let proposals = split(commands, host.settings().command_max_bytes()).await?;
+    host.on(CoreId::FIRST, move |host| async move { commit_in_turn(&host, proposals).await }).await?
+}
+
+/// Divides commands into proposals that a peer's frame holds, and that a core handles in one short step. There is at
+/// least one.
+async fn split(commands: Vec<Command>, command_max_bytes: usize) -> Result<Vec<Vec<Command>>, ControllerError> {
+    let mut proposals = Vec::new();
+    let mut proposal = Vec::new();
+    let mut proposal_bytes = 0;
+    for command in commands {
+        let size_bytes = log::encode(&command, command_max_bytes)?.len();
+        let is_full = proposal.len() == PROPOSAL_COMMANDS_MAX || proposal_bytes + size_bytes > PROPOSAL_MAX_BYTES;
+        if is_full && !proposal.is_empty() {
+            proposals.push(std::mem::take(&mut proposal));
+            proposal_bytes = 0;
+            yield_if_due().await;
+        }
+        proposal.push(command);
+        proposal_bytes += size_bytes;
+    }
+    proposals.push(proposal);
+    Ok(proposals)
+}
+
+/// Runs on the controller's core. Each proposal is applied before the next one is made.
+async fn commit_in_turn(
+    host: &impl ClusterHost,
+    proposals: Vec<Vec<Command>>,
+) -> Result<(Vec<Applied>, u64), ControllerError> {
+    let generation = host.generations().own();
+    if proposals.len() > 1
+        && let Some(controller) = host.metadata_controller()
+    {
+        // The leader sees one proposal at a time, and would refuse only the last ones.
+        controller.reserve(host, proposals.iter().flatten()).await?;
+    }
+
+    let mut outcomes = Vec::new();
+    let mut version = 0;
+    for commands in proposals {
+        match propose_or_forward(host, commands, generation).await {
+            Ok((applied, reached)) => {
+                outcomes.extend(applied);
+                version = reached;
+            }
+            Err(error) if outcomes.is_empty() => return Err(error),
+            Err(cause) => return Err(ControllerError::Interrupted { applied: outcomes.len(), cause: cause.into() }),
+        }
+    }
+    Ok((outcomes, version))
 }
 
 /// Runs on the controller's core. Retries while there is no leader or the response is lost, like Kafka's
@@ -80,11 +137,12 @@ pub async fn commit_commands(
 async fn propose_or_forward(
     host: &impl ClusterHost,
     commands: Vec<Command>,
+    generation: Generation,
 ) -> Result<(Vec<Applied>, u64), ControllerError> {
     let until = Instant::now() + CONTROLLER_SEARCH_TIME_MAX;
     let mut may_be_applied = false;
-    let generation = host.generations().own();
-    loop {
+    // The commands were derived from metadata that a recovery may have lost.
+    while host.generations().own() == generation {
         let leader = host.replicas().with(GROUP, |partition| partition.leader().node).flatten();
         let proposed = match leader {
             Some(node) if node == host.node().config.node_id => propose_commands(host, commands.clone()).await,
@@ -98,15 +156,16 @@ async fn propose_or_forward(
             }
             Err(ControllerError::Unheard) => may_be_applied = true,
             Err(ControllerError::NotController) => {}
+            // The earlier attempt may have taken the last room itself.
+            Err(ControllerError::Exceeded(_)) if may_be_applied => break,
             other => return other,
         }
         thalweg_reactor::sleep(CONTROLLER_SEARCH_INTERVAL).await;
-        // The commands were derived from metadata that a recovery may have lost.
-        let is_outdated = host.generations().own() != generation;
-        if is_outdated || Instant::now() >= until || host.is_stopping() {
-            return Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController });
+        if Instant::now() >= until || host.is_stopping() {
+            break;
         }
     }
+    Err(if may_be_applied { ControllerError::Unheard } else { ControllerError::NotController })
 }
 
 /// Forwards commands to the controller's leader.
@@ -118,6 +177,7 @@ async fn forward_commands(
     match ask_question(host, leader, Question::Propose(commands), PEER_ANSWER_TIME_MAX).await {
         Ok(Reply::Proposed(outcomes, version)) => Ok((outcomes, version)),
         Ok(Reply::NotController) => Err(ControllerError::NotController),
+        Ok(Reply::Exceeded(excess)) => Err(excess.into()),
         Ok(Reply::Refused(why)) => Err(ControllerError::Unwritable(why)),
         // The request had no effect, so a retry is safe.
         Err(AskError::Unreached(_) | AskError::Refused(_) | AskError::Busy) => Err(ControllerError::NotController),
@@ -132,6 +192,7 @@ pub async fn propose_commands(
 ) -> Result<(Vec<Applied>, u64), ControllerError> {
     secrets::prepare(host, &mut commands).await;
     let controller = host.metadata_controller().ok_or(ControllerError::NotController)?;
+    let _reservation = controller.reserve(host, &commands).await?;
     if !recovery::may_propose(host, &commands) || !gate::admits(controller.level(), &commands) {
         return Err(ControllerError::NotController);
     }
@@ -161,13 +222,14 @@ impl Controller {
     /// Appends a command if this node leads the log. The receiver yields the command's outcome.
     pub fn propose(
         &self,
-        host: &impl Host,
+        host: &impl ReplicaHost,
         log: &mut Partition,
         command: &Command,
         now: TimestampMs,
     ) -> Result<oneshot::Receiver<Applied>, ControllerError> {
         let unwritable = |error: &dyn std::fmt::Display| ControllerError::Unwritable(error.to_string());
-        let batch = log::batch(command, now).map_err(|error| unwritable(&error))?;
+        let json = log::encode(command, host.settings().command_max_bytes())?;
+        let batch = log::batch(&json, now).map_err(|error| unwritable(&error))?;
         let (index, term) = log.lead_append(host, batch).map_err(|error| match error {
             AppendError::NotLeader
             | AppendError::Propose(ProposeError::NotLeader { .. } | ProposeError::Transferring { .. }) => {
@@ -178,5 +240,41 @@ impl Controller {
         let (sender, receiver) = oneshot::channel();
         self.waiting.borrow_mut().insert(index, (term, sender));
         Ok(receiver)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![expect(clippy::unwrap_used, reason = "tests")]
+
+    use futures::executor::block_on;
+
+    use super::*;
+
+    const MAX_BYTES: usize = 2 * PROPOSAL_MAX_BYTES;
+
+    fn command(size_bytes: usize) -> Command {
+        Command::SetSecretsKey { id: "k".repeat(size_bytes) }
+    }
+
+    fn lengths(commands: Vec<Command>) -> Vec<usize> {
+        let proposals = block_on(split(commands.clone(), MAX_BYTES)).unwrap();
+        assert!(proposals.concat() == commands);
+        proposals.iter().map(Vec::len).collect()
+    }
+
+    #[test]
+    fn proposals_are_bounded_and_keep_the_order() {
+        assert_eq!(lengths(Vec::new()), [0]);
+        assert_eq!(lengths(vec![command(1); PROPOSAL_COMMANDS_MAX + 1]), [PROPOSAL_COMMANDS_MAX, 1]);
+        assert_eq!(lengths(vec![command(PROPOSAL_MAX_BYTES / 3); 5]), [2, 2, 1]);
+        assert_eq!(lengths([PROPOSAL_MAX_BYTES, 1, 2, PROPOSAL_MAX_BYTES].map(command).into()), [1, 2, 1]);
+    }
+
+    #[test]
+    fn a_command_is_measured_as_json_before_any_is_proposed() {
+        let escaped = Command::SetSecretsKey { id: "\"".repeat(MAX_BYTES / 2) };
+        let refusal = block_on(split(vec![command(1), escaped], MAX_BYTES)).unwrap_err();
+        assert!(matches!(refusal, ControllerError::Exceeded(Excess::Command { .. })), "{refusal}");
     }
 }

@@ -47,3 +47,16 @@ pub(crate) struct Change {
     pub(crate) at_ms: i64,
     pub(crate) what: String,
 }
+
+/// The limit that a proposal exceeds. None of its commands was applied.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+pub enum Excess {
+    #[error("One change of the metadata can have at most {max_bytes} bytes, and this one has {size_bytes}: split it.")]
+    Command { size_bytes: usize, max_bytes: usize },
+    #[error(
+        "The cluster's metadata has {used_bytes} bytes, and {growth_bytes} more would exceed \
+         thalweg.metadata.max.bytes={max_bytes}: delete unused topics, settings, ACLs or users, or raise the limit."
+    )]
+    Metadata { used_bytes: usize, growth_bytes: usize, max_bytes: usize },
+}

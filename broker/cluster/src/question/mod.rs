@@ -23,7 +23,7 @@ use crate::identity::ClusterIdentity;
 use crate::question::lag::{Backlog, Position};
 use crate::question::load::{NodeLoad, Space};
 use crate::question::members::{Hello, Joining, Placing};
-use crate::question::metadata::{MetadataHere, QuorumState};
+use crate::question::metadata::{Excess, MetadataHere, QuorumState};
 use crate::question::share::{ShareQuestion, ShareReply};
 use crate::question::transactions::{Marking, Vouching};
 
@@ -89,6 +89,8 @@ pub enum Reply {
     /// The leader resigned or stopped with the commands in flight. A release that cannot parse this variant also treats
     /// the outcome as unknown.
     Undecided,
+    /// The commands exceed a limit. Requires cluster level 7.
+    Exceeded(Excess),
     Quorum(QuorumState),
     /// Milliseconds of Unix time.
     Date(i64),

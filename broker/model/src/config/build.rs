@@ -112,6 +112,9 @@ impl Config {
             schemas_topic_replication_factor: from.replication_factor("thalweg.registry.topic.replication.factor")?,
             telemetry_max_bytes: from.size("telemetry.max.bytes")?,
             metadata_snapshot_bytes: from.blocks("metadata.log.max.record.bytes.between.snapshots")?,
+            metadata_max_bytes: from
+                .optional_size("thalweg.metadata.max.bytes")?
+                .unwrap_or(machine.default_metadata_max_bytes()),
             replica_lag_time_max: from.millis("replica.lag.time.max.ms")?,
             quota_windows: from.quota_windows("quota")?,
             controller_quota_burst: from.quota_windows("controller.quota")?.total(),

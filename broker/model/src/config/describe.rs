@@ -148,6 +148,7 @@ fn broker_entry(key: &'static ConfigKey, config: &Config, wanted: Wanted<'_>) ->
         "thalweg.cores" => Some(config.cores.to_string()),
         "thalweg.memory.bytes" => Some(config.memory_bytes.to_string()),
         "thalweg.state.memory.bytes" => Some(config.state_memory_bytes.to_string()),
+        "thalweg.metadata.max.bytes" => Some(config.metadata_max_bytes.to_string()),
         "thalweg.decoder.memory.bytes" => Some(config.decoders.memory_bytes.to_string()),
         "thalweg.read.cache.bytes" => Some(config.read_cache_bytes.to_string()),
         name => config.layers.text(name).map(|text| canonical(key, text)),

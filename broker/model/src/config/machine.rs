@@ -27,6 +27,11 @@ const DEDUPE_BUFFER_SHARE: usize = 16;
 /// The caches give way to the decoders, so this share is no part of that sum.
 const DECODER_SHARE: usize = 4;
 const DECODERS_BYTES_MIN: usize = 128 << 20;
+/// A node that installs a snapshot holds the metadata about three times.
+const METADATA_SHARE: usize = 16;
+const METADATA_BYTES_MIN: usize = 64 << 20;
+/// Enough for all ACLs, credentials, quotas and tokens with their longest names.
+const METADATA_BYTES_MAX: usize = 2 << 30;
 
 impl Machine {
     /// Reads this host's properties. The name falls back to `localhost`.
@@ -51,6 +56,10 @@ impl Machine {
 
     pub(super) fn default_decoder_memory_bytes(&self) -> usize {
         self.share(DECODER_SHARE).max(DECODERS_BYTES_MIN)
+    }
+
+    pub(super) fn default_metadata_max_bytes(&self) -> usize {
+        self.share(METADATA_SHARE).clamp(METADATA_BYTES_MIN, METADATA_BYTES_MAX)
     }
 
     /// The cap on Kafka's default of `log.cleaner.dedupe.buffer.size`.

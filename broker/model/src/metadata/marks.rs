@@ -22,7 +22,7 @@ pub struct Marks {
     is_retention_paused: bool,
     /// The id of the cluster whose topic this is a copy of, under a prefix.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    mirror_origin: String,
+    pub(super) mirror_origin: String,
 }
 
 impl Marks {

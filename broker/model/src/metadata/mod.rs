@@ -7,6 +7,7 @@ mod apply;
 mod command;
 mod credentials;
 pub mod features;
+mod footprint;
 mod generation;
 pub mod json;
 mod leadership;

@@ -8,7 +8,7 @@ use thalweg_cluster::membership::{join, lost_majority, voters};
 use thalweg_cluster::peer::{PeerRequest, PeerResponse};
 use thalweg_cluster::question::{Question, Reply};
 use thalweg_model::CoreId;
-use thalweg_model::metadata::Generation;
+use thalweg_model::metadata::{ClusterLevel, Generation};
 use thalweg_protocol::NodeId;
 use thalweg_protocol::error::ErrorCode;
 
@@ -86,6 +86,9 @@ impl Core {
                     Ok((outcomes, version)) => Reply::Proposed(outcomes, version),
                     Err(ControllerError::NotController) => Reply::NotController,
                     Err(ControllerError::Unheard | ControllerError::Stopping(_)) => Reply::Undecided,
+                    Err(ControllerError::Exceeded(excess)) if self.image().level >= ClusterLevel::SAFEGUARDS => {
+                        Reply::Exceeded(excess)
+                    }
                     Err(error) => Reply::Refused(error.to_string()),
                 }
             }

@@ -4,7 +4,7 @@ use std::future::ready;
 use std::rc::Rc;
 
 use thalweg_cluster::balance::Placer;
-use thalweg_cluster::controller::{GROUP, propose};
+use thalweg_cluster::controller::{ControllerError, GROUP, propose};
 use thalweg_coordinator::group::GroupShard;
 use thalweg_coordinator::transaction::TransactionShard;
 use thalweg_messages::link::{CutStep, Survey};
@@ -68,7 +68,10 @@ async fn run_jobs(core: Core, mut jobs: UnboundedReceiver<Job>) {
 }
 
 async fn submit(core: &Core, commands: Vec<Command>) -> Result<(), Error> {
-    let outcomes = propose::change_all(core, commands).await.map_err(|error| Error::Unavailable(error.to_string()))?;
+    let outcomes = propose::change_all(core, commands).await.map_err(|error| match error {
+        ControllerError::Exceeded(excess) => Error::Invalid(excess.to_string()),
+        error => Error::Unavailable(error.to_string()),
+    })?;
     outcomes.into_iter().try_for_each(|outcome| outcome.map(drop).map_err(|why| Error::Invalid(why.to_string())))
 }
 

@@ -17,7 +17,7 @@ const FORMAT: u16 = 1;
 const BATCH_BYTES: usize = 1024 * 1024;
 
 /// The limit of the batch format itself. A topic is one record of any size, and the checksum has ruled out damage.
-const BATCH_SIZE_MAX_BYTES: usize = i32::MAX as usize;
+pub(in crate::controller) const BATCH_SIZE_MAX_BYTES: usize = i32::MAX as usize;
 
 /// The cluster's metadata at one point of the controller's log. It replaces all entries up to that point.
 #[derive(Clone)]

@@ -12,7 +12,7 @@ use thalweg_replica::replication::{Unanswered, forgetting};
 use thalweg_storage::StorageError;
 
 use super::format::SnapshotError;
-use super::{Snapshot, SnapshotHost, capture, files_beside, pieces, reaches};
+use super::{Snapshot, SnapshotHost, capture, count_footprint, files_beside, pieces, reaches};
 use crate::controller::recovery::is_recovering;
 use crate::controller::{Controller, GROUP};
 
@@ -128,6 +128,7 @@ async fn take_in(host: &impl SnapshotHost, controller: &Controller, message: Pee
         return Err(TransferError::Position { found: point.index, offered: offer.index });
     }
     files.write(point, bytes).await?;
+    count_footprint(host, controller, &snapshot).await;
 
     // Run the turn without yielding, so that Raft installs exactly this snapshot.
     controller.received.replace(Some(snapshot));

@@ -19,7 +19,7 @@ use thalweg_storage::io::Disk;
 use thalweg_storage::log::{LogPoint, LogRef};
 
 use self::files::SnapshotFiles;
-pub(super) use self::format::Snapshot;
+pub(super) use self::format::{BATCH_SIZE_MAX_BYTES, Snapshot};
 pub use self::hand_over::{adopt, offer, receive};
 pub(super) use self::pieces::Offered;
 pub use self::pieces::read_piece;
@@ -49,6 +49,12 @@ fn capture(host: &impl SnapshotHost, controller: &Controller) -> Option<Snapshot
 
     let is_applied = controller.applied.get() == Some(point.next_offset);
     is_applied.then(|| Snapshot { point, image: controller.image.borrow().clone() })
+}
+
+/// Counts an image that is about to become the controller's.
+async fn count_footprint(host: &impl SnapshotHost, controller: &Controller, snapshot: &Snapshot) {
+    let image = snapshot.image.clone();
+    controller.capacity.add(host.compute(move || image.footprint_bytes()).await);
 }
 
 /// Whether the log has the entry at `point`, or has committed past it.

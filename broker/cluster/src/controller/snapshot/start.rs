@@ -8,7 +8,7 @@ use thalweg_replica::partition::replay::ReplayError;
 use thalweg_storage::StorageError;
 use thalweg_storage::log::{LogConfig, LogRef};
 
-use super::{Snapshot, SnapshotFiles, SnapshotHost, files_beside, reaches};
+use super::{Snapshot, SnapshotFiles, SnapshotHost, count_footprint, files_beside, reaches};
 use crate::controller::GROUP;
 use crate::controller::recovery::MetadataHost;
 
@@ -41,6 +41,7 @@ pub async fn load(host: &impl SnapshotHost) -> Result<(), LoadError> {
     if let Some(snapshot) = choose(host, &log).await? {
         next_offset = snapshot.point.next_offset;
         tracing::info!(%next_offset, "starting from a snapshot of the cluster's metadata");
+        count_footprint(host, controller, &snapshot).await;
         controller.image.replace(snapshot.image);
     }
 

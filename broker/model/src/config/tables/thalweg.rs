@@ -82,6 +82,10 @@ pub(super) const KEYS: &[ConfigKey] = keys! {
          idempotent producers, sessions and waiting requests. While it is exhausted, requests that need more are \
          refused; existing state keeps working. If unset, it equals `thalweg.memory.bytes`. If both are unset, it \
          is an eighth of the memory available to the process."
+    "thalweg.metadata.max.bytes": Long = Unset, Between(1_048_576, 2_147_483_648), Medium, ReadOnly, Used;
+        "Limit on the cluster's topics, settings, ACLs, credentials, quotas, tokens and links, which every node holds \
+         in memory. At the limit, changes that add to them are refused. Give all nodes the same value. If unset, a \
+         sixteenth of the memory available to the process, from 64 MiB to 2 GiB."
     "thalweg.migration.interval.ms": Int = Is("30000"), AtLeast(0), Medium, ReadOnly, Used;
         "Interval over which a node compares the load of its cores. After two uneven intervals, one replica \
          migrates from a busy core to the idlest. 0 disables migration."
