@@ -6,6 +6,7 @@
 mod all_at_once;
 mod data;
 mod links;
+mod long_settings;
 mod moves;
 mod rolling;
 mod scripts;
