@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use thalweg_model::metadata::{ClusterImage, Command, SecurityChange};
 use thalweg_protocol::records::BatchView;
-use thalweg_protocol::{TimestampMs, uuid_text};
+use thalweg_protocol::{Quoted, TimestampMs, uuid_text};
 use uuid::Uuid;
 
 use super::log;
@@ -36,8 +36,10 @@ fn told(command: &Command, image: &ClusterImage) -> Option<String> {
         Command::SetBrokerConfigs { node_id, set, unset } => {
             format!("settings of {}: {}", node(node_id), keys(set, unset))
         }
-        Command::SetGroupConfigs { group, set, unset } => format!("settings of group {group}: {}", keys(set, unset)),
-        Command::SetClientMetrics { name, .. } => format!("subscription {name} to clients' metrics"),
+        Command::SetGroupConfigs { group, set, unset } => {
+            format!("settings of group {}: {}", Quoted(group), keys(set, unset))
+        }
+        Command::SetClientMetrics { name, .. } => format!("subscription {} to clients' metrics", Quoted(name)),
         Command::SetFeatures { levels } if !levels.is_empty() => format!("features: {levels:?}"),
         Command::SetNodeState { node_id, state } => format!("node {node_id}: {}", state.name()),
         Command::UnregisterBroker { node_id } => format!("node {node_id} unregistered"),

@@ -329,8 +329,8 @@ fn change_list(old: &str, op: AlterOp, value: &str) -> String {
         let removed: BTreeSet<String> = parts(value).collect();
         list.retain(|element| !removed.contains(element));
     } else {
-        let mut present: BTreeSet<String> = list.iter().cloned().collect();
-        list.extend(parts(value).filter(|part| present.insert(part.clone())));
+        let mut known: BTreeSet<String> = list.iter().cloned().collect();
+        list.extend(parts(value).filter(|part| known.insert(part.clone())));
     }
     list.join(",")
 }
