@@ -10,7 +10,6 @@ mod clients;
 mod cluster;
 mod durability;
 mod fetches;
-mod filled_state;
 mod host;
 mod links;
 mod metrics;

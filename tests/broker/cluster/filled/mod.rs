@@ -1,18 +1,20 @@
 //! Fills each kind of state to its limit, restarts the cluster, and joins an empty node.
 
+mod coordinators;
 mod metadata;
 
 use std::time::Duration;
 
 use thalweg_testkit::{Broker, Cluster, Options, Random, eventually, free_ports};
 
+use self::coordinators::Amounts;
 use crate::cluster::metadata::is_cut;
 use crate::speaker::Speaker;
 use crate::wire::Client;
 
 const LOGINS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required user_admin=\"secret\";";
 
-/// Fills one kind of state through a node, and returns the check that a node has all of it.
+/// Fills one kind of metadata through a node, and returns the check that a node has all of it.
 type Fill = fn(&Node, Form) -> Check;
 type Check = Box<dyn Fn(&Node)>;
 
@@ -88,10 +90,13 @@ fn options(form: Form) -> Options {
 }
 
 fn fill_restart_and_join(form: Form) {
-    let mut cluster = Cluster::prepare::<3>(options(form));
+    let mut cluster = Cluster::prepare::<3>(coordinators::with_settings(options(form)));
     let mut nodes: Vec<Node> = cluster.nodes.iter_mut().map(Node::of).collect();
     cluster.nodes.iter_mut().for_each(Broker::spawn);
     cluster.await_ready();
+
+    let amounts = if form == Form::Full { Amounts::LONG } else { Amounts::SHORT };
+    coordinators::fill(&cluster, amounts);
 
     // At least two of the nodes forward their changes.
     let checks: Vec<Check> = KINDS.iter().zip(nodes.iter().cycle()).map(|(fill, node)| fill(node, form)).collect();
@@ -99,7 +104,9 @@ fn fill_restart_and_join(form: Form) {
         eventually(|| if is_cut(node) { Ok(()) } else { Err(format!("the log is whole:\n{}", node.log_tail())) });
     }
 
-    cluster.nodes.iter_mut().for_each(Broker::stop);
+    cluster.node(1).stop();
+    cluster.node(2).kill9();
+    cluster.node(3).kill9();
     cluster.nodes.iter_mut().for_each(Broker::spawn);
     cluster.await_ready();
 
@@ -113,7 +120,10 @@ fn fill_restart_and_join(form: Form) {
     for node in &nodes {
         checks.iter().for_each(|check| check(node));
     }
+    coordinators::check(&cluster, amounts);
+
     metadata::only_growth_is_refused(&nodes);
+    coordinators::remove(&cluster);
 }
 
 #[test]

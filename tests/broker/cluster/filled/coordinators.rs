@@ -37,7 +37,7 @@ const LARGE_TOPIC: &str = "large";
 
 /// The amounts in which the short and the long form differ.
 #[derive(Clone, Copy)]
-pub struct Amounts {
+pub(super) struct Amounts {
     /// Each has an offset, a share group's state, and a place in the transaction.
     partitions: i32,
     consumers: usize,
@@ -45,12 +45,12 @@ pub struct Amounts {
 }
 
 impl Amounts {
-    pub const SHORT: Self = Self { partitions: 40, consumers: 20, record_bytes: 5 << 20 };
+    pub(super) const SHORT: Self = Self { partitions: 40, consumers: 20, record_bytes: 5 << 20 };
     /// The record's request stays just below the default of `socket.request.max.bytes`.
-    pub const LONG: Self = Self { partitions: 1000, consumers: 10_000, record_bytes: (100 << 20) - 1000 };
+    pub(super) const LONG: Self = Self { partitions: 1000, consumers: 10_000, record_bytes: (100 << 20) - 1000 };
 }
 
-pub fn with_settings(options: Options) -> Options {
+pub(super) fn with_settings(options: Options) -> Options {
     let mut options = options.with_registry().property("group.initial.rebalance.delay.ms", 0);
     for kind in ["consumer", "share", "streams"] {
         options = options.property(&format!("group.{kind}.max.session.timeout.ms"), TIMEOUT_MS);
@@ -62,7 +62,7 @@ pub fn with_settings(options: Options) -> Options {
     options
 }
 
-pub fn fill(cluster: &Cluster, amounts: Amounts) {
+pub(super) fn fill(cluster: &Cluster, amounts: Amounts) {
     let bootstrap = cluster.bootstrap();
     operate(&bootstrap, &format!("topic create {WIDE_TOPIC} -p {} -r 1", amounts.partitions));
     operate(&bootstrap, &format!("topic create {LARGE_TOPIC} -p 1 -c max.message.bytes=2147483647 -c retention.ms=-1"));
@@ -83,7 +83,7 @@ pub fn fill(cluster: &Cluster, amounts: Amounts) {
 }
 
 /// Reads everything back. The nodes must all be up.
-pub fn check(cluster: &Cluster, amounts: Amounts) {
+pub(super) fn check(cluster: &Cluster, amounts: Amounts) {
     let request = OffsetFetchRequest::default().with_group_id(group('o')).with_topics(None);
     let offsets = ask(cluster, 7, &request, |response| response.error_code).topics.remove(0).partitions;
     assert_eq!(offsets.len(), amounts.partitions as usize);
@@ -106,7 +106,7 @@ pub fn check(cluster: &Cluster, amounts: Amounts) {
 }
 
 /// Ends the transaction, and deletes the offsets, whose tombstones exceed one batch.
-pub fn remove(cluster: &Cluster) {
+pub(super) fn remove(cluster: &Cluster) {
     let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![transactional_id()]);
     let open =
         ask(cluster, 0, &request, |response| response.transaction_states[0].error_code).transaction_states.remove(0);
@@ -293,26 +293,4 @@ fn check_groups(cluster: &Cluster, amounts: Amounts) {
     let request = StreamsGroupDescribeRequest::default().with_group_ids(vec![group('s')]);
     let streams = ask(cluster, 0, &request, |response| response.groups[0].error_code);
     assert!(streams.groups[0].topology.is_some() && streams.groups[0].members.len() == 1);
-}
-
-fn outlives_a_restart(amounts: Amounts) {
-    let mut cluster = Cluster::start::<3>(with_settings(Options::default().cores(1)));
-    fill(&cluster, amounts);
-
-    cluster.nodes.iter_mut().for_each(thalweg_testkit::Broker::kill9);
-    cluster.nodes.iter_mut().for_each(thalweg_testkit::Broker::spawn);
-    cluster.await_ready();
-    check(&cluster, amounts);
-    remove(&cluster);
-}
-
-#[test]
-fn filled_state_outlives_a_restart() {
-    outlives_a_restart(Amounts::SHORT);
-}
-
-#[test]
-#[ignore = "takes minutes"]
-fn state_at_every_limit_outlives_a_restart() {
-    outlives_a_restart(Amounts::LONG);
 }
