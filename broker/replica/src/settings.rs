@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use thalweg_model::config::{Config, Listener, TopicConfig};
-use thalweg_model::limits::{BATCH_MAX_BYTES, PEER_MESSAGE_ENTRIES_MAX, PEER_SNAPSHOT_OFFER_MAX_BYTES};
+use thalweg_model::limits::{
+    BATCH_MAX_BYTES, COMMAND_MAX_BYTES, PEER_MESSAGE_ENTRIES_MAX, PEER_SNAPSHOT_OFFER_MAX_BYTES,
+};
 use thalweg_model::metadata::Endpoint;
 use thalweg_raft::{MessageLimits, RaftConfig};
 use thalweg_storage::log::LocalRetention;
@@ -104,7 +106,7 @@ pub fn message_limits(config: &Config) -> MessageLimits {
 pub fn raft_config(config: &Config, core: usize) -> RaftConfig {
     // A random seed per start keeps nodes that start together from always calling elections at the same time.
     let seed = uuid::Uuid::new_v4().as_u64_pair().1 ^ core as u64;
-    let entry_max_bytes = config.socket_request_max_bytes.max(config.command_max_bytes());
+    let entry_max_bytes = config.socket_request_max_bytes.max(COMMAND_MAX_BYTES);
     RaftConfig {
         election_ticks: ELECTION_TICKS,
         heartbeat_ticks: HEARTBEAT_TICKS,

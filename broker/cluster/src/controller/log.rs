@@ -44,10 +44,10 @@ const _: () = {
 };
 
 /// A command's JSON. Every command passes this check before it enters the log.
-pub(super) fn encode(command: &Command, max_bytes: usize) -> Result<Vec<u8>, ControllerError> {
+pub(super) fn encode(command: &Command) -> Result<Vec<u8>, ControllerError> {
     let json = serde_json::to_vec(command).map_err(|error| ControllerError::Unwritable(error.to_string()))?;
-    if json.len() > max_bytes {
-        return Err(Excess::Command { size_bytes: json.len(), max_bytes }.into());
+    if json.len() > COMMAND_MAX_BYTES {
+        return Err(Excess::Command { size_bytes: json.len(), max_bytes: COMMAND_MAX_BYTES }.into());
     }
     Ok(json)
 }

@@ -13,8 +13,7 @@ use thalweg_model::metadata::{ClusterImage, Command, Generation, Outcome, Reject
 use thalweg_protocol::{NodeId, TimestampMs};
 use thalweg_raft::ProposeError;
 use thalweg_reactor::{within, yield_if_due};
-use thalweg_replica::partition::{AppendError, Partition};
-use thalweg_replica::replication::ReplicaHost;
+use thalweg_replica::partition::{AppendError, Host, Partition};
 
 use super::{Applied, Controller, GROUP, log, recovery, secrets};
 use crate::controller::ClusterHost;
@@ -79,18 +78,18 @@ pub async fn commit_commands(
     if !host.node().is_past_gate() {
         return Err(ControllerError::NotController);
     }
-    let proposals = split(commands, host.settings().command_max_bytes()).await?;
+    let proposals = split(commands).await?;
     host.on(CoreId::FIRST, move |host| async move { commit_in_turn(&host, proposals).await }).await?
 }
 
 /// Divides commands into proposals that a peer's frame holds, and that a core handles in one short step. There is at
 /// least one.
-async fn split(commands: Vec<Command>, command_max_bytes: usize) -> Result<Vec<Vec<Command>>, ControllerError> {
+async fn split(commands: Vec<Command>) -> Result<Vec<Vec<Command>>, ControllerError> {
     let mut proposals = Vec::new();
     let mut proposal = Vec::new();
     let mut proposal_bytes = 0;
     for command in commands {
-        let size_bytes = log::encode(&command, command_max_bytes)?.len();
+        let size_bytes = log::encode(&command)?.len();
         let is_full = proposal.len() == PROPOSAL_COMMANDS_MAX || proposal_bytes + size_bytes > PROPOSAL_MAX_BYTES;
         if is_full && !proposal.is_empty() {
             proposals.push(std::mem::take(&mut proposal));
@@ -222,13 +221,13 @@ impl Controller {
     /// Appends a command if this node leads the log. The receiver yields the command's outcome.
     pub fn propose(
         &self,
-        host: &impl ReplicaHost,
+        host: &impl Host,
         log: &mut Partition,
         command: &Command,
         now: TimestampMs,
     ) -> Result<oneshot::Receiver<Applied>, ControllerError> {
         let unwritable = |error: &dyn std::fmt::Display| ControllerError::Unwritable(error.to_string());
-        let json = log::encode(command, host.settings().command_max_bytes())?;
+        let json = log::encode(command)?;
         let batch = log::batch(&json, now).map_err(|error| unwritable(&error))?;
         let (index, term) = log.lead_append(host, batch).map_err(|error| match error {
             AppendError::NotLeader
@@ -248,17 +247,16 @@ mod tests {
     #![expect(clippy::unwrap_used, reason = "tests")]
 
     use futures::executor::block_on;
+    use thalweg_model::limits::COMMAND_MAX_BYTES;
 
     use super::*;
-
-    const MAX_BYTES: usize = 2 * PROPOSAL_MAX_BYTES;
 
     fn command(size_bytes: usize) -> Command {
         Command::SetSecretsKey { id: "k".repeat(size_bytes) }
     }
 
     fn lengths(commands: Vec<Command>) -> Vec<usize> {
-        let proposals = block_on(split(commands.clone(), MAX_BYTES)).unwrap();
+        let proposals = block_on(split(commands.clone())).unwrap();
         assert!(proposals.concat() == commands);
         proposals.iter().map(Vec::len).collect()
     }
@@ -273,8 +271,8 @@ mod tests {
 
     #[test]
     fn a_command_is_measured_as_json_before_any_is_proposed() {
-        let escaped = Command::SetSecretsKey { id: "\"".repeat(MAX_BYTES / 2) };
-        let refusal = block_on(split(vec![command(1), escaped], MAX_BYTES)).unwrap_err();
+        let escaped = Command::SetSecretsKey { id: "k".repeat(COMMAND_MAX_BYTES - 200) + &"\"".repeat(100) };
+        let refusal = block_on(split(vec![command(1), escaped])).unwrap_err();
         assert!(matches!(refusal, ControllerError::Exceeded(Excess::Command { .. })), "{refusal}");
     }
 }

@@ -24,7 +24,7 @@ use super::services::{DecoderSettings, HttpSettings, RemoteUse, ServiceValues};
 use super::transactions::TransactionSettings;
 use crate::internal_topics::{CUTS_TOPIC, OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use crate::limits::FAULT_TOLERANT_COPIES;
-use crate::limits::{COMMAND_MAX_BYTES, FileNeeds, FileShares, PEER_ENTRY_MAX_BYTES, PEER_FRAME_EXTRA_BYTES};
+use crate::limits::{FileNeeds, FileShares, PEER_ENTRY_MAX_BYTES, PEER_FRAME_EXTRA_BYTES};
 use crate::security::LoadBalancers;
 use crate::security::acl::Authorizer;
 use crate::security::sasl::SaslSettings;
@@ -325,11 +325,6 @@ impl Config {
                 one.address.port = address.port();
             }
         }
-    }
-
-    /// The largest command. The write-ahead log frees no file before a record is complete, and may have only three.
-    pub fn command_max_bytes(&self) -> usize {
-        usize::try_from(self.wal_file_bytes).unwrap_or(usize::MAX).min(COMMAND_MAX_BYTES)
     }
 
     /// The largest entry accepted from a peer. A lower `socket.request.max.bytes` than its leader has, or once had, must
