@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{Command, ImageRecord, Logout, Logouts, Outcome, Rejection};
 use crate::limits::ACLS_PER_COMMAND_MAX;
 use crate::quota::find::QuotaEntity;
-use crate::security::acl::{Acl, AclIndex};
+use crate::security::acl::{Acl, AclFilter, AclIndex, Matches};
 
 /// The security part of the image; empty in a new cluster.
 #[derive(Clone, Default, PartialEq, Debug)]
@@ -116,6 +116,10 @@ impl SecurityImage {
         let user: Arc<str> = user.into();
         let mechanisms = [ScramMechanism::Sha256, ScramMechanism::Sha512].into_iter();
         mechanisms.filter_map(move |mechanism| Some((mechanism, self.scram.get(&(Arc::clone(&user), mechanism))?)))
+    }
+
+    pub fn search_acls(&self, filter: &AclFilter<'_>) -> Matches<'_> {
+        filter.search(&self.acls, &self.acl_index)
     }
 
     pub(super) fn apply(&mut self, change: SecurityChange) -> Result<Outcome, Rejection> {

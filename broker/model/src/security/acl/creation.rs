@@ -1,5 +1,6 @@
 //! The validation of a new ACL. The checks and messages are those of Kafka's `AclApis` and `AclControlManager`.
 
+use thalweg_protocol::Quoted;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 
 use super::{ANY, Acl, Operation, ResourceType, pattern, permission};
@@ -52,7 +53,7 @@ impl TryFrom<&AclCreation> for Acl {
 
         let principal = creation.principal.as_str();
         if !principal.contains(':') {
-            return Err(InvalidAcl::Principal(principal.to_owned()));
+            return Err(InvalidAcl::Principal(Quoted(principal).to_string()));
         }
         if [name, principal, creation.host.as_str()].iter().any(|text| text.len() > ACL_TEXT_LENGTH_MAX) {
             return Err(InvalidAcl::TooLong);

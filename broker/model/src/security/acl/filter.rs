@@ -1,10 +1,25 @@
 //! The filter of DescribeAcls and DeleteAcls: Kafka's `AclBindingFilter`.
 
+use std::sync::Arc;
+
+use imbl::OrdSet;
 use thalweg_protocol::messages::DescribeAclsRequest;
 use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
 
-use super::Acl;
 use super::names::{ANY, Operation, ResourceType, pattern, permission};
+use super::{Acl, AclIndex};
+
+/// A lookup takes about as long as this many comparisons with a filter.
+const STEPS_PER_LOOKUP: usize = 32;
+
+/// The result of a search.
+#[derive(Default)]
+pub struct Matches<'a> {
+    /// In their order.
+    pub acls: Vec<&'a Arc<Acl>>,
+    /// The search's effort, in comparisons of an ACL with the filter.
+    pub steps: usize,
+}
 
 /// A field that is null or [`ANY`] matches all ACLs.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,6 +44,72 @@ impl AclFilter<'_> {
             return Err("Unknown entryFilter.");
         }
         Ok(())
+    }
+
+    /// Finds the matching ACLs. Only a filter that names neither a resource nor a principal visits all of them.
+    pub fn search<'a>(&self, acls: &'a OrdSet<Arc<Acl>>, index: &AclIndex) -> Matches<'a> {
+        let mut matches = Matches::default();
+        for resource_type in index.resource_types().filter(|found| [ANY, *found].contains(&self.resource_type)) {
+            let Some(names) = self.candidate_names(index, resource_type) else {
+                let first = self.first_of(resource_type, "", i8::MIN);
+                self.compare(acls.range(first..).take_while(|acl| acl.resource_type == resource_type), &mut matches);
+                continue;
+            };
+            for name in names {
+                for pattern_type in [pattern::LITERAL, pattern::PREFIXED] {
+                    let first = self.first_of(resource_type, name, pattern_type);
+                    let later = acls.range(Arc::clone(&first)..);
+                    self.compare(later.take_while(|acl| self.is_in_range(&first, acl)), &mut matches);
+                }
+            }
+        }
+        matches
+    }
+
+    /// The resource names that a match of this type can have, in order. `None` if it can have any.
+    fn candidate_names<'a>(&'a self, index: &'a AclIndex, resource_type: i8) -> Option<Vec<&'a str>> {
+        let mut names: Vec<&str> = match (self.resource_name, self.principal) {
+            (Some(name), _) if self.pattern_type == pattern::MATCH => {
+                index.possible_prefixes(resource_type, name).chain([name, pattern::WILDCARD]).collect()
+            }
+            (Some(name), _) => vec![name],
+            (None, Some(principal)) => index.names_with_rules_for(resource_type, principal).collect(),
+            (None, None) => return None,
+        };
+        names.sort_unstable();
+        names.dedup();
+        Some(names)
+    }
+
+    /// The least ACL of a pattern that can match. ACLs are ordered by pattern, then by principal, then by host.
+    fn first_of(&self, resource_type: i8, name: &str, pattern_type: i8) -> Arc<Acl> {
+        Arc::new(Acl {
+            resource_type,
+            resource_name: name.to_owned(),
+            pattern_type,
+            principal: self.principal.unwrap_or_default().to_owned(),
+            host: self.principal.and(self.host).unwrap_or_default().to_owned(),
+            operation: i8::MIN,
+            permission: i8::MIN,
+        })
+    }
+
+    fn is_in_range(&self, first: &Acl, acl: &Acl) -> bool {
+        let is_of_pattern = acl.resource_type == first.resource_type
+            && acl.resource_name == first.resource_name
+            && acl.pattern_type == first.pattern_type;
+        let is_of_host = self.host.is_none_or(|host| host == acl.host);
+        is_of_pattern && self.principal.is_none_or(|principal| principal == acl.principal && is_of_host)
+    }
+
+    fn compare<'a>(&self, range: impl Iterator<Item = &'a Arc<Acl>>, matches: &mut Matches<'a>) {
+        matches.steps += STEPS_PER_LOOKUP;
+        for acl in range {
+            matches.steps += 1;
+            if self.matches(acl) {
+                matches.acls.push(acl);
+            }
+        }
     }
 
     pub fn matches(&self, acl: &Acl) -> bool {

@@ -172,6 +172,26 @@ impl AclIndex {
         self.types.values().any(|of_type| of_type.patterns_of.contains_key(principal))
     }
 
+    /// The numbers of the types that have ever had an ACL, in order.
+    pub(super) fn resource_types(&self) -> impl Iterator<Item = i8> {
+        self.types.keys().copied()
+    }
+
+    /// The beginnings of a name that are as long as some prefixed pattern.
+    pub(super) fn possible_prefixes<'a>(&'a self, resource_type: i8, name: &'a str) -> impl Iterator<Item = &'a str> {
+        self.types.get(&resource_type).into_iter().flat_map(move |of_type| of_type.possible_prefixes(name))
+    }
+
+    /// The names of all patterns whose ACLs name this principal, and perhaps further ones.
+    pub(super) fn names_with_rules_for<'a>(
+        &'a self,
+        resource_type: i8,
+        principal: &str,
+    ) -> impl Iterator<Item = &'a str> + use<'a> {
+        let patterns = self.types.get(&resource_type).and_then(|of_type| of_type.patterns_of.get(&key_of(principal)));
+        patterns.into_iter().flat_map(SmallMap::keys).map(|pattern| &*pattern.name)
+    }
+
     /// Whether the operation is allowed on at least one possible resource of this type (Kafka's
     /// `authorizeByResourceType`).
     pub fn allows_some(&self, subject: Subject<'_>, operation: Operation, resource: ResourceType) -> bool {
@@ -254,8 +274,7 @@ impl OfType {
 
     /// The patterns that match this name, and only set-aside topics.
     fn naming_set_aside<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a OfPattern> {
-        let prefixes = self.prefix_lengths.range(..=name.len()).filter_map(|(length, _)| name.get(..*length));
-        let prefixes = prefixes.filter(|prefix| prefix.contains(SET_ASIDE_SUFFIX));
+        let prefixes = self.possible_prefixes(name).filter(|prefix| prefix.contains(SET_ASIDE_SUFFIX));
         self.literal.get(name).into_iter().chain(prefixes.filter_map(|prefix| self.prefixed.get(prefix)))
     }
 
@@ -288,9 +307,12 @@ impl OfType {
     }
 
     fn prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a OfPattern> {
-        let lengths = self.prefix_lengths.range(..=name.len()).map(|(length, _)| *length);
+        self.possible_prefixes(name).filter_map(|prefix| self.prefixed.get(prefix))
+    }
+
+    fn possible_prefixes<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         // A length that splits a UTF-8 character matches no prefix.
-        lengths.filter_map(|length| self.prefixed.get(name.get(..length)?))
+        self.prefix_lengths.range(..=name.len()).filter_map(|(length, _)| name.get(..*length))
     }
 }
 
@@ -376,10 +398,14 @@ impl Entry {
 }
 
 /// The keys of an ACL in the index. A denial of a nested group has a second one, so that its bare name finds it in one
-/// lookup. A principal without a type matches no client.
+/// lookup.
 fn principals(acl: &Acl) -> impl Iterator<Item = Principal> {
-    let nobody = || Principal::new("", &acl.principal);
-    let named = Principal::parse(&acl.principal).unwrap_or_else(nobody);
+    let named = key_of(&acl.principal);
     let alias = named.under_any_parent().filter(|_| acl.permission == permission::DENY);
     alias.into_iter().chain([named])
+}
+
+/// A principal without a type matches no client.
+fn key_of(principal: &str) -> Principal {
+    Principal::parse(principal).unwrap_or_else(|| Principal::new("", principal))
 }

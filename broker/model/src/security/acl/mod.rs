@@ -13,7 +13,7 @@ pub mod words;
 
 pub use authorizer::Authorizer;
 pub use creation::InvalidAcl;
-pub use filter::AclFilter;
+pub use filter::{AclFilter, Matches};
 pub use index::{AclIndex, Subject};
 pub use names::{ANY, Operation, ResourceType, pattern, permission};
 pub use rights::Rights;

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use proptest::prelude::*;
 
 use super::{Acl, *};
+use crate::metadata::SecurityImage;
 use crate::security::Principal;
 
 /// `topic prefixed name principal host operation allow`
@@ -348,4 +349,62 @@ fn a_shortened_name_keeps_the_denials_of_its_original() {
         index.remove(&denial);
         assert_eq!(index, open);
     }
+}
+
+const ANY_ACL: AclFilter<'static> = AclFilter {
+    resource_type: ANY,
+    resource_name: None,
+    pattern_type: ANY,
+    principal: None,
+    host: None,
+    operation: ANY,
+    permission: ANY,
+};
+
+#[test]
+fn a_search_finds_what_a_scan_finds() {
+    let mut acls = Vec::new();
+    for resource in ["topic literal", "topic prefixed", "group literal"] {
+        for name in ["*", "a", "ab", "b"] {
+            for who in ["* *", "ann *", "ann 10.0.0.1", "anne 10.0.0.1"] {
+                acls.push(rule(&format!("{resource} {name} {who} read allow")));
+            }
+        }
+    }
+    let mut security = SecurityImage::default();
+    security.create_acls(acls);
+
+    for resource_type in [ANY, 2, 3, 4] {
+        for pattern_type in [ANY, pattern::MATCH, pattern::LITERAL, pattern::PREFIXED] {
+            for resource_name in [None, Some(""), Some("*"), Some("a"), Some("ab"), Some("abc")] {
+                for principal in [None, Some("User:*"), Some("User:ann"), Some("ann")] {
+                    for host in [None, Some("*"), Some("10.0.0.1")] {
+                        let filter =
+                            AclFilter { resource_type, resource_name, pattern_type, principal, host, ..ANY_ACL };
+                        let scanned: Vec<_> = security.acls.iter().filter(|acl| filter.matches(acl)).collect();
+                        assert_eq!(security.search_acls(&filter).acls, scanned, "{filter:?}");
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_filter_with_a_resource_or_a_principal_costs_the_same_among_more_rules() {
+    let steps_among = |count: usize| {
+        let numbered = |number: usize| rule(&format!("topic literal t{} u{number} * read allow", number / 10));
+        let mut security = SecurityImage::default();
+        security.create_acls((0..count).map(numbered).collect());
+
+        let by_resource = AclFilter { resource_name: Some("t1"), ..ANY_ACL };
+        let filters = [
+            AclFilter { principal: Some("User:u12"), host: Some("*"), ..by_resource.clone() },
+            AclFilter { principal: Some("User:u12"), ..ANY_ACL },
+            AclFilter { pattern_type: pattern::MATCH, ..by_resource.clone() },
+            by_resource,
+        ];
+        filters.map(|filter| security.search_acls(&filter).steps)
+    };
+    assert_eq!(steps_among(20), steps_among(2000));
 }
