@@ -16,6 +16,7 @@ mod links;
 mod logouts;
 mod marks;
 mod partition;
+mod placement;
 mod records;
 mod remote;
 mod secrets;
@@ -93,7 +94,7 @@ pub struct ClusterImage {
     next_producer_id: i64,
 }
 
-/// A topic. Any change replaces the whole value.
+/// A topic. A change replaces the whole value for every other image.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Topic {
     pub id: Uuid,
