@@ -5,6 +5,8 @@ use thalweg_protocol::java_regex;
 
 /// The size limit of one compiled expression.
 const EXPRESSION_MAX_BYTES: usize = 1 << 20;
+/// The characters that it takes to write a large part of an expression, such as `.{999}\b`.
+const LARGE_PART_LENGTH_MIN: usize = 8;
 /// Some milliseconds. Only look-around, back-references and atomic groups backtrack.
 const BACKTRACKING_STEPS_MAX: usize = 100_000;
 
@@ -30,6 +32,17 @@ impl WholePattern {
     pub fn matches(&self, text: &str) -> Result<bool, TooManySteps> {
         self.0.is_match(text).map_err(|_| TooManySteps)
     }
+}
+
+/// Whether a client's expression compiles within one limit. One that backtracks is compiled in many parts, and each
+/// of them could take that much.
+pub(crate) fn is_compact(pattern: &str) -> bool {
+    let translated = java_regex::translate(pattern);
+    if regex::RegexBuilder::new(&translated).size_limit(EXPRESSION_MAX_BYTES).build().is_ok() {
+        return true;
+    }
+    let parts_max = pattern.len().div_ceil(LARGE_PART_LENGTH_MIN).max(1);
+    RegexBuilder::new(&translated).delegate_size_limit(EXPRESSION_MAX_BYTES / parts_max).build().is_ok()
 }
 
 pub(crate) fn compile(pattern: &str) -> Result<Regex, String> {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use thalweg_protocol::Quoted;
+
 use super::alter::{self, AlterError, Alteration, Change, Of};
 use super::describe::{self, Described, DescribedSynonym, Wanted};
 use super::layers::{Overrides, Source};
@@ -10,7 +12,7 @@ use super::schema::DefaultValue::Is;
 use super::schema::Use::Used;
 use super::schema::{ConfigKey, keys};
 use super::value::split_list;
-use crate::java_pattern::WholePattern;
+use crate::java_pattern::{WholePattern, is_compact};
 
 const METRICS: &str = "metrics";
 const INTERVAL_MS: &str = "interval.ms";
@@ -19,6 +21,8 @@ const MATCH: &str = "match";
 /// The default push interval, also for clients that match no subscription.
 pub const INTERVAL_MS_DEFAULT: i32 = 300_000;
 const INTERVAL_MS_RANGE: std::ops::RangeInclusive<i32> = 100..=3_600_000;
+/// Every node compiles each pattern, and matches it for each client. A client has six properties.
+const PATTERNS_MAX: usize = 12;
 
 static KEYS: &[ConfigKey] = keys! {
     "metrics": List = Is(""), Any, Medium, ClusterWide, Used;
@@ -101,7 +105,7 @@ fn interval_ms(settings: &Overrides) -> Result<i32, AlterError> {
 
 /// Parses `property=regex`. The regex must match the whole value.
 fn parse_pattern(text: &str) -> Result<(Property, WholePattern), AlterError> {
-    let illegal = || AlterError::config(format!("Illegal client matching pattern: {text}"));
+    let illegal = || illegal_pattern(text);
     let (name, pattern) = text.split_once('=').ok_or_else(illegal)?;
     let (property, pattern) = (Property::parse(name.trim()).ok_or_else(illegal)?, pattern.trim());
     if pattern.is_empty() || pattern.contains('=') {
@@ -137,7 +141,22 @@ fn check(name: &str, settings: &Overrides) -> Result<(), AlterError> {
     for (key, text) in settings.iter().filter_map(|(name, text)| Some((key(name)?, text))) {
         alter::check_elements(key, text).map_err(AlterError::InvalidConfig)?;
     }
+    settings.get(MATCH).map_or(Ok(()), |text| check_cost(text))?;
     Subscription::parse(settings).map(drop)
+}
+
+/// Only changes are checked, so a subscription of an earlier release keeps working.
+fn check_cost(selectors: &str) -> Result<(), AlterError> {
+    let selectors = split_list(selectors);
+    if selectors.len() > PATTERNS_MAX {
+        return Err(AlterError::config(format!("A subscription can have at most {PATTERNS_MAX} matching patterns.")));
+    }
+    let is_too_large = |selector: &&String| selector.split_once('=').is_some_and(|(_, text)| !is_compact(text.trim()));
+    selectors.iter().find(is_too_large).map_or(Ok(()), |selector| Err(illegal_pattern(selector)))
+}
+
+fn illegal_pattern(text: &str) -> AlterError {
+    AlterError::config(format!("Illegal client matching pattern: {}", Quoted(text)))
 }
 
 /// DescribeConfigs: all settings, including defaults.
@@ -201,6 +220,17 @@ mod tests {
         for pattern in ["client_id", "client_id=", "client_id=a=b", "who=a", "client_id=("] {
             assert!(config(&[("match", pattern)]), "{pattern}");
         }
+    }
+
+    #[test]
+    fn the_patterns_of_a_subscription_take_bounded_memory() {
+        let is_accepted = |text: &str| alter("s", &Overrides::new(), &[set("match", text)]).is_ok();
+        let patterns =
+            |count: usize| (0..count).map(|number| format!("client_id=a{number}")).collect::<Vec<_>>().join(",");
+        assert!(is_accepted(&patterns(PATTERNS_MAX)));
+        assert!(!is_accepted(&patterns(PATTERNS_MAX + 1)));
+        assert!(is_accepted(r"client_id=(?!admin-)\w+-.*"));
+        assert!(!is_accepted(&format!("client_id={}", "(?!.{400})".repeat(100))));
     }
 
     #[test]
