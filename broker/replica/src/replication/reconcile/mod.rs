@@ -79,15 +79,22 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
     let configured = plan.changes.iter().filter(|(_, change)| *change == Change::Configure).map(|(group, _)| *group);
     walk(configured.collect(), &mut |group| lifecycle::configure(host, image, group)).await;
 
-    // Fence before any wait for the drive. Both loops are one step: a rewind or a repair would reopen a closed replica.
-    for (group, _) in plan.changes.iter().filter(|(_, change)| *change != Change::Configure) {
+    // A replica is closed and removed in one step: a rewind or a repair would reopen a closed replica.
+    let removed = plan.changes.iter().filter(|(_, change)| *change == Change::Remove).map(|(group, _)| *group);
+    walk(removed.collect(), &mut |group| {
+        lifecycle::close(host, group);
+        remove(host, image, group);
+    })
+    .await;
+
+    // Fence before any wait for the drive. Both loops are one step, for the same reason.
+    for (group, _) in plan.changes.iter().filter(|(_, change)| !matches!(change, Change::Configure | Change::Remove)) {
         lifecycle::close(host, *group);
     }
     let (mut recovered, mut aside) = (Vec::new(), Vec::new());
     for (group, change) in plan.changes.iter().copied() {
         match change {
             Change::SetAside(reason) => aside.push((group, reason)),
-            Change::Remove => remove(host, image, group),
             Change::Fence => replicas.screening.note_fenced(group),
             Change::Reopen => {
                 replicas.screening.release(group);
@@ -98,7 +105,7 @@ pub async fn change(host: &impl ReplicaHost, plan: &Plan) {
                 begin_incarnation(host, image, group);
                 recovered.push(group);
             }
-            Change::Configure => {}
+            Change::Configure | Change::Remove => {}
         }
     }
     replicas.is_reconciled.set(true);
