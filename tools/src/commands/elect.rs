@@ -49,6 +49,8 @@ struct Election {
 }
 
 const LEADER_RACKS: &str = "thalweg.leader.racks";
+/// A broker with the least memory accepts such a request.
+const ELECTIONS_PER_REQUEST_MAX: usize = 10_000;
 
 /// The racks that topics prefer for their leaders.
 struct LeaderRacks {
@@ -87,8 +89,8 @@ pub(crate) fn run(global: &Global, arguments: &Arguments) -> Result<(), Failure>
         moves::start(&mut cluster, &reorders)?;
         moves::wait(&mut cluster, &reorders)?;
     }
-    if !arguments.dry_run && !elections.is_empty() {
-        elect(global, &mut cluster, &mut elections)?;
+    if !arguments.dry_run {
+        elections.chunks_mut(ELECTIONS_PER_REQUEST_MAX).try_for_each(|some| elect(global, &mut cluster, some))?;
     }
     let failed = elections.iter().filter(|election| election.error.is_some()).count() as u64;
     global.output().emit(&Elections { elections, dry_run: arguments.dry_run }, text_of)?;

@@ -16,6 +16,9 @@ use crate::scope::{self, Scope};
 use crate::sizes::Sizes;
 use crate::{Error, Result};
 
+/// A broker with the least memory accepts such a request.
+const MOVES_PER_REQUEST_MAX: usize = 5000;
+
 /// By topic and partition.
 pub type Ongoing = BTreeMap<(String, i32), Move>;
 
@@ -86,6 +89,17 @@ pub async fn cancel(brokers: &mut impl Brokers, moves: &[Move]) -> Result<()> {
 }
 
 async fn alter(brokers: &mut impl Brokers, moves: &[Move], replicas: fn(&Move) -> Option<Vec<BrokerId>>) -> Result<()> {
+    for some in moves.chunks(MOVES_PER_REQUEST_MAX) {
+        alter_together(brokers, some, replicas).await?;
+    }
+    Ok(())
+}
+
+async fn alter_together(
+    brokers: &mut impl Brokers,
+    moves: &[Move],
+    replicas: fn(&Move) -> Option<Vec<BrokerId>>,
+) -> Result<()> {
     let topics = moves.chunk_by(|a, b| a.topic == b.topic).filter_map(|moves| {
         let partition =
             |it: &Move| ReassignablePartition::default().with_partition_index(it.partition).with_replicas(replicas(it));

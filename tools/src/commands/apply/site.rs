@@ -21,8 +21,6 @@ use crate::failure::Failure;
 use crate::files;
 use crate::registry::{self, Address, Registry};
 
-const TOPICS_PER_DESCRIPTION_MAX: usize = 500;
-
 pub(super) struct Site {
     pub(super) cluster: Cluster,
     pub(super) registry: Registry,
@@ -75,14 +73,9 @@ impl Site {
 
     /// The settings that each topic has itself and its marks, without the throttles that moves set and remove.
     pub(super) fn own_settings(&mut self, topics: &[String]) -> Result<BTreeMap<String, Vec<Entry>>> {
-        let mut all = BTreeMap::new();
-        for some in topics.chunks(TOPICS_PER_DESCRIPTION_MAX) {
-            for (topic, mut entries) in
-                config::describe_topics(&mut self.cluster, &some.iter().cloned().collect(), &[])?
-            {
-                entries.retain(|entry| entry.is_set_on_topic() && !is_throttle(&entry.key) || is_mark(&entry.key));
-                all.insert(topic, entries);
-            }
+        let mut all = config::describe_topics(&mut self.cluster, &topics.iter().cloned().collect(), &[])?;
+        for entries in all.values_mut() {
+            entries.retain(|entry| entry.is_set_on_topic() && !is_throttle(&entry.key) || is_mark(&entry.key));
         }
         Ok(all)
     }

@@ -32,6 +32,7 @@ const VERSION_WITH_DOCUMENTATION: i16 = 3;
 /// Of ListConfigResources (KIP-1142).
 const VERSION_WITH_GROUPS: i16 = 1;
 /// Stands for a password in the output.
+const TOPICS_PER_DESCRIPTION_MAX: usize = 500;
 const HIDDEN: &str = "(hidden)";
 
 #[derive(Debug, Subcommand)]
@@ -237,21 +238,23 @@ pub(crate) fn describe(cluster: &mut Cluster, resource: &Resource, keys: &[Strin
     Ok(entries)
 }
 
-/// Some settings of many topics, in one request. A topic that was just deleted is left out.
+/// Some settings of many topics. A topic that was just deleted is left out.
 pub(crate) fn describe_topics(
     cluster: &mut Cluster,
     topics: &BTreeSet<String>,
     keys: &[String],
 ) -> Result<BTreeMap<String, Vec<Entry>>, Failure> {
-    let wanted = topics.iter().map(|topic| to_describe(&Resource::Topic(topic.clone()), keys));
-    let results = cluster.any()?.call(&DescribeConfigsRequest::default().with_resources(wanted.collect()))?.results;
-    let existing = results.iter().filter(|result| result.error_code != ErrorCode::UnknownTopicOrPartition.code());
-    let described = existing.map(|result| {
-        let what = format_args!("cannot read the settings of topic `{}`", result.resource_name);
-        Failure::check(what, result.error_code, result.error_message.as_deref())?;
-        Ok((result.resource_name.to_string(), result.configs.iter().map(Entry::from_answer).collect()))
-    });
-    described.collect()
+    let wanted: Vec<_> = topics.iter().map(|topic| to_describe(&Resource::Topic(topic.clone()), keys)).collect();
+    let mut all = BTreeMap::new();
+    for some in wanted.chunks(TOPICS_PER_DESCRIPTION_MAX) {
+        let results = cluster.any()?.call(&DescribeConfigsRequest::default().with_resources(some.to_vec()))?.results;
+        for result in results.iter().filter(|result| result.error_code != ErrorCode::UnknownTopicOrPartition.code()) {
+            let what = format_args!("cannot read the settings of topic `{}`", result.resource_name);
+            Failure::check(what, result.error_code, result.error_message.as_deref())?;
+            all.insert(result.resource_name.to_string(), result.configs.iter().map(Entry::from_answer).collect());
+        }
+    }
+    Ok(all)
 }
 
 /// The groups that have settings of their own. A broker before Kafka 4.1 cannot list them, and yields none.

@@ -13,6 +13,8 @@ const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replica
 const LISTS: [&str; 2] = ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 /// An operator's permanent throttle for a whole topic, which stays.
 const ALL_REPLICAS: &str = "*";
+/// The longest value of a setting.
+const LIST_MAX_BYTES: usize = i16::MAX as usize;
 
 /// Limits each node's traffic for these moves, in each direction.
 pub(super) fn set(cluster: &mut Cluster, moves: &[Move], bytes_per_second: u64) -> Result<(), Failure> {
@@ -22,12 +24,18 @@ pub(super) fn set(cluster: &mut Cluster, moves: &[Move], bytes_per_second: u64) 
         let senders = of_topic().flat_map(|it| it.from.iter().map(|node| format!("{}:{node}", it.partition)));
         let receivers = of_topic().flat_map(|it| it.added().map(|node| format!("{}:{node}", it.partition)));
         let lists = LISTS.into_iter().zip([senders.collect::<BTreeSet<_>>(), receivers.collect()]);
-        let changes = lists.filter_map(|(key, mut replicas)| {
+        let lists = lists.filter_map(|(key, mut replicas)| {
             let old = entries.iter().find(|entry| entry.key == key).and_then(|entry| entry.value.as_deref());
             replicas.extend(old.into_iter().flat_map(|old| old.split(',')).map(str::to_owned));
-            (old != Some(ALL_REPLICAS)).then(|| Change::set(key, &Vec::from_iter(replicas).join(",")))
+            (old != Some(ALL_REPLICAS)).then(|| (key, Vec::from_iter(replicas).join(",")))
         });
-        alter(cluster, &Resource::Topic(topic.clone()), &changes.collect::<Vec<_>>(), false)?;
+        let lists: Vec<(&str, String)> = lists.collect();
+        if lists.iter().any(|(_, list)| list.len() > LIST_MAX_BYTES) {
+            let failure = Failure::new(format!("topic `{topic}` has too many moves for a list of throttled replicas"));
+            return Err(failure.hint(format!("move fewer at once, or set its {} to `*`", LISTS.join(" and "))));
+        }
+        let changes: Vec<_> = lists.iter().map(|(key, list)| Change::set(key, list)).collect();
+        alter(cluster, &Resource::Topic(topic.clone()), &changes, false)?;
     }
     let rates = RATES.map(|key| Change::set(key, &bytes_per_second.to_string()));
     cluster.running_nodes()?.into_iter().try_for_each(|node| alter(cluster, &Resource::Broker(node), &rates, false))
