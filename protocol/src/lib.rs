@@ -6,6 +6,7 @@
 //! **Invariant:** nothing in this crate does I/O or reads a clock; callers pass `now`.
 
 pub mod api;
+pub mod configs_response;
 pub mod error;
 pub mod fetch_response;
 pub mod fetch_view;

@@ -19,9 +19,6 @@ pub const MESH_QUEUE_MESSAGES_MAX: usize = 1024;
 /// Total partitions in one CreateTopics or CreatePartitions request.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 20_000;
 
-/// Settings in one DescribeConfigs response. Further resources get an error.
-pub const SETTINGS_PER_ANSWER_MAX: usize = 500_000;
-
 /// Length of a setting's value, as in Kafka.
 pub const SETTING_VALUE_MAX_BYTES: usize = i16::MAX as usize;
 /// The names and values of all settings of one topic, group, broker or subscription.
@@ -94,6 +91,9 @@ pub const RECOMPRESSION_APART_MIN_BYTES: usize = 4 * 1024;
 pub const RECOMPRESSIONS_AT_ONCE_MAX: usize = 2;
 /// Output that one offloaded recompression may hold.
 pub const RECOMPRESSED_MAX_BYTES: usize = 8 * 1024 * 1024;
+
+/// Administrative requests per core that workers compute at once. Others are queued.
+pub const ADMINISTRATIONS_AT_ONCE_MAX: usize = 2;
 
 /// Interval between checks for replaced certificates.
 pub const TLS_LOOK_INTERVAL: Duration = Duration::from_secs(5);
@@ -227,6 +227,8 @@ pub const BALANCE_PLANNED_MAX: usize = 1_000;
 
 /// ACLs that one request creates or deletes, as in Kafka.
 pub const ACLS_PER_REQUEST_MAX: usize = 10_000;
+/// Comparisons of an ACL with a filter in one DeleteAcls request: a hundred scans of the most ACLs.
+pub const ACL_SEARCH_STEPS_MAX: usize = 10_000_000;
 /// ACLs per command in the controller's log.
 pub const ACLS_PER_COMMAND_MAX: usize = 100;
 /// Length of a name in an ACL.

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use thalweg_cluster::balance::Placer;
 use thalweg_cluster::controller::{ControllerError, LOG_TOPIC, propose};
 use thalweg_cluster::leadership::leaders;
+use thalweg_model::config::Config;
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::limits::FAULT_TOLERANT_COPIES;
 use thalweg_model::metadata::{ClusterImage, ClusterLevel, Command, Topic};
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::BrokerId;
 use uuid::Uuid;
 
 use crate::audit::Entry;
@@ -20,6 +20,8 @@ use crate::refused::Refused;
 
 /// A commit takes topics until they have this many partitions.
 const PARTITIONS_PER_COMMIT: usize = 500;
+/// A topic itself costs the controller as much as this many partitions.
+const PARTITIONS_PER_TOPIC: usize = 3;
 
 /// A validated topic, ready to be created.
 #[derive(Clone, Debug)]
@@ -39,8 +41,8 @@ impl NewTopic {
 }
 
 /// The replication factor of a topic whose creator names none.
-pub fn default_factor(core: &Core, placer: &Placer, name: &str) -> usize {
-    core.shared.config.replication_factor_of(name).among(placer.cluster_size())
+pub fn default_factor(config: &Config, placer: &Placer, name: &str) -> usize {
+    config.replication_factor_of(name).among(placer.cluster_size())
 }
 
 /// Checks that a topic name is legal and unused, and collides with no other.
@@ -84,14 +86,6 @@ pub fn assign(
     Ok(placer.place(topic, count, factor))
 }
 
-/// Brings the image up to date if it lacks one of these brokers, which may just have joined.
-pub async fn learn_of(core: &Core, brokers: impl Iterator<Item = BrokerId>) {
-    let wanted: BTreeSet<_> = brokers.collect();
-    let has_all = |image: &ClusterImage| wanted.iter().all(|id| image.brokers.contains_key(&id.0));
-    // The request's validation names the missing brokers.
-    let _ = propose::check_current(core, |image| has_all(image).then_some(()).ok_or(())).await;
-}
-
 /// Validates a manual assignment. Every partition needs the same, non-zero number of distinct, registered brokers.
 pub fn check_assignments(image: &ClusterImage, assignments: &[Vec<i32>]) -> Result<(), Refused> {
     let refused = |message: String| Err(Refused::new(ErrorCode::InvalidReplicaAssignment, message));
@@ -130,7 +124,7 @@ pub async fn create(core: &Core, new: Vec<NewTopic>) -> Vec<Result<Uuid, Refused
         while partitions < PARTITIONS_PER_COMMIT
             && let Some(topic) = rest.next()
         {
-            partitions += topic.assignments.len();
+            partitions += PARTITIONS_PER_TOPIC + topic.assignments.len();
             together.push(topic);
         }
 
@@ -176,8 +170,7 @@ pub(crate) fn audit_entry(topic: &NewTopic, cause: &str) -> Entry {
 }
 
 /// A topic with the broker's defaults. A coordinator's topic uses its own broker settings, such as `offsets.topic.*`.
-pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTopic, Refused> {
-    let config = &core.shared.config;
+pub fn by_default(config: &Config, placer: &mut Placer, name: &str) -> Result<NewTopic, Refused> {
     let (partitions, configs) = match name {
         thalweg_coordinator::group::OFFSETS_TOPIC => {
             (config.offsets_topic_num_partitions, config.offsets_topic_configs())
@@ -189,7 +182,7 @@ pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTop
         thalweg_messages::topics::SCHEMAS_TOPIC => (1, OwnTopic::Schemas.initial_configs()),
         _ => (config.num_partitions, BTreeMap::new()),
     };
-    let factor = default_factor(core, placer, name);
+    let factor = default_factor(config, placer, name);
     let assignments = assign(placer, None, partitions, factor)?;
     Ok(NewTopic { internal: is_internal(name), name: name.to_owned(), assignments, is_factor_chosen: false, configs })
 }
@@ -198,7 +191,7 @@ pub fn by_default(core: &Core, placer: &mut Placer, name: &str) -> Result<NewTop
 pub async fn create_dead_letter_queue(core: &Core, name: &str) -> Result<(), Refused> {
     let image = core.image();
     check_free(&image, name)?;
-    let mut topic = by_default(core, &mut Placer::new(core, &image), name)?;
+    let mut topic = by_default(&core.shared.config, &mut Placer::new(core, &image), name)?;
     let settings = [("errors.deadletterqueue.group.enable", "true"), ("message.timestamp.type", "CreateTime")];
     topic.configs.extend(settings.map(|(key, value)| (key.to_owned(), value.to_owned())));
     let entry = audit_entry(&topic, "dead_letters");

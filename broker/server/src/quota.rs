@@ -27,7 +27,9 @@ impl Quotas {
     /// new quotas.
     pub fn adopt(&self, old: &QuotaTable, new: &QuotaTable) {
         if !old.ptr_eq(new) && old != new {
-            self.in_use.set(new.keys().any(|entity| !entity.contains_key(find::IP)));
+            // The entities of addresses are adjacent, so any other one is at an end.
+            let mut ends = [new.get_min(), new.get_max()].into_iter().flatten();
+            self.in_use.set(ends.any(|(entity, _)| !entity.contains_key(find::IP)));
             self.changed.raise();
         }
     }

@@ -3,7 +3,7 @@
 use thalweg_cluster::controller::ControllerError;
 use thalweg_model::metadata::Rejection;
 use thalweg_model::own_topics::Forbidden;
-use thalweg_protocol::{ErrorCode, shorten};
+use thalweg_protocol::{ErrorCode, StrBytes, shorten};
 
 /// Bounds a message that a library has built from a client's text. The broker's own messages use `Quoted`.
 const MESSAGE_MAX_BYTES: usize = 1024;
@@ -20,6 +20,12 @@ impl Refused {
         let message = message.into();
         let is_long = message.len() > MESSAGE_MAX_BYTES;
         Self { code, message: if is_long { shorten(&message, MESSAGE_MAX_BYTES).into_owned() } else { message } }
+    }
+
+    /// Sets the fields `error_code` and `error_message` of a result.
+    pub fn write(self, error_code: &mut i16, error_message: &mut Option<StrBytes>) {
+        *error_code = self.code.code();
+        *error_message = Some(StrBytes::from_string(self.message));
     }
 }
 

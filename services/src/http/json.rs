@@ -14,7 +14,8 @@ pub fn check_values(json: &[u8], values_max: usize) -> Result<(), TooManyValues>
     if json.len() > values_max && count_values(json) > values_max { Err(TooManyValues { values_max }) } else { Ok(()) }
 }
 
-fn count_values(json: &[u8]) -> usize {
+/// The values of a text, as [`check_values`] counts them.
+pub fn count_values(json: &[u8]) -> usize {
     let mut values = 0;
     let mut is_in_string = false;
 

@@ -1,12 +1,37 @@
 //! The calls with which the rest of the broker records events.
 
+use std::net::SocketAddr;
+
 use thalweg_messages::audit::Actor;
+use thalweg_model::config::Config;
 use thalweg_model::security::Principal;
+use thalweg_model::security::acl::AclIndex;
 use thalweg_protocol::error::ErrorCode;
 
 use super::Core;
 use crate::audit::{Entry, clip, groups_with_rules};
-use crate::clients::Client;
+use crate::clients::{Client, Origin};
+
+/// The client behind an event.
+pub(crate) struct Requester<'a> {
+    pub(crate) principal: &'a Principal,
+    pub(crate) address: SocketAddr,
+    pub(crate) origin: &'a Origin,
+    pub(crate) client_id: Option<&'a str>,
+}
+
+impl Requester<'_> {
+    pub(crate) fn actor(&self, rules: &AclIndex, config: &Config) -> Actor {
+        Actor {
+            principal: clip(&self.principal.to_string()),
+            groups: groups_with_rules(self.principal, rules, config),
+            address: self.address.ip().to_canonical().to_string(),
+            port: self.address.port(),
+            id: clip(self.client_id.unwrap_or_default()),
+            listener: self.origin.name(config).into_owned(),
+        }
+    }
+}
 
 impl Core {
     /// Records an action of the node itself.
@@ -15,14 +40,9 @@ impl Core {
     }
 
     pub(crate) fn audit_client(&self, client: &Client, client_id: Option<&str>, entry: Entry) {
-        let actor = Actor {
-            principal: clip(&client.principal().to_string()),
-            groups: groups_with_rules(&client.principal(), &self.view.image().security.acl_index, &self.shared.config),
-            address: client.address.ip().to_canonical().to_string(),
-            port: client.address.port(),
-            id: clip(client_id.unwrap_or_default()),
-            listener: client.origin.name(&self.shared.config).into_owned(),
-        };
+        let principal = client.principal();
+        let requester = Requester { principal: &principal, address: client.address, origin: &client.origin, client_id };
+        let actor = requester.actor(&self.view.image().security.acl_index, &self.shared.config);
         self.record_event(Some(actor), entry);
     }
 

@@ -1,13 +1,16 @@
 //! A core's share of the node's memory and worker threads (docs/reference/limits.md).
 
 use std::cell::RefCell;
+use std::sync::Arc;
 
 use thalweg_model::config::Config;
 use thalweg_model::lending::Stake;
 use thalweg_model::limits::{
-    LARGE_FRAME_BYTES, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES, TLS_HANDSHAKES_AT_ONCE_MAX,
+    ADMINISTRATIONS_AT_ONCE_MAX, LARGE_FRAME_BYTES, RECOMPRESSIONS_AT_ONCE_MAX, STRANGERS_MEMORY_BYTES,
+    TLS_HANDSHAKES_AT_ONCE_MAX,
 };
 use thalweg_reactor::Budget;
+use tokio::sync::Semaphore;
 
 use super::read_memory::ReadMemory;
 use super::state_memory::Counted;
@@ -41,12 +44,14 @@ pub(crate) struct Budgets {
     pub(crate) slow_clients: Budget,
     /// Reads whose records go to no client.
     pub(crate) reads: ReadMemory,
+    /// Administrative requests on worker threads. The worker holds the permit, because it outlasts a dropped request.
+    pub(crate) administrations: Arc<Semaphore>,
+    /// The same for the admin API's reports.
+    pub(crate) reports: Arc<Semaphore>,
     /// TLS handshakes on worker threads.
     pub(crate) handshakes: Budget,
     /// Produce requests that worker threads compress.
     pub(crate) recompressions: Budget,
-    /// Large lists of partitions in the making. Each takes five times the memory of its encoded form.
-    pub(crate) large_responses: Budget,
     /// DescribeProducers responses in the making, whose size is not known beforehand.
     pub(crate) producer_lists: Budget,
     pub(crate) measured_offsets: RefCell<Stake>,
@@ -72,9 +77,10 @@ impl Budgets {
             rereads: Budget::new(fetch_bytes / REREAD_SHARE),
             slow_clients: Budget::new(request_bytes / 4),
             reads: ReadMemory::new(fetch_bytes / 2),
+            administrations: Arc::new(Semaphore::new(ADMINISTRATIONS_AT_ONCE_MAX)),
+            reports: Arc::new(Semaphore::new(1)),
             handshakes: Budget::new(TLS_HANDSHAKES_AT_ONCE_MAX),
             recompressions: Budget::new(RECOMPRESSIONS_AT_ONCE_MAX),
-            large_responses: Budget::new(1),
             producer_lists: Budget::new(1),
             measured_offsets: RefCell::new(Stake::new(MEASURED_OFFSETS_MAX / cores, cores)),
             counted: RefCell::default(),

@@ -19,6 +19,7 @@ mod state_memory;
 mod view;
 pub(crate) mod watched_drives;
 
+pub(crate) use self::audit::Requester;
 pub use self::core::{Core, CoreState};
 pub(crate) use self::logins::review_logins;
 pub(crate) use self::services::Services;

@@ -13,7 +13,7 @@ pub async fn ensure_topic(context: &Context, name: &str) -> Result<(), ErrorCode
     if image.topic(name).is_some() {
         return Ok(());
     }
-    let topic = creation::by_default(core, &mut Placer::new(core, &image), name)
+    let topic = creation::by_default(&core.shared.config, &mut Placer::new(core, &image), name)
         .map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
     match creation::create(core, vec![topic]).await.pop() {
         Some(Ok(_)) => Ok(()),

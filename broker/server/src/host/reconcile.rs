@@ -1,6 +1,5 @@
 //! Applies each image to a core: its settings, its coordinators and, through [`reconcile`], its replicas.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -10,7 +9,7 @@ use thalweg_model::CoreId;
 use thalweg_model::limits::REMOVAL_RETRY_INTERVAL;
 use thalweg_model::metadata::ClusterImage;
 use thalweg_protocol::NodeId;
-use thalweg_reactor::sleep;
+use thalweg_reactor::{sleep, yield_if_due};
 use thalweg_replica::replication::{lifecycle, reconcile, walk};
 use thalweg_replica::settings;
 
@@ -52,11 +51,15 @@ impl Core {
             self.take_settings(image).await;
         }
         if has_new_settings || !before.security.shares_credentials_with(&image.security) {
-            review_logins(self, self.clients.connections.all().iter().map(Rc::as_ref));
+            for client in self.clients.connections.all() {
+                review_logins(self, [&*client]);
+                yield_if_due().await;
+            }
         }
         for topic in &plan.deleted_topics {
             self.forget_offsets(topic);
             self.forget_share_state(topic.id);
+            yield_if_due().await;
         }
         reconcile::change(self, plan).await;
         if before.brokers != image.brokers {

@@ -1,10 +1,12 @@
 //! Delegation tokens (KIP-48) let a client act as the token's owner for a limited time, without the owner's password.
 
-use thalweg_cluster::controller::{GROUP, propose};
-use thalweg_model::metadata::{Command, SecurityChange};
-use thalweg_reactor::sleep;
+use thalweg_cluster::controller::GROUP;
+use thalweg_model::metadata::{Command, SecurityChange, SecurityImage};
+use thalweg_reactor::{sleep, unblock};
 
 use crate::cores::Core;
+use crate::handlers::changes::Changes;
+use crate::refused::Refused;
 
 const LOGGER: &str = "thalweg_broker::security";
 
@@ -21,15 +23,18 @@ pub(super) async fn run_token_expiry(core: Core) {
         }
         let Some(date) = core.now().agreed_date() else { continue };
         let image = core.image();
-        let expired = image.security.tokens.values().filter(|token| token.has_expired(date.0));
-        let delete = |token_id: String| Command::from(SecurityChange::DeleteToken { token_id });
-        let commands: Vec<Command> = expired.map(|token| delete(token.token_id.clone())).collect();
-        if commands.is_empty() {
+        let expired = unblock(move || deletions_of_expired(&image.security, date.0)).await;
+        if expired.is_empty() {
             continue;
         }
-        tracing::info!(target: LOGGER, tokens = commands.len(), "removing expired delegation tokens");
-        if let Err(error) = propose::change_all(&core, commands).await {
+        tracing::info!(target: LOGGER, tokens = expired.len(), "removing expired delegation tokens");
+        if let Err(Refused { message: error, .. }) = expired.commit_all(&core).await {
             tracing::warn!(target: LOGGER, %error, "cannot remove expired delegation tokens; will retry");
         }
     }
+}
+
+fn deletions_of_expired(security: &SecurityImage, now_ms: i64) -> Changes {
+    let expired = security.tokens.values().filter(|token| token.has_expired(now_ms));
+    expired.map(|token| Command::from(SecurityChange::DeleteToken { token_id: token.token_id.clone() })).collect()
 }

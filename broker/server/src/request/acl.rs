@@ -3,11 +3,14 @@
 //! Handlers call [`Context::check`] for a required permission and return its error like any other. They call
 //! [`Context::is_allowed`] to omit resources that the client may not see.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
+use thalweg_model::security::Principal;
 use thalweg_model::security::acl::{AclIndex, Authorizer, Operation, ResourceType, Rights, Subject};
 use thalweg_protocol::error::ErrorCode;
 
+use crate::cores::Shared;
 use crate::request::Context;
 
 const LOGGER: &str = "thalweg_broker::security";
@@ -36,8 +39,7 @@ impl Context {
         if self.is_allowed(operation, resource, name) {
             return Ok(());
         }
-        self.core.shared.metrics.requests_denied.add(1);
-        tracing::debug!(target: LOGGER, principal = %self.client.principal(), client = %self.client.address, ?operation, ?resource, name, "denied");
+        count_denial(&self.core.shared, &self.client.principal(), self.client.address, operation, resource, name);
         self.audit_denial(operation, resource, name);
         Err(resource.refusal())
     }
@@ -60,8 +62,7 @@ impl Context {
 
     /// The client's allowed operations on a resource, as a bit set (KIP-430).
     pub fn authorized_operations(&self, resource: ResourceType, name: &str) -> i32 {
-        let allowed = resource.operations().iter().filter(|operation| self.is_allowed(**operation, resource, name));
-        allowed.fold(0, |bits, operation| bits | 1 << *operation as i8)
+        operation_bits(resource, |operation| self.is_allowed(operation, resource, name))
     }
 
     /// The client's current rights, for use on another core.
@@ -82,6 +83,23 @@ impl Context {
         let who = Subject { principal: &principal, address: self.client.address.ip().to_canonical() };
         ask(authorizer, &self.core.view.image().security.acl_index, who)
     }
+}
+
+pub(super) fn count_denial(
+    shared: &Shared,
+    principal: &Principal,
+    client: SocketAddr,
+    operation: Operation,
+    resource: ResourceType,
+    name: &str,
+) {
+    shared.metrics.requests_denied.add(1);
+    tracing::debug!(target: LOGGER, %principal, %client, ?operation, ?resource, name, "denied");
+}
+
+pub(super) fn operation_bits(resource: ResourceType, is_allowed: impl Fn(Operation) -> bool) -> i32 {
+    let allowed = resource.operations().iter().filter(|operation| is_allowed(**operation));
+    allowed.fold(0, |bits, operation| bits | 1 << *operation as i8)
 }
 
 #[cfg(test)]

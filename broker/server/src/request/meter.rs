@@ -1,6 +1,6 @@
 //! Measures one request's usage and throttles its client.
 //!
-//! Request time is the time that the connection's core spends decoding, handling and encoding. Waits are excluded.
+//! Request time is the time that the connection's core and a handler's worker spend decoding, handling and encoding. Waits are excluded.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -199,6 +199,11 @@ impl Meter {
                 usage.note_throttled(self.core.id, time);
             }
         }
+    }
+
+    /// Adds the time that a worker has spent on the request.
+    pub(super) fn add_time(&self, time: Duration) {
+        self.busy.set(self.busy.get() + time);
     }
 
     fn end_turn(&self) {

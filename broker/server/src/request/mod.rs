@@ -3,6 +3,7 @@
 pub mod acl;
 mod allowance;
 mod answer;
+mod apart;
 mod audit;
 mod loan;
 mod memory;
@@ -19,6 +20,7 @@ use thalweg_protocol::{DecodeError, Encodable, ErrorCode, ErrorCodes, HeaderVers
 
 pub use self::allowance::{Allowance, OverBudget};
 pub use self::answer::{Answer, Pending, Starting, encode, encode_small};
+pub use self::apart::View;
 pub(crate) use self::loan::{Loan, PartitionShare};
 pub use self::memory::RequestMemory;
 pub(crate) use self::memory::{LargeShares, ResponseMemory};

@@ -15,9 +15,9 @@ use thalweg_protocol::messages::{
     WriteTxnMarkersRequest,
 };
 
-use super::{Audited, Codes, Entry, audit_partitions};
+use super::{Audited, Entry, PartitionCodes, audit_partitions};
 use crate::audit::clip;
-use crate::request::Context;
+use crate::request::View;
 
 /// The event of a request to Thalweg's admin API; `None` if it only reads.
 pub(crate) fn admin_entry(request: &AdminRequest, this_node: i32) -> Option<Entry> {
@@ -158,42 +158,45 @@ fn diagnostics_entry(request: &DiagnosticsRequest, node: i32) -> Option<Entry> {
 }
 
 impl Audited for AlterPartitionReassignmentsRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        let results = response.responses.iter().flat_map(|topic| {
-            topic.partitions.iter().map(move |it| ((&topic.name, it.partition_index), it.error_code))
-        });
-        let codes = Codes::new(response.error_code, results);
+    fn audit(&self, response: &Self::Response, view: &View) {
+        let results = response
+            .responses
+            .iter()
+            .map(|topic| (&topic.name, topic.partitions.iter().map(|it| (it.partition_index, it.error_code))));
+        let codes = PartitionCodes::new(response.error_code, results);
         let list = |nodes: &[BrokerId]| nodes.iter().map(|node| node.0.to_string()).collect::<Vec<_>>().join("+");
         for topic in &self.topics {
+            let code = codes.of_topic(&topic.name);
             let targets = topic.partitions.iter().map(|it| {
                 let target = it.replicas.as_deref().map_or_else(|| "cancel".to_owned(), list);
-                (codes.of((&topic.name, it.partition_index)), format!("{}:{target}", it.partition_index))
+                (code(it.partition_index), format!("{}:{target}", it.partition_index))
             });
-            audit_partitions(context, &Entry::topic("partition.reassign", &topic.name), "replicas", targets);
+            audit_partitions(view, &Entry::topic("partition.reassign", &topic.name), "replicas", targets);
         }
     }
 }
 
 impl Audited for AlterReplicaLogDirsRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        let results = response.results.iter().flat_map(|topic| {
-            topic.partitions.iter().map(move |it| ((&topic.topic_name, it.partition_index), it.error_code))
-        });
-        let codes = Codes::new(0, results);
+    fn audit(&self, response: &Self::Response, view: &View) {
+        let results = response
+            .results
+            .iter()
+            .map(|topic| (&topic.topic_name, topic.partitions.iter().map(|it| (it.partition_index, it.error_code))));
+        let codes = PartitionCodes::new(0, results);
         for dir in &self.dirs {
             let path = clip(&dir.path);
             for topic in &dir.topics {
                 let entry = Entry::topic("partition.move", &topic.name).with("dir", &path);
-                let partitions =
-                    topic.partitions.iter().map(|index| (codes.of((&topic.name, *index)), index.to_string()));
-                audit_partitions(context, &entry, "partitions", partitions);
+                let code = codes.of_topic(&topic.name);
+                let partitions = topic.partitions.iter().map(|index| (code(*index), index.to_string()));
+                audit_partitions(view, &entry, "partitions", partitions);
             }
         }
     }
 }
 
 impl Audited for ElectLeadersRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         let kind = match self.election_type {
             0 => "preferred",
             1 => "unclean",
@@ -201,32 +204,33 @@ impl Audited for ElectLeadersRequest {
         };
         if response.replica_election_results.is_empty() && response.error_code != ErrorCode::None.code() {
             let entry = Entry::new("partition.elect", "cluster", ResourceType::CLUSTER_NAME);
-            context.audit(entry.with("type", kind).code(response.error_code));
+            view.audit(entry.with("type", kind).code(response.error_code));
         }
         for topic in &response.replica_election_results {
             let entry = Entry::topic("partition.elect", &topic.topic).with("type", kind);
             let partitions = topic.partition_result.iter().map(|it| (it.error_code, it.partition_id.to_string()));
-            audit_partitions(context, &entry, "partitions", partitions);
+            audit_partitions(view, &entry, "partitions", partitions);
         }
     }
 }
 
 impl Audited for WriteTxnMarkersRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         let topics =
             response.markers.iter().flat_map(|it| it.topics.iter().map(move |topic| (it.producer_id.0, topic)));
-        let results = topics.flat_map(|(producer, topic)| {
-            topic.partitions.iter().map(move |it| ((producer, &topic.name, it.partition_index), it.error_code))
+        let results = topics.map(|(producer, topic)| {
+            ((producer, &topic.name), topic.partitions.iter().map(|it| (it.partition_index, it.error_code)))
         });
-        let codes = Codes::new(0, results);
+        let codes = PartitionCodes::new(0, results);
         for marker in &self.markers {
             let action = if marker.transaction_result { "transaction.commit" } else { "transaction.abort" };
             let producer = marker.producer_id.0;
             for topic in &marker.topics {
                 let entry = Entry::topic(action, &topic.name).with("producer_id", producer);
+                let code = codes.of_topic((producer, &topic.name));
                 let indexes = topic.partition_indexes.iter();
-                let partitions = indexes.map(|index| (codes.of((producer, &topic.name, *index)), index.to_string()));
-                audit_partitions(context, &entry, "partitions", partitions);
+                let partitions = indexes.map(|index| (code(*index), index.to_string()));
+                audit_partitions(view, &entry, "partitions", partitions);
             }
         }
     }
@@ -237,35 +241,35 @@ impl Audited for UpdateFeaturesRequest {
         !self.validate_only
     }
 
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         // The updates succeed or fail together.
         for update in &self.feature_updates {
             let entry = Entry::new("cluster.set_feature", "feature", &update.feature);
-            context.audit(entry.with("level", update.max_version_level).code(response.error_code));
+            view.audit(entry.with("level", update.max_version_level).code(response.error_code));
         }
     }
 }
 
 impl Audited for UnregisterBrokerRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        context.audit(Entry::node("node.unregister", self.broker_id.0).code(response.error_code));
+    fn audit(&self, response: &Self::Response, view: &View) {
+        view.audit(Entry::node("node.unregister", self.broker_id.0).code(response.error_code));
     }
 }
 
 impl Audited for UnregisterControllerRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        context.audit(Entry::node("node.unregister", self.controller_id).code(response.error_code));
+    fn audit(&self, response: &Self::Response, view: &View) {
+        view.audit(Entry::node("node.unregister", self.controller_id).code(response.error_code));
     }
 }
 
 impl Audited for AddRaftVoterRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        context.audit(Entry::node("node.add_voter", self.voter_id).code(response.error_code));
+    fn audit(&self, response: &Self::Response, view: &View) {
+        view.audit(Entry::node("node.add_voter", self.voter_id).code(response.error_code));
     }
 }
 
 impl Audited for RemoveRaftVoterRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        context.audit(Entry::node("node.remove_voter", self.voter_id).code(response.error_code));
+    fn audit(&self, response: &Self::Response, view: &View) {
+        view.audit(Entry::node("node.remove_voter", self.voter_id).code(response.error_code));
     }
 }

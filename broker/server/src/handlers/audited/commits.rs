@@ -3,41 +3,61 @@
 //! Both send OffsetCommit without a member id. A consumer keeps its connection and moves forward, so a commit is
 //! routine if the connection recently committed to the same group and topic, and no offset moves back.
 
-use std::cell::RefCell;
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use thalweg_model::CoreId;
 
 /// Commits are remembered for two generations. A generation ends at either limit.
 const GENERATION_TIME: Duration = Duration::from_secs(300);
 const GENERATION_ENTRIES_MAX: usize = 50_000;
 
-thread_local! {
-    static COMMITS: RefCell<Commits> = RefCell::default();
-}
+/// Further cores share the tables.
+const TABLES: usize = 64;
+
+/// By core. A worker records a core's large commits, so each table has a lock, which is held for one entry.
+static COMMITS: LazyLock<[Mutex<Commits>; TABLES]> = LazyLock::new(|| std::array::from_fn(|_| Mutex::default()));
+static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 /// One core's recently committed offsets, by a hash of connection, group, topic and partition.
 #[derive(Default)]
 struct Commits {
-    hasher: RandomState,
     current: HashMap<u64, i64>,
     previous: HashMap<u64, i64>,
     began: Option<Instant>,
 }
 
-/// Remembers the stored `offsets` of a topic's partitions, and returns whether their commit is routine.
-pub(super) fn note(client: SocketAddr, group: &str, topic: &str, offsets: impl Iterator<Item = (i32, i64)>) -> bool {
-    COMMITS.with_borrow_mut(|commits| {
-        commits.expire(Instant::now());
-        let of_topic = commits.hasher.hash_one((client, group, topic));
-        let mut is_routine = commits.replace(of_topic, 0).is_some();
+/// The commits of one connection to one group.
+pub(super) struct OfClient {
+    table: &'static Mutex<Commits>,
+    key: u64,
+}
+
+impl OfClient {
+    pub(super) fn new(core: CoreId, client: SocketAddr, group: &str) -> Self {
+        let table = COMMITS.get(core.0 % TABLES).expect("the index is below the length");
+        Self { table, key: HASHER.hash_one((client, group)) }
+    }
+
+    /// Remembers the stored `offsets` of a topic's partitions, and returns whether their commit is routine.
+    pub(super) fn note(&self, topic: &str, offsets: impl Iterator<Item = (i32, i64)>) -> bool {
+        self.lock().expire(Instant::now());
+        let of_topic = HASHER.hash_one((self.key, topic));
+        let mut is_routine = self.lock().replace(of_topic, 0).is_some();
         for (partition, offset) in offsets {
-            let before = commits.replace(commits.hasher.hash_one((of_topic, partition)), offset);
+            let before = self.lock().replace(HASHER.hash_one((of_topic, partition)), offset);
             is_routine &= before.is_none_or(|before| before <= offset);
         }
         is_routine
-    })
+    }
+
+    /// A panic ends the process, so a poisoned lock needs no handling.
+    fn lock(&self) -> MutexGuard<'static, Commits> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Commits {

@@ -11,7 +11,7 @@ use thalweg_protocol::messages::{AlterConfigsRequest, IncrementalAlterConfigsReq
 
 use super::{Audited, Entry};
 use crate::handlers::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::request::Context;
+use crate::request::View;
 
 /// Kafka's placeholders for a secret and for the default entity.
 const HIDDEN: &str = "[hidden]";
@@ -22,11 +22,11 @@ impl Audited for AlterConfigsRequest {
         !self.validate_only
     }
 
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         for (resource, result) in self.resources.iter().zip(&response.responses) {
             let changes = resource.configs.iter().map(|config| ("set", &config.name, &config.value));
             let (kind, name) = (resource.resource_type, &resource.resource_name);
-            context.audit(entry(context, "config.replace", kind, name, result.error_code, changes));
+            view.audit(entry(view, "config.replace", kind, name, result.error_code, changes));
         }
     }
 }
@@ -36,11 +36,11 @@ impl Audited for IncrementalAlterConfigsRequest {
         !self.validate_only
     }
 
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         for (resource, result) in self.resources.iter().zip(&response.responses) {
             let changes = resource.configs.iter().map(|it| (verb(it.config_operation), &it.name, &it.value));
             let (kind, name) = (resource.resource_type, &resource.resource_name);
-            context.audit(entry(context, "config.alter", kind, name, result.error_code, changes));
+            view.audit(entry(view, "config.alter", kind, name, result.error_code, changes));
         }
     }
 }
@@ -56,7 +56,7 @@ fn verb(operation: i8) -> &'static str {
 }
 
 fn entry<'a>(
-    context: &Context,
+    view: &View,
     action: &'static str,
     kind: i8,
     name: &str,
@@ -76,13 +76,13 @@ fn entry<'a>(
     let entry = Entry::new(action, resource_type, if name.is_empty() { DEFAULT } else { name }).code(code);
     changes.fold(entry, |entry, (verb, key, value)| {
         let value = value.as_deref().unwrap_or_default();
-        entry.with(&format!("{verb}:{}", key.as_str()), if is_harmless { value } else { shown(context, key, value) })
+        entry.with(&format!("{verb}:{}", key.as_str()), if is_harmless { value } else { shown(view, key, value) })
     })
 }
 
 /// A setting's value as the audit log shows it.
-pub(super) fn shown<'a>(context: &Context, key: &str, value: &'a str) -> &'a str {
-    let table = context.core.shared.config.layers.table;
+pub(super) fn shown<'a>(view: &View, key: &str, value: &'a str) -> &'a str {
+    let table = view.shared.config.layers.table;
     if value.is_empty() || is_public(table, key, value) { value.trim() } else { HIDDEN }
 }
 

@@ -9,16 +9,16 @@ use thalweg_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::{Audited, Codes, Entry, audit_partitions, commits, topic_name};
-use crate::request::Context;
+use super::{Audited, Codes, Entry, PartitionCodes, audit_partitions, commits, topic_name};
+use crate::request::View;
 
 /// The default reason of Kafka's `Admin.removeMembersFromConsumerGroup`.
 const REMOVED_BY_ADMIN: &str = "member was removed by an admin";
 
 impl Audited for DeleteGroupsRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         for result in &response.results {
-            context.audit(Entry::group("group.delete", &result.group_id).code(result.error_code));
+            view.audit(Entry::group("group.delete", &result.group_id).code(result.error_code));
         }
     }
 }
@@ -28,40 +28,42 @@ impl Audited for OffsetCommitRequest {
         self.generation_id_or_member_epoch < 0
     }
 
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        let by_id = context.version >= 10;
+    fn audit(&self, response: &Self::Response, view: &View) {
+        let by_id = view.version >= 10;
         let key = |name, id| if by_id { (None, id) } else { (Some(name), Uuid::nil()) };
-        let results = response.topics.iter().flat_map(|topic| {
-            let key = key(&topic.name, topic.topic_id);
-            topic.partitions.iter().map(move |it| ((key, it.partition_index), it.error_code))
+        let results = response.topics.iter().map(|topic| {
+            (key(&topic.name, topic.topic_id), topic.partitions.iter().map(|it| (it.partition_index, it.error_code)))
         });
-        let codes = Codes::new(0, results);
+        let codes = PartitionCodes::new(0, results);
+        let commits = commits::OfClient::new(view.core, view.address, &self.group_id);
         for topic in &self.topics {
-            let name = if by_id { topic_name(context, topic.topic_id) } else { topic.name.to_string() };
-            let code = |index| codes.of((key(&topic.name, topic.topic_id), index));
+            let name = if by_id { topic_name(view, topic.topic_id) } else { topic.name.to_string() };
+            let code = codes.of_topic(key(&topic.name, topic.topic_id));
             let offsets = topic.partitions.iter().map(|it| (it.partition_index, it.committed_offset));
             let mut stored = offsets.clone().filter(|(index, _)| code(*index) == ErrorCode::None.code()).peekable();
-            if stored.peek().is_some() && commits::note(context.client.address, &self.group_id, &name, stored) {
+            if stored.peek().is_some() && commits.note(&name, stored) {
                 continue;
             }
             let entry = Entry::group("group.set_offsets", &self.group_id).with("topic", name);
             let offsets = offsets.map(|(index, offset)| (code(index), format!("{index}:{offset}")));
-            audit_partitions(context, &entry, "offsets", offsets);
+            audit_partitions(view, &entry, "offsets", offsets);
         }
     }
 }
 
 impl Audited for OffsetDeleteRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        let results = response.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(move |it| ((&topic.name, it.partition_index), it.error_code))
-        });
-        let codes = Codes::new(response.error_code, results);
+    fn audit(&self, response: &Self::Response, view: &View) {
+        let results = response
+            .topics
+            .iter()
+            .map(|topic| (&topic.name, topic.partitions.iter().map(|it| (it.partition_index, it.error_code))));
+        let codes = PartitionCodes::new(response.error_code, results);
         for topic in &self.topics {
             let entry = Entry::group("group.delete_offsets", &self.group_id).with("topic", topic.name.as_str());
+            let code = codes.of_topic(&topic.name);
             let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
-            let partitions = indexes.map(|index| (codes.of((&topic.name, index)), index.to_string()));
-            audit_partitions(context, &entry, "partitions", partitions);
+            let partitions = indexes.map(|index| (code(index), index.to_string()));
+            audit_partitions(view, &entry, "partitions", partitions);
         }
     }
 }
@@ -74,44 +76,43 @@ impl Audited for LeaveGroupRequest {
         self.members.len() > 1 || self.members.iter().any(is_removed)
     }
 
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         let entry = Entry::group("group.remove_member", &self.group_id);
         if response.error_code != ErrorCode::None.code() {
-            return context.audit(entry.code(response.error_code));
+            return view.audit(entry.code(response.error_code));
         }
         for member in &response.members {
             let name = member.group_instance_id.as_ref().unwrap_or(&member.member_id);
-            context.audit(entry.clone().with("member", name.as_str()).code(member.error_code));
+            view.audit(entry.clone().with("member", name.as_str()).code(member.error_code));
         }
     }
 }
 
 impl Audited for AlterShareGroupOffsetsRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
-        let results = response.responses.iter().flat_map(|topic| {
-            topic.partitions.iter().map(move |it| ((&topic.topic_name, it.partition_index), it.error_code))
-        });
-        let codes = Codes::new(response.error_code, results);
+    fn audit(&self, response: &Self::Response, view: &View) {
+        let results = response
+            .responses
+            .iter()
+            .map(|topic| (&topic.topic_name, topic.partitions.iter().map(|it| (it.partition_index, it.error_code))));
+        let codes = PartitionCodes::new(response.error_code, results);
         for topic in &self.topics {
             let entry = Entry::group("group.set_offsets", &self.group_id).with("topic", topic.topic_name.as_str());
-            let offsets = topic.partitions.iter().map(|it| {
-                (
-                    codes.of((&topic.topic_name, it.partition_index)),
-                    format!("{}:{}", it.partition_index, it.start_offset),
-                )
-            });
-            audit_partitions(context, &entry, "offsets", offsets);
+            let code = codes.of_topic(&topic.topic_name);
+            let offsets = topic.partitions.iter();
+            let offsets =
+                offsets.map(|it| (code(it.partition_index), format!("{}:{}", it.partition_index, it.start_offset)));
+            audit_partitions(view, &entry, "offsets", offsets);
         }
     }
 }
 
 impl Audited for DeleteShareGroupOffsetsRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         let codes =
             Codes::new(response.error_code, response.responses.iter().map(|it| (&it.topic_name, it.error_code)));
         for topic in &self.topics {
             let entry = Entry::group("group.delete_offsets", &self.group_id).with("topic", topic.topic_name.as_str());
-            context.audit(entry.code(codes.of(&topic.topic_name)));
+            view.audit(entry.code(codes.of(&topic.topic_name)));
         }
     }
 }
@@ -120,12 +121,11 @@ impl Audited for DeleteShareGroupOffsetsRequest {
 macro_rules! share_state {
     ($request:ty, $action:literal) => {
         impl Audited for $request {
-            fn audit(&self, response: &Self::Response, context: &Context) {
+            fn audit(&self, response: &Self::Response, view: &View) {
                 for topic in &response.results {
-                    let entry =
-                        Entry::group($action, &self.group_id).with("topic", topic_name(context, topic.topic_id));
+                    let entry = Entry::group($action, &self.group_id).with("topic", topic_name(view, topic.topic_id));
                     let partitions = topic.partitions.iter().map(|it| (it.error_code, it.partition.to_string()));
-                    audit_partitions(context, &entry, "partitions", partitions);
+                    audit_partitions(view, &entry, "partitions", partitions);
                 }
             }
         }

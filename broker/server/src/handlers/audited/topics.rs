@@ -10,16 +10,16 @@ use uuid::Uuid;
 
 use super::configs::shown;
 use super::{Audited, Codes, Entry, audit_partitions, topic_name};
-use crate::request::Context;
+use crate::request::View;
 
 impl Audited for CreateTopicsRequest {
     fn is_audited(&self) -> bool {
         !self.validate_only
     }
 
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         let configs: HashMap<_, _> = self.topics.iter().map(|topic| (&topic.name, &topic.configs)).collect();
-        let image = context.core.image();
+        let image = &view.image;
         for result in &response.topics {
             let mut entry = with_id(Entry::topic("topic.create", &result.name), result.topic_id);
             if let Some(topic) = image.topic_by_id(result.topic_id) {
@@ -27,20 +27,19 @@ impl Audited for CreateTopicsRequest {
                 entry = entry.with("partitions", topic.partitions.len()).with("replication_factor", factor);
             }
             for config in configs.get(&result.name).copied().into_iter().flatten() {
-                let value = shown(context, &config.name, config.value.as_deref().unwrap_or_default());
+                let value = shown(view, &config.name, config.value.as_deref().unwrap_or_default());
                 entry = entry.with(&format!("set:{}", config.name.as_str()), value);
             }
-            context.audit(entry.code(result.error_code));
+            view.audit(entry.code(result.error_code));
         }
     }
 }
 
 impl Audited for DeleteTopicsRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         for result in &response.responses {
-            let name =
-                result.name.as_ref().map_or_else(|| topic_name(context, result.topic_id), |name| name.to_string());
-            context.audit(with_id(Entry::topic("topic.delete", &name), result.topic_id).code(result.error_code));
+            let name = result.name.as_ref().map_or_else(|| topic_name(view, result.topic_id), |name| name.to_string());
+            view.audit(with_id(Entry::topic("topic.delete", &name), result.topic_id).code(result.error_code));
         }
     }
 }
@@ -50,21 +49,21 @@ impl Audited for CreatePartitionsRequest {
         !self.validate_only
     }
 
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         let codes = Codes::new(0, response.results.iter().map(|result| (&result.name, result.error_code)));
         for topic in &self.topics {
             let entry = Entry::topic("topic.add_partitions", &topic.name).with("partitions", topic.count);
-            context.audit(entry.code(codes.of(&topic.name)));
+            view.audit(entry.code(codes.of(&topic.name)));
         }
     }
 }
 
 impl Audited for DeleteRecordsRequest {
-    fn audit(&self, response: &Self::Response, context: &Context) {
+    fn audit(&self, response: &Self::Response, view: &View) {
         for topic in &response.topics {
             let starts = topic.partitions.iter();
             let starts = starts.map(|it| (it.error_code, format!("{}:{}", it.partition_index, it.low_watermark)));
-            audit_partitions(context, &Entry::topic("topic.delete_records", &topic.name), "start_offsets", starts);
+            audit_partitions(view, &Entry::topic("topic.delete_records", &topic.name), "start_offsets", starts);
         }
     }
 }

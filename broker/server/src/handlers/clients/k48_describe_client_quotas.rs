@@ -11,10 +11,10 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::describe_client_quotas_request::ComponentData;
 use thalweg_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use thalweg_protocol::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
-use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_protocol::{Quoted, StrBytes, VersionRange};
 
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
@@ -23,23 +23,31 @@ const DEFAULT: i8 = 1;
 const SPECIFIED: i8 = 2;
 
 pub(crate) async fn handle(context: Context, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
-    match describe(&context, &request) {
+    let describing = move |view: &View| match describe(view, &request) {
         Ok(entries) => DescribeClientQuotasResponse::default().with_entries(Some(entries)),
-        Err(refused) => DescribeClientQuotasResponse::default()
-            .with_error_code(refused.code.code())
-            .with_error_message(Some(StrBytes::from_string(refused.message)))
-            .with_entries(None),
-    }
+        Err(refused) => {
+            let mut response = DescribeClientQuotasResponse::default().with_entries(None);
+            refused.write(&mut response.error_code, &mut response.error_message);
+            response
+        }
+    };
+    context.compute(context.core.image().security.quotas.len(), describing).await
 }
 
-fn describe(context: &Context, request: &DescribeClientQuotasRequest) -> Result<Vec<EntryData>, Refused> {
-    if context.check_cluster(Operation::DescribeConfigs).is_err() {
-        return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."));
-    }
+fn describe(view: &View, request: &DescribeClientQuotasRequest) -> Result<Vec<EntryData>, Refused> {
+    view.check_cluster(Operation::DescribeConfigs)?;
     let wanted = filter(&request.components)?;
-    let image = context.core.image();
-    let matching = image.security.quotas.iter().filter(|(entity, _)| matches(entity, &wanted, request.strict));
-    Ok(matching.map(|(entity, quotas)| entry(entity, quotas)).collect())
+
+    let mut entries = Vec::new();
+    for (entity, quotas) in
+        view.image.security.quotas.iter().filter(|(entity, _)| matches(entity, &wanted, request.strict))
+    {
+        let entry = entry(entity, quotas);
+        view.allowance.pay_for(&entry)?;
+        view.allowance.pay(size_of_val(entry.entity.as_slice()) + size_of_val(entry.values.as_slice()))?;
+        entries.push(entry);
+    }
+    Ok(entries)
 }
 
 /// The filter for one component of an entity.
@@ -60,7 +68,10 @@ fn filter(components: &[ComponentData]) -> Result<BTreeMap<&str, Wanted>, Refuse
             return invalid(format!("Entity type {kind} cannot appear more than once in the filter."));
         }
         if ![USER, CLIENT_ID, IP].contains(&kind) {
-            return Err(Refused::new(ErrorCode::UnsupportedVersion, format!("Unsupported entity type {kind}")));
+            return Err(Refused::new(
+                ErrorCode::UnsupportedVersion,
+                format!("Unsupported entity type {}", Quoted(kind)),
+            ));
         }
         let name = component._match.as_ref().map(StrBytes::to_string);
         let named = |kind| format!("Request specified {kind}, but also specified a match string.");
@@ -105,5 +116,9 @@ fn entry(entity: &QuotaEntity, quotas: &BTreeMap<String, String>) -> EntryData {
     let values = quotas.iter().filter_map(|(key, value)| {
         Some(ValueData::default().with_key(StrBytes::from_string(key.clone())).with_value(value.parse().ok()?))
     });
-    EntryData::default().with_entity(parts.collect()).with_values(values.collect())
+    let mut entry = EntryData::default().with_entity(parts.collect()).with_values(values.collect());
+    // A collected list has room for four.
+    entry.entity.shrink_to_fit();
+    entry.values.shrink_to_fit();
+    entry
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use thalweg_model::limits::{QUOTA_CHANGES_MAX, QUOTA_ENTITIES_MAX, QUOTA_NAME_MAX_BYTES};
-use thalweg_model::metadata::{SecurityChange, SecurityImage};
+use thalweg_model::metadata::{Command, SecurityChange, SecurityImage};
 use thalweg_model::quota::find::{CLIENT_ID, IP, QuotaEntity, USER};
 use thalweg_model::quota::{Kind, Unit, connections};
 use thalweg_model::security::acl::Operation;
@@ -16,13 +16,13 @@ use thalweg_protocol::messages::alter_client_quotas_request::{EntryData, OpData}
 use thalweg_protocol::messages::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, alter_client_quotas_response as response,
 };
-use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_protocol::{Quoted, StrBytes, VersionRange};
 
 use crate::handlers::audited::quota_entry;
 use crate::handlers::capacity::Room;
-use crate::handlers::changes::change_security;
+use crate::handlers::changes;
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
@@ -32,53 +32,98 @@ type Changes = BTreeMap<String, Option<f64>>;
 /// The error for each entity, if any.
 type Results = BTreeMap<QuotaEntity, Option<Refused>>;
 
+/// The valid entries of a request.
+#[derive(Default)]
+struct Checked {
+    wanted: Vec<(QuotaEntity, Changes)>,
+    /// The errors of the other entries.
+    results: Results,
+    /// The errors of the valid ones.
+    failures: Results,
+    /// The entity of each command.
+    changed: Vec<QuotaEntity>,
+}
+
 pub(crate) async fn handle(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
-    context.run_to_end(|context| alter(context, request)).await
+    let entries = context.run_to_end(|context| alter(context, request)).await;
+    AlterClientQuotasResponse::default().with_entries(entries)
 }
 
 /// Records its own audit events, because the response reports only the error for a duplicate entity.
-async fn alter(context: Context, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
-    let mut results = Results::new();
-    let mut wanted = Vec::new();
-    let refused = refuse_all(&context, &request).err();
-    for entry in &request.entries {
-        let entity = entity(entry);
-        let checked = match &refused {
-            Some(refused) => Err(refused.clone()),
-            // The entity's first entry is still applied, as in Kafka.
-            None if results.contains_key(&entity) => {
-                Err(invalid(format!("Ignoring duplicate entity {}", describe(&entity))))
-            }
-            None => check(entry, &entity),
-        };
-        let refused = checked.map(|changes| wanted.push((entity.clone(), changes))).err();
-        if let Some(refused) = refused.as_ref().filter(|_| !request.validate_only) {
-            context.audit(quota_entry(&entity, &Changes::new()).result(refused.code));
-        }
-        results.insert(entity, refused);
-    }
-    if !request.validate_only {
-        let mut failures = Results::new();
-        change(&context, &wanted, &mut failures).await;
-        for (entity, changes) in &wanted {
-            let code = failures.get(entity).and_then(Option::as_ref).map_or(ErrorCode::None, |refused| refused.code);
-            context.audit(quota_entry(entity, changes).result(code));
-        }
-        results.extend(failures);
-    }
-    let entries = results.into_iter().map(|(entity, refused)| answer(&entity, refused));
-    AlterClientQuotasResponse::default().with_entries(entries.collect())
+async fn alter(context: Context, request: AlterClientQuotasRequest) -> Vec<response::EntryData> {
+    let count = request.entries.len();
+    let validate_only = request.validate_only;
+    let checking = move |view: &View| match check_request(view, &request) {
+        Ok(()) => Ok(check_entries(view, &request)),
+        Err(refused) => Err(refuse_all(view, &request, &refused)),
+    };
+    let (mut checked, commands) = match context.compute(count, checking).await {
+        Ok(planned) => planned,
+        Err(refusals) => return refusals,
+    };
+
+    let fail = |slot: usize, refused: Refused| {
+        checked.failures.extend(checked.changed.get(slot).map(|entity| (entity.clone(), Some(refused))));
+    };
+    commands.commit(&context.core, fail).await;
+    context.compute(count, move |view| finish(view, checked, validate_only)).await
 }
 
-fn refuse_all(context: &Context, request: &AlterClientQuotasRequest) -> Result<(), Refused> {
-    if context.check_cluster(Operation::AlterConfigs).is_err() {
-        return Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed."));
-    }
-    if request.entries.iter().map(|entry| entry.ops.len()).sum::<usize>() > QUOTA_CHANGES_MAX {
+fn check_request(view: &View, request: &AlterClientQuotasRequest) -> Result<(), Refused> {
+    view.check_cluster(Operation::AlterConfigs)?;
+    if request.entries.iter().map(|entry| entry.ops.len().max(1)).sum::<usize>() > QUOTA_CHANGES_MAX {
         let message = format!("One request can change at most {QUOTA_CHANGES_MAX} quotas.");
         return Err(Refused::new(ErrorCode::PolicyViolation, message));
     }
     Ok(())
+}
+
+/// Keeps no table of the entities, because their number has no limit here.
+fn refuse_all(view: &View, request: &AlterClientQuotasRequest, refused: &Refused) -> Vec<response::EntryData> {
+    let refuse = |entry: &EntryData| {
+        let entity = entity(entry);
+        if !request.validate_only {
+            view.audit(quota_entry(&entity, &Changes::new()).result(refused.code));
+        }
+        answer(&entity, Some(refused.clone()))
+    };
+    request.entries.iter().map(refuse).collect()
+}
+
+fn check_entries(view: &View, request: &AlterClientQuotasRequest) -> (Checked, changes::Changes) {
+    let mut checked = Checked::default();
+    for entry in &request.entries {
+        let entity = entity(entry);
+        // The entity's first entry is still applied, as in Kafka.
+        let changes = if checked.results.contains_key(&entity) {
+            Err(invalid(format!("Ignoring duplicate entity {}", describe(&entity))))
+        } else {
+            check(entry, &entity)
+        };
+        let refused = changes.map(|changes| checked.wanted.push((entity.clone(), changes))).err();
+        if let Some(refused) = refused.as_ref().filter(|_| !request.validate_only) {
+            view.audit(quota_entry(&entity, &Changes::new()).result(refused.code));
+        }
+        checked.results.insert(entity, refused);
+    }
+    if request.validate_only {
+        return (checked, changes::Changes::default());
+    }
+
+    let (changed, changes) = plan(&view.image.security, &checked.wanted, &mut checked.failures);
+    (Checked { changed, ..checked }, changes.into_iter().map(Command::from).collect())
+}
+
+fn finish(view: &View, checked: Checked, validate_only: bool) -> Vec<response::EntryData> {
+    let Checked { wanted, mut results, failures, .. } = checked;
+    if !validate_only {
+        for (entity, changes) in &wanted {
+            let code = failures.get(entity).and_then(Option::as_ref).map_or(ErrorCode::None, |refused| refused.code);
+            view.audit(quota_entry(entity, changes).result(code));
+        }
+    }
+    results.extend(failures);
+    results.into_iter().map(|(entity, refused)| answer(&entity, refused.map(|refused| view.brief(refused)))).collect()
 }
 
 fn invalid(message: impl Into<String>) -> Refused {
@@ -92,7 +137,8 @@ fn entity(entry: &EntryData) -> QuotaEntity {
 
 /// Formats an entity as Kafka's messages do.
 fn describe(entity: &QuotaEntity) -> String {
-    let parts = entity.iter().map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("null")));
+    let parts =
+        entity.iter().map(|(kind, name)| format!("{}={}", Quoted(kind), Quoted(name.as_deref().unwrap_or("null"))));
     format!("ClientQuotaEntity(entries={{{}}})", parts.collect::<Vec<_>>().join(", "))
 }
 
@@ -100,6 +146,7 @@ fn check(entry: &EntryData, entity: &QuotaEntity) -> Result<Changes, Refused> {
     let mut changes = Changes::new();
     for OpData { key, value, remove, .. } in &entry.ops {
         if changes.insert(key.to_string(), (!remove).then_some(*value)).is_some() {
+            let key = Quoted(key.as_str());
             let entity = describe(entity);
             return Err(invalid(format!("Duplicate quota key {key} not updating quota for this entity {entity}")));
         }
@@ -119,7 +166,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<(), Refused> {
     }
     for (kind, name) in entity {
         if ![USER, CLIENT_ID, IP].contains(&kind.as_str()) {
-            return Err(invalid(format!("Unhandled client quota entity type: {kind}")));
+            return Err(invalid(format!("Unhandled client quota entity type: {}", Quoted(kind))));
         }
         match name.as_ref().map(String::len) {
             Some(0) => return Err(invalid(format!("Empty {kind} not supported"))),
@@ -134,7 +181,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<(), Refused> {
             Err(invalid("Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId"))
         }
         Some(Some(address)) if address.parse::<IpAddr>().is_err() => {
-            Err(invalid(format!("{address} is not a valid IP or resolvable host.")))
+            Err(invalid(format!("{} is not a valid IP or resolvable host.", Quoted(address))))
         }
         _ => Ok(()),
     }
@@ -146,7 +193,7 @@ fn check_value(of_address: bool, key: &str, value: f64) -> Result<(), Refused> {
         key => !of_address && Kind::parse(key).is_some(),
     };
     if !is_known {
-        return Err(invalid(format!("Invalid configuration key {key}")));
+        return Err(invalid(format!("Invalid configuration key {}", Quoted(key))));
     }
     if value <= 0.0 || value.is_nan() {
         return Err(invalid(format!("Quota {key} must be greater than 0")));
@@ -163,14 +210,6 @@ fn check_value(of_address: bool, key: &str, value: f64) -> Result<(), Refused> {
         return Err(invalid(format!("{key} cannot be a fractional value.")));
     }
     Ok(())
-}
-
-/// Submits the valid changes together, so that they share a write to the drive.
-async fn change(context: &Context, wanted: &[(QuotaEntity, Changes)], results: &mut Results) {
-    let (changed, changes) = plan(&context.core.image().security, wanted, results);
-    if let Err(refused) = change_security(&context.core, changes).await {
-        results.extend(changed.into_iter().map(|entity| (entity, Some(refused.clone()))));
-    }
 }
 
 /// The affected entities and their changes. A change that matches the local image is still submitted, because the image
@@ -206,10 +245,12 @@ fn answer(entity: &QuotaEntity, refused: Option<Refused>) -> response::EntryData
             .with_entity_name(name.clone().map(StrBytes::from_string))
     });
     let code = refused.as_ref().map_or(ErrorCode::None, |refused| refused.code);
-    response::EntryData::default()
+    let mut entry = response::EntryData::default()
         .with_error_code(code.code())
         .with_error_message(refused.map(|refused| StrBytes::from_string(refused.message)))
-        .with_entity(parts.collect())
+        .with_entity(Vec::with_capacity(entity.len()));
+    entry.entity.extend(parts);
+    entry
 }
 
 #[cfg(test)]

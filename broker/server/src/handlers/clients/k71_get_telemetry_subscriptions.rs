@@ -6,9 +6,9 @@
 
 use thalweg_protocol::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
 use thalweg_protocol::records::Compression;
-use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_protocol::{ErrorCode, StrBytes, VersionRange};
 
-use crate::request::Context;
+use crate::request::{Context, View};
 use crate::telemetry::About;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
@@ -17,21 +17,25 @@ pub(crate) async fn handle(
     context: Context,
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {
-    let core = &context.core;
-    let subscriptions = &core.image().client_metrics;
     let id = request.client_instance_id;
     let id = if id.is_nil() { uuid::Uuid::new_v4() } else { id };
-    match core.shared.telemetry.get(subscriptions, id, about(&context, id), core.now().monotonic) {
-        Ok(wanted) => GetTelemetrySubscriptionsResponse::default()
-            .with_client_instance_id(id)
-            .with_subscription_id(wanted.subscription_id)
-            .with_accepted_compression_types(accepted())
-            .with_push_interval_ms(wanted.interval_ms)
-            .with_telemetry_max_bytes(i32::try_from(core.config().telemetry_max_bytes).unwrap_or(i32::MAX))
-            .with_delta_temporality(true)
-            .with_requested_metrics(wanted.metrics.into_iter().map(StrBytes::from_string).collect()),
-        Err(code) => GetTelemetrySubscriptionsResponse::default().with_error_code(code.code()),
-    }
+    let about = about(&context, id);
+
+    // The patterns of subscriptions are compiled and matched under locks that all cores share.
+    let response = context.apart(move |view| subscribe(view, id, about)).await;
+    response.unwrap_or_else(|code| GetTelemetrySubscriptionsResponse::default().with_error_code(code.code()))
+}
+
+fn subscribe(view: &View, id: uuid::Uuid, about: About) -> Result<GetTelemetrySubscriptionsResponse, ErrorCode> {
+    let wanted = view.shared.telemetry.get(&view.image.client_metrics, id, about, view.shared.clock.now().monotonic)?;
+    Ok(GetTelemetrySubscriptionsResponse::default()
+        .with_client_instance_id(id)
+        .with_subscription_id(wanted.subscription_id)
+        .with_accepted_compression_types(accepted())
+        .with_push_interval_ms(wanted.interval_ms)
+        .with_telemetry_max_bytes(i32::try_from(view.config.telemetry_max_bytes).unwrap_or(i32::MAX))
+        .with_delta_temporality(true)
+        .with_requested_metrics(wanted.metrics.into_iter().map(StrBytes::from_string).collect()))
 }
 
 /// In Kafka's order of preference (`ClientMetricsManager.SUPPORTED_COMPRESSION_TYPES`).

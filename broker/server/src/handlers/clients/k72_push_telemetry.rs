@@ -8,22 +8,24 @@ use thalweg_protocol::VersionRange;
 use thalweg_protocol::messages::{PushTelemetryRequest, PushTelemetryResponse};
 
 use super::k71_get_telemetry_subscriptions::about;
-use crate::request::Context;
+use crate::request::{Context, View};
 use crate::telemetry::Push;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
 pub(crate) async fn handle(context: Context, request: PushTelemetryRequest) -> PushTelemetryResponse {
-    let core = &context.core;
-    let subscriptions = &core.image().client_metrics;
-    let push = Push {
-        id: request.client_instance_id,
-        subscription_id: request.subscription_id,
-        terminating: request.terminating,
-        compression: request.compression_type,
-        metrics: &request.metrics,
-        size_max_bytes: core.config().telemetry_max_bytes,
+    let about = about(&context, request.client_instance_id);
+    let pushing = move |view: &View| {
+        let push = Push {
+            id: request.client_instance_id,
+            subscription_id: request.subscription_id,
+            terminating: request.terminating,
+            compression: request.compression_type,
+            metrics: &request.metrics,
+            size_max_bytes: view.config.telemetry_max_bytes,
+        };
+        view.shared.telemetry.push(&view.image.client_metrics, about, &push, view.shared.clock.now().monotonic)
     };
-    let pushed = core.shared.telemetry.push(subscriptions, about(&context, push.id), &push, core.now().monotonic);
+    let pushed = context.apart(pushing).await;
     PushTelemetryResponse::default().with_error_code(pushed.err().map_or(0, |code| code.code()))
 }

@@ -20,17 +20,35 @@ use thalweg_protocol::PartitionIndex;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_reactor::{join_all, unblock};
 use thalweg_replica::replication::recovery::{Refusal, has_leader, recover, recover_without_store};
+use thalweg_service::http::json::count_values;
 
 use super::{audit_log, diagnostics, links, passwords, spared, store};
+use crate::audit::Entry;
 use crate::cores::Shared;
 use crate::handlers::audited;
+use crate::handlers::changes::Changes;
 use crate::handlers::topics::k20_delete_topics::delete_schemas;
 use crate::refused::Refused;
-use crate::request::{Answer, Context};
+use crate::request::{Answer, Context, View};
 use crate::scrape::{Query, scrape};
 
+/// A core parses a request up to this size itself.
+const SMALL_JSON_BYTES: usize = 8 * 1024;
 /// A worker encodes a larger response of the HTTP proxy.
 const RELAYED_ON_CORE_BYTES_MAX: usize = 64 << 10;
+/// A parsed JSON value takes at most this fraction of the memory of a Kafka request's element with its result.
+const VALUES_PER_ELEMENT: usize = 3;
+/// A core scans so many partitions itself.
+const SCANNED_ON_CORE_MAX: usize = 10_000;
+/// Each is compared with the name of every metric.
+const METRIC_PREFIXES_MAX: usize = 1024;
+
+/// A parsed request.
+struct Admitted {
+    /// The event of a change, which is recorded even if it is denied.
+    entry: Option<Entry>,
+    request: Result<AdminRequest, Refused>,
+}
 
 impl From<Refused> for AdminReply {
     fn from(refused: Refused) -> Self {
@@ -39,22 +57,67 @@ impl From<Refused> for AdminReply {
 }
 
 pub async fn answer(context: Context, body: Bytes) -> Answer {
-    let reply = match decode_request(&body) {
-        Ok(request) => audited(&context, request).await.unwrap_or_else(AdminReply::from),
-        // A newer `thalweg` may send a request that this release does not know.
-        Err(error) => Refused::new(ErrorCode::InvalidRequest, format!("unreadable admin request: {error}")).into(),
+    let reply = match admit(&context, body).await {
+        Ok(admitted) => audited(&context, admitted).await,
+        Err(refused) => Err(refused),
     };
+    let reply = reply.unwrap_or_else(AdminReply::from);
+
     let correlation_id = context.correlation_id;
-    let frame = match reply {
-        // A page of records can have 100 MB.
-        AdminReply::Relayed(Relayed::Response(ref response)) if response.body.len() > RELAYED_ON_CORE_BYTES_MAX => {
-            unblock(move || encode(correlation_id, &reply)).await
-        }
-        _ => encode(correlation_id, &reply),
+    let frame = if is_small(&reply) {
+        encode(correlation_id, &reply)
+    } else {
+        unblock(move || encode(correlation_id, &reply)).await
     };
     match frame {
         Some(frame) => Answer::Send([frame].into()),
         None => Answer::Close("an admin response could not be encoded".to_owned()),
+    }
+}
+
+/// Pays for a request, and then parses and authorizes it.
+async fn admit(context: &Context, body: Bytes) -> Result<Admitted, Refused> {
+    if body.len() <= SMALL_JSON_BYTES {
+        return parse(&context.view(), &body);
+    }
+
+    let json = body.clone();
+    let values = context.apart(move |_| count_values(&json)).await;
+    if context.pay_for_request(values / VALUES_PER_ELEMENT, body.len()).await.is_err() {
+        let message = "the admin request is too large for thalweg.memory.bytes: split it";
+        return Err(Refused::new(ErrorCode::InvalidRequest, message));
+    }
+    context.apart(move |view| parse(view, &body)).await
+}
+
+fn parse(view: &View, body: &[u8]) -> Result<Admitted, Refused> {
+    // A newer `thalweg` may send a request that this release does not know.
+    let unreadable = |error| Refused::new(ErrorCode::InvalidRequest, format!("unreadable admin request: {error}"));
+    let request = decode_request(body).map_err(unreadable)?;
+    let entry = audited::admin_entry(&request, view.shared.config.node_id.0);
+    let allowed = authorize(view, &request).map_err(Refused::from);
+    Ok(Admitted { entry, request: allowed.and_then(|()| check_size(&request)).map(|()| request) })
+}
+
+fn check_size(request: &AdminRequest) -> Result<(), Refused> {
+    match request {
+        AdminRequest::Metrics { prefixes, .. } if prefixes.len() > METRIC_PREFIXES_MAX => {
+            let message = format!("a request names at most {METRIC_PREFIXES_MAX} prefixes of metrics");
+            Err(Refused::new(ErrorCode::InvalidRequest, message))
+        }
+        AdminRequest::Audit(query) => audit_log::check_patterns(&query.filter),
+        AdminRequest::ComparePassword { stored_keys, .. } => passwords::check_count(stored_keys),
+        _ => Ok(()),
+    }
+}
+
+fn is_small(reply: &AdminReply) -> bool {
+    match reply {
+        AdminReply::Relayed(Relayed::Response(response)) => response.body.len() <= RELAYED_ON_CORE_BYTES_MAX,
+        AdminReply::Done | AdminReply::Refused { .. } | AdminReply::Relayed(_) | AdminReply::ComparedPassword(_) => {
+            true
+        }
+        _ => false,
     }
 }
 
@@ -68,20 +131,21 @@ fn encode(correlation_id: i32, reply: &AdminReply) -> Option<Bytes> {
 }
 
 /// Handles a request, and records it if it is a change.
-async fn audited(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
-    let Some(entry) = audited::admin_entry(&request, context.core.shared.config.node_id.0) else {
-        return handle(context, request).await;
-    };
+async fn audited(context: &Context, Admitted { entry, request }: Admitted) -> Result<AdminReply, Refused> {
+    let Some(entry) = entry else { return handle(context, request?).await };
     let change = |context| async move {
-        let reply = handle(&context, request).await;
+        let reply = match request {
+            Ok(request) => handle(&context, request).await,
+            Err(refused) => Err(refused),
+        };
         context.audit(entry.result(reply.as_ref().err().map_or(ErrorCode::None, |refused| refused.code)));
         reply
     };
     context.run_to_end(change).await
 }
 
-fn authorize(context: &Context, request: &AdminRequest) -> Result<(), ErrorCode> {
-    context.check_cluster(match *request {
+fn authorize(view: &View, request: &AdminRequest) -> Result<(), ErrorCode> {
+    view.check_cluster(match *request {
         // Each of its items is authorized by itself.
         AdminRequest::Spared(_) => return Ok(()),
         AdminRequest::Nodes
@@ -110,30 +174,11 @@ fn authorize(context: &Context, request: &AdminRequest) -> Result<(), ErrorCode>
 
 async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, Refused> {
     let core = &context.core;
-    authorize(context, &request)?;
     match request {
-        AdminRequest::Nodes => {
-            let image = core.image();
-            let me = core.shared.config.node_id.0;
-            let damaged = core.shared.damaged_replicas() as u64;
-            let dead_drives = core.shared.config.lost_dirs.len() as u64;
-            let duty = |broker: &Arc<Broker>| NodeDuty {
-                node: broker.node_id,
-                state: broker.state,
-                is_full: broker.is_full,
-                is_owed_vote: broker.is_owed_vote,
-                damaged: if broker.node_id == me { damaged } else { 0 },
-                dead_drives: if broker.node_id == me { dead_drives } else { 0 },
-                lacking_replicas: if broker.node_id == me { lacking_replicas(&image) } else { Vec::new() },
-                build: (broker.node_id == me).then(|| Build {
-                    version: env!("CARGO_PKG_VERSION").to_owned(),
-                    commit: core.shared.commit.to_owned(),
-                }),
-                encryption: (broker.node_id == me).then(|| encryption(&core.shared, &image)),
-                concerns: if broker.node_id == me { core.shared.concerns.all() } else { Vec::new() },
-            };
-            Ok(AdminReply::Nodes(image.brokers.values().map(duty).collect()))
+        AdminRequest::Nodes if core.image().partition_count() <= SCANNED_ON_CORE_MAX => {
+            Ok(AdminReply::Nodes(nodes(&context.view())))
         }
+        AdminRequest::Nodes => Ok(AdminReply::Nodes(context.report(nodes).await)),
         AdminRequest::SetNodeState { node, state } => {
             propose::change(core, Command::SetNodeState { node_id: node, state }).await?;
             tracing::info!(node, state = state.name(), "node state changed");
@@ -150,8 +195,8 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
             Ok(AdminReply::Refusing(join_all(asked).await.into_iter().flatten().flatten().collect()))
         }
         AdminRequest::ComparePassword { user, stored_keys } => {
-            passwords::compare(&core.image().security, &core.config().secret_keys, &user, &stored_keys)
-                .map(AdminReply::ComparedPassword)
+            let compared = passwords::compare(&core.image().security, &core.config().secret_keys, &user, &stored_keys);
+            Ok(AdminReply::ComparedPassword(compared))
         }
         AdminRequest::Relay(_) if !context.client.is_service_itself() => {
             Err(Refused::new(ErrorCode::ClusterAuthorizationFailed, "only a node's proxy relays requests"))
@@ -162,13 +207,14 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
         },
         AdminRequest::Spared(request) => spared::answer(context, request).await,
         AdminRequest::DeleteSchemas => delete_schemas(context).await.map(|()| AdminReply::Done),
-        AdminRequest::Pinned => Ok(AdminReply::Pinned(pinned(&core.image()))),
-        AdminRequest::Redundancy => {
-            let image = ClusterImage::clone(&core.image());
-            let shared = Arc::clone(&core.shared.node);
-            Ok(AdminReply::Redundancy(unblock(move || redundancy::survey(&image, &shared.config)).await))
+        AdminRequest::Pinned => Ok(AdminReply::Pinned(context.report(|view| pinned(&view.image)).await)),
+        AdminRequest::Redundancy => Ok(AdminReply::Redundancy(
+            context.report(|view| redundancy::survey(&view.image, &view.shared.config)).await,
+        )),
+        AdminRequest::Release { topic, partitions } => {
+            let changes = context.apart(move |view| plan_release(&view.image, &topic, &partitions)).await?;
+            changes.commit_all(core).await.map(|()| AdminReply::Done)
         }
-        AdminRequest::Release { topic, partitions } => release(context, &topic, &partitions).await,
         AdminRequest::Audit(query) => audit_log::answer(context, *query).await.map(AdminReply::Audit),
         AdminRequest::Link(request) => links::answer(context, *request).await.map(|it| AdminReply::Link(Box::new(it))),
         AdminRequest::Store(request) => {
@@ -214,6 +260,27 @@ async fn handle(context: &Context, request: AdminRequest) -> Result<AdminReply, 
     }
 }
 
+fn nodes(view: &View) -> Vec<NodeDuty> {
+    let image = &view.image;
+    let me = view.shared.config.node_id.0;
+    let damaged = view.shared.damaged_replicas() as u64;
+    let dead_drives = view.shared.config.lost_dirs.len() as u64;
+    let duty = |broker: &Arc<Broker>| NodeDuty {
+        node: broker.node_id,
+        state: broker.state,
+        is_full: broker.is_full,
+        is_owed_vote: broker.is_owed_vote,
+        damaged: if broker.node_id == me { damaged } else { 0 },
+        dead_drives: if broker.node_id == me { dead_drives } else { 0 },
+        lacking_replicas: if broker.node_id == me { lacking_replicas(image) } else { Vec::new() },
+        build: (broker.node_id == me)
+            .then(|| Build { version: env!("CARGO_PKG_VERSION").to_owned(), commit: view.shared.commit.to_owned() }),
+        encryption: (broker.node_id == me).then(|| encryption(&view.shared, image)),
+        concerns: if broker.node_id == me { view.shared.concerns.all() } else { Vec::new() },
+    };
+    image.brokers.values().map(duty).collect()
+}
+
 fn pinned(image: &ClusterImage) -> BTreeMap<String, Vec<i32>> {
     let of_topics = image.topics.values().map(|topic| {
         let pinned = topic.partitions.iter().zip(0..).filter(|(info, _)| info.is_pinned).map(|(_, index)| index);
@@ -222,19 +289,12 @@ fn pinned(image: &ClusterImage) -> BTreeMap<String, Vec<i32>> {
     of_topics.filter(|(_, indexes)| !indexes.is_empty()).collect()
 }
 
-async fn release(context: &Context, topic: &str, partitions: &[i32]) -> Result<AdminReply, Refused> {
-    let image = context.core.image();
+fn plan_release(image: &ClusterImage, topic: &str, partitions: &[i32]) -> Result<Changes, Refused> {
     let named: BTreeSet<i32> = partitions.iter().copied().collect();
     let topic =
         image.topic(topic).ok_or_else(|| Refused::new(ErrorCode::UnknownTopicOrPartition, "there is no such topic"))?;
     let released = (0..).take(topic.partitions.len()).filter(|index| named.contains(index));
-    let commands: Vec<_> = released.map(|partition| Command::ReleasePartition { id: topic.id, partition }).collect();
-    if !commands.is_empty() {
-        for outcome in propose::change_all(&context.core, commands).await? {
-            outcome.map_err(ControllerError::from)?;
-        }
-    }
-    Ok(AdminReply::Done)
+    Ok(released.map(|partition| Command::ReleasePartition { id: topic.id, partition }).collect())
 }
 
 fn encryption(shared: &Shared, image: &ClusterImage) -> NodeEncryption {

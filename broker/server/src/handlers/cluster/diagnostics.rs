@@ -38,15 +38,15 @@ pub(super) async fn handle(context: &Context, request: DiagnosticsRequest) -> Re
             // Kafka's API has no level OFF.
             let level = if level == "OFF" { level } else { parse_level(&logger, &level)? };
             let expires_at = expires_in_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
-            change_log_levels(context, &LevelChanges::from([(logger, Some(level))]), expires_at)?;
+            change_log_levels(&context.view(), &LevelChanges::from([(logger, Some(level))]), expires_at)?;
         }
         DiagnosticsRequest::ResetLogLevel { logger: Some(logger) } => {
             let logger = parse_logger(levels::exists, &logger)?;
-            change_log_levels(context, &LevelChanges::from([(logger, None)]), None)?;
+            change_log_levels(&context.view(), &LevelChanges::from([(logger, None)]), None)?;
         }
         DiagnosticsRequest::ResetLogLevel { logger: None } => {
             let dynamic = levels::loggers().into_iter().filter(|logger| logger.source == LevelSource::Dynamic);
-            change_log_levels(context, &dynamic.map(|logger| (logger.name, None)).collect(), None)?;
+            change_log_levels(&context.view(), &dynamic.map(|logger| (logger.name, None)).collect(), None)?;
         }
     }
     Ok(DiagnosticsReply::Loggers(levels::loggers()))

@@ -8,7 +8,7 @@
 //! - v3 a top-level error, v4 total and usable bytes (KIP-827)
 //! - v5 cordoned directories (KIP-1066); Thalweg has none
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use thalweg_model::CoreId;
@@ -27,27 +27,47 @@ use thalweg_replica::collections::Grouped;
 use crate::cores::Core;
 use crate::handlers::topics;
 use crate::replicas::{FutureSize, LogSize};
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 5 };
+
+/// The memory of one replica: in its core's list, and in the response.
+const REPLICA_PRICE_BYTES: usize = 512;
+
+/// The replicas that a request selects.
+enum Selection {
+    /// With their number.
+    All(usize),
+    Named(Vec<GroupId>),
+}
 
 /// Partitions by topic name.
 type Replicas = BTreeMap<String, Vec<DescribeLogDirsPartition>>;
 
 pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
-    if let Err(code) = context.check_cluster(Operation::Describe) {
-        return DescribeLogDirsResponse::default().with_error_code(code.code());
+    let items = if request.topics.is_none() { context.core.image().partition_count() } else { 0 };
+    let selected = match context.compute(items, move |view| select(view, request.topics)).await {
+        Ok(selected) => selected,
+        Err(code) => return DescribeLogDirsResponse::default().with_error_code(code.code()),
+    };
+    let count = match &selected {
+        Selection::All(count) => *count,
+        Selection::Named(groups) => groups.len(),
+    };
+    if let Err(over) = context.allowance().pay(count * REPLICA_PRICE_BYTES) {
+        // Old versions have no top-level error.
+        let code = ErrorCode::from(over);
+        let results = context.core.shared.config.log_dirs.iter().map(|dir| failure(dir, code));
+        return DescribeLogDirsResponse::default().with_error_code(code.code()).with_results(results.collect());
     }
-    let sizes = match request.topics {
-        Some(topics) => sizes_of(&context.core, &topics).await,
-        None => all_sizes(&context.core).await,
+
+    let sizes = match selected {
+        Selection::All(_) => all_sizes(&context.core).await,
+        Selection::Named(groups) => sizes_of(&context.core, groups).await,
     };
     let mut by_dir: BTreeMap<PathBuf, Replicas> =
         context.core.shared.config.log_dirs.iter().map(|dir| (dir.clone(), Replicas::new())).collect();
-    let offline = context.core.shared.config.lost_dirs.iter().map(|dir| {
-        let dir = StrBytes::from_string(absolute(dir).display().to_string());
-        DescribeLogDirsResult::default().with_error_code(ErrorCode::KafkaStorageError.code()).with_log_dir(dir)
-    });
+    let offline = context.core.shared.config.lost_dirs.iter().map(|dir| failure(dir, ErrorCode::KafkaStorageError));
     let describe_all = move || {
         sizes.into_iter().flatten().for_each(|size| note(&mut by_dir, size));
         by_dir.into_iter().map(|(dir, replicas)| describe(&dir, replicas)).collect::<Vec<_>>()
@@ -56,26 +76,37 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
     DescribeLogDirsResponse::default().with_results(results.collect())
 }
 
+fn failure(dir: &Path, code: ErrorCode) -> DescribeLogDirsResult {
+    let dir = StrBytes::from_string(absolute(dir).display().to_string());
+    DescribeLogDirsResult::default().with_error_code(code.code()).with_log_dir(dir)
+}
+
+fn select(view: &View, topics: Option<Vec<DescribableLogDirTopic>>) -> Result<Selection, ErrorCode> {
+    view.check_cluster(Operation::Describe)?;
+    let Some(topics) = topics else { return Ok(Selection::All(view.image.replica_count(view.config.node_id.0))) };
+
+    let mut groups = BTreeSet::new();
+    for wanted in &topics {
+        if let Some(topic) = view.image.topic(&wanted.topic) {
+            let partitions = wanted.partitions.iter().filter_map(|index| topic.partition(PartitionIndex(*index)));
+            groups.extend(partitions.map(|info| info.group));
+        }
+    }
+    Ok(Selection::Named(groups.into_iter().collect()))
+}
+
 /// A list from each core.
 async fn all_sizes(core: &Core) -> Vec<Vec<LogSize>> {
-    let _turn = core.budgets.large_responses.take(1).await;
     let list = async |core: Core| core.replicas.log_sizes(core.replicas.groups()).await;
     join_all(core.cores().map(|owner| core.on(owner, list))).await.into_iter().flatten().collect()
 }
 
 /// A list from each core that owns one of these partitions.
-async fn sizes_of(core: &Core, topics: &[DescribableLogDirTopic]) -> Vec<Vec<LogSize>> {
-    let image = core.image();
+async fn sizes_of(core: &Core, groups: Vec<GroupId>) -> Vec<Vec<LogSize>> {
     let mut by_owner: Grouped<CoreId, GroupId> = Grouped::default();
-    let mut seen = HashSet::new();
-    for (name, index) in topics.iter().flat_map(|wanted| wanted.partitions.iter().map(|index| (&wanted.topic, *index)))
-    {
+    for group in groups {
         yield_if_due().await;
-        if let Some(info) = image.topic(name).and_then(|topic| topic.partition(PartitionIndex(index)))
-            && seen.insert(info.group)
-        {
-            by_owner.push(core.owner(info.group), info.group);
-        }
+        by_owner.push(core.owner(group), group);
     }
 
     let list = |(owner, groups)| core.on(owner, async move |core| core.replicas.log_sizes(groups).await);

@@ -2,7 +2,7 @@
 //!
 //! Behaviour: a Raft leadership transfer makes the preferred replica, the first in the list, the leader. The response
 //! is sent once this node knows the new leader. A request for all partitions omits those that need no election, as
-//! Kafka's controller does.
+//! Kafka's controller does. A partition that a request repeats has one election and one result.
 //!
 //! An unclean election applies to a leaderless partition that has lost a majority of its replicas. The live replica
 //! with the most advanced log then leads alone (`leadership/last_resort.rs`).
@@ -12,6 +12,7 @@
 
 use std::time::{Duration, Instant};
 
+use indexmap::{IndexMap, IndexSet};
 use thalweg_cluster::leadership::elections::ask_to_elect;
 use thalweg_cluster::question::Election;
 use thalweg_model::limits::{ELECTIONS_PER_QUESTION_MAX, ELECTIONS_SETTLE_INTERVAL, ELECTIONS_TIME_MAX};
@@ -20,18 +21,22 @@ use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use thalweg_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
-use thalweg_protocol::{NodeId, PartitionIndex, StrBytes, VersionRange};
+use thalweg_protocol::{NodeId, PartitionIndex, Quoted, VersionRange};
 use thalweg_raft_types::GroupId;
-use thalweg_reactor::join_all;
+use thalweg_reactor::{join_all, join_bounded, yield_if_due};
 use thalweg_replica::collections::Grouped;
 use thalweg_replica::replication::recovery::{Refusal, recover};
 
+use super::PartitionSlot;
 use crate::cores::Core;
 use crate::handlers::topics;
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
+
+/// The memory of one partition in an election of all: its state, and its result.
+const PARTITION_PRICE_BYTES: usize = 256;
 
 /// Kafka's `ElectionType`.
 #[derive(Clone, Copy)]
@@ -51,66 +56,108 @@ impl Kind {
 }
 
 /// The result of one election.
-type Elected = Result<(), Refused>;
-
-pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
-    let checked = context.check_cluster(Operation::Alter).map_err(Refused::from);
-    let kind = match checked.and_then(|()| Kind::from_wire(request.election_type)) {
-        Ok(kind) => kind,
-        Err(refused) => return refuse(&context, &request, &refused),
-    };
-    let is_about_all = request.topic_partitions.is_none();
-    let wanted = wanted(&context.core.image(), &request);
-    let time_max = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).min(ELECTIONS_TIME_MAX);
-    let outcomes = elect_all(&context, kind, &wanted, Instant::now() + time_max).await;
-
-    let mut results: indexmap::IndexMap<TopicName, Vec<PartitionResult>> = indexmap::IndexMap::new();
-    for ((topic, index), outcome) in wanted.into_iter().zip(outcomes) {
-        let topic = results.entry(topic).or_default();
-        let needless = matches!(&outcome, Err(refused) if refused.code == ErrorCode::ElectionNotNeeded);
-        if !(is_about_all && needless) {
-            topic.push(result(index, &outcome));
-        }
-    }
-    let results = results
-        .into_iter()
-        .map(|(topic, results)| ReplicaElectionResult::default().with_topic(topic).with_partition_result(results));
-    ElectLeadersResponse::default().with_replica_election_results(results.collect())
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// The preferred replica has taken over.
+    Moved,
+    Forced,
+    NotNeeded,
+    UnknownTopic,
+    UnknownPartition,
+    NoPreferred(ErrorCode),
+    NoEligible(ErrorCode),
 }
 
-/// The partitions that the request selects.
-fn wanted(image: &ClusterImage, request: &ElectLeadersRequest) -> Vec<(TopicName, i32)> {
-    match &request.topic_partitions {
-        None => {
-            let all = image.topics.values().flat_map(|topic| {
-                let indexes = (0..).zip(&topic.partitions).map(|(index, _)| index);
-                indexes.map(|index| (topics::wire(&topic.name), index))
-            });
-            all.collect()
-        }
-        Some(asked) => {
-            let each = |asked: &thalweg_protocol::messages::elect_leaders_request::TopicPartitions| {
-                let topic = asked.topic.clone();
-                asked.partitions.clone().into_iter().map(move |index| (topic.clone(), index))
-            };
-            asked.iter().flat_map(each).collect()
-        }
+impl Outcome {
+    const PREFERRED_NOT_AVAILABLE: Self = Self::NoPreferred(ErrorCode::PreferredLeaderNotAvailable);
+
+    fn refusal(self, topic: &str, index: i32) -> Option<Refused> {
+        let unknown = ErrorCode::UnknownTopicOrPartition;
+        Some(match self {
+            Self::Moved | Self::Forced => return None,
+            Self::NotNeeded => {
+                Refused::new(ErrorCode::ElectionNotNeeded, "Leader election not needed for topic partition.")
+            }
+            Self::UnknownTopic => Refused::new(unknown, format!("No such topic as {}", Quoted(topic))),
+            Self::UnknownPartition => Refused::new(unknown, format!("No such partition as {topic}-{index}")),
+            Self::NoPreferred(code) => Refused::new(code, "The preferred leader was not available."),
+            Self::NoEligible(code) => Refused::new(code, "Eligible topic partition leaders are not available."),
+        })
     }
+}
+
+/// The elections of one request.
+struct Elections {
+    kind: Kind,
+    topics: Vec<OfTopic>,
+}
+
+struct OfTopic {
+    name: TopicName,
+    partitions: Vec<OfPartition>,
+}
+
+struct OfPartition {
+    index: i32,
+    /// `None` while the election runs.
+    outcome: Option<Outcome>,
+}
+
+pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
+    let is_about_all = request.topic_partitions.is_none();
+    let items = if is_about_all { context.core.image().partition_count() } else { 0 };
+    if context.is_allowed_to_cluster(Operation::Alter) {
+        context.expect_response(items * PARTITION_PRICE_BYTES).await;
+    }
+    let time_max = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0)).min(ELECTIONS_TIME_MAX);
+
+    let planning =
+        move |view: &View| plan(view, &request).map_err(|refused| Box::new(refuse(view, &request, &refused)));
+    let mut elections = match context.compute(items, planning).await {
+        Ok(elections) => elections,
+        Err(refusal) => return *refusal,
+    };
+    elections.run(&context.core, Instant::now() + time_max).await;
+    context.compute(items, move |view| elections.into_response(view, is_about_all)).await
+}
+
+fn plan(view: &View, request: &ElectLeadersRequest) -> Result<Elections, Refused> {
+    view.check_cluster(Operation::Alter)?;
+    let kind = Kind::from_wire(request.election_type)?;
+    let undecided = |index| OfPartition { index, outcome: None };
+
+    let Some(asked) = &request.topic_partitions else {
+        let all = view.image.topics.values().map(|topic| OfTopic {
+            name: topics::wire(&topic.name),
+            partitions: (0..).take(topic.partitions.len()).map(undecided).collect(),
+        });
+        return Ok(Elections { kind, topics: all.collect() });
+    };
+
+    let mut named: IndexMap<&TopicName, IndexSet<i32>> = IndexMap::new();
+    for topic in asked.iter().filter(|topic| !topic.partitions.is_empty()) {
+        named.entry(&topic.topic).or_default().extend(topic.partitions.iter().copied());
+    }
+    let named = named.into_iter().map(|(name, indexes)| OfTopic {
+        name: name.clone(),
+        partitions: indexes.into_iter().map(undecided).collect(),
+    });
+    Ok(Elections { kind, topics: named.collect() })
 }
 
 /// Repeats a request-level error for every partition, because v0 has no top-level error.
-fn refuse(context: &Context, request: &ElectLeadersRequest, refused: &Refused) -> ElectLeadersResponse {
+fn refuse(view: &View, request: &ElectLeadersRequest, refused: &Refused) -> ElectLeadersResponse {
     let topics = request.topic_partitions.iter().flatten().map(|asked| {
-        let results = asked.partitions.iter().map(|index| result(*index, &Err(refused.clone())));
+        let results = asked.partitions.iter().map(|index| result(*index, Some(refused.clone())));
         ReplicaElectionResult::default().with_topic(asked.topic.clone()).with_partition_result(results.collect())
     });
     let response = ElectLeadersResponse::default().with_replica_election_results(topics.collect());
-    if context.version == 0 { response } else { response.with_error_code(refused.code.code()) }
+    if view.version == 0 { response } else { response.with_error_code(refused.code.code()) }
 }
 
 /// The next action for a partition.
 enum Step {
-    Done(Elected),
+    Done(Outcome),
     Move {
         from: NodeId,
         election: Election,
@@ -121,124 +168,185 @@ enum Step {
     Wait,
 }
 
-/// Runs the elections. A transfer is retried if the leader changed in the meantime.
-async fn elect_all(context: &Context, kind: Kind, wanted: &[(TopicName, i32)], until: Instant) -> Vec<Elected> {
-    let core = &context.core;
-    let mut outcomes: Vec<Option<Elected>> = vec![None; wanted.len()];
-    let mut moved = Vec::new();
-    loop {
+/// The actions for all undecided partitions.
+#[derive(Default)]
+struct Round {
+    moves: Grouped<NodeId, (PartitionSlot, Election)>,
+    forced: Vec<(PartitionSlot, GroupId)>,
+    undecided: usize,
+}
+
+impl Elections {
+    /// A transfer is retried if the leader changed in the meantime.
+    async fn run(&mut self, core: &Core, until: Instant) {
+        loop {
+            let Round { moves, forced, mut undecided } = self.plan_round(core).await;
+            let forced = force_all(core, forced, until).await;
+            for (slot, outcome) in forced.into_iter().chain(move_all(core, moves).await) {
+                yield_if_due().await;
+                let partition =
+                    self.topics.get_mut(slot.topic).and_then(|topic| topic.partitions.get_mut(slot.partition));
+                if let Some(partition) = partition.filter(|_| outcome.is_some()) {
+                    partition.outcome = outcome;
+                    undecided -= 1;
+                }
+            }
+            if undecided == 0 || Instant::now() >= until || core.shared.is_stopping() {
+                break;
+            }
+            thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+        }
+
+        // Clients look the new leaders up next.
+        while !self.are_leaders_known(core).await && Instant::now() < until && !core.shared.is_stopping() {
+            thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+        }
+    }
+
+    async fn plan_round(&mut self, core: &Core) -> Round {
         let image = core.image();
-        let mut moves = Grouped::<NodeId, (usize, Election)>::default();
-        let mut forced = Vec::new();
-        for (slot, (outcome, (topic, index))) in outcomes.iter_mut().zip(wanted).enumerate() {
-            if outcome.is_none() {
-                match step(core, &image, kind, &topic.0, *index) {
-                    Step::Done(done) => *outcome = Some(done),
-                    Step::Move { from, election } => moves.push(from, (slot, election)),
-                    Step::Force(group) => forced.push((slot, group)),
+        let mut round = Round::default();
+        for (topic_slot, OfTopic { name, partitions }) in self.topics.iter_mut().enumerate() {
+            yield_if_due().await;
+            let topic = image.topic(name).map(|topic| Preferences::of(core, &image, topic));
+            for (at, partition) in partitions.iter_mut().enumerate() {
+                yield_if_due().await;
+                if partition.outcome.is_some() {
+                    continue;
+                }
+                let slot = PartitionSlot { topic: topic_slot, partition: at };
+                let unknown = Step::Done(Outcome::UnknownTopic);
+                match topic.as_ref().map_or(unknown, |topic| topic.step(core, self.kind, partition.index)) {
+                    Step::Done(outcome) => partition.outcome = Some(outcome),
+                    Step::Move { from, election } => round.moves.push(from, (slot, election)),
+                    Step::Force(group) => round.forced.push((slot, group)),
                     Step::Wait => {}
                 }
+                round.undecided += usize::from(partition.outcome.is_none());
             }
         }
-        let time_max = until.saturating_duration_since(Instant::now());
-        let elected =
-            forced.into_iter().map(|(slot, group)| async move { (slot, recover(core, group, None, time_max).await) });
-        for (slot, elected) in join_all(elected).await {
-            let unavailable = "Eligible topic partition leaders are not available.";
-            let elected = match elected {
-                // The leader's notice is on its way, or it is about to resign.
-                Err(Refusal::HasLeader) => continue,
-                elected => elected.map_err(|refusal| Refused::new(Refused::from(refusal).code, unavailable)),
-            };
-            if let Some(outcome) = outcomes.get_mut(slot) {
-                *outcome = Some(elected);
-            }
-        }
-        for (slot, code) in move_all(core, moves).await {
-            if let Some(outcome) = outcomes.get_mut(slot) {
-                match code {
-                    ErrorCode::NotLeaderOrFollower | ErrorCode::ElectionNotNeeded => {}
-                    ErrorCode::None => {
-                        moved.push(slot);
-                        *outcome = Some(Ok(()));
-                    }
-                    code => *outcome = Some(Err(preferred_not_available(code))),
+        round
+    }
+
+    /// Whether this node has learnt of every transfer.
+    async fn are_leaders_known(&self, core: &Core) -> bool {
+        let image = core.image();
+        for OfTopic { name, partitions } in &self.topics {
+            yield_if_due().await;
+            let Some(topic) = image.topic(name) else { continue };
+            let preferences = Preferences::of(core, &image, topic);
+            for partition in partitions {
+                yield_if_due().await;
+                if partition.outcome == Some(Outcome::Moved)
+                    && let Some(info) = topic.partition(PartitionIndex(partition.index))
+                    && info.leadership.leader().node != preferences.leader_of(info)
+                {
+                    return false;
                 }
             }
         }
-        if outcomes.iter().all(Option::is_some) || Instant::now() >= until || core.shared.is_stopping() {
-            break;
-        }
-        thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+        true
     }
-    await_known(core, moved.into_iter().filter_map(|slot| wanted.get(slot)).collect(), until).await;
-    let unsettled = || Err(preferred_not_available(ErrorCode::PreferredLeaderNotAvailable));
-    outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(unsettled)).collect()
-}
 
-fn step(core: &Core, image: &ClusterImage, kind: Kind, topic: &str, index: i32) -> Step {
-    let unknown = |what: String| Step::Done(Err(Refused::new(ErrorCode::UnknownTopicOrPartition, what)));
-    let Some(found) = image.topic(topic) else { return unknown(format!("No such topic as {topic}")) };
-    let Some(info) = found.partition(PartitionIndex(index)) else {
-        return unknown(format!("No such partition as {topic}-{index}"));
-    };
-    let seen = core.peers.seen(image, info);
-    let not_needed = || {
-        Step::Done(Err(Refused::new(ErrorCode::ElectionNotNeeded, "Leader election not needed for topic partition.")))
-    };
-    let not_available = || Step::Done(Err(preferred_not_available(ErrorCode::PreferredLeaderNotAvailable)));
-    match (kind, preferred(core, image, found, info), seen.leader.node) {
-        (Kind::Unclean, _, Some(_)) => not_needed(),
-        (Kind::Unclean, _, None) => Step::Force(info.group),
-        (Kind::Preferred, Some(preferred), Some(leader)) if preferred == leader => not_needed(),
-        (Kind::Preferred, Some(preferred), _) if seen.offline.contains(&preferred.0) => not_available(),
-        (Kind::Preferred, Some(preferred), Some(_)) if !seen.in_sync.contains(&preferred.0) => not_available(),
-        (Kind::Preferred, Some(preferred), Some(from)) => {
-            Step::Move { from, election: Election { group: info.group.0, to: preferred.0 } }
-        }
-        (Kind::Preferred, Some(_), None) => Step::Wait,
-        (Kind::Preferred, None, _) => not_available(),
+    fn into_response(self, view: &View, omits_needless: bool) -> ElectLeadersResponse {
+        let topics = self.topics.into_iter().map(|OfTopic { name, partitions }| {
+            let shown = partitions
+                .into_iter()
+                .filter(|partition| !(omits_needless && partition.outcome == Some(Outcome::NotNeeded)));
+            let results = shown.map(|OfPartition { index, outcome }| {
+                let refused = outcome.unwrap_or(Outcome::PREFERRED_NOT_AVAILABLE).refusal(&name, index);
+                result(index, refused.map(|refused| view.brief(refused)))
+            });
+            let results = results.collect();
+            ReplicaElectionResult::default().with_topic(name).with_partition_result(results)
+        });
+        ElectLeadersResponse::default().with_replica_election_results(topics.collect())
     }
 }
 
-fn preferred(core: &Core, image: &ClusterImage, topic: &Topic, info: &PartitionInfo) -> Option<NodeId> {
-    image.preferred_leaders(&info.replicas, &core.config().topic_config(&topic.configs).leader_racks).first().copied()
+/// The preferred leaders of one topic.
+struct Preferences<'a> {
+    image: &'a ClusterImage,
+    topic: &'a Topic,
+    racks: Vec<String>,
 }
 
-/// Sends the transfer requests to all current leaders concurrently.
-async fn move_all(core: &Core, moves: Grouped<NodeId, (usize, Election)>) -> Vec<(usize, ErrorCode)> {
+impl<'a> Preferences<'a> {
+    fn of(core: &Core, image: &'a ClusterImage, topic: &'a Topic) -> Self {
+        Self { image, topic, racks: core.config().topic_config(&topic.configs).leader_racks.to_vec() }
+    }
+
+    fn leader_of(&self, info: &PartitionInfo) -> Option<NodeId> {
+        self.image.preferred_leaders(&info.replicas, &self.racks).first().copied()
+    }
+
+    fn step(&self, core: &Core, kind: Kind, index: i32) -> Step {
+        let Some(info) = self.topic.partition(PartitionIndex(index)) else {
+            return Step::Done(Outcome::UnknownPartition);
+        };
+        let seen = core.peers.seen(self.image, info);
+        let not_available = Step::Done(Outcome::PREFERRED_NOT_AVAILABLE);
+        match (kind, self.leader_of(info), seen.leader.node) {
+            (Kind::Unclean, _, Some(_)) => Step::Done(Outcome::NotNeeded),
+            (Kind::Unclean, _, None) => Step::Force(info.group),
+            (Kind::Preferred, Some(preferred), Some(leader)) if preferred == leader => Step::Done(Outcome::NotNeeded),
+            (Kind::Preferred, Some(preferred), _) if seen.offline.contains(&preferred.0) => not_available,
+            (Kind::Preferred, Some(preferred), Some(_)) if !seen.in_sync.contains(&preferred.0) => not_available,
+            (Kind::Preferred, Some(preferred), Some(from)) => {
+                Step::Move { from, election: Election { group: info.group.0, to: preferred.0 } }
+            }
+            (Kind::Preferred, Some(_), None) => Step::Wait,
+            (Kind::Preferred, None, _) => not_available,
+        }
+    }
+}
+
+/// An outcome is `None` if the next round must look again.
+async fn force_all(
+    core: &Core,
+    forced: Vec<(PartitionSlot, GroupId)>,
+    until: Instant,
+) -> Vec<(PartitionSlot, Option<Outcome>)> {
+    let time_max = until.saturating_duration_since(Instant::now());
+    let forcing = forced.into_iter().map(|(slot, group)| async move {
+        yield_if_due().await;
+        let outcome = match recover(core, group, None, time_max).await {
+            Ok(()) => Some(Outcome::Forced),
+            // The leader's notice is on its way, or it is about to resign.
+            Err(Refusal::HasLeader) => None,
+            Err(refusal) => Some(Outcome::NoEligible(Refused::from(refusal).code)),
+        };
+        (slot, outcome)
+    });
+    join_bounded(forcing).await
+}
+
+/// Sends the transfer requests to all current leaders concurrently. The outcomes are like those of [`force_all`].
+async fn move_all(
+    core: &Core,
+    moves: Grouped<NodeId, (PartitionSlot, Election)>,
+) -> Vec<(PartitionSlot, Option<Outcome>)> {
+    let outcome = |code| match code {
+        ErrorCode::NotLeaderOrFollower | ErrorCode::ElectionNotNeeded => None,
+        ErrorCode::None => Some(Outcome::Moved),
+        code => Some(Outcome::NoPreferred(code)),
+    };
     let asked = moves.into_iter().map(|(node, moves)| async move {
-        let mut codes = Vec::with_capacity(moves.len());
+        let mut outcomes = Vec::with_capacity(moves.len());
         for part in moves.chunks(ELECTIONS_PER_QUESTION_MAX) {
             let elections = part.iter().map(|(_, election)| *election).collect();
-            let answered = ask_to_elect(core, node, elections).await;
-            codes.extend(part.iter().map(|(slot, _)| *slot).zip(answered));
+            let codes = ask_to_elect(core, node, elections).await;
+            outcomes.extend(part.iter().map(|(slot, _)| *slot).zip(codes.into_iter().map(outcome)));
         }
-        codes
+        outcomes
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Waits until this node knows the new leaders, because clients look them up next.
-async fn await_known(core: &Core, moved: Vec<&(TopicName, i32)>, until: Instant) {
-    let is_known = |(topic, index): &(TopicName, i32)| {
-        let image = core.image();
-        let found = image.topic(&topic.0).and_then(|topic| Some((topic, topic.partition(PartitionIndex(*index))?)));
-        found.is_none_or(|(topic, info)| info.leadership.leader().node == preferred(core, &image, topic, info))
-    };
-    while !moved.iter().all(|moved| is_known(moved)) && Instant::now() < until && !core.shared.is_stopping() {
-        thalweg_reactor::sleep(ELECTIONS_SETTLE_INTERVAL).await;
+fn result(index: i32, refused: Option<Refused>) -> PartitionResult {
+    let mut result = PartitionResult::default().with_partition_id(index).with_error_message(None);
+    if let Some(refused) = refused {
+        refused.write(&mut result.error_code, &mut result.error_message);
     }
-}
-
-fn preferred_not_available(code: ErrorCode) -> Refused {
-    Refused::new(code, "The preferred leader was not available.")
-}
-
-fn result(index: i32, elected: &Elected) -> PartitionResult {
-    let (code, message) = match elected {
-        Ok(()) => (ErrorCode::None, None),
-        Err(refused) => (refused.code, Some(StrBytes::from_string(refused.message.clone()))),
-    };
-    PartitionResult::default().with_partition_id(index).with_error_code(code.code()).with_error_message(message)
+    result
 }

@@ -10,78 +10,84 @@
 
 use std::collections::BTreeSet;
 
-use thalweg_cluster::controller::{ControllerError, propose};
 use thalweg_model::metadata::{ClusterImage, Command, PartitionInfo};
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
-use thalweg_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use thalweg_protocol::messages::alter_partition_reassignments_request::ReassignablePartition;
 use thalweg_protocol::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
 use thalweg_protocol::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, BrokerId};
-use thalweg_protocol::{PartitionIndex, StrBytes, VersionRange};
+use thalweg_protocol::{PartitionIndex, Quoted, VersionRange};
 
-use crate::creation;
+use super::PartitionSlot;
+use crate::handlers::changes::{Changes, catch_up};
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
+
+struct Plan {
+    response: AlterPartitionReassignmentsResponse,
+    changes: Changes,
+    /// The position of each command's result.
+    slots: Vec<PartitionSlot>,
+}
 
 pub(crate) async fn handle(
     context: Context,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
-    let may_resize = request.allow_replication_factor_change;
-    let wanted =
-        request.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
-    let checked = context.check_cluster(Operation::Alter);
-    if checked.is_ok() {
-        let replicas = wanted.clone().filter_map(|(_, partition)| partition.replicas.as_ref()).flatten();
-        creation::learn_of(&context.core, replicas.copied()).await;
+    let (is_behind, request) = context.compute(0, move |view| (is_behind(view, &request), request)).await;
+    if is_behind {
+        catch_up(&context.core).await;
     }
-    let image = context.core.image();
-    let command = |(topic, partition): (&ReassignableTopic, &ReassignablePartition)| {
-        checked?;
-        command(&image, topic.name.0.as_str(), partition, may_resize)
+    let Plan { mut response, changes, slots } = context.compute(0, move |view| plan(view, &request)).await;
+
+    let fail = |command: usize, refused: Refused| {
+        let Some(slot) = slots.get(command) else { return };
+        let topic = response.responses.get_mut(slot.topic);
+        if let Some(result) = topic.and_then(|topic| topic.partitions.get_mut(slot.partition)) {
+            refused.write(&mut result.error_code, &mut result.error_message);
+        }
     };
-    let commands: Vec<_> = wanted.map(command).collect();
-    let mut results = carry_out(&context, commands).await.into_iter();
-    let topics = request.topics.iter().map(|topic| {
-        let answered = topic.partitions.iter().zip(results.by_ref()).map(|(partition, result)| {
-            let response = ReassignablePartitionResponse::default().with_partition_index(partition.partition_index);
-            match result {
-                Ok(()) => response,
-                Err(refused) => response
-                    .with_error_code(refused.code.code())
-                    .with_error_message(Some(StrBytes::from_string(refused.message))),
-            }
-        });
-        ReassignableTopicResponse::default().with_name(topic.name.clone()).with_partitions(answered.collect())
-    });
-    AlterPartitionReassignmentsResponse::default()
-        .with_error_code(checked.err().unwrap_or(ErrorCode::None).code())
-        .with_allow_replication_factor_change(may_resize)
-        .with_responses(topics.collect())
+    changes.commit(&context.core, fail).await;
+    response
 }
 
-/// Submits the valid commands to the controller. The results are in the order of `commands`.
-async fn carry_out(context: &Context, commands: Vec<Result<Command, Refused>>) -> Vec<Result<(), Refused>> {
-    let passed: Vec<Command> = commands.iter().filter_map(|command| command.as_ref().ok().cloned()).collect();
-    let outcomes = if passed.is_empty() { Ok(Vec::new()) } else { propose::change_all(&context.core, passed).await };
-    let mut outcomes = outcomes.map(Vec::into_iter);
-    let results = commands.into_iter().map(|command| {
-        command?;
-        match &mut outcomes {
-            Ok(outcomes) => match outcomes.next() {
-                Some(Ok(_)) => Ok(()),
-                Some(Err(rejection)) => Err(ControllerError::from(rejection).into()),
-                None => Err(ControllerError::Unheard.into()),
-            },
-            Err(error) => Err(error.clone().into()),
+/// Whether a permitted request names a broker that is missing from this node's image.
+fn is_behind(view: &View, request: &AlterPartitionReassignmentsRequest) -> bool {
+    let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    let mut replicas = partitions.filter_map(|partition| partition.replicas.as_ref()).flatten();
+    view.is_allowed_to_cluster(Operation::Alter) && replicas.any(|node| !view.image.brokers.contains_key(&node.0))
+}
+
+fn plan(view: &View, request: &AlterPartitionReassignmentsRequest) -> Plan {
+    let may_resize = request.allow_replication_factor_change;
+    let allowed = view.check_cluster(Operation::Alter);
+    let response = AlterPartitionReassignmentsResponse::default()
+        .with_error_code(allowed.err().unwrap_or(ErrorCode::None).code())
+        .with_allow_replication_factor_change(may_resize);
+
+    let mut plan = Plan { response, changes: Changes::default(), slots: Vec::new() };
+    for topic in &request.topics {
+        let mut results = Vec::with_capacity(topic.partitions.len());
+        for wanted in &topic.partitions {
+            let mut result = ReassignablePartitionResponse::default().with_partition_index(wanted.partition_index);
+            match allowed.map_err(Refused::from).and_then(|()| command(&view.image, &topic.name, wanted, may_resize)) {
+                Ok(command) => {
+                    plan.changes.push(plan.slots.len(), command);
+                    plan.slots.push(PartitionSlot { topic: plan.response.responses.len(), partition: results.len() });
+                }
+                Err(refused) => view.brief(refused).write(&mut result.error_code, &mut result.error_message),
+            }
+            results.push(result);
         }
-    });
-    results.collect()
+        let answered = ReassignableTopicResponse::default().with_name(topic.name.clone()).with_partitions(results);
+        plan.response.responses.push(answered);
+    }
+    plan
 }
 
 fn command(
@@ -91,7 +97,7 @@ fn command(
     may_resize: bool,
 ) -> Result<Command, Refused> {
     let unknown = |message| Refused::new(ErrorCode::UnknownTopicOrPartition, message);
-    let topic = image.topic(name).ok_or_else(|| unknown(format!("Unable to find a topic named {name}.")))?;
+    let topic = image.topic(name).ok_or_else(|| unknown(format!("Unable to find a topic named {}.", Quoted(name))))?;
     let index = PartitionIndex(wanted.partition_index);
     let info = topic.partition(index).ok_or_else(|| unknown(format!("Unable to find partition {name}:{index}.")))?;
     let replicas = match &wanted.replicas {

@@ -17,25 +17,30 @@ use thalweg_protocol::messages::describe_quorum_response::{Listener, Node, Parti
 use thalweg_protocol::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
 pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    if let Err(code) = context.check_cluster(Operation::Describe) {
-        return DescribeQuorumResponse::default().with_error_code(code.code());
-    }
-    let [topic] = request.topics.as_slice() else { return unknown(&request) };
-    let is_the_one = topic.topic_name.0.as_str() == LOG_TOPIC
-        && topic.partitions.len() == 1
-        && topic.partitions.iter().all(|partition| partition.partition_index == 0);
-    if !is_the_one {
-        return unknown(&request);
+    if let Some(refusal) = context.compute(0, move |view| refuse(view, &request)).await {
+        return refusal;
     }
     match ask_quorum(&context.core).await {
         Some(quorum) => describe(&context, &quorum),
         None => answer(vec![partition_error(0, ErrorCode::NotLeaderOrFollower)]),
     }
+}
+
+/// `None` for a permitted request for the single metadata partition.
+fn refuse(view: &View, request: &DescribeQuorumRequest) -> Option<DescribeQuorumResponse> {
+    if let Err(code) = view.check_cluster(Operation::Describe) {
+        return Some(DescribeQuorumResponse::default().with_error_code(code.code()));
+    }
+    let [topic] = request.topics.as_slice() else { return Some(unknown(request)) };
+    let is_the_one = topic.topic_name.0.as_str() == LOG_TOPIC
+        && topic.partitions.len() == 1
+        && topic.partitions.iter().all(|partition| partition.partition_index == 0);
+    (!is_the_one).then(|| unknown(request))
 }
 
 fn describe(context: &Context, quorum: &QuorumState) -> DescribeQuorumResponse {

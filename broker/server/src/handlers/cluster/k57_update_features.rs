@@ -17,10 +17,10 @@ use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::update_features_request::FeatureUpdateKey;
 use thalweg_protocol::messages::update_features_response::UpdatableFeatureResult;
 use thalweg_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
-use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_protocol::{Quoted, StrBytes, VersionRange};
 
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -29,18 +29,34 @@ const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
 
 pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
-    if let Err(code) = context.check_cluster(Operation::Alter) {
-        return UpdateFeaturesResponse::default().with_error_code(code.code());
+    let (response, command) = context.compute(0, move |view| plan(view, request)).await;
+    let Some(command) = command else { return response };
+    match propose::change(&context.core, command).await {
+        Ok(_) => response,
+        Err(error) => {
+            context.discard(response).await;
+            failure(&error.into())
+        }
     }
-    if let Err(refused) = update(&context, &request).await {
-        let message =
-            format!("The update failed for all features since the following feature had an error: {}", refused.message);
-        return UpdateFeaturesResponse::default()
-            .with_error_code(refused.code.code())
-            .with_error_message(Some(StrBytes::from_string(message)));
+}
+
+/// The response unless the commit fails, and the command if there is one.
+fn plan(view: &View, request: UpdateFeaturesRequest) -> (UpdateFeaturesResponse, Option<Command>) {
+    if let Err(code) = view.check_cluster(Operation::Alter) {
+        return (UpdateFeaturesResponse::default().with_error_code(code.code()), None);
     }
+    match check_all(&view.image, view.shared.config.node_id.0, &request.feature_updates) {
+        Ok(levels) => {
+            let command = (!request.validate_only && !levels.is_empty()).then_some(Command::SetFeatures { levels });
+            (success(view.version, request.feature_updates), command)
+        }
+        Err(refused) => (failure(&refused), None),
+    }
+}
+
+fn success(version: i16, updates: Vec<FeatureUpdateKey>) -> UpdateFeaturesResponse {
     let response = UpdateFeaturesResponse::default().with_error_message(None);
-    if context.version > 1 {
+    if version > 1 {
         return response;
     }
     // Kafka sends the message "NONE" on success.
@@ -48,16 +64,15 @@ pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> 
     let updated = |update: FeatureUpdateKey| {
         UpdatableFeatureResult::default().with_feature(update.feature).with_error_message(Some(done.clone()))
     };
-    response.with_results(request.feature_updates.into_iter().map(updated).collect())
+    response.with_results(updates.into_iter().map(updated).collect())
 }
 
-async fn update(context: &Context, request: &UpdateFeaturesRequest) -> Result<(), Refused> {
-    let node = context.core.shared.config.node_id.0;
-    let levels = check_all(&context.core.image(), node, &request.feature_updates)?;
-    if !request.validate_only && !levels.is_empty() {
-        propose::change(&context.core, Command::SetFeatures { levels }).await?;
-    }
-    Ok(())
+fn failure(refused: &Refused) -> UpdateFeaturesResponse {
+    let message =
+        format!("The update failed for all features since the following feature had an error: {}", refused.message);
+    UpdateFeaturesResponse::default()
+        .with_error_code(refused.code.code())
+        .with_error_message(Some(StrBytes::from_string(message)))
 }
 
 fn check_all(image: &ClusterImage, node: i32, updates: &[FeatureUpdateKey]) -> Result<BTreeMap<String, i16>, Refused> {
@@ -77,7 +92,7 @@ fn check(
 ) -> Result<(), Refused> {
     let (name, level, kind) = (&*update.feature, update.max_version_level, update.upgrade_type);
     let invalid = |why: String| {
-        let message = format!("Invalid update version {level} for feature {name}. {why}");
+        let message = format!("Invalid update version {level} for feature {}. {why}", Quoted(name));
         Err(Refused::new(ErrorCode::InvalidUpdateVersion, message))
     };
     if !(UPGRADE..=UNSAFE_DOWNGRADE).contains(&kind) {
@@ -89,7 +104,7 @@ fn check(
     let Some(feature) = features::find(name) else {
         // Level 0 removes a feature, so the message reports the failed lookup.
         return invalid(if level == 0 {
-            format!("Feature {name} not found.")
+            format!("Feature {} not found.", Quoted(name))
         } else {
             format!("Local controller {node} does not support this feature.")
         });

@@ -25,3 +25,10 @@ mod links;
 mod passwords;
 mod spared;
 mod store;
+
+/// The position of a partition's result in a response that lists topics.
+#[derive(Clone, Copy)]
+struct PartitionSlot {
+    topic: usize,
+    partition: usize,
+}

@@ -11,15 +11,19 @@ use crate::refused::Refused;
 
 const MECHANISMS: [Mechanism; 2] = [Mechanism::Sha256, Mechanism::Sha512];
 
+pub(super) fn check_count(stored_keys: &[Vec<u8>]) -> Result<(), Refused> {
+    if stored_keys.len() > MECHANISMS.len() {
+        return Err(Refused::new(ErrorCode::InvalidRequest, "a comparison takes one key for each mechanism"));
+    }
+    Ok(())
+}
+
 pub(super) fn compare(
     security: &SecurityImage,
     keys: &SecretKeys,
     user: &str,
     stored_keys: &[Vec<u8>],
-) -> Result<Vec<ComparedCredential>, Refused> {
-    if stored_keys.len() > MECHANISMS.len() {
-        return Err(Refused::new(ErrorCode::InvalidRequest, "a comparison takes one key for each mechanism"));
-    }
+) -> Vec<ComparedCredential> {
     let compared = MECHANISMS.into_iter().filter_map(|mechanism| {
         let credential = security.credential(user, mechanism, keys)?;
         Some(ComparedCredential {
@@ -29,5 +33,5 @@ pub(super) fn compare(
             iterations: credential.iterations,
         })
     });
-    Ok(compared.collect())
+    compared.collect()
 }

@@ -1,57 +1,64 @@
 //! DescribeConfigs
 //!
+//! Behaviour: the resources that do not fit the response's budget get an error.
+//!
 //! Version notes:
 //! - v1 synonyms (KIP-226), v3 types and documentation (KIP-569)
 
 use thalweg_model::config::describe::{Described, Wanted};
-use thalweg_model::limits::SETTINGS_PER_ANSWER_MAX;
 use thalweg_model::security::acl::Operation;
-use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::configs_response::{ConfigsResponse, EncodedResult};
+use thalweg_protocol::messages::DescribeConfigsRequest;
 use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use thalweg_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
-use thalweg_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::yield_now;
 
 use crate::handlers::configs;
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, OverBudget, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 4 };
 
-pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
-    let (mut results, mut count) = (Vec::with_capacity(request.resources.len()), 0);
-    for resource in &request.resources {
-        if count > SETTINGS_PER_ANSWER_MAX {
-            let message = format!("The response exceeds {SETTINGS_PER_ANSWER_MAX} settings: request fewer resources.");
-            results.push(refused(resource, Refused::new(ErrorCode::InvalidRequest, &message)));
-            continue;
-        }
-        let keys: Option<Vec<String>> =
-            resource.configuration_keys.as_ref().map(|keys| keys.iter().map(StrBytes::to_string).collect());
-        let wanted = Wanted {
-            keys: keys.as_deref(),
-            synonyms: request.include_synonyms,
-            documentation: request.include_documentation,
-        };
-        let described = describe(&context, resource, wanted);
-        count += described.configs.len();
-        results.push(described);
-        yield_now().await;
-    }
-    DescribeConfigsResponse::default().with_results(results)
+/// About those of a topic.
+const SETTINGS_PER_RESOURCE: usize = 64;
+
+pub(crate) async fn handle(context: Context, request: DescribeConfigsRequest) -> ConfigsResponse {
+    let items = request.resources.len() * SETTINGS_PER_RESOURCE;
+    let describing = move |view: &View| {
+        let results = request.resources.iter().map(|resource| {
+            describe(view, &request, resource)
+                .unwrap_or_else(|why| EncodedResult::new(&refused(resource, view.brief(why)), view.version))
+        });
+        ConfigsResponse { results: results.collect() }
+    };
+    context.compute(items, describing).await
 }
 
-fn describe(context: &Context, resource: &DescribeConfigsResource, wanted: Wanted<'_>) -> DescribeConfigsResult {
-    match configs::find(context, Operation::DescribeConfigs, resource.resource_type, &resource.resource_name) {
-        Ok(found) => {
-            let described = configs::describe(context, &found, wanted);
-            result(resource).with_configs(described.into_iter().map(entry).collect())
-        }
-        Err(why) => refused(resource, why),
+fn describe(
+    view: &View,
+    request: &DescribeConfigsRequest,
+    resource: &DescribeConfigsResource,
+) -> Result<EncodedResult, Refused> {
+    if view.allowance.is_exhausted() {
+        return Err(OverBudget.into());
     }
+    let found = configs::find(view, Operation::DescribeConfigs, resource.resource_type, &resource.resource_name)?;
+
+    let keys: Option<Vec<String>> =
+        resource.configuration_keys.as_ref().map(|keys| keys.iter().map(StrBytes::to_string).collect());
+    let wanted = Wanted {
+        keys: keys.as_deref(),
+        synonyms: request.include_synonyms,
+        documentation: request.include_documentation,
+    };
+    let entries = configs::describe(view, &found, wanted).into_iter().map(entry).collect();
+
+    let encoded = EncodedResult::new(&result(resource).with_configs(entries), view.version);
+    // The response's frame gets a copy.
+    view.allowance.pay(2 * encoded.size_bytes())?;
+    Ok(encoded)
 }
 
 fn result(of: &DescribeConfigsResource) -> DescribeConfigsResult {

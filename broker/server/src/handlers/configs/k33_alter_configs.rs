@@ -2,32 +2,25 @@
 //!
 //! Behaviour: replaces all dynamic settings of a resource. IncrementalAlterConfigs supersedes this API (KIP-339).
 
-use thalweg_model::security::acl::Operation;
+use thalweg_protocol::messages::alter_configs_request::AlterConfigsResource;
 use thalweg_protocol::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use super::{Wish, protect_settings};
-use crate::handlers::configs;
-use crate::handlers::twins::Altered;
+use super::Wish;
+use super::alterations::{Asked, ResourceId, alter_all};
 use crate::request::Context;
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
 pub(crate) async fn handle(context: Context, request: AlterConfigsRequest) -> AlterConfigsResponse {
-    let mut responses = Vec::with_capacity(request.resources.len());
-    for resource in &request.resources {
-        let entries = resource
-            .configs
-            .iter()
-            .map(|config| (config.name.to_string(), config.value.as_ref().map(StrBytes::to_string)));
-        let wish = Wish::Replace(entries.collect());
-        let found = configs::find(&context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name);
-        let result = match found.and_then(protect_settings) {
-            Ok(found) => configs::change(&context, found, wish, request.validate_only).await,
-            Err(refused) => Err(refused),
-        };
-        let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
-        responses.push(Altered { resource_type, resource_name, result }.into());
-    }
-    AlterConfigsResponse::default().with_responses(responses)
+    let resources = request.resources;
+    let read_all = move || resources.into_iter().map(read).collect();
+    AlterConfigsResponse::default().with_responses(alter_all(&context, request.validate_only, read_all).await)
+}
+
+fn read(resource: AlterConfigsResource) -> Asked {
+    let entries =
+        resource.configs.iter().map(|config| (config.name.to_string(), config.value.as_ref().map(StrBytes::to_string)));
+    let wish = Ok(Wish::Replace(entries.collect()));
+    Asked { id: ResourceId { kind: resource.resource_type, name: resource.resource_name }, is_duplicate: false, wish }
 }

@@ -2,18 +2,15 @@
 //!
 //! Behaviour: sets, deletes, appends to and subtracts from single settings. The changes to one resource are atomic.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use thalweg_model::config::alter::{AlterOp, Alteration};
-use thalweg_model::security::acl::Operation;
-use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::incremental_alter_configs_request::AlterConfigsResource;
 use thalweg_protocol::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use super::{Wish, protect_settings};
-use crate::handlers::configs;
-use crate::handlers::twins::Altered;
+use super::Wish;
+use super::alterations::{Asked, ResourceId, alter_all};
 use crate::refused::Refused;
 use crate::request::Context;
 
@@ -23,27 +20,29 @@ pub(crate) async fn handle(
     context: Context,
     request: IncrementalAlterConfigsRequest,
 ) -> IncrementalAlterConfigsResponse {
-    let mut named: HashMap<(i8, StrBytes), usize> = HashMap::new();
-    for resource in &request.resources {
-        *named.entry((resource.resource_type, resource.resource_name.clone())).or_default() += 1;
-    }
-    let mut responses = Vec::with_capacity(request.resources.len());
-    for resource in &request.resources {
-        let twice =
-            named.get(&(resource.resource_type, resource.resource_name.clone())).is_some_and(|count| *count > 1);
-        let result = if twice {
-            Err(Refused::new(ErrorCode::InvalidRequest, "Each resource must appear at most once."))
-        } else {
-            alter(&context, resource, request.validate_only).await
-        };
-        let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
-        responses.push(Altered { resource_type, resource_name, result }.into());
-    }
+    let resources = request.resources;
+    let responses = alter_all(&context, request.validate_only, move || read_all(resources)).await;
     IncrementalAlterConfigsResponse::default().with_responses(responses)
 }
 
-async fn alter(context: &Context, resource: &AlterConfigsResource, validate_only: bool) -> Result<(), Refused> {
-    let found = configs::find(context, Operation::AlterConfigs, resource.resource_type, &resource.resource_name)?;
+fn read_all(resources: Vec<AlterConfigsResource>) -> VecDeque<Asked> {
+    let id_of = |resource: &AlterConfigsResource| ResourceId {
+        kind: resource.resource_type,
+        name: resource.resource_name.clone(),
+    };
+    let mut occurrences: BTreeMap<ResourceId, usize> = BTreeMap::new();
+    for resource in &resources {
+        *occurrences.entry(id_of(resource)).or_default() += 1;
+    }
+
+    let asked = resources.into_iter().map(|resource| {
+        let id = id_of(&resource);
+        Asked { is_duplicate: occurrences.get(&id) != Some(&1), id, wish: wish(&resource) }
+    });
+    asked.collect()
+}
+
+fn wish(resource: &AlterConfigsResource) -> Result<Wish, Refused> {
     let mut alterations = Vec::with_capacity(resource.configs.len());
     for config in &resource.configs {
         alterations.push(Alteration {
@@ -52,8 +51,5 @@ async fn alter(context: &Context, resource: &AlterConfigsResource, validate_only
             value: config.value.as_ref().map(StrBytes::to_string),
         });
     }
-    // Kafka's reassignment tool sets and clears the throttles of every topic that it moves.
-    let only_throttles = alterations.iter().all(|it| it.name.ends_with(".replication.throttled.replicas"));
-    let found = if only_throttles { found } else { protect_settings(found)? };
-    configs::change(context, found, Wish::Alter(alterations), validate_only).await
+    Ok(Wish::Alter(alterations))
 }

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 
+use thalweg_model::metadata::ClusterImage;
 use thalweg_model::security::acl::Operation;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::list_config_resources_response::ConfigResource;
@@ -15,40 +16,47 @@ use thalweg_protocol::messages::{ListConfigResourcesRequest, ListConfigResources
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use super::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
 
 pub(crate) async fn handle(context: Context, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
-    if let Err(code) = context.check_cluster(Operation::DescribeConfigs) {
-        return ListConfigResourcesResponse::default().with_error_code(code.code());
-    }
-    let wanted: BTreeSet<i8> = match (context.version, request.resource_types.is_empty()) {
+    let image = context.core.image();
+    let items = image.topics.len() + image.group_configs.len() + image.client_metrics.len();
+    let listing = move |view: &View| match list(view, request.resource_types) {
+        Ok(resources) => ListConfigResourcesResponse::default().with_config_resources(resources),
+        Err(code) => ListConfigResourcesResponse::default().with_error_code(code.code()),
+    };
+    context.compute(items, listing).await
+}
+
+fn list(view: &View, kinds: Vec<i8>) -> Result<Vec<ConfigResource>, ErrorCode> {
+    view.check_cluster(Operation::DescribeConfigs)?;
+    let wanted: BTreeSet<i8> = match (view.version, kinds.is_empty()) {
         (0, _) => [CLIENT_METRICS].into_iter().collect(),
         (_, true) => [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP].into_iter().collect(),
-        (_, false) => request.resource_types.into_iter().collect(),
+        (_, false) => kinds.into_iter().collect(),
     };
+
     let mut resources = Vec::new();
     for kind in wanted {
-        let Some(names) = names(&context, kind) else {
-            return ListConfigResourcesResponse::default().with_error_code(ErrorCode::UnsupportedVersion.code());
-        };
-        let named = names.into_iter().map(|name| {
-            ConfigResource::default().with_resource_name(StrBytes::from_string(name)).with_resource_type(kind)
-        });
-        resources.extend(named);
+        for name in names(&view.image, kind).ok_or(ErrorCode::UnsupportedVersion)? {
+            let resource =
+                ConfigResource::default().with_resource_name(StrBytes::from_string(name)).with_resource_type(kind);
+            view.allowance.pay_for(&resource)?;
+            resources.push(resource);
+        }
     }
-    ListConfigResourcesResponse::default().with_config_resources(resources)
+    Ok(resources)
 }
 
 /// `None` for types that have no resources to list.
-fn names(context: &Context, kind: i8) -> Option<Vec<String>> {
-    let image = context.core.image();
+fn names(image: &ClusterImage, kind: i8) -> Option<Box<dyn Iterator<Item = String> + '_>> {
     Some(match kind {
-        TOPIC => image.topics.keys().map(|name| name.to_string()).collect(),
-        BROKER | BROKER_LOGGER => image.brokers.keys().map(i32::to_string).collect(),
-        CLIENT_METRICS => image.client_metrics.keys().map(|name| name.to_string()).collect(),
-        GROUP => image.group_configs.keys().map(|name| name.to_string()).collect(),
+        TOPIC => Box::new(image.topics.keys().map(|name| name.to_string())),
+        BROKER | BROKER_LOGGER => Box::new(image.brokers.keys().map(i32::to_string)),
+        CLIENT_METRICS => Box::new(image.client_metrics.keys().map(|name| name.to_string())),
+        GROUP => Box::new(image.group_configs.keys().map(|name| name.to_string())),
         _ => return None,
     })
 }

@@ -1,7 +1,8 @@
 //! Config APIs: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
 //!
-//! The shared code here resolves a resource, reads its settings and submits changes to the controller.
+//! The shared code here resolves a resource, reads its settings and validates their changes.
 
+mod alterations;
 pub(crate) mod k32_describe_configs;
 pub(crate) mod k33_alter_configs;
 pub(crate) mod k44_incremental_alter_configs;
@@ -10,7 +11,6 @@ pub(crate) mod k74_list_config_resources;
 use std::sync::Arc;
 use std::time::Instant;
 
-use thalweg_cluster::controller::propose;
 use thalweg_messages::topics::MIRROR_ORIGIN;
 use thalweg_model::config::alter::{self, AlterError, Alteration, BrokerTarget, Change};
 use thalweg_model::config::describe::{self, Described, Wanted};
@@ -18,14 +18,13 @@ use thalweg_model::config::loggers::{LevelChanges, alter_loggers, kafka_name};
 use thalweg_model::config::{Config, Overrides, client_metrics, group};
 use thalweg_model::metadata::{Command, Topic};
 use thalweg_model::own_topics::OwnTopic;
-use thalweg_model::security::acl::Operation;
-use thalweg_protocol::check_topic_name;
+use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
+use thalweg_protocol::{Quoted, check_topic_name};
 
-use crate::audit_topic::protect;
 use crate::logging::levels;
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::View;
 
 /// Kafka's `ConfigResource.Type`.
 pub const TOPIC: i8 = 2;
@@ -68,27 +67,27 @@ impl From<AlterError> for Refused {
 }
 
 /// Authorizes the operation `needed` and resolves the resource.
-pub fn find(context: &Context, needed: Operation, kind: i8, name: &str) -> Result<Resource, Refused> {
+pub fn find(view: &View, needed: Operation, kind: i8, name: &str) -> Result<Resource, Refused> {
     match kind {
-        TOPIC => context.check_topic(needed, name)?,
-        GROUP => context.check_group(needed, name)?,
-        BROKER | BROKER_LOGGER | CLIENT_METRICS => context.check_cluster(needed)?,
+        TOPIC => view.check_topic(needed, name)?,
+        GROUP => view.check(needed, ResourceType::Group, name)?,
+        BROKER | BROKER_LOGGER | CLIENT_METRICS => view.check_cluster(needed)?,
         _ => {}
     }
-    let config = context.core.config();
+    let config = &view.config;
     match kind {
         TOPIC => {
             check_topic_name(name).map_err(|why| {
                 Refused::new(ErrorCode::InvalidTopicException, format!("Topic name is invalid: {why}"))
             })?;
-            let topic = context.core.image().topic(name).cloned();
+            let topic = view.image.topic(name).cloned();
             topic.map(Resource::Topic).ok_or_else(|| {
                 Refused::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
             })
         }
-        BROKER => Ok(Resource::Broker(BrokerTarget::parse(name, &config)?)),
+        BROKER => Ok(Resource::Broker(BrokerTarget::parse(name, config)?)),
         BROKER_LOGGER => {
-            match BrokerTarget::parse(name, &config)? {
+            match BrokerTarget::parse(name, config)? {
                 BrokerTarget::This => Ok(Resource::Logger),
                 // Loggers are per broker and have no cluster-wide default.
                 BrokerTarget::Default => Err(Refused::new(ErrorCode::InvalidRequest, "Broker id must not be empty")),
@@ -107,14 +106,14 @@ pub fn find(context: &Context, needed: Operation, kind: i8, name: &str) -> Resul
         GROUP => Ok(Resource::Group(name.to_owned())),
         other => Err(Refused::new(
             ErrorCode::InvalidRequest,
-            format!("Unexpected resource type {other} for resource {name}."),
+            format!("Unexpected resource type {other} for resource {}.", Quoted(name)),
         )),
     }
 }
 
 /// The dynamic settings of a broker resource.
-fn dynamic(context: &Context, target: BrokerTarget) -> Arc<Overrides> {
-    let layers = &context.core.config().layers;
+fn dynamic(view: &View, target: BrokerTarget) -> Arc<Overrides> {
+    let layers = &view.config.layers;
     match target {
         BrokerTarget::This => Arc::clone(&layers.dynamic_broker),
         BrokerTarget::Default => Arc::clone(&layers.dynamic_default),
@@ -122,25 +121,25 @@ fn dynamic(context: &Context, target: BrokerTarget) -> Arc<Overrides> {
 }
 
 /// The dynamic settings of a group.
-fn of_group(context: &Context, name: &str) -> Arc<Overrides> {
-    context.core.image().group_configs.get(name).cloned().unwrap_or_default()
+fn of_group(view: &View, name: &str) -> Arc<Overrides> {
+    view.image.group_configs.get(name).cloned().unwrap_or_default()
 }
 
 /// The settings of a subscription; empty if it does not exist.
-fn subscription(context: &Context, name: &str) -> Arc<Overrides> {
-    context.core.image().client_metrics.get(name).cloned().unwrap_or_default()
+fn subscription(view: &View, name: &str) -> Arc<Overrides> {
+    view.image.client_metrics.get(name).cloned().unwrap_or_default()
 }
 
-pub fn describe(context: &Context, resource: &Resource, wanted: Wanted<'_>) -> Vec<Described> {
-    let config = context.core.config();
+pub fn describe(view: &View, resource: &Resource, wanted: Wanted<'_>) -> Vec<Described> {
+    let config = &view.config;
     match resource {
         Resource::Topic(topic) => describe::topic(&topic.configs_with_marks(), &config.layers, wanted),
         Resource::Broker(BrokerTarget::This) => {
-            describe::broker_among(&config, context.core.image().staying_nodes().count(), wanted)
+            describe::broker_among(config, view.image.staying_nodes().count(), wanted)
         }
         Resource::Broker(BrokerTarget::Default) => describe::broker_default(&config.layers, wanted),
-        Resource::Group(name) => describe::group(&of_group(context, name), &config.layers, wanted),
-        Resource::ClientMetrics(name) => client_metrics::describe(&subscription(context, name), wanted),
+        Resource::Group(name) => describe::group(&of_group(view, name), &config.layers, wanted),
+        Resource::ClientMetrics(name) => client_metrics::describe(&subscription(view, name), wanted),
         Resource::Logger => describe::loggers(
             &levels::loggers().into_iter().map(|logger| (kafka_name(&logger.name), logger.level)).collect(),
             wanted,
@@ -148,59 +147,58 @@ pub fn describe(context: &Context, resource: &Resource, wanted: Wanted<'_>) -> V
     }
 }
 
-/// Validates a change, and applies it unless `validate_only` is set.
-pub async fn change(context: &Context, resource: Resource, wish: Wish, validate_only: bool) -> Result<(), Refused> {
-    let config = context.core.config();
-    let change = match &resource {
-        Resource::Topic(topic) => topic_change(topic, wish, &config)?,
+/// Validates a change, and returns its command if it needs one. Log levels change at once.
+fn plan(view: &View, resource: &Resource, wish: Wish, validate_only: bool) -> Result<Option<Command>, Refused> {
+    let config = &view.config;
+    let change = match resource {
+        Resource::Topic(topic) => topic_change(topic, wish, config)?,
         Resource::Broker(target) => {
-            let current = dynamic(context, *target);
+            let current = dynamic(view, *target);
             match wish {
-                Wish::Alter(alterations) => alter::alter_broker(*target, &current, &alterations, &config)?,
-                Wish::Replace(entries) => alter::replace_broker(*target, &current, &entries, &config)?,
+                Wish::Alter(alterations) => alter::alter_broker(*target, &current, &alterations, config)?,
+                Wish::Replace(entries) => alter::replace_broker(*target, &current, &entries, config)?,
             }
         }
         Resource::Group(name) => {
-            let current = of_group(context, name);
+            let current = of_group(view, name);
             match wish {
                 Wish::Alter(alterations) => group::alter_group(&current, &alterations, &config.layers)?,
                 Wish::Replace(entries) => group::replace_group(&current, &entries, &config.layers)?,
             }
         }
         Resource::ClientMetrics(name) => {
-            let current = subscription(context, name);
+            let current = subscription(view, name);
             match wish {
                 Wish::Alter(alterations) => client_metrics::alter(name, &current, &alterations)?,
                 Wish::Replace(entries) => client_metrics::replace(name, &current, &entries)?,
             }
         }
-        Resource::Logger => return change_loggers(context, wish, validate_only),
+        Resource::Logger => return change_loggers(view, wish, validate_only).map(|()| None),
     };
     for (key, reason) in &change.without_effect {
-        tracing::warn!(client = %context.client.address, "{key} was set and has no effect: {reason}");
+        tracing::warn!(client = %view.address, "{key} was set and has no effect: {reason}");
     }
     if validate_only || (change.set.is_empty() && change.unset.is_empty()) {
-        return Ok(());
+        return Ok(None);
     }
-    propose::change(&context.core, command(&resource, config.node_id.0, change)).await?;
-    Ok(())
+    Ok(Some(command(resource, config.node_id.0, change)))
 }
 
-fn change_loggers(context: &Context, wish: Wish, validate_only: bool) -> Result<(), Refused> {
+fn change_loggers(view: &View, wish: Wish, validate_only: bool) -> Result<(), Refused> {
     let Wish::Alter(alterations) = wish else {
         return Err(Refused::new(ErrorCode::InvalidRequest, "Only IncrementalAlterConfigs can change log levels."));
     };
     let changes = alter_loggers(levels::exists, &alterations)?;
-    if validate_only { Ok(()) } else { change_log_levels(context, &changes, None) }
+    if validate_only { Ok(()) } else { change_log_levels(view, &changes, None) }
 }
 
 pub(crate) fn change_log_levels(
-    context: &Context,
+    view: &View,
     changes: &LevelChanges,
     expires_at: Option<Instant>,
 ) -> Result<(), Refused> {
     levels::change(changes, expires_at)?;
-    let (principal, client) = (context.client.principal(), context.client.address);
+    let (principal, client) = (&view.principal, view.address);
     for (name, level) in changes {
         tracing::info!(name, to = level.as_deref().unwrap_or("default"), %principal, %client, "log level changed");
     }
@@ -237,12 +235,4 @@ fn topic_change(topic: &Topic, wish: Wish, config: &Config) -> Result<Change, Re
         own.check_settings(&config.topic_config(&current), &config.topic_config(&after))?;
     }
     Ok(change)
-}
-
-/// Like [`protect`], for any resource that has settings.
-fn protect_settings(resource: Resource) -> Result<Resource, Refused> {
-    if let Resource::Topic(topic) = &resource {
-        protect(topic)?;
-    }
-    Ok(resource)
 }

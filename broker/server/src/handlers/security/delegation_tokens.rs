@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use thalweg_cluster::controller::propose;
 use thalweg_model::config::Config;
 use thalweg_model::metadata::{DelegationToken, SecurityChange};
 use thalweg_model::security::sasl::TokenSettings;
@@ -9,7 +10,7 @@ use thalweg_model::security::{Principal, SecurityProtocol};
 use thalweg_protocol::error::ErrorCode;
 
 use crate::audit::Entry;
-use crate::handlers::changes::change_security;
+use crate::refused::Refused;
 use crate::request::Context;
 
 /// The wire value for a missing timestamp.
@@ -86,5 +87,5 @@ pub(super) async fn audited(
 
 /// Submits a token change to the controller.
 pub(super) async fn change(context: &Context, change: SecurityChange) -> Result<(), ErrorCode> {
-    change_security(&context.core, [change]).await.map_err(|refused| refused.code)
+    propose::change(&context.core, change.into()).await.map(drop).map_err(|error| Refused::from(error).code)
 }

@@ -13,40 +13,46 @@ use thalweg_protocol::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 
 pub(crate) async fn handle(context: Context, request: DescribeAclsRequest) -> DescribeAclsResponse {
-    let response = DescribeAclsResponse::default().with_error_message(None);
-    if let Err(Refused { code, message }) = check(&context) {
-        return response.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)));
-    }
-    let filter = AclFilter::from(&request);
-    let image = context.core.image();
-    let mut resources: Vec<DescribeAclsResource> = Vec::new();
-    // The ACLs of one resource pattern are adjacent.
-    for acl in image.security.acls.iter().filter(|acl| filter.matches(acl)) {
-        match resources.last_mut().filter(|last| is_about(last, acl)) {
-            Some(last) => last.acls.push(describe(acl)),
-            None => resources.push(
-                DescribeAclsResource::default()
-                    .with_resource_type(acl.resource_type)
-                    .with_resource_name(StrBytes::from_string(acl.resource_name.clone()))
-                    .with_pattern_type(acl.pattern_type)
-                    .with_acls(vec![describe(acl)]),
-            ),
+    let describing = move |view: &View| {
+        let mut response = DescribeAclsResponse::default().with_error_message(None);
+        match describe_all(view, &AclFilter::from(&request)) {
+            Ok(resources) => response.resources = resources,
+            Err(refused) => refused.write(&mut response.error_code, &mut response.error_message),
         }
-    }
-    response.with_resources(resources)
+        response
+    };
+    context.compute(context.core.image().security.acls.len(), describing).await
 }
 
-fn check(context: &Context) -> Result<(), Refused> {
-    context.check_cluster(Operation::Describe)?;
-    if context.core.shared.config.authorizer.is_none() {
+fn describe_all(view: &View, filter: &AclFilter<'_>) -> Result<Vec<DescribeAclsResource>, Refused> {
+    view.check_cluster(Operation::Describe)?;
+    if view.shared.config.authorizer.is_none() {
         return Err(Refused::new(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker"));
     }
-    Ok(())
+
+    let mut resources: Vec<DescribeAclsResource> = Vec::new();
+    // The ACLs of one resource pattern are adjacent.
+    for acl in view.image.security.search_acls(filter).acls {
+        let description = describe(acl);
+        view.allowance.pay_for(&description)?;
+        if let Some(last) = resources.last_mut().filter(|last| is_about(last, acl)) {
+            last.acls.push(description);
+            continue;
+        }
+
+        let resource = DescribeAclsResource::default()
+            .with_resource_type(acl.resource_type)
+            .with_resource_name(StrBytes::from_string(acl.resource_name.clone()))
+            .with_pattern_type(acl.pattern_type);
+        view.allowance.pay_for(&resource)?;
+        resources.push(resource.with_acls(vec![description]));
+    }
+    Ok(resources)
 }
 
 fn is_about(resource: &DescribeAclsResource, acl: &Acl) -> bool {

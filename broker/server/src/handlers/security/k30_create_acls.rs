@@ -2,36 +2,67 @@
 //!
 //! Behaviour: creates the valid ACLs and rejects each invalid one separately. Creating an existing ACL has no effect.
 //! The response is sent once this node enforces the ACLs, and other nodes follow shortly. Returns SECURITY_DISABLED
-//! without an authorizer.
+//! without an authorizer. A long list takes effect in steps, its denials first.
 //!
 //! Version notes:
 //! - v1 pattern types (KIP-290), v2 flexible, v3 the resource type USER (KIP-373)
 
 use thalweg_model::limits::{ACLS_MAX, ACLS_PER_COMMAND_MAX, ACLS_PER_REQUEST_MAX};
-use thalweg_model::metadata::{SecurityChange, SecurityImage};
-use thalweg_model::security::acl::{Acl, Operation};
+use thalweg_model::metadata::{Command, SecurityChange, SecurityImage};
+use thalweg_model::security::acl::{Acl, Operation, permission};
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_acls_request::AclCreation;
 use thalweg_protocol::messages::create_acls_response::AclCreationResult;
 use thalweg_protocol::messages::{CreateAclsRequest, CreateAclsResponse};
-use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::handlers::capacity::Room;
-use crate::handlers::changes::change_security;
+use crate::handlers::changes::Changes;
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 
+struct Plan {
+    results: Vec<AclCreationResult>,
+    changes: Changes,
+    /// The positions in `results` of each command's ACLs.
+    slots: Vec<Vec<usize>>,
+}
+
 pub(crate) async fn handle(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
-    let (mut results, acls) = match check_right(&context, request.creations.len()) {
-        Ok(()) => read_all(&context.core.image().security, &request.creations),
-        Err(refused) => (vec![Err(refused); request.creations.len()], Vec::new()),
+    let Plan { mut results, changes, slots } =
+        context.compute(request.creations.len(), move |view| plan(view, &request.creations)).await;
+
+    let fail = |command: usize, refused: Refused| {
+        for slot in slots.get(command).into_iter().flatten() {
+            if let Some(result) = results.get_mut(*slot) {
+                *result = told(Err(refused.clone()));
+            }
+        }
     };
-    if let Err(refused) = create(&context, acls).await {
-        results.iter_mut().filter(|result| result.is_ok()).for_each(|result| *result = Err(refused.clone()));
+    changes.commit(&context.core, fail).await;
+    CreateAclsResponse::default().with_results(results)
+}
+
+fn plan(view: &View, creations: &[AclCreation]) -> Plan {
+    let (outcomes, acls) = match check_right(view, creations.len()) {
+        Ok(()) => read_all(&view.image.security, creations),
+        Err(refused) => (vec![Err(refused); creations.len()], Vec::new()),
+    };
+
+    let valid_slots = outcomes.iter().enumerate().filter(|(_, outcome)| outcome.is_ok()).map(|(slot, _)| slot);
+    let mut valid: Vec<(usize, Acl)> = valid_slots.zip(acls).collect();
+    // No step may grant what a later one denies.
+    valid.sort_by_key(|(_, acl)| acl.permission != permission::DENY);
+    let (slots, acls): (Vec<usize>, Vec<Acl>) = valid.into_iter().unzip();
+
+    let results = outcomes.into_iter().map(|outcome| told(outcome.map_err(|refused| view.brief(refused))));
+    Plan {
+        results: results.collect(),
+        changes: in_commands(&acls, |acls| SecurityChange::CreateAcls { acls }),
+        slots: slots.chunks(ACLS_PER_COMMAND_MAX).map(<[usize]>::to_vec).collect(),
     }
-    CreateAclsResponse::default().with_results(results.into_iter().map(told).collect())
 }
 
 /// Returns the validation result for each entry, and the valid ACLs.
@@ -51,9 +82,9 @@ fn read_all(security: &SecurityImage, creations: &[AclCreation]) -> (Vec<Result<
 }
 
 /// The checks shared by CreateAcls and DeleteAcls.
-pub(super) fn check_right(context: &Context, count: usize) -> Result<(), Refused> {
-    context.check_cluster(Operation::Alter)?;
-    if context.core.shared.config.authorizer.is_none() {
+pub(super) fn check_right(view: &View, count: usize) -> Result<(), Refused> {
+    view.check_cluster(Operation::Alter)?;
+    if view.shared.config.authorizer.is_none() {
         return Err(Refused::new(ErrorCode::SecurityDisabled, "No Authorizer is configured."));
     }
     if count > ACLS_PER_REQUEST_MAX {
@@ -63,36 +94,28 @@ pub(super) fn check_right(context: &Context, count: usize) -> Result<(), Refused
     Ok(())
 }
 
-async fn create(context: &Context, acls: Vec<Acl>) -> Result<(), Refused> {
-    carry_out(context, acls, |acls| SecurityChange::CreateAcls { acls }).await
-}
-
-/// Submits ACL changes to the controller in chunks, to keep its log entries small.
-pub(super) async fn carry_out(
-    context: &Context,
-    acls: Vec<Acl>,
-    change: fn(Vec<Acl>) -> SecurityChange,
-) -> Result<(), Refused> {
-    change_security(&context.core, acls.chunks(ACLS_PER_COMMAND_MAX).map(|part| change(part.to_vec()))).await
+/// One command for each chunk of ACLs, to keep the controller's log entries small.
+pub(super) fn in_commands(acls: &[Acl], change: fn(Vec<Acl>) -> SecurityChange) -> Changes {
+    acls.chunks(ACLS_PER_COMMAND_MAX).map(|part| Command::from(change(part.to_vec()))).collect()
 }
 
 fn read(creation: &AclCreation) -> Result<Acl, Refused> {
     Acl::try_from(creation).map_err(|invalid| Refused::new(ErrorCode::InvalidRequest, invalid.to_string()))
 }
 
-fn told(result: Result<(), Refused>) -> AclCreationResult {
-    match result {
-        Ok(()) => AclCreationResult::default(),
-        Err(Refused { code, message }) => AclCreationResult::default()
-            .with_error_code(code.code())
-            .with_error_message(Some(StrBytes::from_string(message))),
+fn told(outcome: Result<(), Refused>) -> AclCreationResult {
+    let mut result = AclCreationResult::default();
+    if let Err(refused) = outcome {
+        refused.write(&mut result.error_code, &mut result.error_message);
     }
+    result
 }
 
 #[cfg(test)]
 mod tests {
     #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
-    use thalweg_model::security::acl::{ANY, ResourceType, pattern, permission};
+    use thalweg_model::security::acl::{ANY, ResourceType, pattern};
+    use thalweg_protocol::StrBytes;
 
     use super::*;
 

@@ -10,13 +10,14 @@ use thalweg_model::limits::{
 use thalweg_model::metadata::{DelegationToken, SecurityChange, SecurityImage};
 use thalweg_model::security::Principal;
 use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_model::security::sasl::TokenSettings;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 use uuid::Uuid;
 
-use super::delegation_tokens::{self, Asking, NO_TIME};
-use crate::request::Context;
+use super::delegation_tokens::{self, NO_TIME};
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
 
@@ -34,7 +35,7 @@ pub(crate) async fn handle(context: Context, request: CreateDelegationTokenReque
         response.token_requester_principal_type = text(&requester.kind);
         response.token_requester_principal_name = text(&requester.name);
     }
-    match create(&context, &request, &requester, &owner).await {
+    match create(&context, request, owner).await {
         Ok((token, hmac)) => response
             .with_issue_timestamp_ms(token.issue_timestamp_ms)
             .with_expiry_timestamp_ms(token.expiry_timestamp_ms)
@@ -52,31 +53,57 @@ pub(crate) async fn handle(context: Context, request: CreateDelegationTokenReque
 
 async fn create(
     context: &Context,
-    request: &CreateDelegationTokenRequest,
-    requester: &Principal,
-    owner: &Principal,
+    request: CreateDelegationTokenRequest,
+    owner: Principal,
 ) -> Result<(DelegationToken, Vec<u8>), ErrorCode> {
-    if !delegation_tokens::is_client_known(context) {
-        return Err(ErrorCode::DelegationTokenRequestNotAllowed);
-    }
+    let is_known = delegation_tokens::is_client_known(context);
+    let now_ms = context.core.wall_clock().0;
+    let planning = move |view: &View| {
+        if !is_known {
+            return Err(ErrorCode::DelegationTokenRequestNotAllowed);
+        }
+        check_names(view, &request, &owner)?;
+        let settings = view.config.sasl.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
+
+        let token = new_token(&request, &view.principal, &owner, settings, now_ms);
+        if !has_room(&view.image.security, &token) {
+            return Err(ErrorCode::PolicyViolation);
+        }
+        let hmac = settings.hmac(&token.token_id);
+        Ok((token, hmac))
+    };
+
+    let (token, hmac) = context.compute(context.core.image().security.tokens.len(), planning).await?;
+    delegation_tokens::change(context, SecurityChange::SetToken { token: token.clone() }).await?;
+    Ok((token, hmac))
+}
+
+fn check_names(view: &View, request: &CreateDelegationTokenRequest, owner: &Principal) -> Result<(), ErrorCode> {
     // A token has no groups, and would escape their denials. So a user with groups needs this right for its own, too.
-    let is_for_another = owner != requester;
-    if is_for_another && context.check(Operation::CreateTokens, ResourceType::User, &owner.to_string()).is_err() {
+    let is_for_another = *owner != *view.principal;
+    if is_for_another && view.check(Operation::CreateTokens, ResourceType::User, &owner.to_string()).is_err() {
         return Err(ErrorCode::DelegationTokenAuthorizationFailed);
     }
     if request.renewers.iter().any(|renewer| &*renewer.principal_type != Principal::USER) {
         return Err(ErrorCode::InvalidPrincipalType);
     }
-    let asking = Asking::new(context)?;
-    let settings = asking.settings()?;
+    Ok(())
+}
+
+fn new_token(
+    request: &CreateDelegationTokenRequest,
+    requester: &Principal,
+    owner: &Principal,
+    settings: &TokenSettings,
+    now_ms: i64,
+) -> DelegationToken {
     let lifetime_ms = match request.max_lifetime_ms {
         wanted if wanted > 0 => wanted.min(settings.lifetime_max_ms),
         _ => settings.lifetime_max_ms,
     };
-    let now_ms = context.core.wall_clock().0;
     let max_timestamp_ms = now_ms.saturating_add(lifetime_ms);
     let renewers = request.renewers.iter().map(|renewer| Principal::user(&*renewer.principal_name).to_string());
-    let token = DelegationToken {
+    DelegationToken {
         token_id: Uuid::new_v4().simple().to_string(),
         owner: owner.to_string(),
         requester: requester.to_string(),
@@ -84,13 +111,7 @@ async fn create(
         issue_timestamp_ms: now_ms,
         max_timestamp_ms,
         expiry_timestamp_ms: max_timestamp_ms.min(now_ms.saturating_add(settings.expiry_time_ms)),
-    };
-    if !has_room(&context.core.image().security, &token) {
-        return Err(ErrorCode::PolicyViolation);
     }
-    delegation_tokens::change(context, SecurityChange::SetToken { token: token.clone() }).await?;
-    let hmac = settings.hmac(&token.token_id);
-    Ok((token, hmac))
 }
 
 /// Every node holds all tokens in memory. The per-user limit keeps one user from exhausting the cluster's limit.

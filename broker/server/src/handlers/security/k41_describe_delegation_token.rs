@@ -15,53 +15,47 @@ use thalweg_protocol::messages::describe_delegation_token_response::{
 use thalweg_protocol::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
 use thalweg_protocol::{StrBytes, VersionRange};
 
-use super::delegation_tokens::{self, Asking};
-use crate::request::Context;
+use super::delegation_tokens;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 1, max: 3 };
-
-/// Each token costs a hash, so the core serves other requests in between.
-const TOKENS_PER_TURN: usize = 128;
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeDelegationTokenRequest,
 ) -> DescribeDelegationTokenResponse {
-    let response = DescribeDelegationTokenResponse::default();
-    match describe(&context, request).await {
-        Ok(tokens) => response.with_tokens(tokens),
-        Err(code) => response.with_error_code(code.code()),
-    }
+    let is_known = delegation_tokens::is_client_known(&context);
+    let describing = move |view: &View| {
+        let described =
+            if is_known { describe(view, request) } else { Err(ErrorCode::DelegationTokenRequestNotAllowed) };
+        let response = DescribeDelegationTokenResponse::default();
+        match described {
+            Ok(tokens) => response.with_tokens(tokens),
+            Err(code) => response.with_error_code(code.code()),
+        }
+    };
+    context.compute(context.core.image().security.tokens.len(), describing).await
 }
 
-async fn describe(
-    context: &Context,
-    request: DescribeDelegationTokenRequest,
-) -> Result<Vec<DescribedDelegationToken>, ErrorCode> {
-    if !delegation_tokens::is_client_known(context) {
-        return Err(ErrorCode::DelegationTokenRequestNotAllowed);
-    }
-    let asking = Asking::new(context)?;
-    let settings = asking.settings()?;
+fn describe(view: &View, request: DescribeDelegationTokenRequest) -> Result<Vec<DescribedDelegationToken>, ErrorCode> {
+    let settings = view.config.sasl.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
     let owners: Option<HashSet<String>> = request.owners.map(|owners| {
         let principal = |kind: StrBytes, name: StrBytes| Principal::new(&kind, name.as_str());
         owners.into_iter().map(|owner| principal(owner.principal_type, owner.principal_name).to_string()).collect()
     });
     let is_shown = |token: &DelegationToken| {
         owners.as_ref().is_none_or(|owners| token.concerned().any(|name| owners.contains(name)))
-            && (token.concerns(&asking.principal)
-                || context.is_allowed(Operation::Describe, ResourceType::DelegationToken, &token.token_id)
-                || context.is_allowed(Operation::DescribeTokens, ResourceType::User, &token.owner))
+            && (token.concerns(&view.principal)
+                || view.is_allowed(Operation::Describe, ResourceType::DelegationToken, &token.token_id)
+                || view.is_allowed(Operation::DescribeTokens, ResourceType::User, &token.owner))
     };
-    let image = context.core.image();
+
     let mut described = Vec::new();
-    for (position, token) in image.security.tokens.values().enumerate() {
-        if is_shown(token) {
-            described.push(told(context.version, token, settings.hmac(&token.token_id)));
-        }
-        if (position + 1).is_multiple_of(TOKENS_PER_TURN) {
-            thalweg_reactor::yield_now().await;
-        }
+    for token in view.image.security.tokens.values().filter(|token| is_shown(token)) {
+        let token = told(view.version, token, settings.hmac(&token.token_id));
+        view.allowance.pay_for(&token)?;
+        view.allowance.pay(size_of_val(token.renewers.as_slice()))?;
+        described.push(token);
     }
     Ok(described)
 }

@@ -5,7 +5,7 @@
 //! as soon as the change reaches its image. Unlike in Kafka, a user's delegation tokens are deleted with its last
 //! credential, because they would keep logging it in.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use thalweg_model::limits::{CREDENTIAL_TEXT_MAX_BYTES, CREDENTIALS_MAX};
 use thalweg_model::metadata::{ScramCredential, ScramMechanism, SecurityChange, SecurityImage};
@@ -21,9 +21,9 @@ use thalweg_protocol::scram::{self, Credential};
 use thalweg_protocol::{StrBytes, VersionRange};
 
 use crate::handlers::capacity::Room;
-use crate::handlers::changes::change_security;
+use crate::handlers::changes::Changes;
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
@@ -36,28 +36,43 @@ pub(crate) async fn handle(
     context: Context,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let image = context.core.image();
-    let mut planned = if context.check_cluster(Operation::Alter).is_err() {
+    // A deletion searches all tokens.
+    let tokens = if request.deletions.is_empty() { 0 } else { context.core.image().security.tokens.len() };
+    let items = request.deletions.len() + request.upsertions.len() + tokens;
+    let (mut results, changes) = context.compute(items, move |view| prepare(view, request)).await;
+
+    let fail = |slot: usize, refused: Refused| {
+        if let Some(result) = results.get_mut(slot) {
+            refused.write(&mut result.error_code, &mut result.error_message);
+        }
+    };
+    changes.commit(&context.core, fail).await;
+    AlterUserScramCredentialsResponse::default().with_results(results)
+}
+
+/// The result for each user unless its commit fails, and the commands.
+fn prepare(view: &View, request: AlterUserScramCredentialsRequest) -> (Vec<Altered>, Changes) {
+    let security = &view.image.security;
+    let planned = if view.check_cluster(Operation::Alter).is_err() {
         refuse_all(&request, ErrorCode::ClusterAuthorizationFailed, "Cluster authorization failed.")
     } else {
-        plan(&image.security, request)
+        plan(security, request)
     };
-    let changes: Vec<_> = planned.values().filter_map(|planned| planned.clone().ok()).collect();
+
     // The tokens go first, so that the retry of an interrupted request still finds their owner.
-    let token_deletions = delete_orphaned_tokens(&image.security, &changes);
-    if let Err(refused) = change_security(&context.core, token_deletions.into_iter().chain(changes)).await {
-        planned.values_mut().filter(|planned| planned.is_ok()).for_each(|planned| *planned = Err(refused.clone()));
-    }
-    let results = planned.into_iter().map(|(user, planned)| {
-        let altered = Altered::default().with_user(user);
-        match planned {
-            Ok(_) => altered,
-            Err(Refused { code, message }) => {
-                altered.with_error_code(code.code()).with_error_message(Some(StrBytes::from_string(message)))
-            }
+    let mut changes = Changes::default();
+    delete_orphaned_tokens(security, &planned, &mut changes);
+
+    let mut results = Vec::with_capacity(planned.len());
+    for (slot, (user, change)) in planned.into_iter().enumerate() {
+        let mut result = Altered::default().with_user(user);
+        match change {
+            Ok(change) => changes.push(slot, change.into()),
+            Err(refused) => view.brief(refused).write(&mut result.error_code, &mut result.error_message),
         }
-    });
-    AlterUserScramCredentialsResponse::default().with_results(results.collect())
+        results.push(result);
+    }
+    (results, changes)
 }
 
 fn refuse_all(request: &AlterUserScramCredentialsRequest, code: ErrorCode, why: &str) -> Planned {
@@ -97,18 +112,24 @@ fn delete(security: &SecurityImage, deletion: &Deletion) -> Result<SecurityChang
     Ok(SecurityChange::DeleteScramCredential { user: deletion.name.to_string(), mechanism })
 }
 
-/// Deletes the tokens of the users whose last credential `changes` delete.
-fn delete_orphaned_tokens(security: &SecurityImage, changes: &[SecurityChange]) -> Vec<SecurityChange> {
-    let mut deleted_users = BTreeSet::new();
-    for change in changes {
-        if let SecurityChange::DeleteScramCredential { user, .. } = change
+/// Deletes the tokens of the users whose last credential is deleted.
+fn delete_orphaned_tokens(security: &SecurityImage, planned: &Planned, changes: &mut Changes) {
+    let mut slots_by_owner = BTreeMap::new();
+    for (slot, change) in planned.values().enumerate() {
+        if let Ok(SecurityChange::DeleteScramCredential { user, .. }) = change
             && security.scram_of(user).count() == 1
         {
-            deleted_users.insert(Principal::user(user.as_str()).to_string());
+            slots_by_owner.insert(Principal::user(user.as_str()).to_string(), slot);
         }
     }
-    let orphaned = security.tokens.values().filter(|token| deleted_users.contains(&token.owner));
-    orphaned.map(|token| SecurityChange::DeleteToken { token_id: token.token_id.clone() }).collect()
+    if slots_by_owner.is_empty() {
+        return;
+    }
+    for token in security.tokens.values() {
+        if let Some(slot) = slots_by_owner.get(&token.owner) {
+            changes.push(*slot, SecurityChange::DeleteToken { token_id: token.token_id.clone() }.into());
+        }
+    }
 }
 
 fn set(security: &SecurityImage, upsertion: &Upsertion, room: &mut Room) -> Result<SecurityChange, Refused> {

@@ -61,7 +61,7 @@ fn prepare(core: &Core, topic: &MissingTopic, room: &mut usize, placer: &mut Pla
         Refused::new(ErrorCode::PolicyViolation, message)
     })?;
     let factor = match topic.replication_factor {
-        0 | -1 => creation::default_factor(core, placer, &topic.name),
+        0 | -1 => creation::default_factor(&core.shared.config, placer, &topic.name),
         factor => usize::try_from(factor).unwrap_or(0),
     };
     let assignments = creation::assign(placer, None, partitions, factor)?;

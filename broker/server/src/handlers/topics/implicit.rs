@@ -1,17 +1,18 @@
 //! Topics that a request creates as a side effect.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use thalweg_cluster::balance::Placer;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::Reservations;
 use thalweg_protocol::error::ErrorCode;
+use thalweg_reactor::yield_if_due;
 use uuid::Uuid;
 
 use crate::audit::Entry;
 use crate::creation::{NewTopic, audit_entry, by_default, check_free, create};
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 /// Creates the topics, and records them in the audit log.
 pub(crate) async fn create_implicitly(
@@ -20,9 +21,14 @@ pub(crate) async fn create_implicitly(
     new: Vec<NewTopic>,
 ) -> Vec<Result<Uuid, Refused>> {
     let audited = |context: Context| async move {
-        let entries: Vec<Entry> = new.iter().map(|topic| audit_entry(topic, cause)).collect();
+        let mut entries: Vec<Entry> = Vec::with_capacity(new.len());
+        for topic in &new {
+            yield_if_due().await;
+            entries.push(audit_entry(topic, cause));
+        }
         let results = create(&context.core, new).await;
         for (entry, result) in entries.into_iter().zip(&results) {
+            yield_if_due().await;
             context.audit(entry.result(result.as_ref().err().map_or(ErrorCode::None, |refused| refused.code)));
         }
         results
@@ -30,40 +36,23 @@ pub(crate) async fn create_implicitly(
     context.run_to_end(audited).await
 }
 
-/// Creates the unknown topics of a Metadata request. Returns the errors by topic name.
-pub(crate) async fn auto_create(context: &Context, names: Vec<String>) -> BTreeMap<String, ErrorCode> {
-    let core = &context.core;
-    let mut failed = BTreeMap::new();
-    let mut new = Vec::new();
-    let image = core.image();
-    let mut placer = Placer::new(core, &image);
-    let mut room = PARTITIONS_PER_REQUEST_MAX;
-    let reservations = (!names.is_empty()).then(|| Reservations::of(&image));
-    for name in names.into_iter().collect::<BTreeSet<_>>() {
-        thalweg_reactor::yield_if_due().await;
-        // The topic stays unknown until its link creates it.
-        if reservations.as_ref().is_some_and(|reserved| reserved.has(&name)) {
-            continue;
-        }
-        match check_free(&image, &name).and_then(|()| by_default(core, &mut placer, &name)) {
-            Ok(topic) if topic.assignments.len() <= room => {
-                room -= topic.assignments.len();
-                new.push(topic);
-            }
-            // The topic exceeds this request's partition limit. Clients retry after this error.
-            Ok(_) => drop(failed.insert(name, ErrorCode::UnknownTopicOrPartition)),
-            // Another request created the topic first.
-            Err(refused) if refused.code == ErrorCode::TopicAlreadyExists => {}
-            Err(refused) => {
-                failed.insert(name, refused.code);
-            }
-        }
+/// Creation errors by topic name.
+pub(crate) type Failures = BTreeMap<String, ErrorCode>;
+
+/// Creates the unknown topics of a Metadata request. The names are distinct.
+pub(crate) async fn auto_create(context: &Context, names: Vec<String>) -> Failures {
+    if names.is_empty() {
+        return Failures::new();
     }
+    let placer = Placer::new(&context.core, &context.core.image());
+    // The links' expressions are compiled for it.
+    let (new, mut failed) = context.apart(move |view| plan(view, placer, names)).await;
     if new.is_empty() {
         return failed;
     }
     let names: Vec<String> = new.iter().map(|topic| topic.name.clone()).collect();
     for (name, result) in names.into_iter().zip(create_implicitly(context, "auto", new).await) {
+        yield_if_due().await;
         match result {
             // A concurrent creation also counts as success.
             Ok(_) | Err(Refused { code: ErrorCode::TopicAlreadyExists, .. }) => {}
@@ -73,4 +62,38 @@ pub(crate) async fn auto_create(context: &Context, names: Vec<String>) -> BTreeM
         }
     }
     failed
+}
+
+fn plan(view: &View, mut placer: Placer, mut names: Vec<String>) -> (Vec<NewTopic>, Failures) {
+    let mut new = Vec::new();
+    let mut failed = Failures::new();
+    let mut room = PARTITIONS_PER_REQUEST_MAX;
+
+    // A reserved topic stays unknown until its link creates it.
+    let reservations = Reservations::of(&view.image);
+    names.retain(|name| !reservations.has(name));
+    names.sort_unstable();
+
+    for name in names {
+        // Clients retry after this error.
+        let beyond_limit = || Refused::from(ErrorCode::UnknownTopicOrPartition);
+        let topic = check_free(&view.image, &name).and_then(|()| match room {
+            0 => Err(beyond_limit()),
+            _ => by_default(&view.shared.config, &mut placer, &name),
+        });
+        match topic {
+            Ok(topic) if topic.assignments.len() <= room => {
+                room -= topic.assignments.len();
+                new.push(topic);
+            }
+            Ok(_) => {
+                room = 0;
+                failed.insert(name, beyond_limit().code);
+            }
+            // Another request created the topic first.
+            Err(refused) if refused.code == ErrorCode::TopicAlreadyExists => {}
+            Err(refused) => drop(failed.insert(name, refused.code)),
+        }
+    }
+    (new, failed)
 }

@@ -2,7 +2,8 @@
 //!
 //! Behaviour:
 //! - The response comes from the image on the connection's core, without a hop to the owners.
-//! - A core builds and encodes one large response at a time, in time slices.
+//! - A large response is paid for, built and encoded topic by topic, in time slices. A worker would take some core's CPU
+//!   for a whole time slice of the kernel, which is milliseconds.
 //! - Brokers that are down are omitted, like fenced brokers in Kafka. Their replicas are listed as offline.
 //! - An unknown topic is created before the response if both the client and `auto.create.topics.enable` allow it. The
 //!   response still reports the topic as unknown, as in Kafka. Clients retry, and a program that checks for a deletion
@@ -18,14 +19,12 @@
 //! - v10 has topic ids, v12 asks by id (KIP-516)
 //! - v13 has a top-level error code
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::HashSet;
 
-use bytes::Bytes;
 use thalweg_cluster::leadership::seen::Seen;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
-use thalweg_protocol::check_topic_name;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
 use thalweg_protocol::messages::metadata_response::{
@@ -34,16 +33,15 @@ use thalweg_protocol::messages::metadata_response::{
 use thalweg_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, TopicName};
 use thalweg_protocol::metadata_response::MetadataEncoder;
 use thalweg_protocol::response::EncodeError;
-use thalweg_protocol::{StrBytes, VersionRange};
-use thalweg_reactor::{Permit, yield_if_due};
+use thalweg_protocol::{StrBytes, TOPIC_NAME_LENGTH_MAX, VersionRange, check_topic_name};
+use thalweg_reactor::yield_if_due;
 use thalweg_storage::Stride;
-use uuid::Uuid;
 
-use super::implicit;
+use super::implicit::{self, Failures};
 use crate::creation;
 use crate::handlers::topics;
 use crate::request::acl::OPERATIONS_NOT_ASKED;
-use crate::request::{Answer, Context};
+use crate::request::{Answer, Context, OverBudget};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 13 };
 
@@ -51,98 +49,187 @@ pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 13 };
 const SMALL_PARTITIONS_MAX: usize = 2_000;
 const PARTITIONS_PER_STEP: usize = 64;
 
-/// The size of a response in the making.
-#[derive(Default)]
-struct Size {
-    /// Present if the response is large.
-    turn: Option<Permit>,
+/// The most bytes of an encoded topic apart from its name and partitions, of a partition apart from its replicas, and of
+/// a replica in the partition's three lists.
+const TOPIC_BYTES: usize = 32;
+const PARTITION_BYTES: usize = 24;
+const REPLICA_BYTES: usize = 12;
+/// The memory of a partition before it is encoded.
+const BUILT_PARTITION_BYTES: usize = 256;
+
+/// A failure of the whole response. Most versions have no field for it, so it closes the connection.
+#[derive(Debug, thiserror::Error)]
+enum Unanswerable {
+    #[error(transparent)]
+    OverBudget(#[from] OverBudget),
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
 }
 
-impl Size {
-    /// A large response waits here, before it takes any memory.
-    async fn expect(&mut self, context: &Context, partitions: usize) {
-        if partitions > SMALL_PARTITIONS_MAX {
-            self.turn = Some(context.core.budgets.large_responses.take(1).await);
-        }
-    }
-
-    async fn pause(&self) {
-        if self.turn.is_some() {
-            yield_if_due().await;
-        }
-    }
+/// A response in the making.
+struct Building<'a> {
+    context: &'a Context,
+    image: &'a ClusterImage,
+    wants_operations: bool,
+    response: MetadataResponse,
+    /// Takes the topics of a large response.
+    encoder: Option<MetadataEncoder>,
 }
 
 pub(crate) async fn answer(context: &Context, request: MetadataRequest) -> Answer {
-    let mut size = Size::default();
-    let response = handle(context, request, &mut size).await;
-    if size.turn.is_none() {
-        return context.respond(&response);
+    let image = context.core.image();
+    let answer = match &request.topics {
+        Some(wanted) if !(wanted.is_empty() && context.version == 0) => {
+            answer_named(context, &image, &request, wanted).await
+        }
+        _ => answer_all(context, &image, &request).await,
+    };
+    if request.topics.as_ref().is_some_and(|wanted| wanted.len() > SMALL_PARTITIONS_MAX) {
+        context.discard(request).await;
     }
-
-    context.note_errors(&response);
-    match encode_in_slices(context, response).await {
-        Ok(pieces) => Answer::Send(pieces.into()),
-        Err(error) => Answer::Close(format!("a MetadataResponse could not be encoded: {error}")),
-    }
+    answer.unwrap_or_else(|error| Answer::Close(format!("its Metadata request cannot be answered: {error}")))
 }
 
-/// A worker would take some core's CPU for a whole time slice of the kernel, which is milliseconds.
-async fn encode_in_slices(context: &Context, mut response: MetadataResponse) -> Result<Vec<Bytes>, EncodeError> {
-    let mut encoder = MetadataEncoder::new(context.version);
-    for topic in std::mem::take(&mut response.topics) {
+async fn answer_all(
+    context: &Context,
+    image: &ClusterImage,
+    request: &MetadataRequest,
+) -> Result<Answer, Unanswerable> {
+    let is_large = image.partition_count() > SMALL_PARTITIONS_MAX;
+    if is_large {
+        expect(context, image.topics.values().map(|topic| Some(&**topic))).await;
+    }
+
+    let mut building = Building::new(context, image, request, is_large);
+    for topic in image.topics.values() {
+        if may_see(context, &topic.name) {
+            let described = building.describe(topic).await?;
+            building.add(described).await?;
+        }
         yield_if_due().await;
+    }
+    building.finish()
+}
+
+async fn answer_named(
+    context: &Context,
+    image: &ClusterImage,
+    request: &MetadataRequest,
+    wanted: &[MetadataRequestTopic],
+) -> Result<Answer, Unanswerable> {
+    let wants_creation = request.allow_auto_topic_creation || context.version < 4;
+    let may_create = wants_creation && context.core.shared.config.auto_create_topics_enable;
+    let Selection { distinct, missing, entries } = select(context, image, wanted, may_create).await;
+    let failed = if missing.is_empty() { Failures::new() } else { Box::pin(create(context, missing)).await };
+
+    let is_large = entries > SMALL_PARTITIONS_MAX;
+    if is_large {
+        expect(context, distinct.iter().map(|topic| look_up(image, topic))).await;
+    }
+
+    let mut building = Building::new(context, image, request, is_large);
+    for topic in distinct {
+        let described = match find(context, image, topic, &failed) {
+            Ok(found) => building.describe(found).await?,
+            Err(code) => unknown(topic, code),
+        };
+        building.add(described).await?;
+        yield_if_due().await;
+    }
+    if failed.len() > SMALL_PARTITIONS_MAX {
+        context.discard(failed).await;
+    }
+    building.finish()
+}
+
+/// Waits for the memory of a large response. The request has paid for its unknown topics.
+async fn expect<'a>(context: &Context, topics: impl Iterator<Item = Option<&'a Topic>>) {
+    let mut size_bytes = 0;
+    let mut partitions_max = 0;
+    for topic in topics {
+        if let Some(topic) = topic {
+            size_bytes += encoded_bytes_max(topic);
+            partitions_max = partitions_max.max(topic.partitions.len());
+        }
+        yield_if_due().await;
+    }
+    context.expect_response(size_bytes + partitions_max * BUILT_PARTITION_BYTES).await;
+}
+
+fn encoded_bytes_max(topic: &Topic) -> usize {
+    let replicas: usize = topic.partitions.iter().map(|info| info.replicas.len()).sum();
+    TOPIC_BYTES + topic.name.len() + topic.partitions.len() * PARTITION_BYTES + replicas * REPLICA_BYTES
+}
+
+impl<'a> Building<'a> {
+    fn new(context: &'a Context, image: &'a ClusterImage, request: &MetadataRequest, is_large: bool) -> Self {
+        let operations = cluster_operations(context, request.include_cluster_authorized_operations);
+        Self {
+            context,
+            image,
+            wants_operations: request.include_topic_authorized_operations,
+            response: cluster(context).with_cluster_authorized_operations(operations),
+            encoder: is_large.then(|| MetadataEncoder::new(context.version)),
+        }
+    }
+
+    async fn describe(&self, topic: &Topic) -> Result<MetadataResponseTopic, OverBudget> {
+        if self.encoder.is_some() {
+            self.context.allowance().pay(encoded_bytes_max(topic))?;
+        }
+
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for (index, info) in topic.partitions.iter().enumerate() {
+            let seen = self.context.core.peers.seen(self.image, info);
+            let leader = self.listed_leader(&seen);
+            partitions.push(describe_partition(index, info, seen, leader));
+            if partitions.len().is_multiple_of(PARTITIONS_PER_STEP) {
+                yield_if_due().await;
+            }
+        }
+        Ok(MetadataResponseTopic::default()
+            .with_name(Some(topics::wire(&topic.name)))
+            .with_topic_id(topic.id)
+            .with_is_internal(topic.internal)
+            .with_partitions(partitions)
+            .with_topic_authorized_operations(OPERATIONS_NOT_ASKED))
+    }
+
+    /// A leader may have come up while the response was built. Clients expect each leader among the brokers.
+    fn listed_leader(&self, seen: &Seen) -> Result<BrokerId, ErrorCode> {
+        let leader = topics::leader_for(self.context, self.image, seen, self.context.version >= 6)?;
+        let listed = self.response.brokers.binary_search_by_key(&leader.0, |broker| broker.node_id.0);
+        listed.map(|_| leader).map_err(|_| ErrorCode::LeaderNotAvailable)
+    }
+
+    async fn add(&mut self, mut topic: MetadataResponseTopic) -> Result<(), EncodeError> {
+        let context = self.context;
+        let is_denied = topic.error_code == ErrorCode::TopicAuthorizationFailed.code();
+        if let Some(name) = topic.name.as_ref().filter(|_| self.wants_operations && !is_denied) {
+            topic.topic_authorized_operations = context.authorized_operations(ResourceType::Topic, name);
+        }
+        let Some(encoder) = &mut self.encoder else {
+            self.response.topics.push(topic);
+            return Ok(());
+        };
+
+        let note = |code: i16| context.note_error(ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError));
+        note(topic.error_code);
         for (partition, count) in encoder.begin_topic(topic)?.into_iter().zip(1_usize..) {
+            note(partition.error_code);
             encoder.add_partition(&partition)?;
             if count.is_multiple_of(PARTITIONS_PER_STEP) {
                 yield_if_due().await;
             }
         }
+        Ok(())
     }
-    encoder.finish(context.correlation_id, &response)
-}
 
-async fn handle(context: &Context, request: MetadataRequest, size: &mut Size) -> MetadataResponse {
-    let wanted = match &request.topics {
-        Some(wanted) if !(wanted.is_empty() && context.version == 0) => Some(wanted),
-        _ => None,
-    };
-    let topics = match wanted {
-        None => describe_all(context, size).await,
-        Some(wanted) => {
-            let wants_creation = request.allow_auto_topic_creation || context.version < 4;
-            let may_create = wants_creation && context.core.shared.config.auto_create_topics_enable;
-            find_all(context, wanted, may_create, size).await
+    fn finish(self) -> Result<Answer, Unanswerable> {
+        match self.encoder {
+            Some(encoder) => Ok(Answer::Send(encoder.finish(self.context.correlation_id, &self.response)?.into())),
+            None => Ok(self.context.respond(&self.response)),
         }
-    };
-    let mut response = cluster(context);
-    response.topics = topics;
-    if size.turn.is_some() {
-        drop_unlisted_leaders(&mut response).await;
-    }
-    if request.include_topic_authorized_operations {
-        let denied = ErrorCode::TopicAuthorizationFailed.code();
-        for topic in response.topics.iter_mut().filter(|topic| topic.error_code != denied) {
-            let Some(name) = &topic.name else { continue };
-            topic.topic_authorized_operations = context.authorized_operations(ResourceType::Topic, name);
-            size.pause().await;
-        }
-    }
-    response.cluster_authorized_operations = cluster_operations(context, request.include_cluster_authorized_operations);
-    response
-}
-
-/// A leader may have gone down while the response was built. Clients expect each leader among the brokers.
-async fn drop_unlisted_leaders(response: &mut MetadataResponse) {
-    let listed: BTreeSet<i32> = response.brokers.iter().map(|broker| broker.node_id.0).collect();
-    for topic in &mut response.topics {
-        for partition in &mut topic.partitions {
-            if partition.leader_id.0 >= 0 && !listed.contains(&partition.leader_id.0) {
-                partition.leader_id = BrokerId(-1);
-                partition.error_code = ErrorCode::LeaderNotAvailable.code();
-            }
-        }
-        yield_if_due().await;
     }
 }
 
@@ -169,82 +256,68 @@ fn cluster(context: &Context) -> MetadataResponse {
         .with_brokers(brokers.collect())
         .with_cluster_id(Some(StrBytes::from_string(context.core.shared.cluster_id().to_owned())))
         .with_controller_id(BrokerId(context.core.shared.config.node_id.0))
-        .with_cluster_authorized_operations(OPERATIONS_NOT_ASKED)
 }
 
-async fn describe_all(context: &Context, size: &mut Size) -> Vec<MetadataResponseTopic> {
-    size.expect(context, context.core.image().partition_count()).await;
-
-    let image = context.core.image();
-    let mut topics = Vec::new();
-    for topic in image.topics.values() {
-        if may_see(context, &topic.name) {
-            topics.push(describe(context, &image, topic, size).await);
-        }
-        size.pause().await;
-    }
-    topics
+/// The topics that a request names.
+struct Selection<'a> {
+    distinct: Vec<&'a MetadataRequestTopic>,
+    /// The names to create.
+    missing: Vec<String>,
+    /// The partitions of the known topics, plus the unknown topics.
+    entries: usize,
 }
 
-async fn find_all(
+async fn select<'a>(
     context: &Context,
-    wanted: &[MetadataRequestTopic],
+    image: &ClusterImage,
+    wanted: &'a [MetadataRequestTopic],
     may_create: bool,
-    size: &mut Size,
-) -> Vec<MetadataResponseTopic> {
-    let image = context.core.image();
+) -> Selection<'a> {
+    let mut selection = Selection { distinct: Vec::new(), missing: Vec::new(), entries: 0 };
     let mut seen = HashSet::with_capacity(wanted.len());
-    let mut once = Vec::new();
-    let mut missing = Vec::new();
-    let mut entries = 0;
     let mut stride = Stride::default();
     for topic in wanted {
-        stride.advance().await;
-        if !seen.insert((&topic.name, topic.topic_id)) {
+        let name = asked_name(topic);
+        // Hashing a long name costs as much as several topics.
+        stride.advance_by(1 + name.map_or(0, |name| name.len() / TOPIC_NAME_LENGTH_MAX)).await;
+        if !seen.insert((name, topic.topic_id)) {
             continue;
         }
-        once.push(topic);
+        selection.distinct.push(topic);
 
-        let name = asked_name(topic);
-        let known = name.map_or_else(|| image.topic_by_id(topic.topic_id), |name| image.topic(name));
-        entries += known.map_or(1, |known| known.partitions.len());
+        let known = look_up(image, topic);
+        selection.entries += known.map_or(1, |known| known.partitions.len());
         // Topics beyond the limit stay unknown, and the client asks again.
         if let Some(name) = name
             && may_create
             && known.is_none()
-            && missing.len() < PARTITIONS_PER_REQUEST_MAX
+            && selection.missing.len() < PARTITIONS_PER_REQUEST_MAX
             && may_see(context, name)
         {
-            missing.push(name.to_string());
+            selection.missing.push(name.to_string());
         }
     }
-
-    let failed = if missing.is_empty() { Failures::new() } else { create(context, missing).await };
-    size.expect(context, entries).await;
-
-    let mut topics = Vec::with_capacity(once.len());
-    for topic in once {
-        topics.push(find(context, &image, topic, &failed, size).await);
-        size.pause().await;
-    }
-    topics
+    selection
 }
-
-/// Creation errors by topic name.
-type Failures = BTreeMap<String, ErrorCode>;
 
 /// Creates the topics that the client is authorized to create. A topic over the client's quota stays unknown, so the
 /// client retries.
 async fn create(context: &Context, names: Vec<String>) -> Failures {
     let may_create_all = context.is_allowed_to_cluster(Operation::Create);
-    let may_create = |name: &String| may_create_all || context.check_topic(Operation::Create, name).is_ok();
-    let names: BTreeSet<String> = names.into_iter().collect();
-    let (mut allowed, denied): (Vec<_>, Vec<_>) = names.into_iter().partition(may_create);
-    let (image, partitions) = (context.core.image(), context.core.shared.config.num_partitions);
-    let is_new = |name: &str| creation::check_free(&image, name).is_ok();
-    allowed.retain(|name| !is_new(name) || context.change_partitions(partitions, 0).is_ok());
-    let mut failed = implicit::auto_create(context, allowed).await;
-    failed.extend(denied.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
+    let image = context.core.image();
+    let partitions = context.core.shared.config.num_partitions;
+
+    let mut allowed = Vec::new();
+    let mut failed = Failures::new();
+    for name in names {
+        yield_if_due().await;
+        if !may_create_all && context.check_topic(Operation::Create, &name).is_err() {
+            failed.insert(name, ErrorCode::TopicAuthorizationFailed);
+        } else if creation::check_free(&image, &name).is_err() || context.change_partitions(partitions, 0).is_ok() {
+            allowed.push(name);
+        }
+    }
+    failed.append(&mut implicit::auto_create(context, allowed).await);
     failed
 }
 
@@ -253,61 +326,38 @@ fn asked_name(wanted: &MetadataRequestTopic) -> Option<&TopicName> {
     wanted.name.as_ref().filter(|_| wanted.topic_id.is_nil())
 }
 
-async fn find(
+fn look_up<'a>(image: &'a ClusterImage, wanted: &MetadataRequestTopic) -> Option<&'a Topic> {
+    let found = asked_name(wanted).map_or_else(|| image.topic_by_id(wanted.topic_id), |name| image.topic(name));
+    found.map(|topic| &**topic)
+}
+
+fn find<'a>(
     context: &Context,
-    image: &ClusterImage,
+    image: &'a ClusterImage,
     wanted: &MetadataRequestTopic,
     failed: &Failures,
-    size: &Size,
-) -> MetadataResponseTopic {
+) -> Result<&'a Topic, ErrorCode> {
+    let found = look_up(image, wanted);
     let Some(name) = asked_name(wanted) else {
-        return match image.topic_by_id(wanted.topic_id) {
-            // Omit the name, which may be confidential. The id is not.
-            Some(topic) if context.check_topic(Operation::Describe, &topic.name).is_err() => {
-                unknown(None, wanted.topic_id, ErrorCode::TopicAuthorizationFailed)
-            }
-            Some(topic) => describe(context, image, topic, size).await,
-            None => unknown(None, wanted.topic_id, ErrorCode::UnknownTopicId),
-        };
+        let topic = found.ok_or(ErrorCode::UnknownTopicId)?;
+        return context.check_topic(Operation::Describe, &topic.name).map(|()| topic);
     };
-    if let Err(code) = context.check_topic(Operation::Describe, name) {
-        return unknown(Some(name.clone()), Uuid::nil(), code);
-    }
-    match image.topic(name.0.as_str()) {
-        Some(topic) => describe(context, image, topic, size).await,
-        None => {
-            let code = failed.get(name.0.as_str()).copied().unwrap_or_else(|| match check_topic_name(&name.0) {
-                Err(_) => ErrorCode::InvalidTopicException,
-                Ok(()) => ErrorCode::UnknownTopicOrPartition,
-            });
-            unknown(Some(name.clone()), Uuid::nil(), code)
-        }
-    }
+
+    context.check_topic(Operation::Describe, name)?;
+    found.ok_or_else(|| {
+        failed.get(name.0.as_str()).copied().unwrap_or_else(|| match check_topic_name(&name.0) {
+            Err(_) => ErrorCode::InvalidTopicException,
+            Ok(()) => ErrorCode::UnknownTopicOrPartition,
+        })
+    })
 }
 
-fn unknown(name: Option<TopicName>, id: Uuid, code: ErrorCode) -> MetadataResponseTopic {
+/// A lookup by id gets no name, which may be confidential. The id is not.
+fn unknown(wanted: &MetadataRequestTopic, code: ErrorCode) -> MetadataResponseTopic {
     MetadataResponseTopic::default()
         .with_error_code(code.code())
-        .with_name(name)
-        .with_topic_id(id)
-        .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
-}
-
-async fn describe(context: &Context, image: &ClusterImage, topic: &Topic, size: &Size) -> MetadataResponseTopic {
-    let mut partitions = Vec::with_capacity(topic.partitions.len());
-    for (index, info) in topic.partitions.iter().enumerate() {
-        if index.is_multiple_of(PARTITIONS_PER_STEP) {
-            size.pause().await;
-        }
-        let seen = context.core.peers.seen(image, info);
-        let leader = topics::leader_for(context, image, &seen, context.version >= 6);
-        partitions.push(describe_partition(index, info, seen, leader));
-    }
-    MetadataResponseTopic::default()
-        .with_name(Some(topics::wire(&topic.name)))
-        .with_topic_id(topic.id)
-        .with_is_internal(topic.internal)
-        .with_partitions(partitions)
+        .with_name(asked_name(wanted).cloned())
+        .with_topic_id(wanted.topic_id)
         .with_topic_authorized_operations(OPERATIONS_NOT_ASKED)
 }
 

@@ -1,7 +1,7 @@
 //! CreateTopics
 //!
-//! Behaviour: all topics of a request share a write to the drive. The response is sent once every core has the topics,
-//! so a client can produce at once. Errors are per topic.
+//! Behaviour: the response is sent once every core has the topics, so a client can produce at once. Errors are per topic.
+//! The topics that do not fit the response's budget are created, and returned without their configuration.
 //!
 //! Version notes:
 //! - v4 accepts -1 for the broker's default partition count and replication factor (KIP-464)
@@ -12,12 +12,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use thalweg_cluster::balance::Placer;
-use thalweg_cluster::controller::propose;
 use thalweg_model::config::alter;
 use thalweg_model::config::describe::{self, Wanted};
 use thalweg_model::internal_topics::is_internal;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
-use thalweg_model::metadata::{ClusterImage, Command};
 use thalweg_model::own_topics::OwnTopic;
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::error::ErrorCode;
@@ -29,108 +27,137 @@ use thalweg_reactor::yield_if_due;
 use uuid::Uuid;
 
 use crate::creation::{self, NewTopic};
-use crate::handlers::audited;
+use crate::handlers::changes::catch_up;
 use crate::refused::Refused;
-use crate::request::{Answer, Context};
+use crate::request::{Context, OverBudget, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 2, max: 7 };
 
-/// The response has all settings of each topic, so a longer one is large.
-const FEW_TOPICS_MAX: usize = 64;
+/// The memory of a topic's default settings in the response.
+const SETTINGS_PRICE_BYTES: usize = 16 * 1024;
 
-pub(crate) async fn answer(context: &Context, request: CreateTopicsRequest) -> Answer {
-    let response = audited::handle(context.clone(), request, handle).await;
-    if response.topics.len() <= FEW_TOPICS_MAX {
-        context.respond(&response)
-    } else {
-        context.respond_apart(response).await
-    }
+/// The needs of a request that precede its plan.
+struct Survey {
+    /// A permitted topic needs brokers that are missing from this node's image.
+    is_behind: bool,
+    /// The size of the settings' values, which the response repeats.
+    given_bytes: usize,
 }
 
-async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    let mut seen: HashMap<TopicName, usize> = HashMap::new();
-    for topic in &request.topics {
-        *seen.entry(topic.name.clone()).or_default() += 1;
+struct Plan {
+    results: Vec<CreatableTopicResult>,
+    /// The valid topics, each with the position of its result.
+    accepted: Vec<(usize, NewTopic)>,
+}
+
+pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> CreateTopicsResponse {
+    let count = request.topics.len();
+    let validate_only = request.validate_only;
+    let surveying = move |view: &View| (Survey::of(view, &request), request);
+    let (Survey { is_behind, given_bytes }, request) = context.compute(count, surveying).await;
+    if is_behind {
+        catch_up(&context.core).await;
     }
-    let may_create_all = context.is_allowed_to_cluster(Operation::Create);
-    let image = context.core.image();
-    let wants_strangers = |topic| {
-        asks_for_strangers(&context, topic, &image) && check_right(&context, &topic.name, may_create_all).is_ok()
-    };
-    if request.topics.iter().any(wants_strangers) {
-        // The image may lack a broker that just joined. An empty command brings it up to date. If the command fails,
-        // the validation below reports the missing brokers.
-        let _ = propose::change(&context.core, Command::nothing()).await;
+
+    if context.version >= 5 {
+        context.expect_response(count * SETTINGS_PRICE_BYTES + 4 * given_bytes).await;
     }
-    let mut room = PARTITIONS_PER_REQUEST_MAX;
-    let mut placer = Placer::new(&context.core, &context.core.image());
-    let mut results: Vec<CreatableTopicResult> = Vec::with_capacity(request.topics.len());
-    let mut accepted: Vec<(usize, NewTopic)> = Vec::new();
-    for topic in &request.topics {
+    let placer = Placer::new(&context.core, &context.core.image());
+    // A short request can ask for many partitions.
+    let Plan { mut results, accepted } = context.apart(move |view| plan(view, &request, placer)).await;
+
+    let mut slots = Vec::with_capacity(accepted.len());
+    let mut admitted = Vec::with_capacity(accepted.len());
+    for (slot, topic) in accepted {
         yield_if_due().await;
-        // A duplicate name gets a single error.
-        match seen.get_mut(&topic.name) {
-            Some(0) => continue,
-            Some(count) if *count > 1 => {
-                *count = 0;
-                let refused = Refused::new(ErrorCode::InvalidRequest, "Duplicate topic name.");
-                results.push(failure(&topic.name, refused));
-                continue;
+        match context.change_partitions(topic.assignments.len(), 6) {
+            Ok(()) if validate_only => {}
+            Ok(()) => {
+                slots.push(slot);
+                admitted.push(topic);
             }
-            _ => {}
-        }
-        let checked = check_right(&context, &topic.name, may_create_all);
-        match checked.and_then(|()| check(&context, topic, &mut room, &mut placer)) {
-            Ok(new) => {
-                results.push(success(&context, topic, &new));
-                accepted.push((results.len() - 1, new));
-            }
-            Err(refused) => results.push(failure(&topic.name, refused)),
+            Err(refused) => finish(&mut results, slot, Err(refused)),
         }
     }
-    if !request.validate_only && !accepted.is_empty() {
-        create(&context, accepted, &mut results).await;
+    for (slot, outcome) in slots.into_iter().zip(creation::create(&context.core, admitted).await) {
+        yield_if_due().await;
+        finish(&mut results, slot, outcome);
     }
     CreateTopicsResponse::default().with_topics(results)
 }
 
-/// Whether a topic needs brokers that are missing from this node's image.
-fn asks_for_strangers(context: &Context, topic: &CreatableTopic, image: &ClusterImage) -> bool {
+fn finish(results: &mut [CreatableTopicResult], slot: usize, outcome: Result<Uuid, Refused>) {
+    let Some(result) = results.get_mut(slot) else { return };
+    match outcome {
+        Ok(id) => result.topic_id = id,
+        Err(refused) => *result = failure(&result.name.clone(), refused),
+    }
+}
+
+impl Survey {
+    fn of(view: &View, request: &CreateTopicsRequest) -> Self {
+        let given = request.topics.iter().flat_map(|topic| &topic.configs);
+        let given_bytes = given.filter_map(|entry| entry.value.as_deref()).map(str::len).sum();
+        Self { is_behind: is_behind(view, request), given_bytes }
+    }
+}
+
+fn is_behind(view: &View, request: &CreateTopicsRequest) -> bool {
+    let may_create_all = view.is_allowed_to_cluster(Operation::Create);
+    let may_create = |name: &str| may_create_all || view.is_allowed(Operation::Create, ResourceType::Topic, name);
+    request.topics.iter().any(|topic| asks_for_strangers(view, topic) && may_create(&topic.name))
+}
+
+fn asks_for_strangers(view: &View, topic: &CreatableTopic) -> bool {
+    let brokers = &view.image.brokers;
     let factor = match topic.replication_factor {
-        -1 => context.core.shared.config.replication_factor_of(&topic.name).among(image.brokers.len()),
+        -1 => view.shared.config.replication_factor_of(&topic.name).among(brokers.len()),
         factor => usize::try_from(factor).unwrap_or_default(),
     };
     let mut assigned = topic.assignments.iter().flat_map(|assignment| &assignment.broker_ids);
-    factor > image.brokers.len() || assigned.any(|node| !image.brokers.contains_key(&node.0))
+    factor > brokers.len() || assigned.any(|node| !brokers.contains_key(&node.0))
 }
 
-fn check_right(context: &Context, name: &TopicName, may_create_all: bool) -> Result<(), Refused> {
+fn plan(view: &View, request: &CreateTopicsRequest, mut placer: Placer) -> Plan {
+    let mut occurrences: HashMap<&TopicName, usize> = HashMap::new();
+    for topic in &request.topics {
+        *occurrences.entry(&topic.name).or_default() += 1;
+    }
+    let may_create_all = view.is_allowed_to_cluster(Operation::Create);
+    let mut room = PARTITIONS_PER_REQUEST_MAX;
+
+    let mut plan = Plan { results: Vec::with_capacity(occurrences.len()), accepted: Vec::new() };
+    for topic in &request.topics {
+        let checked = match occurrences.remove(&topic.name) {
+            // A duplicate name gets a single error.
+            None => continue,
+            Some(1) => {
+                check_right(view, &topic.name, may_create_all).and_then(|()| check(view, topic, &mut room, &mut placer))
+            }
+            Some(_) => Err(Refused::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
+        };
+        match checked {
+            Ok(new) => {
+                let result = success(view, topic, &new);
+                plan.accepted.push((plan.results.len(), new));
+                plan.results.push(result);
+            }
+            Err(refused) => plan.results.push(failure(&topic.name, view.brief(refused))),
+        }
+    }
+    plan
+}
+
+fn check_right(view: &View, name: &TopicName, may_create_all: bool) -> Result<(), Refused> {
     if may_create_all {
         return Ok(());
     }
-    context.check_topic(Operation::Create, name).map_err(|code| Refused::new(code, "Authorization failed."))
+    view.check_topic(Operation::Create, name).map_err(|code| Refused::new(code, "Authorization failed."))
 }
 
-async fn create(context: &Context, accepted: Vec<(usize, NewTopic)>, results: &mut [CreatableTopicResult]) {
-    let (slots, new): (Vec<usize>, Vec<NewTopic>) = accepted.into_iter().unzip();
-    for (slot, outcome) in slots.into_iter().zip(creation::create(&context.core, new).await) {
-        let Some(result) = results.get_mut(slot) else { continue };
-        match outcome {
-            Ok(id) => result.topic_id = id,
-            Err(refused) => *result = failure(&result.name.clone(), refused),
-        }
-    }
-}
-
-fn check(
-    context: &Context,
-    topic: &CreatableTopic,
-    room: &mut usize,
-    placer: &mut Placer,
-) -> Result<NewTopic, Refused> {
-    let image = context.core.image();
-    let config = &context.core.shared.config;
-    creation::check_free(&image, &topic.name.0)?;
+fn check(view: &View, topic: &CreatableTopic, room: &mut usize, placer: &mut Placer) -> Result<NewTopic, Refused> {
+    let config = &view.shared.config;
+    creation::check_free(&view.image, &topic.name.0)?;
     let assignments = if topic.assignments.is_empty() {
         let count = match topic.num_partitions {
             -1 => config.num_partitions,
@@ -142,7 +169,7 @@ fn check(
             })?,
         };
         let factor = match topic.replication_factor {
-            -1 => creation::default_factor(&context.core, placer, &topic.name),
+            -1 => creation::default_factor(config, placer, &topic.name),
             factor => usize::try_from(factor).ok().filter(|factor| *factor > 0).ok_or_else(|| {
                 Refused::new(
                     ErrorCode::InvalidReplicationFactor,
@@ -155,12 +182,11 @@ fn check(
     } else {
         manual(topic, room)?
     };
-    creation::check_assignments(&image, &assignments)?;
+    creation::check_assignments(&view.image, &assignments)?;
     if let Some(own) = OwnTopic::named(&topic.name.0) {
         own.check_partition_count(assignments.len())?;
     }
-    let configs = configs(context, topic)?;
-    context.change_partitions(assignments.len(), 6)?;
+    let configs = configs(view, topic)?;
     let is_factor_chosen = topic.replication_factor != -1 || !topic.assignments.is_empty();
     Ok(NewTopic {
         name: topic.name.0.to_string(),
@@ -199,10 +225,10 @@ fn manual(topic: &CreatableTopic, room: &mut usize) -> Result<Vec<Vec<i32>>, Ref
     Ok(by_index.into_values().collect())
 }
 
-fn configs(context: &Context, topic: &CreatableTopic) -> Result<BTreeMap<String, String>, Refused> {
+fn configs(view: &View, topic: &CreatableTopic) -> Result<BTreeMap<String, String>, Refused> {
     let entries =
         topic.configs.iter().map(|entry| (entry.name.to_string(), entry.value.as_ref().map(StrBytes::to_string)));
-    let config = context.core.config();
+    let config = &view.config;
     let given = alter::new_topic(&entries.collect::<Vec<_>>(), &config.layers)?;
     let Some(own) = OwnTopic::named(&topic.name.0) else { return Ok(given) };
 
@@ -213,13 +239,31 @@ fn configs(context: &Context, topic: &CreatableTopic) -> Result<BTreeMap<String,
     Ok(configs)
 }
 
-fn success(context: &Context, topic: &CreatableTopic, new: &NewTopic) -> CreatableTopicResult {
+fn success(view: &View, topic: &CreatableTopic, new: &NewTopic) -> CreatableTopicResult {
     let result = CreatableTopicResult::default().with_name(topic.name.clone()).with_topic_id(Uuid::nil());
-    if !context.is_allowed(Operation::DescribeConfigs, ResourceType::Topic, &topic.name) {
+    if view.version < 5 {
+        return result;
+    }
+    if !view.is_allowed(Operation::DescribeConfigs, ResourceType::Topic, &topic.name) {
         return result.with_topic_config_error_code(ErrorCode::TopicAuthorizationFailed.code());
     }
-    let described = describe::topic(&new.configs, &context.core.config().layers, Wanted::default());
-    let configs = described.into_iter().map(|entry| {
+
+    let factor = new.assignments.first().map_or(-1, |replicas| i16::try_from(replicas.len()).unwrap_or(-1));
+    let result = result
+        .with_num_partitions(i32::try_from(new.assignments.len()).unwrap_or(i32::MAX))
+        .with_replication_factor(factor);
+    match describe_settings(view, new) {
+        Ok(settings) => result.with_configs(Some(settings)),
+        Err(over) => result.with_topic_config_error_code(ErrorCode::from(over).code()),
+    }
+}
+
+fn describe_settings(view: &View, new: &NewTopic) -> Result<Vec<CreatableTopicConfigs>, OverBudget> {
+    if view.allowance.is_exhausted() {
+        return Err(OverBudget);
+    }
+    let described = describe::topic(&new.configs, &view.config.layers, Wanted::default());
+    let settings = described.into_iter().map(|entry| {
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_string(entry.name))
             .with_value(entry.value.map(StrBytes::from_string))
@@ -227,12 +271,9 @@ fn success(context: &Context, topic: &CreatableTopic, new: &NewTopic) -> Creatab
             .with_config_source(entry.source as i8)
             .with_is_sensitive(entry.sensitive)
     });
-    result
-        .with_num_partitions(i32::try_from(new.assignments.len()).unwrap_or(i32::MAX))
-        .with_replication_factor(
-            new.assignments.first().map_or(-1, |replicas| i16::try_from(replicas.len()).unwrap_or(-1)),
-        )
-        .with_configs(Some(configs.collect()))
+    let settings: Vec<_> = settings.collect();
+    view.allowance.pay_for_all(&settings)?;
+    Ok(settings)
 }
 
 fn failure(name: &TopicName, refused: Refused) -> CreatableTopicResult {

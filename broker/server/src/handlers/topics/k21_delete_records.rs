@@ -19,7 +19,7 @@ use thalweg_replica::replication::log_start::{delete_records, yield_to_cut};
 
 use crate::cores::Core;
 use crate::handlers::split::{Asked, ask_owners};
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 2 };
 
@@ -29,24 +29,40 @@ const ALL: i64 = -1;
 /// The shortest wait for the replicas. A single broker of Kafka succeeds even with a timeout of 0.
 const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
+#[derive(Clone, Copy)]
+struct Deletion {
+    is_own_topic: bool,
+    offset: i64,
+}
+
 pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
-    let mut asked = Vec::new();
-    for topic in &request.topics {
-        let is_own = context.core.image().topic(&topic.name.0).is_some_and(|topic| OwnTopic::of(topic).is_some());
-        for partition in &topic.partitions {
-            asked.push(Asked {
-                topic: topic.name.clone(),
-                partition: partition.partition_index,
-                question: (is_own, partition.offset),
-            });
-        }
-    }
+    let (asked, request) = context.compute(0, move |view| (list(view, &request), request)).await;
+
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let until = Instant::now() + timeout.max(TIMEOUT_MIN);
-    let execute = move |core, group, (is_own, offset)| async move {
-        if is_own { Err(ErrorCode::InvalidTopicException) } else { delete(core, group, offset, until).await }
+    let execute = move |core, group, Deletion { is_own_topic, offset }| async move {
+        if is_own_topic { Err(ErrorCode::InvalidTopicException) } else { delete(core, group, offset, until).await }
     };
-    let mut answers = ask_owners(&context, Some(Operation::Delete), &asked, execute).await.into_iter();
+    let answers = ask_owners(&context, Some(Operation::Delete), &asked, execute).await;
+
+    context.discard(asked).await;
+    context.compute(0, move |_| respond(request, answers)).await
+}
+
+fn list(view: &View, request: &DeleteRecordsRequest) -> Vec<Asked<Deletion>> {
+    let mut asked = Vec::new();
+    for topic in &request.topics {
+        let is_own_topic = view.image.topic(&topic.name.0).is_some_and(|topic| OwnTopic::of(topic).is_some());
+        for partition in &topic.partitions {
+            let question = Deletion { is_own_topic, offset: partition.offset };
+            asked.push(Asked { topic: topic.name.clone(), partition: partition.partition_index, question });
+        }
+    }
+    asked
+}
+
+fn respond(request: DeleteRecordsRequest, answers: Vec<Result<KafkaOffset, ErrorCode>>) -> DeleteRecordsResponse {
+    let mut answers = answers.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(answers.by_ref()).map(|(partition, answer)| {
             let result = DeleteRecordsPartitionResult::default().with_partition_index(partition.partition_index);

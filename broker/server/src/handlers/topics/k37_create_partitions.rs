@@ -3,58 +3,102 @@
 //! Behaviour: the count is the new total and must exceed the current count. Responds once every core has the
 //! partitions. From v3 on, additions over the client's quota are rejected (KIP-599).
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use thalweg_cluster::balance::Placer;
-use thalweg_cluster::controller::propose;
 use thalweg_model::limits::PARTITIONS_PER_REQUEST_MAX;
 use thalweg_model::metadata::Command;
 use thalweg_model::own_topics::OwnTopic;
-use thalweg_model::security::acl::Operation;
+use thalweg_model::security::acl::{Operation, ResourceType};
+use thalweg_protocol::VersionRange;
 use thalweg_protocol::error::ErrorCode;
 use thalweg_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use thalweg_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
-use thalweg_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
-use thalweg_protocol::{StrBytes, VersionRange};
+use thalweg_protocol::messages::{CreatePartitionsRequest, CreatePartitionsResponse, TopicName};
 
 use crate::creation;
+use crate::handlers::changes::{Changes, catch_up};
 use crate::refused::Refused;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 3 };
 
+/// A valid addition of partitions.
+struct Addition {
+    command: Command,
+    partitions: usize,
+}
+
 pub(crate) async fn handle(context: Context, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
-    let mut names = HashSet::new();
-    let duplicates: HashSet<_> =
-        request.topics.iter().filter(|topic| !names.insert(&topic.name)).map(|topic| topic.name.clone()).collect();
-    let mut results = Vec::with_capacity(request.topics.len());
-    let (mut answered, mut room) = (HashSet::new(), PARTITIONS_PER_REQUEST_MAX);
-    for topic in request.topics.iter().filter(|topic| answered.insert(&topic.name)) {
-        let done = if duplicates.contains(&topic.name) {
-            Err(Refused::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
-        } else {
-            add(&context, topic, &mut room, request.validate_only).await
-        };
-        let mut result = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
-        if let Err(refused) = done {
-            result.error_code = refused.code.code();
-            result.error_message = Some(StrBytes::from_string(refused.message));
+    let validate_only = request.validate_only;
+    let (is_behind, request) = context.compute(0, move |view| (is_behind(view, &request), request)).await;
+    if is_behind {
+        catch_up(&context.core).await;
+    }
+
+    let placer = Placer::new(&context.core, &context.core.image());
+    // A short request can ask for many partitions.
+    let (mut results, changes) = context.apart(move |view| plan(view, &request, placer)).await;
+
+    let mut fail = |slot: usize, refused: Refused| {
+        if let Some(result) = results.get_mut(slot) {
+            refused.write(&mut result.error_code, &mut result.error_message);
         }
-        results.push(result);
+    };
+    let changes = changes.within_quota(&context, 3, &mut fail).await;
+    if !validate_only {
+        changes.commit(&context.core, fail).await;
     }
     CreatePartitionsResponse::default().with_results(results)
 }
 
-async fn add(
-    context: &Context,
+/// Whether a permitted topic names a broker that is missing from this node's image.
+fn is_behind(view: &View, request: &CreatePartitionsRequest) -> bool {
+    request.topics.iter().any(|topic| {
+        let mut assigned = topic.assignments.iter().flatten().flat_map(|assignment| &assignment.broker_ids);
+        assigned.any(|node| !view.image.brokers.contains_key(&node.0))
+            && view.is_allowed(Operation::Alter, ResourceType::Topic, &topic.name)
+    })
+}
+
+fn plan(
+    view: &View,
+    request: &CreatePartitionsRequest,
+    mut placer: Placer,
+) -> (Vec<CreatePartitionsTopicResult>, Changes) {
+    let mut occurrences: HashMap<&TopicName, usize> = HashMap::new();
+    for topic in &request.topics {
+        *occurrences.entry(&topic.name).or_default() += 1;
+    }
+
+    let mut results = Vec::with_capacity(occurrences.len());
+    let mut changes = Changes::default();
+    let mut room = PARTITIONS_PER_REQUEST_MAX;
+    for topic in &request.topics {
+        let checked = match occurrences.remove(&topic.name) {
+            // A duplicate name gets a single error.
+            None => continue,
+            Some(1) => check(view, topic, &mut room, &mut placer),
+            Some(_) => Err(Refused::new(ErrorCode::InvalidRequest, "Duplicate topic name.")),
+        };
+        let mut result = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
+        match checked {
+            Ok(Addition { command, partitions }) => changes.push_partitions(results.len(), command, partitions),
+            Err(refused) => view.brief(refused).write(&mut result.error_code, &mut result.error_message),
+        }
+        results.push(result);
+    }
+    (results, changes)
+}
+
+fn check(
+    view: &View,
     wanted: &CreatePartitionsTopic,
     room: &mut usize,
-    validate_only: bool,
-) -> Result<(), Refused> {
-    context.check_topic(Operation::Alter, &wanted.name)?;
-    let assigned = wanted.assignments.iter().flatten().flat_map(|assignment| &assignment.broker_ids);
-    creation::learn_of(&context.core, assigned.copied()).await;
-    let image = context.core.image();
+    placer: &mut Placer,
+) -> Result<Addition, Refused> {
+    view.check_topic(Operation::Alter, &wanted.name)?;
+    let image = &view.image;
     let topic = image.topic(wanted.name.0.as_str()).ok_or_else(|| {
         Refused::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
     })?;
@@ -83,7 +127,7 @@ async fn add(
     *room = left;
     let factor = topic.partitions.first().map_or(1, |info| info.replicas.len());
     let assignments = match &wanted.assignments {
-        None => creation::assign(&mut Placer::new(&context.core, &image), Some(topic), added, factor)?,
+        None => creation::assign(placer, Some(topic), added, factor)?,
         Some(given) if given.len() != added => {
             let message = format!(
                 "Attempted to add {added} additional partition(s), but only {} assignment(s) were specified.",
@@ -93,10 +137,6 @@ async fn add(
         }
         Some(given) => given.iter().map(|one| one.broker_ids.iter().map(|id| id.0).collect()).collect(),
     };
-    creation::check_assignments(&image, &assignments)?;
-    context.change_partitions(added, 3)?;
-    if !validate_only {
-        propose::change(&context.core, Command::AddPartitions { id: topic.id, existing, assignments }).await?;
-    }
-    Ok(())
+    creation::check_assignments(image, &assignments)?;
+    Ok(Addition { command: Command::AddPartitions { id: topic.id, existing, assignments }, partitions: added })
 }

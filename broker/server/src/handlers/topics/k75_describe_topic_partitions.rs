@@ -5,9 +5,11 @@
 //! request's cursor must name a requested topic; in a request for all topics it may name a deleted one.
 
 use std::collections::BTreeSet;
+use std::ops::{Bound, Range};
+use std::sync::Arc;
 
 use thalweg_cluster::leadership::seen::Seen;
-use thalweg_model::metadata::{ClusterImage, PartitionInfo, Topic};
+use thalweg_model::metadata::{PartitionInfo, Topic};
 use thalweg_model::security::acl::{Operation, ResourceType};
 use thalweg_protocol::VersionRange;
 use thalweg_protocol::check_topic_name;
@@ -16,65 +18,115 @@ use thalweg_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
 use thalweg_protocol::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
+use thalweg_reactor::yield_if_due;
 use uuid::Uuid;
 
 use crate::handlers::topics;
-use crate::request::Context;
+use crate::request::{Context, View};
 
 pub(crate) const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
+
+/// The memory of one partition in the response, and of its topic.
+const PARTITION_PRICE_BYTES: usize = 512;
+/// A topic's authorized operations take so many checks.
+const CHECKS_PER_TOPIC: usize = 8;
+
+/// A response without its partitions. Only a core knows which of their nodes are down.
+#[derive(Default)]
+struct Page {
+    response: DescribeTopicPartitionsResponse,
+    parts: Vec<Part>,
+}
+
+/// The partitions that belong to one topic of the response.
+struct Part {
+    slot: usize,
+    topic: Arc<Topic>,
+    indexes: Range<usize>,
+}
 
 pub(crate) async fn handle(
     context: Context,
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
+    let count = if request.topics.is_empty() { context.core.image().topics.len() } else { request.topics.len() };
+    let Page { mut response, parts } =
+        context.compute(count * CHECKS_PER_TOPIC, move |view| plan(view, &request)).await;
+
+    // `max.request.partition.size.limit` bounds it.
+    context.expect_response(parts.iter().map(|part| part.indexes.len() * PARTITION_PRICE_BYTES).sum()).await;
     let image = context.core.image();
-    let (from, first_partition) = match &request.cursor {
-        Some(cursor) => (cursor.topic_name.0.to_string(), usize::try_from(cursor.partition_index).unwrap_or(0)),
-        None => (String::new(), 0),
-    };
-    let names: BTreeSet<String> = if request.topics.is_empty() {
-        image.topics.keys().map(|name| name.to_string()).collect()
-    } else {
-        request.topics.iter().map(|topic| topic.name.0.to_string()).collect()
-    };
-    let is_there = request.topics.is_empty() || names.contains(&from);
-    if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0 || !is_there) {
-        let refused = names.iter().map(|name| refused(name, ErrorCode::InvalidRequest));
-        return DescribeTopicPartitionsResponse::default().with_topics(refused.collect());
+    for Part { slot, topic, indexes } in parts {
+        let Some(described) = response.topics.get_mut(slot) else { continue };
+        described.partitions.reserve_exact(indexes.len());
+        for (index, info) in indexes.clone().zip(topic.partitions.get(indexes).unwrap_or_default()) {
+            let seen = context.core.peers.seen(&image, info);
+            let leader = topics::leader_for(&context, &image, &seen, true);
+            described.partitions.push(describe_partition(index, info, seen, leader));
+            yield_if_due().await;
+        }
     }
-    let (names, denied): (BTreeSet<String>, BTreeSet<String>) =
-        names.into_iter().partition(|name| context.is_allowed(Operation::Describe, ResourceType::Topic, name));
-    let most = context.core.config().max_request_partition_size_limit;
-    let mut room = usize::try_from(request.response_partition_limit).unwrap_or(most).clamp(1, most);
-    let mut described = Vec::new();
-    let mut next = None;
-    for name in names.range(from.clone()..) {
-        let Some(topic) = image.topic(name) else {
-            described.push(unknown(name));
+    response
+}
+
+fn plan(view: &View, request: &DescribeTopicPartitionsRequest) -> Page {
+    let from = request.cursor.as_ref().map_or("", |cursor| cursor.topic_name.as_str());
+    let named: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
+    let may_see = |name: &&str| view.is_allowed(Operation::Describe, ResourceType::Topic, name);
+
+    let is_there = named.is_empty() || named.contains(from);
+    if request.cursor.as_ref().is_some_and(|cursor| cursor.partition_index < 0 || !is_there) {
+        let all = view.image.topics.keys().map(|name| &**name).filter(may_see);
+        let names = if named.is_empty() { all.take(room(view, request)).collect() } else { named };
+        let mut page = Page::default();
+        page.response.topics = names.iter().map(|name| refused(name, ErrorCode::InvalidRequest)).collect();
+        return page;
+    }
+
+    if named.is_empty() {
+        let later = view.image.topics.range::<_, str>((Bound::Included(from), Bound::Unbounded));
+        return fill(view, request, later.map(|(name, _)| &**name).filter(may_see));
+    }
+    let (allowed, denied): (Vec<&str>, Vec<&str>) =
+        named.into_iter().partition(|name| view.check_topic(Operation::Describe, name).is_ok());
+    let mut page = fill(view, request, allowed.into_iter().skip_while(|name| *name < from));
+    page.response.topics.extend(denied.iter().map(|name| refused(name, ErrorCode::TopicAuthorizationFailed)));
+    page
+}
+
+/// The partitions that fit one response.
+fn room(view: &View, request: &DescribeTopicPartitionsRequest) -> usize {
+    let most = view.config.max_request_partition_size_limit;
+    usize::try_from(request.response_partition_limit).unwrap_or(most).clamp(1, most)
+}
+
+/// `names` begin at the request's cursor.
+fn fill<'a>(view: &View, request: &DescribeTopicPartitionsRequest, names: impl Iterator<Item = &'a str>) -> Page {
+    let mut page = Page::default();
+    let mut room = room(view, request);
+    for name in names {
+        let Some(topic) = view.image.topic(name) else {
+            page.response.topics.push(unknown(name));
             continue;
         };
         if room == 0 {
-            next = Some(cursor(name, 0));
+            page.response.next_cursor = Some(cursor(name, 0));
             break;
         }
-        let first = if *name == from { first_partition } else { 0 };
+
+        let resumed = request.cursor.as_ref().filter(|cursor| cursor.topic_name.as_str() == name);
+        let first = resumed.map_or(0, |cursor| usize::try_from(cursor.partition_index).unwrap_or(0));
         let last = topic.partitions.len().min(first.saturating_add(room));
-        described.push(describe(&context, &image, topic, first, last));
+        page.parts.push(Part { slot: page.response.topics.len(), topic: Arc::clone(topic), indexes: first..last });
+        page.response.topics.push(describe(view, topic));
+
         room -= last.saturating_sub(first);
         if last < topic.partitions.len() {
-            next = Some(cursor(name, last));
+            page.response.next_cursor = Some(cursor(name, last));
             break;
         }
     }
-    for topic in described.iter_mut().filter(|topic| topic.error_code == 0) {
-        let name = topic.name.as_ref().map_or("", |name| name.as_str());
-        topic.topic_authorized_operations = context.authorized_operations(ResourceType::Topic, name);
-    }
-    if !request.topics.is_empty() {
-        denied.iter().for_each(|name| context.audit_denial(Operation::Describe, ResourceType::Topic, name));
-        described.extend(denied.iter().map(|name| refused(name, ErrorCode::TopicAuthorizationFailed)));
-    }
-    DescribeTopicPartitionsResponse::default().with_topics(described).with_next_cursor(next)
+    page
 }
 
 fn cursor(name: &str, partition: usize) -> Cursor {
@@ -98,23 +150,12 @@ fn refused(name: &str, code: ErrorCode) -> DescribeTopicPartitionsResponseTopic 
         .with_topic_id(Uuid::nil())
 }
 
-fn describe(
-    context: &Context,
-    image: &ClusterImage,
-    topic: &Topic,
-    first: usize,
-    last: usize,
-) -> DescribeTopicPartitionsResponseTopic {
-    let partitions = topic.partitions.iter().enumerate().take(last).skip(first).map(|(index, info)| {
-        let seen = context.core.peers.seen(image, info);
-        let leader = topics::leader_for(context, image, &seen, true);
-        describe_partition(index, info, seen, leader)
-    });
+fn describe(view: &View, topic: &Topic) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic::default()
         .with_name(Some(topics::wire(&topic.name)))
         .with_topic_id(topic.id)
         .with_is_internal(topic.internal)
-        .with_partitions(partitions.collect())
+        .with_topic_authorized_operations(view.authorized_operations(ResourceType::Topic, &topic.name))
 }
 
 fn describe_partition(
