@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, unreachable_pub, reason = "tests")]
 
 mod acls;
+mod administration;
 mod bad_input;
 mod clients;
 mod cluster;

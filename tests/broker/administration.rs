@@ -1,0 +1,262 @@
+//! Administration of many items on a filled node: each request gets its whole answer, and none holds the core.
+
+use std::ops::Range;
+
+use thalweg_messages::admin;
+use thalweg_protocol::StrBytes;
+use thalweg_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use thalweg_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use thalweg_protocol::messages::create_acls_request::AclCreation;
+use thalweg_protocol::messages::create_topics_request::CreatableTopic;
+use thalweg_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use thalweg_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use thalweg_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use thalweg_protocol::messages::metadata_request::MetadataRequestTopic;
+use thalweg_protocol::messages::{
+    AlterPartitionReassignmentsRequest, AlterUserScramCredentialsRequest, BrokerId, CreateAclsRequest,
+    CreateTopicsRequest, DeleteAclsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeConfigsRequest,
+    DescribeUserScramCredentialsRequest, ElectLeadersRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
+    MetadataRequest, TopicName,
+};
+use thalweg_testkit::{Broker, Options};
+
+use crate::wire::{Client, PATIENCE, Reply, frame};
+
+const STEP_MAX_SECONDS: f64 = 0.05;
+const ANY: i8 = 1;
+const TOPIC: i8 = 2;
+const LITERAL: i8 = 3;
+const READ: i8 = 3;
+const ALLOW: i8 = 3;
+const SHA_256: i8 = 1;
+const POLICY_VIOLATION: i16 = 44;
+
+#[test]
+fn many_rules_and_users_never_hold_the_core() {
+    administer_rules(5000);
+    administer_users(3000);
+}
+
+#[test]
+fn many_topics_never_hold_the_core() {
+    administer_topics(1000);
+}
+
+#[test]
+#[ignore = "long form: .ci/full extremes"]
+fn administration_at_the_limits_never_holds_the_core() {
+    administer_rules(100_000);
+    administer_users(100_000);
+    administer_topics(10_000);
+}
+
+#[test]
+fn a_repeated_filter_is_refused_once_its_matches_fill_the_response() {
+    let mut node = Node::start();
+    node.create_rules(0..1000);
+
+    // The first filters delete the ACLs, and the others would list them again.
+    let all = DeleteAclsRequest::default().with_filters(vec![any_rule(); 10_000]);
+    let results = node.client.ask(2, &all).filter_results;
+    assert_eq!([results[0].matching_acls.len(), results[9999].matching_acls.len()], [1000, 0]);
+    assert_eq!([results[0].error_code, results[100].error_code], [0, POLICY_VIOLATION]);
+    assert!(results.iter().all(|result| (result.error_code == 0) == (result.matching_acls.len() == 1000)));
+}
+
+#[test]
+fn a_topic_is_described_once_under_whatever_names_its_id_is_asked() {
+    let mut node = Node::start();
+    let created = node.client.ask(7, &CreateTopicsRequest::default().with_topics(vec![new_topic(0)]));
+    let by_id = MetadataRequestTopic::default().with_topic_id(created.topics[0].topic_id);
+    let asked = (0..100).map(|number| by_id.clone().with_name(Some(topic(number))));
+
+    assert_eq!(node.client.ask(12, &MetadataRequest::default().with_topics(Some(asked.collect()))).topics.len(), 1);
+}
+
+#[test]
+fn an_admin_request_is_paid_for_before_it_is_parsed() {
+    let mut node = Node::start();
+    let mut compare = |keys: usize| {
+        let keys = vec!["[]"; keys].join(",");
+        let json = format!(r#"{{"compare_password":{{"user":"ann","stored_keys":[{keys}]}}}}"#);
+        let head = [admin::API_KEY.to_be_bytes(), admin::VERSION.to_be_bytes(), [0, 0], [0, 1], [0, 0]].concat();
+        assert!(node.client.send(&frame(&[head.as_slice(), json.as_bytes()].concat())));
+
+        let Reply::Answer(answer) = node.client.reply(PATIENCE) else { panic!("no answer") };
+        String::from_utf8_lossy(&answer).into_owned()
+    };
+    assert!(compare(2).contains("compared_password"));
+    assert!(compare(100_000).contains("one key for each mechanism"));
+    assert!(compare(1_000_000).contains("too large for thalweg.memory.bytes"));
+    node.assert_short_steps();
+}
+
+fn administer_rules(count: usize) {
+    let mut node = Node::start();
+    node.create_rules(0..count);
+    assert_eq!(node.count_rules(), count);
+
+    let exact = (0..1000).map(|number| {
+        let of_resource = any_rule().with_resource_type_filter(TOPIC).with_pattern_type_filter(LITERAL);
+        of_resource.with_resource_name_filter(Some(topic(number / 10).0)).with_principal_filter(Some(principal(number)))
+    });
+    let by_principal = (1000..2000).map(|number| any_rule().with_principal_filter(Some(principal(number))));
+    let deletion = DeleteAclsRequest::default().with_filters(exact.chain(by_principal).collect());
+    assert!(node.client.ask(2, &deletion).filter_results.iter().all(|result| result.matching_acls.len() == 1));
+
+    assert_eq!(node.count_rules(), count - 2000);
+    node.assert_short_steps();
+}
+
+fn administer_users(count: usize) {
+    let mut node = Node::start();
+    let user = |number| text(format!("user-{number}"));
+    let all = DescribeUserScramCredentialsRequest::default().with_users(None);
+
+    let upsertion = ScramCredentialUpsertion::default().with_mechanism(SHA_256).with_iterations(4096);
+    let upsertions = (0..count).map(|number| upsertion.clone().with_name(user(number)));
+    let creation = AlterUserScramCredentialsRequest::default().with_upsertions(upsertions.collect());
+    assert!(node.client.ask(0, &creation).results.iter().all(|result| result.error_code == 0));
+    assert_eq!(node.client.ask(0, &all).results.len(), count);
+
+    let deletion = ScramCredentialDeletion::default().with_mechanism(SHA_256);
+    let deletions = (1..count).map(|number| deletion.clone().with_name(user(number)));
+    node.client.ask(0, &AlterUserScramCredentialsRequest::default().with_deletions(deletions.collect()));
+    assert_eq!(node.client.ask(0, &all).results.len(), 1);
+    node.assert_short_steps();
+}
+
+fn administer_topics(count: usize) {
+    let mut node = Node::start();
+    let client = &mut node.client;
+    // The coordinators must forget each deleted topic.
+    client.ask(3, &FindCoordinatorRequest::default().with_key(text("group".to_owned())));
+
+    let creation = CreateTopicsRequest::default().with_topics((0..count).map(new_topic).collect());
+    assert!(client.ask(4, &creation).topics.iter().all(|result| result.error_code == 0));
+    assert_eq!(client.ask(12, &MetadataRequest::default().with_topics(None)).topics.len(), count + 1);
+
+    let retention = AlterableConfig::default().with_name(text("retention.ms".to_owned()));
+    let altered = AlterConfigsResource::default()
+        .with_resource_type(TOPIC)
+        .with_configs(vec![retention.with_value(Some(text("123456".to_owned())))]);
+    let altered = (0..count).map(|number| altered.clone().with_resource_name(topic(number).0));
+    client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(altered.collect()));
+
+    // `kafka-topics.sh --describe` asks for all settings of all topics at once.
+    let described = DescribeConfigsResource::default().with_resource_type(TOPIC).with_configuration_keys(None);
+    let described = (0..count).map(|number| described.clone().with_resource_name(topic(number).0));
+    let description = DescribeConfigsRequest::default().with_resources(described.collect());
+    let results = ask_for_much(client, 4, &description).results;
+    let settings = results.iter().flat_map(|result| &result.configs);
+    assert_eq!(settings.filter(|setting| setting.value.as_deref() == Some("123456")).count(), count);
+
+    let here = ReassignablePartition::default().with_replicas(Some(vec![BrokerId(1)]));
+    let moved = ReassignableTopic::default().with_partitions(vec![here]);
+    let moved = (0..count).map(|number| moved.clone().with_name(topic(number)));
+    let results = client.ask(0, &AlterPartitionReassignmentsRequest::default().with_topics(moved.collect())).responses;
+    assert!(results.iter().all(|result| result.partitions[0].error_code == 0));
+
+    let results = client.ask(2, &ElectLeadersRequest::default().with_topic_partitions(None)).replica_election_results;
+    assert_eq!(results.len(), count + 1);
+
+    let deletion = DeleteTopicsRequest::default().with_topic_names((0..count).map(topic).collect());
+    assert!(client.ask(5, &deletion).responses.iter().all(|result| result.error_code == 0));
+    assert_eq!(client.ask(12, &MetadataRequest::default().with_topics(None)).topics.len(), 1);
+    node.assert_short_steps();
+}
+
+struct Node {
+    broker: Broker,
+    client: Client,
+    /// The long steps of its start.
+    earlier_steps: Vec<String>,
+}
+
+impl Node {
+    fn start() -> Self {
+        let options = Options::default()
+            .cores(1)
+            .property("thalweg.memory.bytes", 256 << 20)
+            .property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+            .property("super.users", "User:ANONYMOUS");
+        let broker = Broker::start(options);
+        Self { client: Client::connect(broker.bootstrap()), earlier_steps: long_steps(&broker), broker }
+    }
+
+    fn create_rules(&mut self, numbers: Range<usize>) {
+        let rule = AclCreation::default()
+            .with_resource_type(TOPIC)
+            .with_resource_pattern_type(LITERAL)
+            .with_host(text("*".to_owned()))
+            .with_operation(READ)
+            .with_permission_type(ALLOW);
+        let numbered =
+            |number: usize| rule.clone().with_resource_name(topic(number / 10).0).with_principal(principal(number));
+
+        for some in numbers.map(numbered).collect::<Vec<_>>().chunks(10_000) {
+            let results = self.client.ask(2, &CreateAclsRequest::default().with_creations(some.to_vec())).results;
+            assert!(results.iter().all(|result| result.error_code == 0));
+        }
+    }
+
+    fn count_rules(&mut self) -> usize {
+        let all = DescribeAclsRequest::default()
+            .with_resource_type_filter(ANY)
+            .with_resource_name_filter(None)
+            .with_pattern_type_filter(ANY)
+            .with_principal_filter(None)
+            .with_host_filter(None)
+            .with_operation(ANY)
+            .with_permission_type(ANY);
+        self.client.ask(2, &all).resources.iter().map(|resource| resource.acls.len()).sum()
+    }
+
+    #[track_caller]
+    fn assert_short_steps(&self) {
+        assert_eq!(long_steps(&self.broker), self.earlier_steps);
+    }
+}
+
+/// The series of the tasks that have taken too much CPU time in one step.
+fn long_steps(broker: &Broker) -> Vec<String> {
+    let (_, page) = broker.admin_get("/metrics").unwrap();
+    let stalls = page.lines().filter_map(|line| line.strip_prefix("thalweg_core_longest_stall_seconds"));
+    let is_long = |stall: &&str| stall.rsplit(' ').next().unwrap().parse::<f64>().unwrap() > STEP_MAX_SECONDS;
+    stalls.filter(is_long).map(str::to_owned).collect()
+}
+
+fn ask_for_much<R: thalweg_protocol::Request>(client: &mut Client, version: i16, request: &R) -> R::Response {
+    assert!(client.request(version, request));
+    let Reply::Answer(answer) = client.reply_of_any_size(PATIENCE) else { panic!("no answer") };
+    thalweg_client::frame::decode::<R>(answer, version, crate::wire::CORRELATION).unwrap()
+}
+
+fn any_rule() -> DeleteAclsFilter {
+    DeleteAclsFilter::default()
+        .with_resource_type_filter(ANY)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(ANY)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(ANY)
+        .with_permission_type(ANY)
+}
+
+fn new_topic(number: usize) -> CreatableTopic {
+    CreatableTopic::default().with_name(topic(number)).with_num_partitions(1).with_replication_factor(1)
+}
+
+fn topic(number: usize) -> TopicName {
+    TopicName(text(format!("topic-{number}")))
+}
+
+fn principal(number: usize) -> StrBytes {
+    text(format!("User:user-{number}"))
+}
+
+fn text(text: String) -> StrBytes {
+    StrBytes::from_string(text)
+}
