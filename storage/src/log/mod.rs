@@ -91,7 +91,7 @@ pub use self::retention::enforce_retention;
 pub use self::rewind::Rewound;
 pub(crate) use self::rewind::{discard_rewound_bytes, rewind};
 pub(crate) use self::scrub::scrub;
-pub(crate) use self::segment::file_names::parse_log_path;
+pub(crate) use self::segment::file_names::{deleted_path, is_deleted_name, parse_log_path};
 pub(crate) use self::segment::{
     Active, Content, FileKind, SNAPSHOT_SUFFIX, Segment, cleaned_path, file_name, file_path, parse_file_name,
 };

@@ -16,7 +16,7 @@ use crate::Stride;
 use crate::error::StorageError;
 use crate::event::Gate;
 use crate::io::Disk;
-use crate::log::{FileKind, LogRef, SNAPSHOT_SUFFIX, cleaned_path, file_name, remove_dir};
+use crate::log::{FileKind, LogRef, SNAPSHOT_SUFFIX, cleaned_path, deleted_path, file_name, remove_dir};
 use crate::time::after;
 use crate::types::{GroupId, WalSequence};
 use crate::wal::WalRecord;
@@ -214,9 +214,7 @@ impl Deleter {
 
     async fn delete_file(&self, inner: &Inner, path: PathBuf, delay_ms: i64) -> Result<(), StorageError> {
         inner.shared.files.close(&path);
-        let mut to = path.clone().into_os_string();
-        to.push(".deleted");
-        let to = PathBuf::from(to);
+        let to = deleted_path(&path);
         if is_done(inner.shared.disk.rename(&path, &to).await).map_err(StorageError::io("rename", &path))? {
             self.doom(inner, to, false, delay_ms);
         }

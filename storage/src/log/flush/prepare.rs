@@ -12,7 +12,7 @@ use crate::log::scrub::{Verdict, scrub_with_gate};
 use crate::log::segment::block_tail::Staged;
 use crate::log::segment::{parse_cleaned_name, parse_snapshot_name};
 use crate::log::transactions::rebuild::{Locking, rebuild_transaction_index};
-use crate::log::{FileKind, LogRef, file_path, parse_file_name};
+use crate::log::{FileKind, LogRef, file_path, is_deleted_name, parse_file_name};
 
 /// Opens the file and checks its length against the log's state.
 ///
@@ -145,7 +145,7 @@ pub(in crate::log) async fn tidy_directory(log: &LogRef) -> Result<(), StorageEr
 /// False for stale segment files and for producer snapshots that match no segment's base offset. Unrelated files are
 /// kept.
 fn is_known(log: &LogRef, name: &Path) -> bool {
-    if name.extension().is_some_and(|suffix| suffix == "deleted") {
+    if is_deleted_name(name) {
         return false;
     }
     let log = log.borrow();

@@ -54,6 +54,20 @@ pub(crate) fn file_path(dir: &Path, base_offset: KafkaOffset, kind: FileKind) ->
     dir.join(file_name(base_offset, kind.suffix()))
 }
 
+/// The suffix of a file that waits for its deletion.
+const DELETED_SUFFIX: &str = "deleted";
+
+/// `<path>.deleted`
+pub(crate) fn deleted_path(path: &Path) -> PathBuf {
+    let mut renamed = path.as_os_str().to_owned();
+    renamed.push(format!(".{DELETED_SUFFIX}"));
+    renamed.into()
+}
+
+pub(crate) fn is_deleted_name(name: &Path) -> bool {
+    name.extension().is_some_and(|suffix| suffix == DELETED_SUFFIX)
+}
+
 /// The suffix of compaction output that has not yet replaced the original files. Kafka deletes such files at startup.
 /// This log also deletes them, unless its checkpoint names their generation.
 const CLEANED_SUFFIX: &str = "cleaned";

@@ -4,13 +4,13 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
 use super::Deleter;
-use crate::log::{LogRef, PartitionLog, parse_file_name};
+use crate::log::{LogRef, PartitionLog, is_deleted_name, parse_file_name};
 use crate::store::Inner;
 
 impl Deleter {
     /// `names` are the entries of the log's directory. The log's first flush removes what a failure leaves here.
     pub(in crate::store) async fn resume_deletions(&self, inner: &Inner, log: &LogRef, names: &HashSet<PathBuf>) {
-        let is_left = |name: &&PathBuf| is_renamed(name) || is_merged(&log.borrow(), name);
+        let is_left = |name: &&PathBuf| is_deleted_name(name) || is_merged(&log.borrow(), name);
         let mut left: Vec<&PathBuf> = names.iter().filter(is_left).collect();
         if left.is_empty() {
             return;
@@ -28,7 +28,7 @@ impl Deleter {
             (log.descriptor().dir.clone(), log.config().file_delete_delay_ms)
         };
         for name in left {
-            if is_renamed(name) {
+            if is_deleted_name(name) {
                 self.doom(inner, dir.join(name), false, delay_ms);
                 continue;
             }
@@ -39,10 +39,6 @@ impl Deleter {
             }
         }
     }
-}
-
-fn is_renamed(name: &Path) -> bool {
-    name.extension().is_some_and(|suffix| suffix == "deleted")
 }
 
 /// Whether the file's segment began within one that the log has now.
